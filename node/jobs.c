@@ -16,6 +16,7 @@
  * hook once more. */
 #include "node/jobs.h"
 
+#include "node/admin/servers/verifier.h"
 #include "node/archive_children.h"
 #include "node/child.h"
 #include "node/failover/failover.h"
@@ -41,7 +42,8 @@ static struct {
     const struct config *config;
     struct daemon *daemon;
     struct env_timer timer;
-    struct child runners[JOB_LANES], hook, replica_watch;
+    struct child runners[JOB_LANES], hook, replica_watch, verify;
+    uint64_t verify_stopped_at; /* when it got SIGTERM; 0: it has not */
     struct archive_children archive;
     struct record_failover_account account; /* the one that the running children have got */
     uint64_t hook_change; /* number of the source change for which the hook was last started */
@@ -79,6 +81,7 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
                                     [JOB_DRY_SWITCHOVER] = {"switchover", "--dry-run"},
                                     [JOB_CHECK] = {"check", "--servers"},
                                     [JOB_REJOIN] = {"replica", "rejoin", address},
+                                    [JOB_VERIFY] = {"verify", address},
                                     [JOB_WATCH_REPLICAS] = {"replica", "watch"}};
     const struct state *state = cluster_state(daemon_cluster(jobs.daemon));
     const struct record_failover_account *account = servers_account(state);
@@ -95,7 +98,7 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
     /* without HOME and the other HOLDFAST_..., so that no options of a person apply */
     char *environment[] = {(char *)(uintptr_t)buf_cstr(&password), NULL};
     bool started = child_start(runner, line.words, environment);
-    runner->quiet = job == JOB_CHECK;
+    runner->quiet = job == JOB_CHECK || job == JOB_VERIFY; /* the latter may print rows */
     return started;
 }
 
@@ -140,6 +143,29 @@ static void tend_replica_watch(void)
     } else if (jobs.account.user[0] && cluster_state(daemon_cluster(jobs.daemon))->has_source &&
                (!watch->since || env_now(jobs.loop) - watch->since >= WATCH_RETRY_S * ENV_S)) {
         (void)start_runner(watch, JOB_WATCH_REPLICAS, NULL);
+    }
+}
+
+/* SIGTERM lets it end its queries on the servers, and store its place. */
+static void tend_verification(void)
+{
+    struct control *control = daemon_control(jobs.daemon);
+    struct child *verify = &jobs.verify;
+    char address[MEMBER_ADDRESS_SIZE];
+    bool ok, is_busy = jobs.runners[LANE_SOURCE].pid;
+    if (!verify->pid) {
+        if (!is_busy && verifier_take(control, address) &&
+            !start_runner(verify, JOB_VERIFY, address)) {
+            verifier_ended(control, false, verify->result);
+        }
+    } else if (child_has_ended(verify, &ok)) {
+        verifier_ended(control, ok || jobs.verify_stopped_at, verify->result);
+        jobs.verify_stopped_at = 0;
+    } else if (!jobs.verify_stopped_at && (is_busy || verifier_must_stop(control))) {
+        jobs.verify_stopped_at = env_now(jobs.loop);
+        child_signal(verify, SIGTERM);
+    } else if (jobs.verify_stopped_at && env_now(jobs.loop) - jobs.verify_stopped_at > ENV_S) {
+        child_signal(verify, SIGKILL);
     }
 }
 
@@ -190,6 +216,7 @@ static void jobs_timer_fired(struct env_timer *timer)
         tend_runner(failover, (enum job_lane)lane);
     }
     tend_replica_watch();
+    tend_verification();
     if (jobs.config->failover_command[0]) {
         tend_hook();
     }
@@ -203,7 +230,8 @@ void jobs_begin(struct env *loop, const struct config *config, struct daemon *da
     jobs.loop = loop;
     jobs.config = config;
     jobs.daemon = daemon;
-    jobs.hook = jobs.replica_watch = (struct child){.loop = loop, .topic = "failover"};
+    jobs.hook = jobs.verify = jobs.replica_watch = (struct child){.loop = loop,
+                                                                  .topic = "failover"};
     for (size_t i = 0; i < JOB_LANES; i++) {
         jobs.runners[i] = jobs.replica_watch;
     }
@@ -224,6 +252,7 @@ void jobs_stop(void)
         child_signal(&jobs.runners[i], SIGKILL);
     }
     child_signal(&jobs.hook, SIGKILL);
+    child_signal(&jobs.verify, SIGKILL);
     /* Not SIGKILL: a replica that is being moved would stay stopped. */
     child_signal(&jobs.replica_watch, SIGTERM);
     archive_children_stop(&jobs.archive);

@@ -138,12 +138,12 @@ struct config_key {
     uint16_t port; /* if it is not 0, the value is an address, and this is its default port */
 };
 
-#define FIELD(field) NULL, false, offsetof(struct config, field), sizeof((struct config *)0)->field
+#define MEMBER(field) NULL, false, offsetof(struct config, field), sizeof((struct config *)0)->field
 #define CALL(set) set, false, 0, 0, false, 0
 #define LIST(set) set, true, 0, 0, false, 0
-#define TEXT(field) FIELD(field), false, 0
-#define PATH(field) FIELD(field), true, 0
-#define ADDRESS(field, port) FIELD(field), false, port
+#define TEXT(field) MEMBER(field), false, 0
+#define PATH(field) MEMBER(field), true, 0
+#define ADDRESS(field, port) MEMBER(field), false, port
 
 static const struct config_key keys[] = {
     {"node", "id", CALL(set_id)},

@@ -9,6 +9,7 @@
 #include "node/admin/archive/uploaders.h"
 #include "node/admin/config.h"
 #include "node/admin/replicas/roster.h"
+#include "node/admin/servers/verifier.h"
 #include "node/admin/sql.h"
 #include "node/serve/serve.h"
 
@@ -72,6 +73,7 @@ struct control {
     unsigned storing_places; /* holds.c: its proposals that are under way */
     unsigned redeeming;      /* redeem.c: holders of tokens that wait for their answer */
     struct roster roster;
+    struct verifier verifier;
     struct uploaders uploaders;
 };
 

@@ -142,6 +142,9 @@ bool sql_require_role(struct sql_call *call, uint32_t roles);
 bool sql_majority_confirms(struct sql_call *call);
 /* Returns false, with an error, until all members know this feature level. */
 bool sql_require_level(struct sql_call *call, uint32_t level);
+/* sql_verification.c: appends the cells for these columns. */
+#define VERIFICATION_COLUMNS "Verification #Verified_seconds_ago #Verify_percent"
+void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id);
 /* Reads a string with the HOST or HOST:PORT of a database server. */
 bool sql_read_server_address(struct sql_call *call, struct env_addr *addr);
 /* Changes the replicated state, and replies when the change is committed: see control_change. */
@@ -189,6 +192,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_problems) X(show_alarms) X(acknowledge_alarm) X(report_loss) X(transfer_leader) X(flush_status) \
     X(show_cut_rows) X(alter_cut_rows) X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
     X(change_member) X(show_source_changes) X(show_source) X(alter_source_change) X(check_login) X(start_drill) \
+    X(show_verification) X(alter_verification) \
     X(show_servers) X(show_checks) X(alter_server) X(show_source_events) X(alter_source_events) \
     X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \
     X(show_login_policy) X(report_login) X(trust_server) X(check_filtered) X(show_certificates) X(show_restore) \

@@ -66,6 +66,11 @@ static const struct rule {
     {NO_FAILOVER,               KIND(semi_sync_off),       ANY_SUBJECT,        HEADLINE},
     {NO_FAILOVER,      RISKS(unsafe_setting, TWO_SOURCES), ANY_SUBJECT,        HEADLINE},
 
+    /* a replica differs, or may */
+    {KIND(verification_stalled), RISKS(server_condition, FAILOVER), SAME_SERVER, TEXT},
+    {FAILED(filtered),          KIND(replica_differs),     SAME_SERVER,        NOTHING},
+    {NO_FAILOVER,               KIND(replica_differs),     MENTIONS_CAUSE,     HEADLINE},
+
     /* a server was refused */
     {KIND(replica_stopped),     KIND(server_refused),      SAME_SERVER,        NOTHING},
     {RISKS(server_condition, FAILOVER), KIND(server_refused), SAME_SERVER,     NOTHING},

@@ -130,6 +130,7 @@
     M(member_commit_seconds, "what the cluster would add to each commit if this member led") \
     M(replica_lag_seconds, "age of the oldest transaction that a known replica has not applied; the label is its server_id; there is no sample while that is unknown") \
     M(replica_delay_seconds, "the part of that lag that is wanted (SOURCE_DELAY)") \
+    M(replica_verified_timestamp_seconds, "when the last full verification of a known replica began; 0: it is unverified, or differs") \
     M(replica_unsent_bytes, "binlog that this node has not sent to one of its replicas yet; the label is its server_id") \
     M(replica_unsent_seconds, "age of the oldest transaction in that binlog") \
     M(ack_duration_seconds, "time from reading a transaction until it is acknowledged, and its parts") \

@@ -15,6 +15,7 @@
     X(FENCE_RELEASED, "a source that does not wait for ACKs counts as fenced") \
     X(FAILOVER_UNGATED, "a source without the gate is replaced automatically") \
     X(PROMOTE_SUSPECT, "a server that may lack rows is promoted") \
+    X(PROMOTE_DIFFERING, "a server that is known to differ is promoted") \
     X(PROMOTE_OLD_SOURCE, "an old source is promoted before it has rejoined") \
     X(START_IN_CHANGE, "a server starts during its source change") \
     X(START_REWIND, "an old source starts without a rewind") \

@@ -60,3 +60,18 @@ struct size_text units_size_text(uint64_t bytes)
     snprintf(size.text, sizeof size.text, "%.1f %ciB", amount, letters[unit]);
     return size;
 }
+
+struct size_text units_duration_text(uint64_t seconds)
+{
+    static const struct {
+        unsigned seconds;
+        const char *name;
+    } spans[] = {{86400, "days"}, {3600, "h"}, {60, "min"}, {1, "s"}};
+    struct size_text t;
+    size_t i = 0;
+    while (spans[i].seconds > 1 && seconds < 2 * spans[i].seconds) {
+        i++;
+    }
+    snprintf(t.text, sizeof t.text, "%u %s", (unsigned)(seconds / spans[i].seconds), spans[i].name);
+    return t;
+}

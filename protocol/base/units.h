@@ -16,4 +16,7 @@ struct size_text {
 };
 struct size_text units_size_text(uint64_t bytes);
 
+/* A rough length of time: "45 s", "12 min", "30 h", "6 days". */
+struct size_text units_duration_text(uint64_t seconds);
+
 #endif

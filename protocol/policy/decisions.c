@@ -41,6 +41,9 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
     struct check_set all = *failed; /* the status may be newer than the last check */
     all.has[CHECK_gate] |= status.startup != STARTUP_GATE;
     all.has[CHECK_filtered] |= status.data == DATA_SUSPECT && !MUTATED(PROMOTE_SUSPECT);
+    all.has[CHECK_differs] = status.match == MATCH_DIFFERS && !MUTATED(PROMOTE_DIFFERING);
+    p.may_differ = status.match == MATCH_WAIVED;
+    p.is_verified = status.match == MATCH_VERIFIED || status.match == MATCH_SOURCE_ODD;
     all.has[CHECK_gtid_strict_mode] = false; /* the promotion sets it */
     p.fitness = p.by_state;
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {

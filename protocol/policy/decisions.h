@@ -20,7 +20,8 @@ enum fitness {
 struct promotion {
     enum fitness fitness; /* the least of the following */
     enum fitness by_state, by_check[CHECK_COUNT];
-    bool may_differ; /* its data is in doubt, even if that is waived: any other server is better */
+    bool may_differ;  /* its data is in doubt, even if that is waived: any other server is better */
+    bool is_verified; /* it is preferred to a server that has not been compared yet */
 };
 
 struct promotion decide_promotion(const struct policy *policy, struct server_status status,
@@ -153,6 +154,7 @@ enum failover_job {
     JOB_DRY_SWITCHOVER,
     JOB_CHECK, /* check all known servers, and store the results */
     JOB_REJOIN,
+    JOB_VERIFY,        /* never queued: see node/admin/servers/verifier.h */
     JOB_WATCH_REPLICAS /* never queued: it runs all the time, on every node */
 };
 

@@ -38,6 +38,16 @@ enum server_data {
     SERVER_DATA_STATES
 };
 
+/* What comparisons with the source have found; see verification.h. */
+enum server_match {
+    MATCH_UNVERIFIED,
+    MATCH_VERIFIED,
+    MATCH_SOURCE_ODD, /* it differs only where the source is known to be wrong */
+    MATCH_WAIVED,     /* it differs, and an operator has accepted that */
+    MATCH_DIFFERS,
+    SERVER_MATCHES
+};
+
 enum server_startup {
     STARTUP_PLAIN,
     STARTUP_READ_ONLY, /* version 0.2 has configured it so, and promised to reopen it */
@@ -48,7 +58,8 @@ struct server_status {
     enum server_state state;
     enum server_data data;
     enum server_startup startup;
-    uint64_t replaced_by; /* the source change that replaced it; 0: none, or it has rejoined */
+    uint64_t replaced_by;    /* the source change that replaced it; 0: none, or it has rejoined */
+    enum server_match match; /* derived from its struct verification; no event changes it */
 };
 
 /* Log entries have a bit for each event, so new events go to the end. */
@@ -78,6 +89,7 @@ enum server_event {
 extern const char *const SERVER_STATE_NAMES[SERVER_STATES];
 extern const char *const SERVER_STATE_MEANINGS[SERVER_STATES];
 extern const char *const SERVER_DATA_NAMES[SERVER_DATA_STATES];
+extern const char *const SERVER_MATCH_NAMES[SERVER_MATCHES];
 
 bool server_event_is_legal(enum server_state state, enum server_event event);
 /* Returns false, and changes nothing, if the event is not legal. `change` is the number of the

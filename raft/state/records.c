@@ -160,6 +160,9 @@ static bool record_get(struct cur *c, struct record *record)
     }
     *record = (struct record){.kind = (enum record_kind)kind};
     fields_get(c, RECORD_BODY(record), formats[kind].fields, formats[kind].n);
+    if (kind == RECORD_VERIFICATION && record->verification.objects.n > VERIFY_OBJECTS_MAX) {
+        cur_fail(c);
+    }
     return true;
 }
 

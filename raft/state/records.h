@@ -14,6 +14,7 @@
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/policy/server_state.h"
+#include "protocol/policy/verification.h"
 #include "protocol/wire/seal.h"
 #include "protocol/wire/server_key.h"
 #include "raft/state/entry.h"
@@ -231,7 +232,8 @@ struct record_proof {
     X(FAILOVER_ACCOUNT, failover_account, record_failover_account, 0) \
     X(PIN, pin, record_pin, 1) \
     X(CUT_ROWS, cut_rows, record_cut_rows, 2) \
-    X(PROOF, proof, record_proof, 0)
+    X(PROOF, proof, record_proof, 0) \
+    X(VERIFICATION, verification, verification, 1)
 
 /* clang-format off */
 enum record_kind {

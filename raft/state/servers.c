@@ -4,6 +4,7 @@
 #include "protocol/base/check.h"
 #include "raft/core/message.h"
 #include "raft/state/settings.h"
+#include "raft/state/verifications.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -71,6 +72,7 @@ struct server_status servers_status(const struct state *s, uint32_t server_id)
     server.flags.starts_read_only |= mode_old_start_read_only(s);
     struct server_status status = server_status_decode(&server.flags, server.refusal[0]);
     const struct source_change *replaced = source_change_find(s, status.replaced_by);
+    status.match = verification_match(verifications_get(s, server_id));
     if (server_id && server_id == servers_source_id(s)) {
         status.state = source_change_owns_source(s) ? STATE_DEMOTING : STATE_SOURCE;
         status.replaced_by = 0;
@@ -128,6 +130,8 @@ static bool servers_check_applies(const struct state *s, const struct failed_che
 {
     struct policy policy = state_policy(s);
     return policy_effect(&policy, failed->row->id) > CHECK_ADVISES &&
+           failed->row->id != CHECK_differs && /* the server's status is more recent */
+
            !(failed->row->id == CHECK_gate && servers_has_gate(s, failed->server.server_id));
 }
 
@@ -150,8 +154,9 @@ bool servers_next_failed(const struct state *s, size_t *at, struct failed_check 
 
 enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason)
 {
-    const char *texts[CHECK_COUNT] = {
-        [CHECK_gate] = NO_GATE_FINDING, [CHECK_filtered] = "it may lack rows"};
+    const char *texts[CHECK_COUNT] = {[CHECK_gate] = NO_GATE_FINDING,
+                                      [CHECK_filtered] = "it may lack rows",
+                                      [CHECK_differs] = "it differs from the source"};
     struct policy policy = state_policy(s);
     struct server_status status = servers_status(s, server_id);
     struct check_set set = {0};
@@ -225,6 +230,7 @@ int servers_apply(struct state *s, struct cur *body, int *status)
     struct server_status next;
     int rv = entry_read_server(body, &e);
     if (!rv && servers_status_after(s, &e, &next)) {
+        verifications_note_events(s, &e);
         servers_set(s, &e.server, next);
     } else {
         *status = E_CONTRADICTION;

@@ -14,6 +14,7 @@
 #include "protocol/base/mutation.h"
 #include "raft/core/message.h"
 #include "raft/state/servers.h"
+#include "raft/state/verifications.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -263,6 +264,7 @@ static void source_change_swap_roles(struct state *s, const struct source_change
     old.recovery_until = 0;
     source_change_tell(s, &old, event, h->number);
     source_change_tell(s, &new, event, h->number);
+    verifications_change_source(s, h->from_id, h->to_id, event == ON_SWITCHOVER);
 }
 
 static void source_change_begin(struct state *s, const struct source_change *with)

@@ -14,6 +14,7 @@
 #include "raft/state/mode.h"
 #include "raft/state/pins.h"
 #include "raft/state/servers.h"
+#include "raft/state/verifications.h"
 #include "storage/store.h"
 
 #include <stdio.h>
@@ -797,6 +798,12 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
     int rv = entry_read_record(body, &record);
     if (rv) {
         return rv;
+    }
+    if (record.kind == RECORD_VERIFICATION) {
+        effect->status = verifications_apply(s, &record.verification) ? 0 : E_CONTRADICTION;
+        effect->configures =
+            verification_time(&record.verification); /* it may not be suspect any more */
+        return 0;
     }
     if (record.kind == RECORD_SERVER && !servers_may_store(s, &record.server)) {
         effect->status = E_CONTRADICTION;

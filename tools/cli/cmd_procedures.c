@@ -6,6 +6,8 @@
  * message. So it never has to search the output for that. */
 #include "tools/cli/commands.h"
 
+#include "tools/verify/results.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -204,6 +206,13 @@ int cmd_verify_replicas(struct cli *cli)
     int rv = procedure_end(cli, r);
     cli->keep_output = !rv;
     return rv || is_equal ? rv : OUTCOME_FAILED;
+}
+
+int cmd_replica_waive(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    results_waive(r, cli->words[0], cli->options.compare.tables);
+    return procedure_end(cli, r);
 }
 
 int cmd_gate_rewind(struct cli *cli)

@@ -1,6 +1,7 @@
 /* cmd_server_list.c: `holdfast server list`: the database servers that the cluster knows. */
 #include "tools/cli/cli.h"
 
+#include "tools/client/topology.h"
 #include "tools/db/missing_rows.h"
 #include "tools/run/known_servers.h"
 
@@ -8,7 +9,8 @@ static void server_list_put_json(struct cli *cli, const struct result *r)
 {
     struct json j = json_begin(&cli->out, '[');
     for (size_t i = 0; i < r->nrows; i++) {
-        const char *refusal = rows_cell(r, i, "Refusal");
+        const char *refusal = rows_cell(r, i, "Refusal"),
+                   *differences = rows_cell(r, i, "Differences");
         json_open(&j, NULL, '{');
         json_number(&j, "server_id", rows_cell(r, i, "Server_id"));
         json_str(&j, "address", rows_cell(r, i, "Address"));
@@ -20,6 +22,9 @@ static void server_list_put_json(struct cli *cli, const struct result *r)
         json_bool(&j, "gate", value_is_yes(rows_cell(r, i, "Gate")));
         json_bool(&j, "filtered", value_is_yes(rows_cell(r, i, "Filtered")));
         json_str(&j, "refusal", refusal[0] ? refusal : NULL);
+        json_str(&j, "verification", result_get(r, i, "Verification"));
+        json_number(&j, "verified_seconds_ago", rows_cell(r, i, "Verified_seconds_ago"));
+        json_str(&j, "differences", differences[0] ? differences : NULL);
         json_close(&j, '}');
     }
     json_end(&j, ']');
@@ -43,6 +48,14 @@ int cmd_server_list(struct cli *cli)
                           NULL);
     }
     for (size_t i = 0; !cli->json && i < r.nrows; i++) {
+        const char *differences = rows_cell(&r, i, "Differences");
+        char verified[40];
+        topology_describe_verification(&r, i, verified, sizeof verified);
+        if (differences[0] || rows_cell(&r, i, "Verified_seconds_ago")[0]) {
+            buf_printf(&cli->out, "Server %s: %s%s", rows_cell(&r, i, "Server_id"),
+                       differences[0] ? "" : "fully verified ", verified);
+            out_text(&cli->out, differences[0] ? " in " : "", differences, ".\n");
+        }
         if (value_is_yes(rows_cell(&r, i, "Filtered"))) {
             buf_printf(&cli->out,
                        "Server %s cannot become the source: " KNOWN_SERVER_FILTERED ".\n",

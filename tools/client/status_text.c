@@ -6,6 +6,7 @@
 
 #include "protocol/admin/states.h"
 #include "protocol/base/mem.h"
+#include "tools/client/topology.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -150,7 +151,7 @@ static void put_survival_and_archive(struct buf *b, const struct result *status)
 
 /* ---- the topology ---- */
 
-enum { ROLE, ADDRESS, STATE, LAG, CELLS };
+enum { ROLE, ADDRESS, STATE, LAG, VERIFIED, CELLS };
 
 struct table_line {
     char cell[CELLS][CELL_SIZE];
@@ -222,20 +223,31 @@ static bool describe_replica(const struct report *r, size_t row, struct table_li
     } else {
         SET(LAG, "unknown");
     }
+    if (is_known) {
+        topology_describe_verification(&r->topology.rows, row, line->cell[VERIFIED], CELL_SIZE);
+    }
     return is_known || strcmp(ITEM("State"), REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0;
 }
 
 static void put_table(struct buf *b, const struct table_line *lines, size_t n)
 {
-    size_t width[CELLS] = {0};
+    size_t width[CELLS] = {0}, total = 0;
+    bool has_verified = false;
     for (size_t i = 0; i < n; i++) {
         for (size_t c = 0; c < CELLS; c++) {
             size_t length = strlen(lines[i].cell[c]);
             width[c] = length > width[c] ? length : width[c];
         }
+        has_verified |= i && lines[i].cell[VERIFIED][0];
     }
+    for (size_t c = 0; c < CELLS; c++) {
+        total += width[c] + (c ? 2 : 0);
+    }
+    has_verified &= total <= SCREEN_WIDTH; /* `server list` shows it too */
     for (size_t i = 0; i < n; i++) {
-        size_t last = lines[i].cell[LAG][0] ? LAG : STATE;
+        size_t last = has_verified && lines[i].cell[VERIFIED][0] ? VERIFIED
+                      : lines[i].cell[LAG][0]                    ? LAG
+                                                                 : STATE;
         for (size_t c = 0; c < last; c++) {
             out_text(b, "", lines[i].cell[c], "  ");
             buf_printf(b, "%*s", (int)(width[c] - strlen(lines[i].cell[c])), "");
@@ -247,7 +259,7 @@ static void put_table(struct buf *b, const struct table_line *lines, size_t n)
 static void put_topology(struct buf *b, const struct report *r)
 {
     struct table_line *lines = mem_array(r->topology.rows.nrows + 1, sizeof *lines), *line = lines;
-    *line++ = (struct table_line){{"ROLE", "ADDRESS", "STATE", "LAG"}};
+    *line++ = (struct table_line){{"ROLE", "ADDRESS", "STATE", "LAG", "VERIFIED"}};
     for (size_t row = 0; row < r->topology.rows.nrows; row++) {
         *line = (struct table_line){{""}};
         SET(ADDRESS, "%s", ITEM("Address"));

@@ -5,7 +5,10 @@
 #include "tools/client/topology.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/base/units.h"
+#include "protocol/policy/server_state.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,6 +31,9 @@ static void topology_parse(struct row_reader *in, struct topology_item *item)
         .upstream = rows_cell(rows, in->row, "Upstream"),
         .unsent_bytes = rows_cell(rows, in->row, "Unsent_bytes"),
         .error = rows_cell(rows, in->row, "Error"),
+        .verification = rows_cell(rows, in->row, "Verification"),
+        .verified_ago = rows_cell(rows, in->row, "Verified_seconds_ago"),
+        .verify_percent = rows_cell(rows, in->row, "Verify_percent"),
         .has_lag = rows_cell(rows, in->row, "Lag_seconds")[0],
         .lag_is_exact = value_is_yes(rows_cell(rows, in->row, "Lag_exact")),
         .lag = topology_number(in, "Lag_seconds"),
@@ -75,6 +81,24 @@ bool topology_is_awaited(const struct topology_item *item)
            (item->known || strcmp(item->state, REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0);
 }
 
+void topology_describe_verification(const struct result *rows, size_t row, char *text, size_t size)
+{
+    const char *match = rows_cell(rows, row, "Verification"),
+               *ago = rows_cell(rows, row, "Verified_seconds_ago"),
+               *percent = rows_cell(rows, row, "Verify_percent");
+    switch (state_name_find(SERVER_MATCH_NAMES, SERVER_MATCHES, match)) {
+    case MATCH_UNVERIFIED:
+        snprintf(text, size, percent[0] ? "%s%% so far" : "no%s", percent);
+        break;
+    case MATCH_VERIFIED:
+        snprintf(text, size, "%s ago", units_duration_text(strtoull(ago, NULL, 10)).text);
+        break;
+    case MATCH_SOURCE_ODD: snprintf(text, size, "source differs"); break;
+    case MATCH_WAIVED: snprintf(text, size, "differs (waived)"); break;
+    default: snprintf(text, size, "%s", match);
+    }
+}
+
 /* ---- JSON ---- */
 
 static void topology_json_text(struct json *j, const char *key, const char *text)
@@ -112,6 +136,9 @@ static void topology_json_item(struct json *j, const char *key, const struct top
         topology_json_number(j, "delay_seconds", item->has_lag, item->delay);
         json_number(j, "unsent_bytes", item->unsent_bytes);
         topology_json_text(j, "error", item->error);
+        topology_json_text(j, "verification", item->verification);
+        json_number(j, "verified_seconds_ago", item->verified_ago);
+        json_number(j, "verify_percent", item->verify_percent);
     }
     json_close(j, '}');
 }

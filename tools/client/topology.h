@@ -18,6 +18,7 @@ struct topology_item {
     /* only for a replica */
     uint64_t node; /* 0: it reads from no node */
     const char *upstream, *unsent_bytes, *error;
+    const char *verification, *verified_ago, *verify_percent;
     bool known, candidate, has_lag, lag_is_exact;
     enum replication_state replication;
     uint64_t lag, delay; /* seconds */
@@ -37,6 +38,9 @@ void topology_free(struct topology *t);
 /* Could a tool that waits for replicas wait for this one? Not for a former source, for a client
  * that has left, or for a replica that is delayed on purpose. */
 bool topology_is_awaited(const struct topology_item *item);
+
+/* "12 min ago", "no" or "differs", for a row of SHOW TOPOLOGY or SHOW SERVERS; "": unknown. */
+void topology_describe_verification(const struct result *rows, size_t row, char *text, size_t size);
 
 void topology_put_json(const struct topology *t, struct buf *out); /* a whole document */
 

@@ -26,6 +26,7 @@
 #include "tools/db/semi_sync.h"
 #include "tools/inspect/inspect.h"
 #include "tools/run/consent.h"
+#include "tools/verify/results.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -153,6 +154,16 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
         out_text(&loss, "  its replication from ", s->source, "");
         buf_str(&loss, s->delay ? ", with its delay and its relay log\n" : "\n");
     }
+    struct known_server k = known_server_find(r, s->server_id);
+    bool may_be_right = k.differences[0] && results_may_be_right(r, s->server_id);
+    if (may_be_right) {
+        out_text(&loss, "  its version of ", k.differences, ", which may be the correct one\n");
+    }
+    if (k.refusal[0] && !is_ours) {
+        out_text(&loss,
+                 "It was refused, which does not prove that the source is correct: ", k.refusal,
+                 "\n");
+    }
     if (r->options.dry_run) {
         run_print(r, &loss);
     } else {
@@ -163,6 +174,10 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
         gtid_lacking_print(own, r->held, NAMED_MAX, &loss);
         consent_loss(r, "the rebuild of %s may destroy the only copy of the transactions %s",
                      s->name, buf_cstr(&loss));
+    }
+    if (!r->options.dry_run && may_be_right) {
+        consent_loss(r, "the rebuild of %s may destroy the only correct copy of %s", s->name,
+                     k.differences);
     }
     return true;
 }

@@ -29,8 +29,11 @@ static void donor_check_data(struct run *r, struct server *d)
     if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
         run_fail(r, "%s: %s", d->name, SERVER_STATE_MEANINGS[k.status.state]);
     }
+    if (k.differences[0]) {
+        run_fail(r, "%s differs from the source in %s", d->name, k.differences);
+    }
     inspect_server(r, d, &in);
-    missing_rows_store(r, &in.suspects);
+    missing_rows_store(r, in.suspect);
     findings_describe(&in.found, d->name, &report);
     for (size_t i = 0; i < sizeof DONOR_CHECKS / sizeof *DONOR_CHECKS; i++) {
         if (in.found.failed.has[DONOR_CHECKS[i]]) {
@@ -154,6 +157,14 @@ bool donor_choose(struct copy *c, const char *named)
     if (!found && !donor_try(c, last, &reasons)) {
         return run_fail(r, "%s:%s", named ? "that donor cannot be copied" : "there is no donor",
                         buf_cstr(&reasons));
+    }
+    for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
+        if (k->status.match == MATCH_SOURCE_ODD) {
+            report_warn(
+                "the source appears to be wrong in %s, and the copy will equal the source; see holdfast verify %s",
+                k->differences, k->address);
+            break;
+        }
     }
     if (c->from_source && reasons.len) {
         report_warn("no replica can be the donor:%s", buf_cstr(&reasons));

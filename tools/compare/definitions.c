@@ -417,6 +417,7 @@ static void definitions_compare_unprinted(struct comparison *c, const struct res
         }
     }
     c->pass->on_mismatch(c->pass->arg, &(struct mismatch){.object = what,
+                                                          .needs_operator = true,
                                                           .on_source = buf_cstr(&wanted),
                                                           .on_replica = buf_cstr(&found)});
 }

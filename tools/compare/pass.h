@@ -20,6 +20,7 @@ struct mismatch {
      * the only text here that contains no values of rows. */
     const char *object;
     bool is_row;
+    bool needs_operator;                /* a pass of the leader cannot see this difference */
     const char *key;                    /* "id = 7"; NULL: a definition, or a table without a key */
     const char *on_source, *on_replica; /* the two versions; NULL: that server has none */
     enum odd_server odd;
@@ -44,7 +45,8 @@ struct pass {
     void (*on_mismatch)(void *arg, const struct mismatch *mismatch);
     void (*on_omission)(void *arg, const struct omission *omission);
     /* Called whenever `place` has advanced, which may be many times a second. Everything before
-     * `place` has been reported. False ends the pass there. */
+     * `place` has been reported. The first place is after the definitions and before any rows.
+     * False ends the pass there. */
     bool (*on_progress)(void *arg, const struct pass *pass);
 
     /* Where the pass continues, also with another source; "": at the beginning. Printable ASCII

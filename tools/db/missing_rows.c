@@ -1,21 +1,13 @@
 /* missing_rows.c: detects replicas whose data may differ although their GTIDs match.
  *
- * Happy path: the server has no such setting, and reads from a node or from the source.
- *
- * Failure mode: a server above it does not answer. If the cluster knows that server, its stored
- * mark counts, so that its death does not prevent a failover. Otherwise the answer is unknown. That
- * is not stored, because the server may only be restarting. */
+ * Only the server itself is examined. Whatever it gets through another replica is in doubt. */
 #include "tools/db/missing_rows.h"
 
 #include "protocol/admin/node_id.h"
-#include "protocol/base/check.h"
 #include "tools/db/own_server_id.h"
 #include "tools/run/node_addresses.h"
 
 #include <string.h>
-
-static enum missing_rows missing_rows_check_chain(struct run *r, struct server *s, unsigned depth,
-                                                  struct suspects *suspects);
 
 bool missing_rows_is_marked(struct run *r, const struct server *s)
 {
@@ -82,18 +74,6 @@ bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf
     return true;
 }
 
-/* Does this gate leave changes out of its binlog? Its replicas never get those, and on MariaDB
- * the next GTID that they do get hides the gap. */
-static bool missing_rows_binlog_has_gaps(struct run *r, struct server *s)
-{
-    if (s->channels && !server_logs_updates(r, s)) {
-        return run_ok(r);
-    }
-    return server_ask(r, s, "%s", s->dialect.show_binlog_status) &&
-           (rows_cell(&r->rows, 0, "Binlog_Do_DB")[0] ||
-            rows_cell(&r->rows, 0, "Binlog_Ignore_DB")[0]);
-}
-
 /* The replica may reach a node by another name, or through a proxy, and that node may be down. Then
  * the server_id and the account have to tell. */
 bool missing_rows_reads_from_node(struct run *r, const struct server *s)
@@ -111,34 +91,39 @@ bool missing_rows_reads_from_node(struct run *r, const struct server *s)
     return found;
 }
 
-static enum missing_rows missing_rows_check_upstream(struct run *r, const struct server *s,
-                                                     unsigned depth, struct suspects *suspects)
+static enum missing_rows missing_rows_check_upstream(struct run *r, const struct server *s)
 {
     struct known_server k = known_server_find(r, s->source_id);
+    struct nodes nodes;
     /* Without a source_id it has read nothing since its start. An old source that has not rejoined
-     * has replicated nothing, and is probably down. */
-    if (!s->source_id || known_server_is_source(r, &k) || k.status.replaced_by ||
-        (!k.address[0] && missing_rows_reads_from_node(r, s)) || !run_ok(r)) {
+     * has replicated nothing. */
+    if (!s->channels || !s->source_id || known_server_is_source(r, &k) || k.status.replaced_by ||
+        k.status.state == STATE_SOURCE || k.status.state == STATE_DEMOTING ||
+        k.status.state == STATE_PROMOTING) {
         return MISSING_ROWS_NOTHING;
     }
-    LOCAL_SERVER(above);
-    enum missing_rows missed = MISSING_ROWS_UNKNOWN;
-    bool was_quick = r->connect_quickly;
-    r->connect_quickly = true;
-    struct attempt attempt = run_attempt(r);
-    bool is_open = depth < CHAIN_MAX &&
-                   server_open(r, &above, k.address[0] ? k.address : s->source) &&
-                   above.server_id == s->source_id;
-    r->connect_quickly = was_quick;
-    if (is_open) {
-        missed = missing_rows_check_chain(r, &above, depth + 1, suspects);
-        missed = missing_rows_binlog_has_gaps(r, &above) ? MISSING_ROWS_MARKED : missed;
+    if (!k.address[0]) {
+        return missing_rows_reads_from_node(r, s) ? MISSING_ROWS_NOTHING : MISSING_ROWS_UNKNOWN;
     }
-    bool failed = run_recover(r, attempt, NULL);
-    if (missed != MISSING_ROWS_MARKED && (failed || !is_open)) {
-        return k.address[0] ? MISSING_ROWS_NOTHING : MISSING_ROWS_UNKNOWN;
+    /* After a move, source_id is the former one until the server has connected. */
+    return !nodes_read(r, s, &nodes) || nodes_find(&nodes, s->source) ? MISSING_ROWS_NOTHING
+                                                                      : MISSING_ROWS_MARKED;
+}
+
+bool missing_rows_may_recur(struct run *r, struct server *s)
+{
+    if (missing_rows_has_cause(r, s) || missing_rows_check_upstream(r, s)) {
+        return true;
     }
-    return missed;
+    if (missing_rows_reads_from_node(r, s) && run_sql(r, "SHOW USERS")) {
+        for (size_t i = 0; i < r->rows.nrows; i++) {
+            if (!strcmp(rows_cell(&r->rows, i, "User"), s->source_user) &&
+                strcmp(rows_cell(&r->rows, i, "Tables"), "all") != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 /* Has this MariaDB server skipped transactions that carry its own server_id? The caller has to
@@ -155,54 +140,40 @@ static bool missing_rows_own_transactions(struct run *r, struct server *s)
     return gap == OWN_ID_MAY_HAVE_SKIPPED || (gap == OWN_ID_WOULD_SKIP && s->connected);
 }
 
-static enum missing_rows missing_rows_check_chain(struct run *r, struct server *s, unsigned depth,
-                                                  struct suspects *suspects)
+enum missing_rows missing_rows_observe(struct run *r, struct server *s, uint32_t *suspect)
 {
-    enum missing_rows found = MISSING_ROWS_NOTHING;
-    if (known_server_find(r, s->server_id).status.data == DATA_SUSPECT) {
+    struct known_server k = known_server_find(r, s->server_id);
+    enum missing_rows found = MISSING_ROWS_MARKED;
+    *suspect = 0;
+    if (k.status.data == DATA_SUSPECT) {
+        /* Marking it again invalidates the pass that would clear it. */
+        *suspect = k.has_conclusive_pass && missing_rows_may_recur(r, s) ? s->server_id : 0;
         return MISSING_ROWS_MARKED;
     }
     if (server_is_source(r, s)) {
         return MISSING_ROWS_NOTHING;
     }
-    if (missing_rows_is_marked(r, s)) {
-        found = MISSING_ROWS_MARKED;
-    } else if (missing_rows_own_transactions(r, s)) {
+    if (missing_rows_own_transactions(r, s)) {
         report_warn("%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
-                    ". It is not a candidate until holdfast replica rejoin has compared it",
+                    ". It is not a candidate until holdfast verify has compared it",
                     s->name);
-        found = MISSING_ROWS_MARKED;
-    } else if (s->channels) {
-        found = missing_rows_has_cause(r, s) ? MISSING_ROWS_MARKED
-                                             : missing_rows_check_upstream(r, s, depth, suspects);
+    } else if (!missing_rows_is_marked(r, s) && !(s->channels && missing_rows_has_cause(r, s))) {
+        found = missing_rows_check_upstream(r, s);
     }
-    if (found == MISSING_ROWS_MARKED) {
-        CHECK(suspects->n <= CHAIN_MAX);
-        suspects->server_ids[suspects->n++] = s->server_id;
-    }
-    /* Only the source of the first channel was checked. */
-    return found == MISSING_ROWS_NOTHING && depth && s->channels > 1 ? MISSING_ROWS_UNKNOWN : found;
+    *suspect = found == MISSING_ROWS_MARKED ? s->server_id : 0;
+    return found;
 }
 
-enum missing_rows missing_rows_observe(struct run *r, struct server *s, struct suspects *suspects)
+bool missing_rows_store(struct run *r, uint32_t suspect)
 {
-    suspects->n = 0;
-    return missing_rows_check_chain(r, s, 0, suspects);
-}
-
-bool missing_rows_store(struct run *r, const struct suspects *suspects)
-{
-    for (size_t i = 0; i < suspects->n; i++) {
-        known_server_suspect(r, suspects->server_ids[i]);
-    }
-    return run_ok(r);
+    return suspect ? known_server_suspect(r, suspect) : run_ok(r);
 }
 
 enum missing_rows missing_rows_check(struct run *r, struct server *s)
 {
-    struct suspects suspects;
-    enum missing_rows found = missing_rows_observe(r, s, &suspects);
-    missing_rows_store(r, &suspects);
+    uint32_t suspect;
+    enum missing_rows found = missing_rows_observe(r, s, &suspect);
+    missing_rows_store(r, suspect);
     return found;
 }
 
@@ -211,7 +182,7 @@ bool missing_rows_check_before_move(struct run *r, struct server *s)
     enum missing_rows missed = missing_rows_check(r, s);
     if (missed == MISSING_ROWS_UNKNOWN) {
         report_warn(
-            "%s replicates through a server that cannot be checked for filters. It is no candidate until holdfast replica rejoin has compared it",
+            "%s replicates through another replica. It is not a candidate until holdfast verify has compared it",
             s->name);
         known_server_suspect(r, s->server_id);
     }

@@ -1,11 +1,11 @@
 /* missing_rows.h: detects replicas whose data may differ from the source's although their GTIDs
  * match.
  *
- * The causes, on the replica itself or on a server upstream of it:
+ * The causes:
  * - a replication filter, or a setting such as replica_skip_errors
  * - an account that is limited to some tables
  * - events that were skipped because they had the server's own server_id (own_server_id.h)
- * - an upstream server that leaves changes out of its binlog
+ * - replication through another replica, which may have any of these faults
  * - a backup that was restored while newer binlog files stayed in place
  *
  * Removing the cause does not repair the data. So the server is marked `filtered` until all its
@@ -17,23 +17,15 @@
 
 enum missing_rows {
     MISSING_ROWS_NOTHING,
-    MISSING_ROWS_UNKNOWN, /* a server above it is not known to the cluster, and cannot be checked */
+    MISSING_ROWS_UNKNOWN, /* it reads from an unknown server, which may be a former source */
     MISSING_ROWS_MARKED
 };
 
-enum { CHAIN_MAX = 8 }; /* a longer chain of replicas is probably a ring */
-
-/* The servers that an observation has newly found to be suspect. */
-struct suspects {
-    uint32_t server_ids[CHAIN_MAX + 1];
-    size_t n;
-};
-
-/* Checks an open server, and logs in to the known or named servers above it, up to a node or the
- * source. Changes nothing. Needs run_read_cluster. */
-enum missing_rows missing_rows_observe(struct run *r, struct server *s, struct suspects *suspects);
-/* Stores them at once, because the cause may be gone at the next check. */
-bool missing_rows_store(struct run *r, const struct suspects *suspects);
+/* Checks an open server, and changes nothing. Needs run_read_cluster. *suspect is its server_id if
+ * a mark has to be stored, and otherwise 0. */
+enum missing_rows missing_rows_observe(struct run *r, struct server *s, uint32_t *suspect);
+/* Stores the mark at once, because the cause may be gone at the next check. */
+bool missing_rows_store(struct run *r, uint32_t suspect);
 /* Both of the above. */
 enum missing_rows missing_rows_check(struct run *r, struct server *s);
 /* The same, for a caller that is about to give the server another source. Nobody could see the
@@ -55,6 +47,8 @@ bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf
 #define MISSING_ROWS_IMPORTED "lacks GTIDs that the source has imported, and that are in no binlog"
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missing_rows_has_cause(struct run *r, struct server *s);
+/* The same, but also true if it reads through a limited account, or through another replica. */
+bool missing_rows_may_recur(struct run *r, struct server *s);
 /* Is the source to which the server has last connected a node of this cluster? */
 bool missing_rows_reads_from_node(struct run *r, const struct server *s);
 
@@ -62,7 +56,7 @@ bool missing_rows_reads_from_node(struct run *r, const struct server *s);
  * nor a donor, and nothing is restored to it. */
 bool missing_rows_is_marked(struct run *r, const struct server *s);
 #define KNOWN_SERVER_FILTERED \
-    "it may lack changes, because it or a server above it has replicated only some tables, was set to skip changes or not to log them, or may have skipped those with its own server_id, or have come from a backup"
+    "it may lack changes, because it has replicated only some tables or through another replica, was set to skip changes, may have skipped those with its own server_id, has crashed without durable commits, or has come from a backup"
 /* Has it replication filters that would apply to a new channel? */
 bool missing_rows_has_global_filters(struct run *r, struct server *s);
 /* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.

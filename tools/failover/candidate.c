@@ -31,6 +31,7 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     c->extra = gtid_lacking_count(received, r->held);
     c->delayed = promotion_of(r, s, in).fitness < FIT_NOW;
     c->newer = in->found.failed.has[CHECK_version];
+    c->is_verified = promotion_of(r, s, in).is_verified;
     c->priority = known_server_find(r, s->server_id).priority;
     c->lacks = d.n_lacking;
 }
@@ -53,7 +54,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             : "%s is the source already",
                         s->name);
     }
-    if (!inspect_server(r, s, &in) || !missing_rows_store(r, &in.suspects)) {
+    if (!inspect_server(r, s, &in) || !missing_rows_store(r, in.suspect)) {
         return false;
     }
     /* The candidate shows that the source was released without a majority. Store that in the
@@ -92,7 +93,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b)
 {
     return a->may_differ == b->may_differ && a->extra == b->extra && a->delayed == b->delayed &&
-           a->newer == b->newer && a->priority == b->priority;
+           a->newer == b->newer && a->is_verified == b->is_verified && a->priority == b->priority;
 }
 
 static bool candidate_is_better(const struct candidate *a, const struct candidate *b)
@@ -108,6 +109,9 @@ static bool candidate_is_better(const struct candidate *a, const struct candidat
     }
     if (a->newer != b->newer) {
         return b->newer;
+    }
+    if (a->is_verified != b->is_verified) {
+        return a->is_verified;
     }
     return a->priority != b->priority ? a->priority > b->priority : a->lacks < b->lacks;
 }

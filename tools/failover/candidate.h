@@ -13,6 +13,7 @@ struct candidate {
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
     bool delayed;    /* a check with CHECK_DELAYS is not met */
     bool newer;      /* its version is newer than that of another server */
+    bool is_verified;
     uint32_t priority;
     uint64_t lacks; /* transactions */
 };

@@ -224,7 +224,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
         }
         server_close(&s);
     }
-    missing_rows_store(r, &in.suspects);
+    missing_rows_store(r, in.suspect);
     if (check_roles_are_unchanged(r) && s.conn) {
         struct attempt storing = run_attempt(r);
         check_remember(r, &s, &in, &report);

@@ -32,6 +32,7 @@ void clear_marks(struct run *r, uint32_t server_id)
     bool has_cuts = marks.len;
     clear_put_mark(&marks, k.status.data == DATA_SUSPECT, "filtered", "");
     clear_put_mark(&marks, k.status.data == DATA_CRASHED, "crashed", "");
+    clear_put_mark(&marks, k.differences[0], "differs in ", k.differences);
     clear_put_mark(&marks, k.relaxed, "relaxed durability", "");
     clear_put_mark(&marks,
                    k.status.state == STATE_INTERRUPTED ||

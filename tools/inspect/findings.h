@@ -20,8 +20,9 @@
     F(APPLIER_FAILED, "it does not replicate: $1") \
     F(WOULD_SKIP_OWN, "it " OWN_ID_WOULD_SKIP_TEXT " (holdfast replica add $H --replace rebuilds it)") \
     F(SKIPS, "it may skip or alter changes without an error: $1") \
-    F(SUSPECT, KNOWN_SERVER_FILTERED " (holdfast replica rejoin $H compares it)") \
-    F(UNKNOWN_UPSTREAM, "it replicates from $1, and that server or one above it cannot be checked for filters, because the cluster does not know it (holdfast replica rejoin $H compares it)") \
+    F(SUSPECT, KNOWN_SERVER_FILTERED " (holdfast verify $H compares it)") \
+    F(UNKNOWN_UPSTREAM, "it replicates from $1, which is neither a node nor the source (holdfast replica rejoin $H moves and compares it)") \
+    F(DIFFERS, "it differs from the source in $1 (holdfast verify $H shows how)") \
     F(STOPPED, "it does not replicate") \
     F(STOPPED_BY_ERROR, "it does not replicate: $1") \
     F(LAGS, "it lags by more than $1 s") \

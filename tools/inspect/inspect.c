@@ -142,6 +142,13 @@ static void ask_filtered(struct question *q)
     }
 }
 
+static void ask_differs(struct question *q)
+{
+    if (q->known.status.match == MATCH_DIFFERS) {
+        found(q, FOUND_DIFFERS, q->known.differences);
+    }
+}
+
 /* During a failover it is normal that a replica has lost its source. */
 static void ask_replicates(struct question *q)
 {
@@ -853,21 +860,21 @@ static enum missing_rows inspect_missing_rows(const struct question *q)
         return MISSING_ROWS_NOTHING;
     }
     if (!in->rows_only && !(in->source && in->source->server_id == s->source_id)) {
-        return missing_rows_observe(r, s, &in->suspects);
+        return missing_rows_observe(r, s, &in->suspect);
     }
     /* A server that is not known may never have been a replica. */
     if (q->known.status.data != DATA_SUSPECT && (q->known.address[0] || s->channels) &&
         (missing_rows_has_cause(r, s) || missing_rows_has_global_filters(r, s))) {
-        in->suspects = (struct suspects){{s->server_id}, 1};
+        in->suspect = s->server_id;
     }
-    return q->known.status.data == DATA_SUSPECT || in->suspects.n ? MISSING_ROWS_MARKED
-                                                                  : MISSING_ROWS_NOTHING;
+    return q->known.status.data == DATA_SUSPECT || in->suspect ? MISSING_ROWS_MARKED
+                                                               : MISSING_ROWS_NOTHING;
 }
 
 bool inspect_server(struct run *r, struct server *s, struct inspection *in)
 {
     struct question q = {.r = r, .s = s, .in = in, .known = known_server_find(r, s->server_id)};
-    CHECK(!in->found.n && !in->suspects.n);
+    CHECK(!in->found.n && !in->suspect);
     /* Read the source's GTIDs after the server's. Otherwise the server would seem to be ahead. */
     if (in->source && server_look(r, in->source)) {
         gtid_set_free(r->held);

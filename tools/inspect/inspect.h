@@ -17,13 +17,13 @@ struct inspection {
     bool urgent; /* a failover is waiting for the result */
     bool measures_lag;
     bool advises; /* include the checks that only give advice */
-    /* Only the checks with DANGER_ROWS. They need no leader, and log in to no other server. */
+    /* Only the checks with DANGER_ROWS. They need no leader. */
     bool rows_only;
     /* The future source, if the cluster does not follow it yet; otherwise NULL. */
     struct server *source;
 
     struct findings found;
-    struct suspects suspects; /* for missing_rows_store */
+    uint32_t suspect; /* for missing_rows_store */
 };
 
 /* The server must be open (server_open). Fails only if it cannot be asked. */

@@ -51,7 +51,7 @@ void promotion_find_doubt(struct run *r, struct server *s, char *doubt, size_t s
     if (known_servers_read_local(r) && server_identify(r, s) && !server_is_source(r, s)) {
         inspect_server(r, s, &in);
         promotion_put_reasons(r, s, &in, promotion_needs(SOURCE_CHANGE_FAILOVER), &reasons);
-        missing_rows_store(r, &in.suspects);
+        missing_rows_store(r, in.suspect);
     }
     if (run_recover(r, attempt, "cannot finish the check for missing rows") && !reasons.len) {
         buf_str(&reasons, "it could not be checked for missing rows");

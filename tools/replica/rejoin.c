@@ -27,6 +27,7 @@
 #include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
 #include "tools/run/known_servers.h"
+#include "tools/verify/results.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -79,7 +80,7 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
         gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
         run_fail(
             r,
-            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast check %s lists them. Rebuild it: holdfast replica add %s --replace",
+            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast check %s lists them. Rebuild it after you have saved what you need: holdfast replica add %s --replace",
             s->name, cut ? "were cut from the old source" : "the cluster does not hold",
             buf_cstr(&named), s->name, s->name);
     }
@@ -194,6 +195,15 @@ static void rejoin_choose_scope(struct rejoining *j)
     } else if (j->known.status.replaced_by) { /* the cluster may have forgotten so old a change */
         j->scope = change ? compare_scope_after(change) : COMPARE_ALL;
     }
+    /* The leader must not load the source with a full comparison. It marks the server instead,
+     * which is then no candidate until the background verification has covered it. */
+    if (j->scope == COMPARE_ALL && r->options.unattended &&
+        !(j->known.unfinished & UNFINISHED_BUILD) && (change || !j->known.status.replaced_by) &&
+        results_come_automatically(r)) {
+        known_server_suspect(r, j->s->server_id);
+        j->is_filtered = false;
+        j->scope = j->known.status.replaced_by ? compare_scope_after(change) : COMPARE_NOTHING;
+    }
     /* Without a gate, a crash may be older than the cluster's first check of the server. */
     bool may_have_crashed = missing_rows_may_have_crashed(r, j->s) ||
                             (j->known.status.startup != STARTUP_GATE && !r->options.unattended);
@@ -207,7 +217,7 @@ static void rejoin_choose_scope(struct rejoining *j)
         j->differs = run_ok(r);
         run_fail(
             r,
-            "%s may lack rows, so all tables have to be compared. That loads the source, so a person has to start it",
+            "%s may lack rows, so all tables have to be compared. That loads the source, so an operator has to start it",
             j->s->name);
     }
 }
@@ -321,6 +331,10 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     } else {
         rejoin_replicate(&j);
     }
+    struct recording recording = {.r = r, .replica = s, .kind = OPERATOR_FULL};
+    if (j.scope == COMPARE_ALL && !r->options.dry_run) {
+        recording_begin(&recording, false);
+    }
     if (run_ok(r) && !r->options.dry_run) {
         rejoin_prove(&j, keeps_source);
     }
@@ -340,6 +354,9 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         own_id_accept(r, s);
         known_server_compared(r, s->server_id);
     }
+    struct attempt storing = run_attempt(r);
+    recording_finish(&recording);
+    run_recover(r, storing, "the comparison is not recorded as a verification");
     if (j.known.status.replaced_by && s->dialect.needs_semi_sync_in_file &&
         j.known.status.startup != STARTUP_GATE) {
         report_warn(

@@ -25,6 +25,10 @@ static struct server_status known_server_parse_status(struct row_reader *in)
     if (rows_cell(in->rows, in->row, "State")[0]) { /* version 0.2 sends only the flags */
         status.state = (enum server_state)row_state(in, "State", SERVER_STATE_NAMES, SERVER_STATES);
     }
+    if (rows_cell(in->rows, in->row, "Verification")[0]) {
+        status.match = (enum server_match)row_state(in, "Verification", SERVER_MATCH_NAMES,
+                                                    SERVER_MATCHES);
+    }
     return status;
 }
 
@@ -50,6 +54,8 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, "Accepted"));
     snprintf(k->compared, sizeof k->compared, "%s", row_text(&in, "Compared"));
     snprintf(k->uuid, sizeof k->uuid, "%s", row_text(&in, "Uuid"));
+    snprintf(k->differences, sizeof k->differences, "%s", rows_cell(&r->rows, row, "Differences"));
+    k->has_conclusive_pass = value_is_yes(rows_cell(&r->rows, row, "Has_conclusive_pass"));
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }
 
@@ -230,4 +236,21 @@ enum mode known_servers_protected_mode(struct run *r, uint32_t source_id)
     return was_managed && known_server_find(r, source_id).status.startup == STARTUP_GATE
                ? MODE_MANAGED
                : MODE_PROTECTED;
+}
+
+/* Goes by the address, because the server may be gone for good. */
+const struct known_server *known_server_at(struct run *r, const char *address)
+{
+    struct env_addr addr;
+    char name[SERVER_NAME_SIZE] = "";
+    if (!env_addr_parse(address, SERVER_PORT, &addr, NULL)) {
+        env_addr_format(&addr, name, sizeof name);
+    }
+    for (size_t i = 0; name[0] && i < r->n_servers; i++) {
+        if (!strcmp(r->servers[i].address, name)) {
+            return &r->servers[i];
+        }
+    }
+    run_fail(r, "unknown server %s; holdfast server list shows the known ones", address);
+    return NULL;
 }

@@ -17,6 +17,8 @@ struct known_server {
     uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
     uint64_t starts, checked_start;
     char refusal[400], accepted[256], compared[256], uuid[UUID_TEXT_SIZE];
+    char differences[256];    /* the names of a few objects */
+    bool has_conclusive_pass; /* see verification_has_conclusive_pass */
 };
 
 static inline bool known_server_has_gate(const struct known_server *k)
@@ -33,6 +35,8 @@ bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k);
 /* Returns a server of r->servers. If it is not known, only its server_id and its role are set. */
 struct known_server known_server_find(const struct run *r, uint32_t server_id);
+/* Returns the server of r->servers at an address that the operator has typed, or fails. */
+const struct known_server *known_server_at(struct run *r, const char *address);
 /* Returns another server of r->servers that has the server_uuid of `s`, as a copy of its data
  * directory does. NULL: none has. */
 const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s);

@@ -243,33 +243,16 @@ void unmanage_source(struct run *r)
     }
 }
 
-/* Goes by the address, because the server may be gone for good. */
-static const struct known_server *manage_find_known(struct run *r, const char *address)
-{
-    struct env_addr addr;
-    char name[SERVER_NAME_SIZE] = "";
-    if (!env_addr_parse(address, SERVER_PORT, &addr, NULL)) {
-        env_addr_format(&addr, name, sizeof name);
-    }
-    for (size_t i = 0; name[0] && i < r->n_servers; i++) {
-        if (!strcmp(r->servers[i].address, name)) {
-            return &r->servers[i];
-        }
-    }
-    run_fail(r, "unknown server %s; holdfast server list shows the known ones", address);
-    return NULL;
-}
-
 /* Changes only the cluster's records, so it needs no login. `options` NULL: forgets the servers. */
 static void manage_alter_known(struct run *r, struct server_list named,
                                const struct manage_options *options)
 {
     manage_read_cluster(r);
     for (size_t i = 0; i < named.n; i++) { /* all must be known before one is changed */
-        manage_find_known(r, named.addresses[i]);
+        known_server_at(r, named.addresses[i]);
     }
     for (size_t i = 0; i < named.n && run_ok(r); i++) {
-        const struct known_server *k = manage_find_known(r, named.addresses[i]);
+        const struct known_server *k = known_server_at(r, named.addresses[i]);
         if (options) {
             known_server_alter(r, k->server_id, "SET candidate = %d, priority = %lu",
                                k->candidate && !options->no_candidate,

@@ -206,7 +206,7 @@ static void preflight_inspect(struct run *r, struct preflight *p, struct preflig
     }
     preflight_list_failure(r, p, attempt);
     preflight_judge(r, p, e);
-    missing_rows_store(r, &e->inspection.suspects);
+    missing_rows_store(r, e->inspection.suspect);
 }
 
 bool preflight_run(struct run *r, struct preflight *p, struct server_list named)

@@ -8,9 +8,12 @@ struct verify_options {
     struct server_list named;     /* none: all known replicas */
     const char *tables;           /* NULL: everything */
     unsigned long rate, max_rows; /* 0: not given */
+    bool restart;                 /* do not continue an interrupted pass */
 };
 
-/* True: every replica equals the source. A difference does not fail the run. */
+/* True: every replica equals the source. A difference does not fail the run. For the leader
+ * (--unattended) it does one turn of the background verification, and only a failure gives false.
+ */
 bool verify_replicas(struct run *r, const struct verify_options *options);
 
 #endif

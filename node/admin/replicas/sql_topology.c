@@ -9,7 +9,7 @@
 
 static const char COLUMNS[] =
     "Kind #Id Address Role State Version #Node Upstream Known Candidate Replication #Lag_seconds "
-    "Lag_exact #Delay_seconds #Unsent_bytes Error";
+    "Lag_exact #Delay_seconds #Unsent_bytes Error " VERIFICATION_COLUMNS;
 
 #define NO_CONNECTION SIZE_MAX
 
@@ -29,6 +29,7 @@ static const char *unless_empty(const char *text)
 static void end_row(struct table *table)
 {
     TABLE_10(table, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+    TABLE_3(table, NULL, NULL, NULL);
 }
 
 static void put_source(const struct tree *t)
@@ -108,6 +109,7 @@ static void put_replica(const struct tree *t, const struct record_server *s, siz
     table_text(t->table,
                has_row ? table_cell(connections, row, CONNECTION_UNSENT_BYTES, NULL) : NULL);
     table_text(t->table, unless_empty(seen->error));
+    sql_put_verification(t->table, t->control, s->server_id);
 }
 
 /* Prefers a connection that is alive. */

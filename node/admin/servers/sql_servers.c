@@ -13,6 +13,7 @@
 #include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
+#include "raft/state/verifications.h"
 
 #include <inttypes.h>
 #include <stddef.h>
@@ -77,6 +78,11 @@ static void put_server(struct table *table, const struct control *control,
     TABLE_3(table, yes_no(control->config->failover_command[0] && source_change_untold(state)),
             yes_no(s->unfinished & UNFINISHED_DEMOTION || has_written),
             yes_no(servers_is_guarded(state, s)));
+    const struct verification *v = verifications_get(state, s->server_id);
+    LOCAL_BUF(objects, 1024);
+    verification_put_objects(v, SERVER_MATCHES, &objects);
+    sql_put_verification(table, control, s->server_id);
+    TABLE_2(table, buf_cstr(&objects), yes_no(verification_has_conclusive_pass(v)));
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -97,7 +103,8 @@ void sql_show_servers(struct sql_call *call)
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
-        "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded");
+        "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
+        " Differences Has_conclusive_pass");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -106,7 +113,7 @@ void sql_show_servers(struct sql_call *call)
     for (size_t at = 0; !one && (s = servers_next(state, &at));) {
         struct server_status status = servers_status(state, s->server_id);
         if (s->address[0] || status.startup == STARTUP_GATE || status.data == DATA_SUSPECT ||
-            s->unfinished & UNFINISHED_BUILD) {
+            s->unfinished & UNFINISHED_BUILD || status.match == MATCH_DIFFERS) {
             put_server(table, call->control, s);
         }
     }
@@ -239,6 +246,9 @@ static void note_start(const struct state *state, const struct server_change *ch
          * stay in place reports the GTIDs of transactions that it does not contain. */
         e->events |= EVENT(ON_REFUSED) |
                      (s->unfinished & UNFINISHED_BUILD ? 0 : EVENT(ON_SUSPECTED));
+    } else if (change->new_data && s->starts > 1 && s->address[0] &&
+               !(s->unfinished & UNFINISHED_BUILD)) {
+        e->events |= EVENT(ON_SUSPECTED);
     }
 }
 

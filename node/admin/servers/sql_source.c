@@ -231,25 +231,25 @@ struct source_option {
     bool is_path;
 };
 
-#define FIELD(name) \
+#define MEMBER(name) \
     offsetof(struct source_settings, name), sizeof((struct source_settings *)0)->name
 
 static const struct source_option options[] = {
-    {"SOURCE_HOST", option_host, GIVEN_HOST, FIELD(host), false},
-    {"SOURCE_PORT", option_port, GIVEN_PORT, FIELD(port), false},
-    {"SOURCE_USER", NULL, GIVEN_USER, FIELD(user), false},
-    {"SOURCE_PASSWORD", NULL, GIVEN_PASSWORD, FIELD(password), false},
-    {"SOURCE_SSL_CA", NULL, GIVEN_SSL_CA, FIELD(ssl_ca), true},
-    {"SOURCE_SSL_CERT", NULL, GIVEN_SSL_CERT, FIELD(ssl_cert), true},
-    {"SOURCE_SSL_KEY", NULL, GIVEN_SSL_KEY, FIELD(ssl_key), true},
+    {"SOURCE_HOST", option_host, GIVEN_HOST, MEMBER(host), false},
+    {"SOURCE_PORT", option_port, GIVEN_PORT, MEMBER(port), false},
+    {"SOURCE_USER", NULL, GIVEN_USER, MEMBER(user), false},
+    {"SOURCE_PASSWORD", NULL, GIVEN_PASSWORD, MEMBER(password), false},
+    {"SOURCE_SSL_CA", NULL, GIVEN_SSL_CA, MEMBER(ssl_ca), true},
+    {"SOURCE_SSL_CERT", NULL, GIVEN_SSL_CERT, MEMBER(ssl_cert), true},
+    {"SOURCE_SSL_KEY", NULL, GIVEN_SSL_KEY, MEMBER(ssl_key), true},
     {"SOURCE_SSL_VERIFY_SERVER_CERT", option_ssl_verify, 0, 0, 0, false},
-    {"SOURCE_COMPRESSION", option_compression, GIVEN_COMPRESSION, FIELD(compression), false},
-    {"SOURCE_COMPRESSION_ALGORITHMS", option_compression, GIVEN_COMPRESSION, FIELD(compression),
+    {"SOURCE_COMPRESSION", option_compression, GIVEN_COMPRESSION, MEMBER(compression), false},
+    {"SOURCE_COMPRESSION_ALGORITHMS", option_compression, GIVEN_COMPRESSION, MEMBER(compression),
      false},
     {"SOURCE_SSL", option_ssl, 0, 0, 0, false},
-    {"SOURCE_SSL_MODE", option_ssl_mode, GIVEN_SSL_MODE, FIELD(ssl_mode), false},
-    {"GET_SOURCE_PUBLIC_KEY", option_public_key, GIVEN_PUBLIC_KEY, FIELD(public_key), false},
-    {"SOURCE_START", option_start, GIVEN_START, FIELD(start), false},
+    {"SOURCE_SSL_MODE", option_ssl_mode, GIVEN_SSL_MODE, MEMBER(ssl_mode), false},
+    {"GET_SOURCE_PUBLIC_KEY", option_public_key, GIVEN_PUBLIC_KEY, MEMBER(public_key), false},
+    {"SOURCE_START", option_start, GIVEN_START, MEMBER(start), false},
     {"SOURCE_AUTO_POSITION", option_ignored, 0, 0, 0, false},
     {"SOURCE_USE_GTID", option_ignored, 0, 0, 0, false},
 };

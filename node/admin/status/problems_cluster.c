@@ -345,13 +345,22 @@ static void add_server_for_operator(const struct record_server *s, enum server_s
             "holdfast replica rejoin %s --db-user USER", s->address);
         return;
     }
-    problem_advise(
-        problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s", s->address,
-                    s->refusal),
-        state == STATE_BLOCKED
-            ? "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, and rebuild it"
-            : "Remove the cause, and run holdfast replica rejoin. Or rebuild the server",
-        "holdfast replica add %s --replace --db-user USER", s->address);
+    struct problem *p = problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s",
+                                    s->address, s->refusal);
+    if (s->unfinished & UNFINISHED_BUILD) {
+        problem_advise(p, "Finish its rebuild", "holdfast replica add %s --db-user USER",
+                       s->address);
+    } else if (state == STATE_BLOCKED) {
+        problem_advise(
+            p,
+            "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, save what only it has, and rebuild it",
+            "holdfast replica add %s --replace --db-user USER", s->address);
+    } else {
+        problem_advise(
+            p,
+            "It may have correct data that the source lacks, so rebuild it (replica add --replace) only when you know. To see the details, or to try again",
+            "holdfast replica rejoin %s --db-user USER", s->address);
+    }
 }
 
 /* A promoted replica often has read_only in its configuration file, which applies again after a
@@ -524,4 +533,5 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_server_problems(state, list);
     find_read_only_source(control, &link, list);
     problems_find_of_replicas(control, list);
+    verifier_find_problems(control, list);
 }

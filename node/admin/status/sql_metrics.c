@@ -9,6 +9,7 @@
 #include "node/source/source.h"
 
 #include "build.h"
+#include "raft/state/verifications.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -257,6 +258,16 @@ static void put_replica_lag_seconds(struct metric_rows *r)
 static void put_replica_delay_seconds(struct metric_rows *r)
 {
     put_sightings(r, true);
+}
+
+static void put_replica_verified_timestamp_seconds(struct metric_rows *r)
+{
+    const struct state *state = cluster_state(r->control->cluster);
+    const struct record_server *s;
+    for (size_t at = 0; (s = roster_next_replica(r->control, &at));) {
+        begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)s->server_id);
+        table_number(r->table, verification_time(verifications_get(state, s->server_id)));
+    }
 }
 
 /* The limits of the buckets are 128 ns times powers of two: from 66 microseconds to 17 seconds. */

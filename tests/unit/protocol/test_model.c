@@ -16,6 +16,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/check.h"
 #include "protocol/policy/decisions.h"
+#include "protocol/policy/verification.h"
 #include "raft/state/source_change.h"
 #include "tests/unit/unit.h"
 
@@ -28,11 +29,13 @@ static struct scenario {
     enum mode mode;
     unsigned gates; /* a bit for each server; the first is the source */
     bool has_account, has_timeout, is_async;
+    bool has_drift; /* replicas come to differ without a visible cause */
 } scenario;
 
 union server {
     struct {
         unsigned state : 4, data : 2, gate : 1, replaced : 1; /* the cluster's record */
+        unsigned mismatch : 1;                                /* a pass has recorded a difference */
         unsigned running : 1, crashed : 1, writable : 1, semi_sync : 1;
         unsigned own : 1;     /* it has been a source, and has not replicated since */
         unsigned tail : 1;    /* its binlog has a transaction that waits for an ACK */
@@ -104,7 +107,7 @@ static void reach(struct world w, enum action_kind kind, const char *action)
                 w.db[i] = smaller;
             }
         }
-        hash = (hash << 18) + w.db[i].bits;
+        hash = (hash << 19) + w.db[i].bits;
     }
     uint64_t slot = (hash ^ hash >> 29) * UINT64_C(0x9e3779b97f4a7c15) >> 41;
     while (search.slots[slot] &&
@@ -130,7 +133,7 @@ static void reach(struct world w, enum action_kind kind, const char *action)
 static struct server_status status_of(const union server *s)
 {
     return (struct server_status){s->state, s->data, s->gate ? STARTUP_GATE : STARTUP_PLAIN,
-                                  s->replaced};
+                                  s->replaced, s->mismatch ? MATCH_DIFFERS : MATCH_UNVERIFIED};
 }
 
 static void tell(union server *s, enum server_event event)
@@ -260,6 +263,11 @@ static void explore_server(struct world w, int i)
         s->errant |= !s->semi_sync;
         reach(next, FAULT, "a commit gets no ACK yet");
     } else if (s->state == STATE_REPLICA) {
+        if (scenario.has_drift) {
+            w.db[i].differs = w.db[i].mismatch = true;
+            reach(w, FAULT, "a pass finds an unlogged write");
+            return;
+        }
         s->differs = true;
         tell(s, ON_SUSPECTED);
         reach(next, FAULT, "a replica skips a row");
@@ -277,7 +285,8 @@ static void begin_change(struct world w, int i, enum source_change_kind kind)
     enum fitness fitness =
         decide_promotion(&(struct policy){.mode = scenario.mode}, status_of(new), &failed).fitness;
     if (fitness == FIT_WITH_LOSS && kind == SOURCE_CHANGE_FAILOVER) {
-        new->differs = false; /* --accept-data-loss: its rows count as the right ones */
+        new->differs = new->mismatch =
+            false; /* --accept-data-loss: its rows count as the right ones */
     } else if (fitness < promotion_needs(kind)) {
         return;
     }
@@ -348,12 +357,16 @@ static void rejoin(struct world w, int i, bool compares_all)
 {
     union server *s = &w.db[i];
     require(!s->tail, "semi-sync is never switched off under a waiting commit");
-    if (s->errant || s->differs || (s->data == DATA_SUSPECT && !compares_all)) {
+    bool defers = !compares_all && verification_is_automatic(scenario.mode, true, 1) &&
+                  (s->data == DATA_SUSPECT || s->mismatch);
+    if (s->errant || (!defers && (s->differs || (s->data == DATA_SUSPECT && !compares_all)))) {
         tell(s, ON_REFUSED);
     } else {
         s->writable = s->semi_sync = s->own = s->shunned = false;
         tell(s, ON_CHECKED);
-        tell(s, ON_COMPARED);
+        if (!defers) {
+            tell(s, ON_COMPARED);
+        }
         tell(s, ON_REJOINED);
     }
     reach(w, NORMAL, "a rejoin");
@@ -410,7 +423,17 @@ static void explore_rejoins(struct world w, int i)
     if (by == REJOIN_BY_LEADER && s->running) {
         rejoin(w, i, false);
     }
-    if (by != REJOIN_BY_OPERATOR && !(s->state == STATE_REPLICA && s->data == DATA_SUSPECT)) {
+    bool is_in_doubt = s->state == STATE_REPLICA && (s->data == DATA_SUSPECT || s->mismatch);
+    if (is_in_doubt && !s->differs && verification_is_automatic(scenario.mode, true, 1)) {
+        struct verify_facts facts = {.status = status_of(s), .is_candidate = true};
+        static const struct verification invalidated;
+        if (s->running && decide_verification(&invalidated, &facts) == VERIFY_SUSPECT) {
+            tell(s, ON_COMPARED);
+            reach(w, NORMAL, "the leader verifies a server");
+        }
+        return;
+    }
+    if (by != REJOIN_BY_OPERATOR && !is_in_doubt) {
         return;
     }
     if (s->running && s->tail) {
@@ -421,6 +444,7 @@ static void explore_rejoins(struct world w, int i)
     if (s->state == STATE_BLOCKED || s->state == STATE_REFUSED) {
         tell(s, ON_REFUSED);
         s->tail = s->errant = s->differs = s->crashed = s->writable = s->semi_sync = s->own = false;
+        s->mismatch = false;
         s->running = true;
         reach(w, NORMAL, "the operator rebuilds a server");
     }
@@ -535,6 +559,12 @@ static void managed_mode(void)
     explore_all((struct scenario){MODE_MANAGED, .gates = 7, .has_account = true}, NO(DETACHED));
 }
 
+static void replicas_drift(void)
+{
+    explore_all((struct scenario){MODE_MANAGED, .gates = 7, .has_account = true, .has_drift = true},
+                NO(DETACHED));
+}
+
 static void a_managed_source_has_no_gate(void)
 {
     explore_all((struct scenario){MODE_MANAGED, .gates = 6, .has_account = true}, 0);
@@ -564,6 +594,7 @@ static void protected_with_remaining_gates(void)
     explore_all((struct scenario){MODE_PROTECTED, .gates = 3, .has_account = true}, NO(DEMOTED));
 }
 
-UNIT_MAIN("model", UNIT_TEST(managed_mode), UNIT_TEST(a_managed_source_has_no_gate),
-          UNIT_TEST(a_managed_source_has_a_timeout), UNIT_TEST(a_managed_source_does_not_wait),
-          UNIT_TEST(protected_mode), UNIT_TEST(protected_with_remaining_gates))
+UNIT_MAIN("model", UNIT_TEST(managed_mode), UNIT_TEST(replicas_drift),
+          UNIT_TEST(a_managed_source_has_no_gate), UNIT_TEST(a_managed_source_has_a_timeout),
+          UNIT_TEST(a_managed_source_does_not_wait), UNIT_TEST(protected_mode),
+          UNIT_TEST(protected_with_remaining_gates))

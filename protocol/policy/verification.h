@@ -1,0 +1,131 @@
+/* verification.h: the stored results of comparing a replica with the source, and the rules by
+ * which they change. All functions are pure. Times are in seconds since 1970.
+ *
+ * A pass records the differences that it finds. When it finishes without a gap, it removes those in
+ * its scope that nobody has seen since it began. Passes may overlap, so a logical clock orders
+ * them. */
+#ifndef HOLDFAST_PROTOCOL_POLICY_VERIFICATION_H
+#define HOLDFAST_PROTOCOL_POLICY_VERIFICATION_H
+
+#include "protocol/base/fields.h"
+#include "protocol/policy/policy.h"
+#include "protocol/policy/server_state.h"
+
+enum {
+    VERIFY_PLACE_SIZE = 1024,
+    VERIFY_OBJECTS_MAX = 16,
+    VERIFY_COUNT_MAX = 1000 /* differing rows that are counted for one table */
+};
+
+/* These stand for the objects that do not fit into the list. */
+#define OTHER_TABLES "further tables"
+#define OTHER_DEFINITIONS "further definitions"
+
+/* One pass of each kind may be under way. A partial pass covers only some tables. */
+enum pass_kind { LEADER_FULL, LEADER_PARTIAL, OPERATOR_FULL, OPERATOR_PARTIAL, PASS_KINDS };
+
+/* The server that is known to be wrong. */
+enum blame { BLAME_SOURCE, BLAME_UNKNOWN, BLAME_REPLICA };
+
+struct tally {
+    uint16_t count;      /* of mismatches */
+    uint8_t blame;       /* enum blame */
+    bool needs_operator; /* the leader's account cannot see one of them */
+};
+
+struct differing_object {
+    char name[160]; /* contains no values of rows */
+    bool is_table;  /* its rows differ; false: a definition */
+    bool is_waived; /* until the count rises */
+    struct tally known;
+    struct tally found[PASS_KINDS]; /* by each pass under way, before its place */
+    uint64_t seen;                  /* the clock when a pass last found a mismatch */
+};
+
+struct differing_objects {
+    struct differing_object all[VERIFY_OBJECTS_MAX];
+    uint8_t n;
+};
+
+struct stored_pass {
+    uint64_t number; /* the clock when it began; 0: it is not under way */
+    uint64_t owner;  /* a random id of the process that last ran it; 0: it was invalidated */
+    uint32_t scope;  /* a checksum of its list of tables */
+    uint64_t began_at, server_started_at;
+    bool is_conclusive; /* it is full, and the replica was not seen to skip changes meanwhile */
+    uint8_t percent;
+    char place[VERIFY_PLACE_SIZE]; /* contains a key of a row: only for administrators */
+    char gap[200];                 /* the first thing that it could not compare; "": none */
+};
+
+struct verification {
+    uint32_t server_id;
+    uint64_t clock; /* rises with each change */
+    uint64_t
+        covered_at; /* the start of the last conclusive pass that had no gap; 0: none is valid */
+    uint64_t finished_at; /* the end of the last full pass; 0: one is due */
+    uint64_t recheck_at;  /* when the differences are compared again; 0: at once, also if waived */
+    char gap[200];        /* of the last full pass */
+    struct stored_pass passes[PASS_KINDS];
+    struct differing_objects objects;
+};
+
+enum { VERIFICATION_FIELDS = 7 + 9 * PASS_KINDS + (7 + 3 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
+extern const struct field verification_fields[VERIFICATION_FIELDS];
+/* The form in which nodes and commands exchange the record. False: the text is invalid. */
+void verification_put_hex(const struct verification *v, struct buf *out);
+bool verification_read_hex(const char *text, struct verification *v);
+
+enum server_match verification_match(const struct verification *v);
+enum server_match differing_match(const struct differing_object *o);
+/* When did the last pass begin that found the replica fit? 0: never, or it differs now. */
+uint64_t verification_time(const struct verification *v);
+/* Is there a conclusive pass, finished or not, that a new doubt would have to invalidate? */
+bool verification_has_conclusive_pass(const struct verification *v);
+/* Could the replica have the only correct version of something? */
+bool verification_may_be_right(const struct verification *v);
+/* Appends the names of a few objects with this result; SERVER_MATCHES: with any. */
+void verification_put_objects(const struct verification *v, enum server_match match,
+                              struct buf *out);
+
+/* ---- passes; the caller advances the clock first ---- */
+
+/* Adds mismatches to `known` in a list that a pass collects. */
+void differing_add(struct differing_objects *list, const char *name, bool is_table,
+                   struct tally more);
+void verification_begin(struct verification *v, enum pass_kind kind,
+                        const struct stored_pass *pass);
+/* `will_repeat`: they are beyond the place, so a pass that continues finds them again. */
+void verification_note(struct verification *v, enum pass_kind kind,
+                       const struct differing_objects *found, bool will_repeat);
+/* `in_scope` has a bit for each element of v->objects that the pass has compared. */
+void verification_finish(struct verification *v, enum pass_kind kind, uint32_t in_scope,
+                         uint64_t now);
+
+/* ---- other events ---- */
+
+/* The replica's data is in doubt: no earlier pass counts. Its differences stay. */
+void verification_invalidate(struct verification *v);
+/* Restates the results of `v` for a new source. `promoted` has that server's results. */
+void verification_rebase_replica(struct verification *v, const struct verification *promoted);
+/* The same for the old source. Call it for each replica before that one is rebased. */
+void verification_rebase_old_source(struct verification *old, const struct verification *replica,
+                                    bool is_promoted);
+
+/* ---- what does the leader verify next? ---- */
+
+/* The most urgent is last. */
+enum verify_need { VERIFY_NOTHING, VERIFY_AGAIN, VERIFY_FIRST, VERIFY_DIFFERENCES, VERIFY_SUSPECT };
+
+struct verify_facts {
+    struct server_status status;
+    bool is_candidate;
+    uint64_t now, interval;
+};
+
+enum verify_need decide_verification(const struct verification *v,
+                                     const struct verify_facts *facts);
+/* Does the leader verify the replicas in the background? */
+bool verification_is_automatic(enum mode mode, bool is_upgraded, uint64_t rate);
+
+#endif

@@ -1,0 +1,169 @@
+/* test_verification.c: the rules for a replica's stored results, and what follows for a promotion.
+ */
+#include "protocol/policy/decisions.h"
+#include "protocol/policy/verification.h"
+#include "tests/unit/unit.h"
+
+#include <stdio.h>
+
+static void begin(struct verification *v, enum pass_kind kind)
+{
+    v->clock++;
+    verification_begin(
+        v, kind,
+        &(struct stored_pass){.owner = 1, .began_at = 100, .is_conclusive = kind == LEADER_FULL});
+}
+
+static void note(struct verification *v, enum pass_kind kind, const char *table, uint16_t rows,
+                 enum blame blame)
+{
+    struct differing_objects found = {.n = 0};
+    differing_add(&found, table, true, (struct tally){rows, (uint8_t)blame, false});
+    v->clock++;
+    verification_note(v, kind, &found, false);
+}
+
+static enum server_match finish(struct verification *v, enum pass_kind kind)
+{
+    verification_finish(v, kind, ~0u, 200);
+    return verification_match(v);
+}
+
+static enum server_match full_pass(struct verification *v, const char *table, uint16_t rows,
+                                   enum blame blame)
+{
+    begin(v, LEADER_FULL);
+    note(v, LEADER_FULL, table, rows, blame);
+    return finish(v, LEADER_FULL);
+}
+
+static void a_partial_pass_completes_a_full_one(void)
+{
+    struct verification v = {0};
+    UNIT_UINT(full_pass(&v, "a", 1, BLAME_UNKNOWN), MATCH_DIFFERS);
+    UNIT_UINT(verification_time(&v), 0);
+    begin(&v, OPERATOR_PARTIAL);
+    verification_finish(&v, OPERATOR_PARTIAL, 0, 200); /* another table */
+    UNIT_UINT(verification_match(&v), MATCH_DIFFERS);
+    begin(&v, OPERATOR_PARTIAL);
+    UNIT_UINT(finish(&v, OPERATOR_PARTIAL), MATCH_VERIFIED);
+    verification_invalidate(&v);
+    begin(&v, OPERATOR_PARTIAL);
+    UNIT_UINT(finish(&v, OPERATOR_PARTIAL), MATCH_UNVERIFIED);
+}
+
+static void neither_a_gap_nor_an_older_pass_clears_a_difference(void)
+{
+    struct verification v = {0};
+    begin(&v, LEADER_FULL);
+    begin(&v, OPERATOR_PARTIAL);
+    note(&v, OPERATOR_PARTIAL, "a", 1, BLAME_UNKNOWN);
+    UNIT_UINT(finish(&v, LEADER_FULL), MATCH_DIFFERS);
+    verification_invalidate(&v);
+    begin(&v, LEADER_FULL);
+    v.passes[LEADER_FULL].gap[0] = 'a';
+    UNIT_UINT(finish(&v, LEADER_FULL), MATCH_DIFFERS);
+    UNIT_UINT(v.covered_at, 0);
+    v.objects.all[0].known.needs_operator = true;
+    begin(&v, LEADER_FULL);
+    UNIT_UINT(finish(&v, LEADER_FULL), MATCH_DIFFERS);
+}
+
+static void a_waiver_covers_only_what_was_known(void)
+{
+    struct verification v = {0};
+    full_pass(&v, "a", 2, BLAME_REPLICA);
+    v.objects.all[0].is_waived = true;
+    UNIT_UINT(full_pass(&v, "a", 2, BLAME_REPLICA), MATCH_WAIVED);
+    struct verification other = v;
+    UNIT_UINT(full_pass(&other, "b", 1, BLAME_REPLICA), MATCH_DIFFERS);
+    UNIT_UINT(full_pass(&v, "a", 3, BLAME_REPLICA), MATCH_DIFFERS);
+}
+
+static void blame_needs_evidence_for_every_row(void)
+{
+    struct verification v = {0};
+    UNIT_UINT(full_pass(&v, "a", 1, BLAME_SOURCE), MATCH_SOURCE_ODD);
+    UNIT_UINT(full_pass(&v, "a", 1, BLAME_UNKNOWN), MATCH_SOURCE_ODD); /* the witness is down */
+    for (int i = 0; i < 2; i++) {
+        begin(&v, LEADER_FULL);
+        note(&v, LEADER_FULL, "a", 1, BLAME_SOURCE);
+        note(&v, LEADER_FULL, "a", 1, BLAME_REPLICA);
+        UNIT_UINT(finish(&v, LEADER_FULL), MATCH_DIFFERS);
+        UNIT_UINT(verification_may_be_right(&v), true);
+    }
+}
+
+static void many_differences_fit_into_the_record(void)
+{
+    struct verification v = {0}, read;
+    LOCAL_BUF(hex, 1 << 16);
+    begin(&v, LEADER_FULL);
+    for (int i = 0; i < 100; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "t%d", i);
+        note(&v, LEADER_FULL, name, 1, i < 99 ? BLAME_SOURCE : BLAME_REPLICA);
+    }
+    verification_put_hex(&v, &hex);
+    UNIT_UINT(verification_read_hex(buf_cstr(&hex), &read), true);
+    UNIT_UINT(finish(&read, LEADER_FULL), MATCH_DIFFERS);
+    UNIT_STR(read.objects.all[read.objects.n - 1].name, OTHER_TABLES);
+    UNIT_UINT(verification_read_hex("0700", &read), false);
+}
+
+static void a_source_change_turns_a_difference_around(void)
+{
+    static const enum server_match old_source[] = {MATCH_DIFFERS, MATCH_WAIVED, MATCH_SOURCE_ODD},
+                                   other_replica[] = {MATCH_UNVERIFIED, MATCH_WAIVED,
+                                                      MATCH_SOURCE_ODD};
+    for (enum blame blame = BLAME_SOURCE; blame <= BLAME_REPLICA; blame++) {
+        struct verification promoted = {0}, old = {0}, other = {.covered_at = 1};
+        full_pass(&promoted, "a", 1, blame);
+        verification_rebase_old_source(&old, &promoted, true);
+        verification_rebase_replica(&other, &promoted);
+        UNIT_UINT(verification_match(&old), old_source[blame]);
+        UNIT_UINT(verification_may_be_right(&old), blame != BLAME_SOURCE);
+        UNIT_UINT(verification_match(&other), other_replica[blame]);
+    }
+}
+
+static void only_an_unexcused_difference_prevents_a_promotion(void)
+{
+    for (enum server_match match = 0; match < SERVER_MATCHES; match++) {
+        struct promotion p =
+            decide_promotion(&(struct policy){.mode = MODE_MANAGED},
+                             (struct server_status){.startup = STARTUP_GATE, .match = match},
+                             &(struct check_set){0});
+        UNIT_UINT(p.fitness, match == MATCH_DIFFERS ? FIT_WITH_LOSS : FIT_NOW);
+        UNIT_UINT(p.may_differ, match >= MATCH_WAIVED);
+        UNIT_UINT(p.is_verified, match == MATCH_VERIFIED || match == MATCH_SOURCE_ODD);
+    }
+}
+
+static void the_leader_rests_between_passes(void)
+{
+    struct verification v = {0};
+    struct verify_facts f = {.is_candidate = true, .now = 201, .interval = 600};
+    UNIT_UINT(decide_verification(&v, &f), VERIFY_FIRST);
+    f.status.data = DATA_SUSPECT;
+    UNIT_UINT(decide_verification(&v, &f), VERIFY_SUSPECT);
+    full_pass(&v, "a", 1, BLAME_UNKNOWN);
+    UNIT_UINT(decide_verification(&v, &f), VERIFY_NOTHING);
+    f.now = 300;
+    UNIT_UINT(decide_verification(&v, &f), VERIFY_DIFFERENCES);
+    v.objects.all[0].is_waived = true;
+    UNIT_UINT(decide_verification(&v, &f), VERIFY_NOTHING);
+    f.now = 800;
+    UNIT_UINT(decide_verification(&v, &f), VERIFY_AGAIN);
+    f.is_candidate = false;
+    UNIT_UINT(decide_verification(&v, &f), VERIFY_NOTHING);
+}
+
+UNIT_MAIN("verification", UNIT_TEST(a_partial_pass_completes_a_full_one),
+          UNIT_TEST(neither_a_gap_nor_an_older_pass_clears_a_difference),
+          UNIT_TEST(a_waiver_covers_only_what_was_known),
+          UNIT_TEST(blame_needs_evidence_for_every_row),
+          UNIT_TEST(many_differences_fit_into_the_record),
+          UNIT_TEST(a_source_change_turns_a_difference_around),
+          UNIT_TEST(only_an_unexcused_difference_prevents_a_promotion),
+          UNIT_TEST(the_leader_rests_between_passes))
