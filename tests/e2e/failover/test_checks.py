@@ -98,7 +98,7 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
         topology.refused(f"its {name} is", "switchover", heir, "--yes")
         heir.sql(f"SET GLOBAL {name} = DEFAULT")
 
-    topology.refused("may lack changes.*replica rejoin", "switchover", heir, "--yes")
+    topology.refused("may lack changes.*holdfast verify", "switchover", heir, "--yes")
     topology.ops("rejoin", heir)
 
     topology.third.sql(f"SET GLOBAL {word}_type_conversions = 'ALL_NON_LOSSY'")
@@ -123,8 +123,8 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
     leaf.replicate_from(middle, tls=False)
     wait_until(leaf.replicates)
     protected.cluster.holdfast("replica", "remove", middle.address)
-    protected.refused("cannot be checked for filters", "set", "--candidate", leaf)  # no login at an unknown server
-    protected.ops("set", "--candidate", middle, leaf)
+    protected.refused("neither a node nor the source|may lack changes", "set", "--candidate", leaf)
+    protected.ops("set", "--candidate", middle)
 
     set_filter("hf_load.commits")
     insert(source, 1)
@@ -512,11 +512,9 @@ def test_a_replica_that_lacks_an_event_is_named_before_a_source_change_stops_it(
 
 
 @flavours(full=MARIADB)
-def test_a_replica_below_a_replica_that_logs_no_updates_is_no_candidate(protected):
+def test_a_replica_below_another_replica_is_no_candidate(protected):
     _, middle, leaf = protected.servers
     middle.catch_up(protected.source)
-    middle.stop()
-    middle.start("--log-slave-updates=0")
     leaf.replicate_from(middle, tls=False)
     wait_until(lambda: "filtered" in protected.conditions(leaf))
 

@@ -206,6 +206,19 @@ def check_undo(contract, source):
     assert report["conflicts"][0]["time"] and report["committed"]
 
 
+def check_verify(contract, topology):
+    source, _, third = topology.servers
+    source.sql("CREATE DATABASE drift; CREATE TABLE drift.t (id INT PRIMARY KEY); CREATE TABLE drift.m (id INT) ENGINE=MEMORY")
+    third.catch_up(source)
+    third.locally("INSERT INTO drift.t VALUES (1)")
+    words = third, "--table", "drift.*", "--rate", "100"
+    contract.check_as("verify", "verify", *words, "--db-user", "ops", status=1)
+    assert contract.check("replica waive", third, "--dry-run")["waived"] == ["`drift`.`t`"]
+    third.locally("DELETE FROM drift.t")
+    assert contract.ops("verify", *words)["equal"]
+    source.sql("DROP DATABASE drift")
+
+
 def check_source_changes(contract, topology):
     source, heir, third = topology.servers
     assert contract.ops("source account")["account"].startswith("holdfast_failover_")
@@ -298,6 +311,7 @@ def test_every_command_prints_what_the_page_promises(world, topology):
     check_archive(contract, world)
     check_undo(contract, topology.source)
     check_restore(contract, world)
+    check_verify(contract, topology)
     source = check_source_changes(contract, topology)
     check_alarms_and_the_end(contract, topology, source)
     check_members(contract, world, topology.cluster)

@@ -456,7 +456,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     assert candidate.address in outputs.expect("server_condition")["text"]
     outputs.expect_consequence("failover_not_possible", "server_condition", "a failover is not possible")
     cluster.refused("Rebuild it", "replica", "rejoin", candidate.address, "--db-user", "ops")
-    outputs.expect("server_refused", command=f"holdfast replica add {candidate.address} --replace")
+    outputs.expect("server_refused", command=f"holdfast replica rejoin {candidate.address}")
     cluster.holdfast("replica", "remove", candidate.address)
     outputs.expect("failover_not_possible", command="holdfast ")
 
@@ -473,6 +473,31 @@ def test_a_privileged_account_that_writes_on_a_replica(world, outputs):
     alarm = outputs.expect("local_write", candidate.address, f"holdfast check {candidate.address}")
     cluster.holdfast("alarm", "ack", alarm["alarm"])
     outputs.expect_end("local_write")
+
+
+@flavours(full=MARIADB)
+@raises("replica_differs", "source_differs", "verification_stalled")
+def test_servers_that_differ_or_cannot_be_compared(world, outputs):
+    cluster = outputs.new_cluster()
+    candidate = manage(world, cluster)
+    source = next(server for server in world.servers if server is not candidate)
+    cluster.holdfast("setting", "set", "verify_rate=0")
+    source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY); INSERT INTO orders VALUES (1);"
+               "CREATE TABLE large ENGINE=MyISAM SELECT seq FROM seq_1_to_200000")
+    candidate.catch_up(source)
+    cluster.holdfast("setting", "set", "verify_interval=1")
+    cluster.holdfast("setting", "set", "verify_rate=50")
+    assert "large" in outputs.expect("verification_stalled", candidate.address, "holdfast verify")["text"]
+    source.sql("DROP TABLE shop.large")
+    outputs.expect_end("verification_stalled")
+
+    source.sql("SET sql_log_bin = 0; INSERT INTO shop.orders VALUES (2)")
+    assert "keep both" in outputs.expect("replica_differs", candidate.address, "holdfast verify")["action"]
+    witness = world.replica(cluster[1], "witness")
+    witness.catch_up(source)
+    cluster.holdfast("replica", "rejoin", witness.address, "--db-user", "ops")
+    outputs.expect("source_differs", "source", "holdfast verify")
+    outputs.expect_end("replica_differs")
 
 
 @flavours(full=MARIADB)

@@ -1,0 +1,242 @@
+"""What the cluster stores of a comparison, how the leader repeats it, and what follows for a promotion."""
+import re
+import signal
+import subprocess
+
+from harness import BOTH, MARIADB, MYSQL, flavours, holds_for, wait_for, wait_until
+from harness.pages import Reader, printed
+
+
+def create_shop(topology, doublings=0):
+    topology.source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY, total INT);"
+                        "CREATE TABLE cache LIKE orders; INSERT INTO orders VALUES (1, 499), (2, 499);"
+                        "INSERT INTO cache SELECT * FROM orders")
+    for n in range(doublings):
+        topology.source.sql(f"INSERT INTO shop.orders SELECT id + {2 << n}, total FROM shop.orders")
+    for replica in topology.heir, topology.third:
+        replica.catch_up(topology.source)
+
+
+def drift(server, table="orders", row=1, total=987654):
+    change = f"UPDATE shop.{table} SET total = {total} WHERE id = {row}"
+    server.locally(change) if server.read_only else server.sql(f"SET sql_log_bin = 0; {change}")
+
+
+def verify(topology, server, *words):
+    return topology.cluster.holdfast("verify", server.address, "--rate", "100", "--db-user", "ops", *words, check=False)
+
+
+def listed(topology, server, field="verification"):
+    return next(row[field] for row in topology.cluster.json("server", "list") if row["address"] == server.address)
+
+
+def wait_listed(topology, server, value, field="verification"):
+    wait_for(lambda: listed(topology, server, field), value, 90)
+
+
+def verified_at(topology, server):
+    metrics = topology.cluster.leader().get("/metrics").text
+    return int(re.search(rf'replica_verified_timestamp_seconds{{replica="{server.port}"}} (\d+)', metrics)[1])
+
+
+def verify_continuously(topology):
+    topology.set("verify_rate=100")
+    topology.set("verify_interval=1")
+
+
+def set_skipping(server, is_on):
+    server.sql(f"SET GLOBAL {'slave' if server.has_old_words else 'replica'}_exec_mode = {'IDEMPOTENT' if is_on else 'STRICT'}")
+
+
+def start_held_pass(topology, server):
+    """The pass stores its place after `cache`, which differs. It then hangs in `orders` until its output is read."""
+    drift(server, "cache")
+    server.locally("UPDATE shop.orders SET total = 0")
+    process = topology.world.start(*topology.cluster.any().command(
+        "verify", server.address, "--rate", "100", "--max-rows", "9999", "--restart", "--db-user", "ops"),
+        log=subprocess.PIPE)
+    wait_listed(topology, server, "differs")
+    return process
+
+
+def let_finish(process):
+    return "".join(process.popen.communicate())
+
+
+@flavours(default=MARIADB, full=MYSQL)
+def test_a_drifted_candidate_is_found_and_not_promoted(topology):
+    old, drifted, good = topology.servers
+    create_shop(topology)
+    topology.ops("set", drifted, "--priority", "10")
+    topology.enable_failover()
+    drift(drifted)
+    verify_continuously(topology)
+    wait_listed(topology, drifted, "differs")
+    wait_listed(topology, good, "verified")
+    status = topology.cluster.holdfast("status").out
+    assert re.search(rf"{good.address} .* \d+ s ago", status) and "`shop`.`orders`" in status and "987654" not in status
+    assert verified_at(topology, good) > verified_at(topology, drifted) == 0
+    topology.refused(r"differs from the source.*\[differs\]", "switchover", drifted)
+
+    topology.load()
+    old.kill()
+    topology.wait_failover()
+    assert topology.source is good
+    drift(drifted, total=499)
+    wait_listed(topology, drifted, "verified")
+
+
+@flavours(full=BOTH)
+def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
+    old, drifted, good = topology.servers
+    topology.set("verify_rate=0")
+    create_shop(topology)
+    drift(drifted)
+    topology.wait_rewindable()
+    old.kill()
+    topology.promote(drifted)
+    topology.bring_back(old)
+    assert listed(topology, old) == "unverified"
+    topology.ops("switchover", old, "--dry-run")  # it is a candidate at once
+
+    verify_continuously(topology)
+    for server in old, good:
+        wait_listed(topology, server, "source_differs")
+    status = topology.cluster.holdfast("status").out
+    assert "the source differs" in status and "--replace" not in status
+    old.use_dump_programs()
+    topology.cluster.refused("only correct copy", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
+
+    topology.set("verify_rate=0")
+    topology.switch(old)
+    assert (listed(topology, drifted), listed(topology, good)) == ("differs", "verified")
+    wait_for(lambda: drifted.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog%'"), 0)
+    rebuild = topology.world.background(topology.cluster.holdfast, "replica", "add", drifted.address, "--replace",
+                                        "--yes", "--db-user", "ops")
+    if not drifted.is_mariadb:  # CLONE shuts it down
+        wait_until(lambda: not drifted.process.running, 100)
+        drifted.start()
+    rebuild.result(120)
+    assert listed(topology, drifted) == "verified"
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_the_guide_and_the_limits_of_a_waiver(topology):
+    source, heir, third = topology.servers
+    reader = Reader(topology.cluster[1], {"db2": heir})
+    reader.follow(printed("verify.md", "## In the background"))
+    topology.set("verify_rate=0")
+    create_shop(topology)
+    reader.follow(printed("verify.md", "# Verifying replicas"))
+
+    drift(heir)
+    heir.locally("CREATE USER intruder")
+    assert verify(topology, heir).status == 1
+    drift(heir, total=499)
+    assert verify(topology, heir, "--table", "shop.cache").status == 0
+    assert "intruder" in listed(topology, heir, "differences")
+    heir.locally("DROP USER intruder")
+    verify(topology, heir, "--table", "shop.cache")
+    assert listed(topology, heir, "differences") == "`shop`.`orders`"
+    assert "no table matches" in verify(topology, heir, "--table", "shop.odrers").text
+    reader.follow(printed("verify.md", "## Repair a difference"))
+    assert listed(topology, heir) == "verified"
+
+    for row in 1, 2:
+        drift(heir, "cache", row)
+        verify(topology, heir)
+        topology.refused(r"\[differs\]", "switchover", heir)
+        topology.cluster.refused("accept-data-loss", "replica", "waive", heir.address)
+        reader.follow(printed("verify.md", "## Accept a difference"))
+        assert verify(topology, heir).status == 1 and listed(topology, heir) == "waived"
+    topology.cluster.refused("differs from the source in", "replica", "add", third.address, "--replace",
+                             "--from", heir.address, "--db-user", "ops")
+
+    topology.switch(heir)  # now all others differ, and remain candidates
+    verify(topology, third)
+    topology.switch(third)
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_a_verified_candidate_is_preferred(protected):
+    source, heir, third = protected.servers
+    protected.ops("set", heir, "--priority", "10")
+    result = protected.cluster.json("verify", "127.0.0.1:1", third.address, "--db-user", "ops", check=False)
+    assert [server["complete"] for server in result["servers"]] == [False, True] and not result["equal"]
+    source.kill()
+    protected.promote()
+    assert protected.source is third
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_a_suspect_candidate_returns_when_the_cause_is_gone(topology):
+    heir = topology.heir
+    set_skipping(heir, True)
+    wait_listed(topology, heir, "suspect", "data")
+    assert "does not count" in verify(topology, heir).out
+    holds_for(lambda: listed(topology, heir, "data") == "suspect", 3)
+    set_skipping(heir, False)
+    wait_listed(topology, heir, "trusted", "data")
+    topology.switch(heir)
+
+
+@flavours(full=MYSQL)
+def test_a_candidate_returns_after_a_crash_without_durable_commits(topology):
+    heir = topology.heir
+    heir.options.append("--innodb-flush-log-at-trx-commit=2")
+    heir.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
+    wait_for(lambda: topology.cluster.any().rows(f"SHOW SERVERS {heir.port}")[0]["Relaxed"], "yes")
+    verify(topology, heir)
+    before = verified_at(topology, heir)
+    heir.kill()
+    heir.start()
+    wait_until(lambda: verified_at(topology, heir) > before > 0, 90)
+    assert (listed(topology, heir, "state"), listed(topology, heir, "data")) == ("replica", "trusted")
+
+
+@flavours(full=MARIADB)
+def test_a_replica_with_a_new_data_directory_is_suspect(topology):
+    heir = topology.heir
+    topology.set("verify_rate=0")
+    verify(topology, heir)
+    heir.stop()
+    next((heir.dir / "data").glob("*.last")).unlink()
+    heir.start()
+    assert (listed(topology, heir), listed(topology, heir, "data")) == ("unverified", "suspect")
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_a_pass_survives_a_kill_and_a_source_change_but_no_new_doubt(topology):
+    heir, third = topology.heir, topology.third
+    topology.set("verify_rate=0")
+    create_shop(topology, 10)
+
+    def repair():
+        drift(third, "cache", total=499)
+        third.locally("UPDATE shop.orders SET total = 499")
+        assert verify(topology, third, "--table", "shop.*").status == 0
+
+    start_held_pass(topology, third).kill()
+    result = verify(topology, third)
+    assert result.status == 1 and "continuing at" in result.out and "before the interruption" in result.out
+    repair()
+
+    process = start_held_pass(topology, third)
+    process.signal(signal.SIGINT)
+    assert "to continue at" in let_finish(process)
+    assert "continuing at" not in verify(topology, third, "--restart").out
+    repair()
+
+    process = start_held_pass(topology, third)
+    topology.switch(heir)
+    assert f"{third.address} differs from the source (tables" in let_finish(process)
+    repair()
+
+    for _ in "first trusted", "then already suspect":
+        process = start_held_pass(topology, third)
+        set_skipping(third, True)
+        topology.ops("check", "--servers", check=False)
+        set_skipping(third, False)
+        assert "has to start again" in let_finish(process)
+        repair()
+        assert (listed(topology, third), listed(topology, third, "data")) == ("unverified", "suspect")
