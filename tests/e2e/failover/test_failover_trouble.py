@@ -27,6 +27,7 @@ def stop_following(topology):
 
 @flavours(full=BOTH, soak=NEWEST)
 def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(world, topology):
+    topology.set("probe=off")  # the test tells the attempts apart by the number of missing transactions
     source = topology.source
     topology.enable_failover()
     with topology.heir.connect() as dump, topology.third.connect() as other_dump:
