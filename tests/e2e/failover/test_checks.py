@@ -90,6 +90,7 @@ def test_status_does_not_promise_a_rewind_of_statements(topology):
 
 @flavours(full=BOTH, soak=ALL)
 def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
+    topology.set("verify_rate=0")  # or the leader would clear the suspect server first
     heir = topology.heir
     word = "slave" if heir.has_old_words else "replica"
     settings = [(f"{word}_exec_mode", "IDEMPOTENT"), (f"{word}_type_conversions", "ALL_NON_LOSSY,ALL_LOSSY")]

@@ -206,7 +206,7 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     donor.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY=0; START REPLICA")
     wait_until(donor.replicates)
     donor.locally("SET sql_log_bin = 1; DELETE FROM shop.orders")
-    check_no_donor("transactions of its own")
+    check_no_donor("errant transactions")
 
     donor.locally("CREATE USER reader IDENTIFIED BY 'secret'; GRANT REPLICATION SLAVE ON *.* TO reader")
     new.sql("SET sql_log_bin = 0; CREATE DATABASE unused")

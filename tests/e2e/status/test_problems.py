@@ -452,6 +452,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     candidate = manage(world, cluster)
 
     cluster.holdfast("setting", "set", "waive=writable")  # or the gate would answer the write first
+    cluster.holdfast("setting", "set", "probe=off")  # or the next GTID would stop its replication
     candidate.sql("CREATE DATABASE only_here")
     assert candidate.address in outputs.expect("server_condition")["text"]
     outputs.expect_consequence("failover_not_possible", "server_condition", "a failover is not possible")

@@ -26,7 +26,7 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
         assert text.startswith("protected: yes\n") and "\nfailover: ready\n" in text, text
         assert "Problems:\n  none\n" in text and "\narchive: restores from " in text, text
         for replica in (topology.source, topology.third):
-            assert re.search(rf"^candidate +{replica.address} +replicating +0 s$", text, re.M), text
+            assert re.search(rf"^candidate +{replica.address} +replicating +0 s +(no|\d+ s ago)$", text, re.M), text
         return text
 
     for node in cluster:
