@@ -71,12 +71,12 @@ struct table_progress {
 static void pass_advance(struct comparison *c, const char *place)
 {
     struct pass *pass = c->pass;
-    pair_rest(c);
     if (pair_continues(c) && strlen(place) < sizeof pass->place) {
         snprintf(pass->place, sizeof pass->place, "%s", place);
         c->is_stopped = pass->on_progress && !pass->on_progress(pass->arg, pass);
         c->r->failure.number = 0; /* not an error about a table */
     }
+    pair_rest(c);
 }
 
 static bool pass_step(struct comparison *c, struct table *t, void *arg)
