@@ -21,7 +21,7 @@
 #include <string.h>
 #include <strings.h>
 
-enum { SHOWN_MISMATCHES = 10, MAX_ROWS = 1000 };
+enum { SHOWN_MISMATCHES = 10 };
 
 #define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
 
@@ -60,6 +60,7 @@ const char *compare_find_blocking_tables(struct run *r, struct server *s)
 struct proof {
     struct run *r;
     struct server *replica;
+    const struct compare_request *request;
     struct pass pass;
     struct comparison c;
     struct lines omitted;
@@ -68,14 +69,33 @@ struct proof {
     bool is_corrupt;
 };
 
+/* The name of a table may be followed by that of a partition. */
+static bool proof_is_accepted(const struct proof *p, const char *object)
+{
+    const struct differing_objects *known = p->request->known;
+    for (const struct differing_object *o = known->all; o < known->all + known->n; o++) {
+        size_t n = strlen(o->name);
+        if (!strncmp(o->name, object, n) && (!object[n] || (o->is_table && object[n] == ' '))) {
+            return differing_match(o) != MATCH_DIFFERS;
+        }
+    }
+    return false;
+}
+
 static void proof_take_mismatch(void *arg, const struct mismatch *m)
 {
     struct proof *p = arg;
-    if (p->n_mismatches++ < SHOWN_MISMATCHES) {
+    bool is_accepted = proof_is_accepted(p, m->object);
+    if (p->n_mismatches++ < SHOWN_MISMATCHES ||
+        (!is_accepted && m->odd != ODD_SOURCE && !p->differing)) {
         mismatch_say(p->r, m, p->c.source.name, p->replica->name);
     }
+    /* Other scopes may see a row twice, and a higher count would end its waiver. */
+    if (!is_accepted || p->request->scope == COMPARE_ALL) {
+        mismatch_count(m, p->request->found);
+    }
     /* A server that agrees with the log must not be refused for a fault of the source. */
-    if (m->odd != ODD_SOURCE && !p->differing) {
+    if (!is_accepted && m->odd != ODD_SOURCE && !p->differing) {
         p->differing = mem_str(m->object);
     }
     p->c.is_stopped = p->differing && p->n_mismatches >= SHOWN_MISMATCHES;
@@ -86,7 +106,7 @@ static void proof_take_omission(void *arg, const struct omission *omission)
     struct proof *p = arg;
     run_say(p->r, "  not compared: %s (%s)", omission->what, omission->why);
     lines_add(&p->omitted, omission->what);
-    if (omission->is_gap && !p->gap) {
+    if (omission->is_gap && !p->gap && !proof_is_accepted(p, omission->what)) {
         p->gap = mem_printf("%s could not be compared: %s", omission->what, omission->why);
     }
 }
@@ -243,14 +263,15 @@ static bool proof_conclude(struct proof *p)
         run_fail(
             r,
             "%s differs between %s and the source.\n"
-            "Either server may have the right version. Keep clients away from %s, make the two equal, and run: holdfast replica rejoin %s\n"
+            "Either server may have the right version. Keep clients away from %s, repair or waive the difference, and run: holdfast replica rejoin %s\n"
             "Only if it has nothing that you need, rebuild it instead: holdfast replica add %s --replace",
             p->differing, name, name, name, name);
     } else if (p->gap) {
         run_fail(r, "%s", p->gap);
     } else if (p->n_mismatches && run_ok(r)) {
-        report_warn("the source has rows that disagree with the log; holdfast verify %s lists them",
-                    name);
+        report_warn(
+            "the differences are waived, or the source is known to be wrong; holdfast verify %s lists them",
+            name);
     }
     if (differs) { /* replication could overwrite the only good version */
         struct cleanup cleanup = run_cleanup_begin(r);
@@ -260,20 +281,20 @@ static bool proof_conclude(struct proof *p)
     return differs || p->c.needs_operator;
 }
 
-bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
-                         const struct change *replaced, bool *is_final)
+bool compare_with_source(struct run *r, struct server *s, const struct compare_request *request,
+                         bool *is_final)
 {
-    struct proof *p = MEM_NEW(struct proof, .r = r, .replica = s);
+    struct proof *p = MEM_NEW(struct proof, .r = r, .replica = s, .request = request);
     p->pass = (struct pass){.rate = 100,
-                            .max_rows = MAX_ROWS,
+                            .max_rows = VERIFY_COUNT_MAX,
                             .arg = p,
                             .on_mismatch = proof_take_mismatch,
                             .on_omission = proof_take_omission,
                             .on_progress = proof_show_progress};
     json_open(&r->json, "equal_tables", '[');
-    if (run_ok(r) && scope != COMPARE_NOTHING) {
+    if (run_ok(r) && request->scope != COMPARE_NOTHING) {
         s->extra_time += COMPARE_SCAN_S;
-        proof_run(p, scope, replaced);
+        proof_run(p, request->scope, request->replaced);
         s->extra_time -= COMPARE_SCAN_S;
     }
     json_close(&r->json, ']');

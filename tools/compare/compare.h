@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_COMPARE_COMPARE_H
 #define HOLDFAST_TOOLS_COMPARE_COMPARE_H
 
+#include "protocol/policy/verification.h"
 #include "tools/run/server.h"
 
 /* Each scope includes those before it. */
@@ -17,8 +18,16 @@ enum compare_scope {
     COMPARE_ALL /* also every row of every table, and the catalog */
 };
 
+struct compare_request {
+    enum compare_scope scope;
+    const struct change *replaced; /* see changes_that_replaced; may be NULL */
+    /* The recorded differences. Those that permit a promotion permit a rejoin too. */
+    const struct differing_objects *known;
+    struct differing_objects *found; /* gets the differences to record */
+};
+
 /* Compares a server (server_open) that replicates and has caught up. Needs run_read_cluster.
- * `replaced`: see changes_that_replaced; may be NULL. The function reads r->changes again.
+ * The function reads r->changes again.
  *
  * True: the server equals the source, and replicates. Otherwise the run has failed:
  * - *is_final: trying again will not help. Either the server differs, and its replication is
@@ -27,8 +36,8 @@ enum compare_scope {
  *
  * Adds the lists `equal_tables` and `not_compared` to r->json. Leaves sql_log_bin off in the
  * server's session. */
-bool compare_with_source(struct run *r, struct server *s, enum compare_scope scope,
-                         const struct change *replaced, bool *is_final);
+bool compare_with_source(struct run *r, struct server *s, const struct compare_request *request,
+                         bool *is_final);
 
 /* Does COMPARE_AFTER_CRASH have anything to do on this server? Opens no table. Fails if our
  * account does not see all tables. */

@@ -152,6 +152,13 @@ void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doub
 
 /* ---- output ---- */
 
+void mismatch_count(const struct mismatch *m, struct differing_objects *list)
+{
+    static const uint8_t blames[] = {
+        [ODD_UNKNOWN] = BLAME_UNKNOWN, [ODD_REPLICA] = BLAME_REPLICA, [ODD_SOURCE] = BLAME_SOURCE};
+    differing_add(list, m->object, m->is_row, (struct tally){1, blames[m->odd], m->needs_operator});
+}
+
 static void mismatch_put_version(struct buf *text, const char *server, const char *role,
                                  const char *version)
 {

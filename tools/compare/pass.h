@@ -4,6 +4,7 @@
 #ifndef HOLDFAST_TOOLS_COMPARE_PASS_H
 #define HOLDFAST_TOOLS_COMPARE_PASS_H
 
+#include "protocol/policy/verification.h"
 #include "tools/run/server.h"
 
 enum {
@@ -65,6 +66,7 @@ struct pass {
  * `place` stays valid then. Leaves sql_log_bin off in the replica's session. */
 bool pass_run(struct run *r, struct server *replica, struct pass *pass);
 
+void mismatch_count(const struct mismatch *m, struct differing_objects *list);
 /* Prints both versions, and appends the mismatch to an open JSON list. */
 void mismatch_say(const struct run *r, const struct mismatch *m, const char *source,
                   const char *replica);

@@ -125,6 +125,7 @@ struct rejoining {
     struct server *s;
     struct known_server known;
     enum compare_scope scope;
+    struct recording recording;
     bool may_be_restored; /* from a backup; it then gets the mark `filtered` (missing_rows.h) */
     bool is_filtered;     /* it has that mark, and this run is to remove it */
     bool differs;         /* the run has failed, and trying again will not help */
@@ -267,6 +268,33 @@ static void rejoin_restore_replica(struct rejoining *j)
     }
 }
 
+/* Differences are recorded like those of holdfast verify, so that an operator can waive them, and a
+ * rebuild does not destroy them unnoticed. */
+static void rejoin_compare(struct rejoining *j, const struct change *change)
+{
+    struct run *r = j->r;
+    struct recording *rec = &j->recording;
+    *rec = (struct recording){.r = r, .replica = j->s, .kind = OPERATOR_FULL};
+    if (j->scope == COMPARE_ALL) {
+        recording_begin(rec, false);
+    } else if (j->scope != COMPARE_NOTHING) {
+        results_read(r, j->s->server_id, &rec->stored, &rec->now);
+    }
+    compare_with_source(
+        r, j->s, &(struct compare_request){j->scope, change, &rec->stored.objects, &rec->ahead},
+        &j->differs);
+    if (rec->ahead.n) {
+        struct cleanup cleanup = run_cleanup_begin(r);
+        if (j->scope != COMPARE_ALL) {
+            rec->kind = OPERATOR_PARTIAL;
+            rec->tables = "";
+            recording_begin(rec, false);
+        }
+        recording_save(rec);
+        run_cleanup_end(r, &cleanup);
+    }
+}
+
 static void rejoin_prove(struct rejoining *j, bool keeps_source)
 {
     struct run *r = j->r;
@@ -281,7 +309,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
                                       : NULL;
     bool rewound = change && change->cut[0];
     if (run_ok(r)) {
-        compare_with_source(r, s, j->scope, change, &j->differs);
+        rejoin_compare(j, change);
     }
     if (!keeps_source) {
         rejoin_check_gtids(r, s, &j->differs);
@@ -331,10 +359,6 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     } else {
         rejoin_replicate(&j);
     }
-    struct recording recording = {.r = r, .replica = s, .kind = OPERATOR_FULL};
-    if (j.scope == COMPARE_ALL && !r->options.dry_run) {
-        recording_begin(&recording, false);
-    }
     if (run_ok(r) && !r->options.dry_run) {
         rejoin_prove(&j, keeps_source);
     }
@@ -355,7 +379,9 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         known_server_compared(r, s->server_id);
     }
     struct attempt storing = run_attempt(r);
-    recording_finish(&recording);
+    if (j.scope == COMPARE_ALL) {
+        recording_finish(&j.recording);
+    }
     run_recover(r, storing, "the comparison is not recorded as a verification");
     if (j.known.status.replaced_by && s->dialect.needs_semi_sync_in_file &&
         j.known.status.startup != STARTUP_GATE) {

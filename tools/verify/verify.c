@@ -47,13 +47,8 @@ static void verify_on_mismatch(void *arg, const struct mismatch *m)
 {
     struct verifying *v = arg;
     struct run *r = v->r;
-    struct tally one = {1,
-                        m->odd == ODD_SOURCE    ? BLAME_SOURCE
-                        : m->odd == ODD_REPLICA ? BLAME_REPLICA
-                                                : BLAME_UNKNOWN,
-                        m->needs_operator};
     if (m->is_row || v->skips_rows || !v->rec.has_all_definitions) { /* count each only once */
-        differing_add(&v->rec.ahead, m->object, m->is_row, one);
+        mismatch_count(m, &v->rec.ahead);
     }
     if (m->is_row && m->odd != ODD_SOURCE) {
         snprintf(v->last_object, sizeof v->last_object, "%s", m->object);

@@ -240,3 +240,23 @@ def test_a_pass_survives_a_kill_and_a_source_change_but_no_new_doubt(topology):
         assert "has to start again" in let_finish(process)
         repair()
         assert (listed(topology, third), listed(topology, third, "data")) == ("unverified", "suspect")
+
+
+@flavours(full=MARIADB)
+def test_a_difference_that_a_rejoin_finds_is_kept_and_can_be_waived(topology):
+    old, drifted, _ = topology.servers
+    topology.set("verify_rate=0")
+    create_shop(topology)
+    drifted.locally("CREATE INDEX for_reports ON shop.orders (total)")
+    topology.wait_rewindable()
+    old.kill()
+    topology.promote(drifted)
+    old.start()
+    topology.wait_state(old, "refused")
+    old.use_dump_programs()
+    topology.cluster.refused("only correct copy", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
+
+    topology.cluster.holdfast("replica", "waive", old.address, "--accept-data-loss", "only an index")
+    topology.ops("rejoin", old)
+    assert listed(topology, old) == "waived"
+    topology.switch(old)
