@@ -22,7 +22,7 @@ enum { RECHECK_S = 60 };
     TALLY(i, found[0]), TALLY(i, found[1]), TALLY(i, found[2]), TALLY(i, found[3])
 const struct field verification_fields[] = {
     F(u32, server_id), F(u64, clock), F(u64, covered_at), F(u64, finished_at), F(u64, recheck_at), F(text, gap),
-    PASS(0), PASS(1), PASS(2), PASS(3), F(u8, objects.n),
+    F(flag, was_equal), PASS(0), PASS(1), PASS(2), PASS(3), F(u8, objects.n),
     OBJECT(0), OBJECT(1), OBJECT(2), OBJECT(3), OBJECT(4), OBJECT(5), OBJECT(6), OBJECT(7),
     OBJECT(8), OBJECT(9), OBJECT(10), OBJECT(11), OBJECT(12), OBJECT(13), OBJECT(14), OBJECT(15)};
 /* clang-format on */
@@ -84,16 +84,6 @@ bool verification_has_conclusive_pass(const struct verification *v)
 {
     return v->covered_at || v->passes[LEADER_FULL].is_conclusive ||
            v->passes[OPERATOR_FULL].is_conclusive;
-}
-
-bool verification_may_be_right(const struct verification *v)
-{
-    for (size_t i = 0; i < v->objects.n; i++) {
-        if (v->objects.all[i].known.blame != BLAME_REPLICA) {
-            return true;
-        }
-    }
-    return false;
 }
 
 void verification_put_objects(const struct verification *v, enum server_match match,
@@ -227,6 +217,7 @@ void verification_finish(struct verification *v, enum pass_kind kind, uint32_t i
     }
     if (pass->is_conclusive && !pass->gap[0] && pass->began_at > v->covered_at) {
         v->covered_at = pass->began_at;
+        v->was_equal = v->was_equal || verification_match(v) != MATCH_DIFFERS;
     }
     if (kind != OPERATOR_PARTIAL) { /* rechecks leave at least half of the time to full passes */
         v->recheck_at = now + RECHECK_S +

@@ -66,11 +66,14 @@ struct verification {
     uint64_t finished_at; /* the end of the last full pass; 0: one is due */
     uint64_t recheck_at;  /* when the differences are compared again; 0: at once, also if waived */
     char gap[200];        /* of the last full pass */
+    /* A pass has found it equal, or it has been the source. So it does not share a fault with
+     * another replica merely because both were loaded from one dump. */
+    bool was_equal;
     struct stored_pass passes[PASS_KINDS];
     struct differing_objects objects;
 };
 
-enum { VERIFICATION_FIELDS = 7 + 9 * PASS_KINDS + (7 + 3 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
+enum { VERIFICATION_FIELDS = 8 + 9 * PASS_KINDS + (7 + 3 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
 extern const struct field verification_fields[VERIFICATION_FIELDS];
 /* The form in which nodes and commands exchange the record. False: the text is invalid. */
 void verification_put_hex(const struct verification *v, struct buf *out);
@@ -82,8 +85,6 @@ enum server_match differing_match(const struct differing_object *o);
 uint64_t verification_time(const struct verification *v);
 /* Is there a conclusive pass, finished or not, that a new doubt would have to invalidate? */
 bool verification_has_conclusive_pass(const struct verification *v);
-/* Could the replica have the only correct version of something? */
-bool verification_may_be_right(const struct verification *v);
 /* Appends the names of a few objects with this result; SERVER_MATCHES: with any. */
 void verification_put_objects(const struct verification *v, enum server_match match,
                               struct buf *out);

@@ -71,6 +71,7 @@ void verifications_change_source(struct state *s, uint32_t old_id, uint32_t new_
     struct verification promoted = *verifications_get(s, new_id);
     struct verification old = {.server_id = old_id,
                                .clock = verifications_get(s, old_id)->clock + 1,
+                               .was_equal = true,
                                .covered_at = is_planned ? promoted.covered_at : 0};
     verification_rebase_old_source(&old, &promoted, true);
     for (size_t at = 0; (server = servers_next(s, &at));) {

@@ -26,7 +26,6 @@
 #include "tools/db/semi_sync.h"
 #include "tools/inspect/inspect.h"
 #include "tools/run/consent.h"
-#include "tools/verify/results.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -155,7 +154,7 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
         buf_str(&loss, s->delay ? ", with its delay and its relay log\n" : "\n");
     }
     struct known_server k = known_server_find(r, s->server_id);
-    bool may_be_right = k.differences[0] && results_may_be_right(r, s->server_id);
+    bool may_be_right = k.differences[0]; /* no evidence is good enough to destroy data */
     if (may_be_right) {
         out_text(&loss, "  its version of ", k.differences, ", which may be the correct one\n");
     }

@@ -59,6 +59,15 @@ struct server *blame_next_witness(struct comparison *c, size_t *at)
     return NULL;
 }
 
+enum odd_server blame_weigh(const struct comparison *c, const struct server *witness,
+                            bool agrees_with_source, bool agrees_with_replica)
+{
+    bool is_independent = c->pass->independent >> (witness - c->witnesses) & 1;
+    return agrees_with_source                      ? ODD_REPLICA
+           : agrees_with_replica && is_independent ? ODD_SOURCE
+                                                   : ODD_UNKNOWN;
+}
+
 static void blame_add_evidence(struct doubt *d, enum odd_server odd, const char *evidence)
 {
     if (odd != ODD_UNKNOWN && d->odd != ODD_REPLICA) {
@@ -82,9 +91,8 @@ static void blame_ask_witness(struct comparison *c, struct doubts *doubts, struc
         if (d->state == DOUBT_DIFFERS &&
             !strcmp(rows_version(&c->answers[SOURCE], d->key), d->versions[SOURCE])) {
             blame_add_evidence(d,
-                               !strcmp(seen, d->versions[SOURCE])    ? ODD_REPLICA
-                               : !strcmp(seen, d->versions[REPLICA]) ? ODD_SOURCE
-                                                                     : ODD_UNKNOWN,
+                               blame_weigh(c, witness, !strcmp(seen, d->versions[SOURCE]),
+                                           !strcmp(seen, d->versions[REPLICA])),
                                witness->name);
         }
     }

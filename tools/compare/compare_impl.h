@@ -226,6 +226,8 @@ void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doub
 /* ---- blame.c ---- */
 
 void blame_rows(struct comparison *c, struct doubts *doubts); /* sets `odd` and `evidence` */
+enum odd_server blame_weigh(const struct comparison *c, const struct server *witness,
+                            bool agrees_with_source, bool agrees_with_replica);
 /* Returns the next witness that has caught up, or NULL. *at begins as 0. */
 struct server *blame_next_witness(struct comparison *c, size_t *at);
 

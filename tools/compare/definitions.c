@@ -237,7 +237,7 @@ static bool definitions_agree(const char *a, const char *b)
 }
 
 /* Reads the list on the first witness that would print it in the same words. */
-static const char *definitions_ask_witness(struct listing *l, struct lines *lines)
+static const struct server *definitions_ask_witness(struct listing *l, struct lines *lines)
 {
     struct comparison *c = l->c;
     struct server *s;
@@ -246,7 +246,7 @@ static const char *definitions_ask_witness(struct listing *l, struct lines *line
         if (dialect_is_same_series(&s->dialect, &c->source.dialect) &&
             server_ask(c->r, s, "%s", l->sql)) {
             definitions_take_lines(l, &c->r->rows, lines);
-            return s->name;
+            return s;
         }
         run_recover(c->r, attempt, NULL);
     }
@@ -258,7 +258,7 @@ static void definitions_report(struct listing *l, const struct lines lists[SIDES
     struct comparison *c = l->c;
     LOCAL_LINES(names);
     LOCAL_LINES(witnessed);
-    const char *witness = definitions_ask_witness(l, &witnessed);
+    const struct server *witness = definitions_ask_witness(l, &witnessed);
     for (enum side side = SOURCE; side < SIDES; side++) {
         for (size_t i = 0; i < l->only_on[side].n; i++) {
             lines_add(&names, l->only_on[side].all[i]);
@@ -282,10 +282,10 @@ static void definitions_report(struct listing *l, const struct lines lists[SIDES
         LOCAL_STR(on_replica) = definitions_version(&lists[REPLICA], prefix);
         LOCAL_STR(on_witness) = definitions_version(&witnessed, prefix);
         struct mismatch m = {.object = object, .on_source = on_source, .on_replica = on_replica};
-        if (witness && (definitions_agree(on_witness, on_source) ||
-                        definitions_agree(on_witness, on_replica))) {
-            m.odd = definitions_agree(on_witness, on_source) ? ODD_REPLICA : ODD_SOURCE;
-            m.evidence = witness;
+        if (witness) {
+            m.odd = blame_weigh(c, witness, definitions_agree(on_witness, on_source),
+                                definitions_agree(on_witness, on_replica));
+            m.evidence = m.odd == ODD_UNKNOWN ? NULL : witness->name;
         }
         c->pass->on_mismatch(c->pass->arg, &m);
         if (l->has_parts && (!on_source || !on_replica)) {

@@ -42,6 +42,9 @@ struct pass {
     struct server_list
         witnesses; /* other replicas, asked only about mismatches; they may be down */
 
+    /* A bit for each witness whose agreement with the replica counts against the source. */
+    uint32_t independent;
+
     void *arg;
     void (*on_mismatch)(void *arg, const struct mismatch *mismatch);
     void (*on_omission)(void *arg, const struct omission *omission);

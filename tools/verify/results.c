@@ -53,11 +53,11 @@ static bool results_update(struct recording *rec, uint32_t server_id,
     return run_ok(r);
 }
 
-bool results_may_be_right(struct run *r, uint32_t server_id)
+bool results_was_equal(struct run *r, uint32_t server_id)
 {
     struct verification v;
     uint64_t now;
-    return results_read(r, server_id, &v, &now) && verification_may_be_right(&v);
+    return results_read(r, server_id, &v, &now) && v.was_equal;
 }
 
 bool results_come_automatically(struct run *r)

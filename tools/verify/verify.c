@@ -152,11 +152,16 @@ static bool verify_open(struct verifying *v, const char *address)
         return run_fail(r, "another server answers at %s", s->name);
     }
     size_t n = 0;
+    bool was_equal = results_was_equal(r, s->server_id);
+    v->pass.independent = 0;
     for (const struct known_server *k = r->servers;
          k < r->servers + r->n_servers && n < SERVERS_MAX; k++) {
         if (k->address[0] && k->server_id != s->server_id && !known_server_is_source(r, k) &&
             k->status.state == STATE_REPLICA && k->status.data == DATA_TRUSTED &&
             !(k->unfinished & UNFINISHED_BUILD)) {
+            if (was_equal || results_was_equal(r, k->server_id)) {
+                v->pass.independent |= 1u << n;
+            }
             v->witnesses[n] = memcpy(v->witness_names[n], k->address, sizeof k->address);
             n++;
         }

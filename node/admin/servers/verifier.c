@@ -154,9 +154,7 @@ void verifier_find_problems(const struct control *control, struct problem_list *
             problem_advise(
                 problem_add(list, PROBLEM_replica_differs, s->address,
                             "%s differs from the source in %s", s->address, buf_cstr(&differing)),
-                verification_may_be_right(v)
-                    ? "Either server may be the correct one, so keep both. To see both versions"
-                    : "The log or another replica agrees with the source, so repair this replica. To see both versions",
+                "Keep both servers until you know which is correct. To see both versions, and any evidence",
                 "holdfast verify %s --db-user USER", s->address);
         }
         if (odd.len && !has_odd_source) {
@@ -166,7 +164,7 @@ void verifier_find_problems(const struct control *control, struct problem_list *
                     list, PROBLEM_source_differs, "source",
                     "the source differs in %s from %s, with which the log or another replica agrees",
                     buf_cstr(&odd), s->address),
-                "Keep that replica's data. Repair the source, or switch over to that replica. To see both versions",
+                "Keep both servers until you know which is correct. To see both versions",
                 "holdfast verify %s --db-user USER", s->address);
         }
         verifier_find_stall(control, s, v, list);

@@ -156,6 +156,7 @@ def test_both_versions_are_printed_with_the_evidence_for_one(protected):
     source, replica, witness = protected.servers
     source.sql("USE hf_load; CREATE TABLE pay (id INT PRIMARY KEY, amount DECIMAL(6,2), note TEXT);"
                "INSERT INTO pay VALUES (1, 4.99, ''), (2, 4.99, ''), (3, 4.99, ''), (4, 4.99, ''); DELETE FROM pay WHERE id = 4")
+    verify(protected, witness)
     for server, unlogged in (source, 1), (replica, 2), (witness, 2):
         if server is not source:
             server.catch_up(source)

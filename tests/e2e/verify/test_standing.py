@@ -112,7 +112,7 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     assert (listed(topology, drifted), listed(topology, good)) == ("differs", "verified")
     wait_for(lambda: drifted.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog%'"), 0)
     rebuild = topology.world.background(topology.cluster.holdfast, "replica", "add", drifted.address, "--replace",
-                                        "--yes", "--db-user", "ops")
+                                        "--yes", "--accept-data-loss", "drift", "--db-user", "ops")
     if not drifted.is_mariadb:  # CLONE shuts it down
         wait_until(lambda: not drifted.process.running, 100)
         drifted.start()
@@ -260,3 +260,11 @@ def test_a_difference_that_a_rejoin_finds_is_kept_and_can_be_waived(topology):
     topology.ops("rejoin", old)
     assert listed(topology, old) == "waived"
     topology.switch(old)
+
+
+@flavours(full=MARIADB)
+def test_replicas_from_one_dump_do_not_outvote_the_source(protected):
+    create_shop(protected)
+    protected.source.locally("CREATE PROCEDURE shop.report() BEGIN END; INSERT INTO shop.orders VALUES (3, 0)")
+    for replica in protected.heir, protected.third, protected.heir:
+        assert "agrees" not in verify(protected, replica).out and listed(protected, replica) == "differs"

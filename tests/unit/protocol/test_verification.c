@@ -90,7 +90,6 @@ static void blame_needs_evidence_for_every_row(void)
         note(&v, LEADER_FULL, "a", 1, BLAME_SOURCE);
         note(&v, LEADER_FULL, "a", 1, BLAME_REPLICA);
         UNIT_UINT(finish(&v, LEADER_FULL), MATCH_DIFFERS);
-        UNIT_UINT(verification_may_be_right(&v), true);
     }
 }
 
@@ -122,7 +121,6 @@ static void a_source_change_turns_a_difference_around(void)
         verification_rebase_old_source(&old, &promoted, true);
         verification_rebase_replica(&other, &promoted);
         UNIT_UINT(verification_match(&old), old_source[blame]);
-        UNIT_UINT(verification_may_be_right(&old), blame != BLAME_SOURCE);
         UNIT_UINT(verification_match(&other), other_replica[blame]);
     }
 }
