@@ -15,7 +15,7 @@ enum { RECHECK_S = 60 };
     F(u64, passes[i].server_started_at), F(flag, passes[i].is_conclusive), F(u8, passes[i].percent), \
     F(text, passes[i].place), F(text, passes[i].gap)
 #define TALLY(i, name) F(u16, objects.all[i].name.count), F(u8, objects.all[i].name.blame), \
-    F(flag, objects.all[i].name.needs_operator)
+    F(flag, objects.all[i].name.needs_operator), F(flag, objects.all[i].name.is_harmless)
 #define OBJECT(i) \
     F(text, objects.all[i].name), F(flag, objects.all[i].is_table), F(flag, objects.all[i].is_waived), \
     F(u64, objects.all[i].seen), TALLY(i, known), \
@@ -145,7 +145,8 @@ static struct tally tally_sum(struct tally a, struct tally b)
      * source. */
     return (struct tally){(uint16_t)(count < VERIFY_COUNT_MAX ? count : VERIFY_COUNT_MAX),
                           !a.count || a.blame == b.blame ? b.blame : BLAME_UNKNOWN,
-                          a.needs_operator || b.needs_operator};
+                          a.needs_operator || b.needs_operator,
+                          (!a.count || a.is_harmless) && b.is_harmless};
 }
 
 void differing_add(struct differing_objects *list, const char *name, bool is_table,
@@ -174,6 +175,7 @@ static void differing_update(struct differing_object *o, struct tally now)
     } else if (now.blame == BLAME_UNKNOWN) {
         now.blame = o->known.blame;
     }
+    o->is_waived = now.is_harmless || (o->is_waived && !o->known.is_harmless);
     o->known = now;
 }
 
@@ -243,7 +245,7 @@ static void verification_inherit(struct verification *v, const struct differing_
                                     o->known.blame == BLAME_SOURCE    ? BLAME_REPLICA
                                     : o->known.blame == BLAME_REPLICA ? BLAME_SOURCE
                                                                       : BLAME_UNKNOWN,
-                                    o->known.needs_operator};
+                                    o->known.needs_operator, false};
         own->is_waived = o->is_waived || o->known.blame == BLAME_UNKNOWN;
         own->seen = v->clock;
     }

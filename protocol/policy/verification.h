@@ -31,6 +31,7 @@ struct tally {
     uint16_t count;      /* of mismatches */
     uint8_t blame;       /* enum blame */
     bool needs_operator; /* the leader's account cannot see one of them */
+    bool is_harmless;    /* all of them are, so they are waived automatically */
 };
 
 struct differing_object {
@@ -73,7 +74,7 @@ struct verification {
     struct differing_objects objects;
 };
 
-enum { VERIFICATION_FIELDS = 8 + 9 * PASS_KINDS + (7 + 3 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
+enum { VERIFICATION_FIELDS = 8 + 9 * PASS_KINDS + (8 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
 extern const struct field verification_fields[VERIFICATION_FIELDS];
 /* The form in which nodes and commands exchange the record. False: the text is invalid. */
 void verification_put_hex(const struct verification *v, struct buf *out);

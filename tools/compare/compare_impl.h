@@ -69,7 +69,7 @@ struct table {
     char *quoted;          /* `database`.`name` */
     char *label;           /* the same, with the partition */
     unsigned n_mismatches;
-    bool has_gap, may_block_writers;
+    bool is_incomplete, may_block_writers;
 
     /* set by table_describe, as the source says */
     struct exact_table exact; /* without columns: the table does not exist */

@@ -134,7 +134,7 @@ bool cut_compare(struct comparison *c, uint64_t change)
         pass_run_steps(c, &t, cut_step, &work);
         if (!work.has_keys) {
             pass_compare_table(c, &t);
-        } else if (pair_continues(c) && !t.n_mismatches && !t.has_gap) {
+        } else if (pair_continues(c) && !t.n_mismatches && !t.is_incomplete) {
             c->on_equal(c, &t, "the cut rows");
         }
     }

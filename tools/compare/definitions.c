@@ -1,5 +1,5 @@
 /* definitions.c: compares the catalog, the accounts and the prepared XA transactions. Each is a
- * list of lines with a name and a checksum.
+ * list of lines with a name and its facts.
  *
  * Happy path: both servers return the same list. Nothing is locked.
  *
@@ -23,6 +23,13 @@ enum { ROUNDS = 12, QUIET_ROUNDS = 2, ROUND_PAUSE_US = 17000 /* times the number
 #define IS_REMOTE_GRANTEE \
     "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%' AND GRANTEE <> '''" CLONE_USER \
     "''@''%'''"
+
+#define IS_SALTED "plugin IN ('caching_sha2_password', 'sha256_password', 'parsec')"
+
+/* The same password gets another hash each time that it is set, so these prove no difference. */
+static const struct catalog_list SALTED_PASSWORDS = {
+    "the password of", "User, Host", "''", "authentication_string",
+    "mysql.user WHERE " IS_SALTED " AND " IS_REMOTE_ACCOUNT("User", "Host")};
 
 static const struct catalog_list CATALOG[] = {
     {"the schema", "SCHEMA_NAME", "''", "DEFAULT_COLLATION_NAME",
@@ -49,14 +56,14 @@ static const struct catalog_list CATALOG[] = {
     {"the view", "TABLE_SCHEMA, TABLE_NAME", "SECURITY_TYPE, CHECK_OPTION",
      "VIEW_DEFINITION, DEFINER", "information_schema.VIEWS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
     {"the routine", "ROUTINE_SCHEMA, ROUTINE_NAME", "ROUTINE_TYPE, SECURITY_TYPE",
-     "ROUTINE_DEFINITION, DEFINER",
+     "DEFINER, ROUTINE_DEFINITION",
      "information_schema.ROUTINES WHERE ROUTINE_SCHEMA" IS_USER_SCHEMA},
     {"a parameter of", "SPECIFIC_SCHEMA, SPECIFIC_NAME",
      "ORDINAL_POSITION, PARAMETER_MODE, DATA_TYPE", "PARAMETER_NAME, DTD_IDENTIFIER",
      "information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA" IS_USER_SCHEMA},
     {"the trigger", "TRIGGER_SCHEMA, TRIGGER_NAME",
      "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING",
-     "ACTION_STATEMENT, ACTION_ORDER, DEFINER",
+     "ACTION_ORDER, DEFINER, ACTION_STATEMENT",
      "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA},
     /* definitions_compare_schedules has the times, and the events that end. */
     {"the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
@@ -64,7 +71,8 @@ static const struct catalog_list CATALOG[] = {
     /* Each server has its own accounts for its own machine. MariaDB's installer may also grant to
      * PUBLIC, and make root and an anonymous account for the machine's own name and addresses. */
     {"the account", "User, Host", "Grant_priv, ssl_type",
-     "plugin, authentication_string, password_expired, ssl_cipher, x509_issuer, x509_subject, max_questions, max_updates, max_connections, max_user_connections",
+     "plugin, IF(" IS_SALTED
+     ", '', authentication_string), password_expired, ssl_cipher, x509_issuer, x509_subject, max_questions, max_updates, max_connections, max_user_connections",
      "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
     /* A new version has more global privileges, and gives them to its administrators. */
     {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
@@ -86,7 +94,9 @@ struct listing {
     struct comparison *c;
     const char *what, *sql;
     size_t name_column;
-    bool is_in_schema;      /* a name begins with that of a schema */
+    bool is_in_schema; /* a name begins with that of a schema */
+    bool has_body;     /* the facts end with the text of a stored program */
+    bool is_salted;
     bool has_parts;         /* it lists schemas or tables */
     struct lines *reported; /* the schemas and tables that one server lacks */
 
@@ -121,16 +131,47 @@ static bool definitions_is_wanted(const struct listing *l, const char *name)
            (!tables || (table && pattern_matches(tables, schema, table)));
 }
 
+/* Replaces each run of comments and white space by one blank. Clients strip the comments from a
+ * stored program when they load a dump. */
+static void definitions_put_body(const char *at, struct buf *out)
+{
+    bool needs_blank = false;
+    while (*at) {
+        const char *end = at + 1;
+        bool is_blank = true;
+        if (*at == '#' || (!strncmp(at, "--", 2) && isspace((uint8_t)at[2]))) {
+            end = strchrnul(at, '\n');
+        } else if (!strncmp(at, "/*", 2) && !strchr("!+", at[2]) && strstr(at + 2, "*/")) {
+            end = strstr(at + 2, "*/") + 2;
+        } else if (!isspace((uint8_t)*at)) {
+            is_blank = false;
+            /* The catalog drops the escape of a quote, so a quote may have no partner on its line.
+             */
+            const char *close = strchr("'\"`", *at) ? memchr(end, *at, strcspn(end, "\n")) : NULL;
+            end = close ? close + 1 : end;
+            buf_printf(out, "%s%.*s", needs_blank ? " " : "", (int)(end - at), at);
+        }
+        needs_blank = is_blank;
+        at = end;
+    }
+}
+
 /* A line has each column with a TAB after it, beginning with the name. */
 static void definitions_take_lines(const struct listing *l, const struct result *rows,
                                    struct lines *lines)
 {
     for (size_t row = 0; row < rows->nrows; row++) {
-        LOCAL_BUF(line, RUN_TEXT_MAX);
+        LOCAL_BUF(line, COMPARE_SQL_MAX);
         bool is_wanted = true;
         for (size_t i = 0; i < rows->ncols && is_wanted; i++) {
             size_t size = 0;
             const char *value = result_value(rows, row, (l->name_column + i) % rows->ncols, &size);
+            LOCAL_BUF(body, COMPARE_SQL_MAX);
+            if (i && value && l->has_body) {
+                definitions_put_body(value, &body);
+                value = buf_cstr(&body);
+                size = body.len;
+            }
             out_plain(&line, value ? value : "", value ? size : 0);
             is_wanted = i || definitions_is_wanted(l, buf_cstr(&line));
             buf_str(&line, "\t");
@@ -217,18 +258,26 @@ static bool definitions_is_mentioned(struct listing *l, const char *name)
 
 /* ---- reporting ---- */
 
-/* Sums up the lines that begin with `prefix`, which is a name and a TAB. NULL: there are none. */
+/* Joins the facts of the lines that begin with `prefix`, which is a name and a TAB. NULL: there are
+ * none. */
 static char *definitions_version(const struct lines *lines, const char *prefix)
 {
-    LOCAL_BUF(text, RUN_TEXT_MAX);
+    LOCAL_BUF(text, COMPARE_SQL_MAX);
     size_t n = strlen(prefix);
+    bool exists = false;
     for (size_t i = 0; i < lines->n; i++) {
         if (!strncmp(lines->all[i], prefix, n)) {
-            buf_str(&text, lines->all[i] + n);
+            const char *facts = lines->all[i] + n;
+            facts += strspn(facts, ", ");
+            size_t length = strlen(facts);
+            while (length && strchr(", \t", facts[length - 1])) {
+                length--;
+            }
+            buf_printf(&text, "%s%.*s", exists ? "; " : "", (int)length, facts);
+            exists = true;
         }
     }
-    return text.len ? mem_printf("exists, with the checksum %08x", crc32_of(0, text.data, text.len))
-                    : NULL;
+    return exists ? mem_str(text.len ? buf_cstr(&text) : "exists") : NULL;
 }
 
 static bool definitions_agree(const char *a, const char *b)
@@ -281,7 +330,18 @@ static void definitions_report(struct listing *l, const struct lines lists[SIDES
         LOCAL_STR(on_source) = definitions_version(&lists[SOURCE], prefix);
         LOCAL_STR(on_replica) = definitions_version(&lists[REPLICA], prefix);
         LOCAL_STR(on_witness) = definitions_version(&witnessed, prefix);
-        struct mismatch m = {.object = object, .on_source = on_source, .on_replica = on_replica};
+        if (l->is_salted) {
+            if (on_source && on_replica) {
+                pair_omit(c, object,
+                          "it was set separately on each server, so its salted hashes differ",
+                          false);
+            }
+            continue;
+        }
+        struct mismatch m = {.object = object,
+                             .on_source = on_source,
+                             .on_replica = on_replica,
+                             .is_harmless = !l->is_in_schema && !l->name_column && !on_source};
         if (witness) {
             m.odd = blame_weigh(c, witness, definitions_agree(on_witness, on_source),
                                 definitions_agree(on_witness, on_replica));
@@ -343,17 +403,21 @@ static void definitions_compare_lines(struct listing *l)
 static void definitions_compare_list(struct comparison *c, const struct catalog_list *list,
                                      struct lines *reported)
 {
+    bool is_in_schema = memmem(list->name, strcspn(list->name, ","), "SCHEMA", strlen("SCHEMA"));
+    /* The facts of an account include its password, which must not be printed. */
     LOCAL_STR(sql) = mem_printf(
-        "SELECT CONCAT_WS('.', %s), CRC32(CONCAT_WS(',', CAST('' AS BINARY), %s, %s)) FROM %s",
-        list->name, list->facts, definitions_have_one_version(c) ? list->version_facts : "''",
-        list->from);
-    struct listing l = {
-        .c = c,
-        .what = list->what,
-        .sql = sql,
-        .reported = reported,
-        .is_in_schema = memmem(list->name, strcspn(list->name, ","), "SCHEMA", strlen("SCHEMA")),
-        .has_parts = list == &CATALOG[0] || list == &CATALOG[1]};
+        "SELECT CONCAT_WS('.', %s), CONCAT(%s(CONCAT_WS(', ', CAST(NULL AS BINARY), %s, %s))) FROM %s",
+        list->name, is_in_schema ? "" : "'checksum ', CRC32", list->facts,
+        definitions_have_one_version(c) ? list->version_facts : "''", list->from);
+    struct listing l = {.c = c,
+                        .what = list->what,
+                        .sql = sql,
+                        .reported = reported,
+                        .is_in_schema = is_in_schema,
+                        .has_body = strstr(list->version_facts, "_DEFINITION") ||
+                                    strstr(list->version_facts, "_STATEMENT"),
+                        .is_salted = list == &SALTED_PASSWORDS,
+                        .has_parts = list == &CATALOG[0] || list == &CATALOG[1]};
     if (l.is_in_schema || !c->pass->tables) {
         definitions_compare_lines(&l);
     }
@@ -429,6 +493,7 @@ void definitions_compare(struct comparison *c, bool thoroughly)
     for (size_t i = 0; i < sizeof CATALOG / sizeof *CATALOG; i++) {
         definitions_compare_list(c, &CATALOG[i], &reported);
     }
+    definitions_compare_list(c, &SALTED_PASSWORDS, &reported);
     /* A list is compared only if both servers have it. */
     const struct dialect *source = &c->source.dialect, *replica = &c->servers[REPLICA]->dialect;
     const struct dialect *older = dialect_is_older(source, replica) ? source : replica;

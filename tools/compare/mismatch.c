@@ -156,7 +156,8 @@ void mismatch_count(const struct mismatch *m, struct differing_objects *list)
 {
     static const uint8_t blames[] = {
         [ODD_UNKNOWN] = BLAME_UNKNOWN, [ODD_REPLICA] = BLAME_REPLICA, [ODD_SOURCE] = BLAME_SOURCE};
-    differing_add(list, m->object, m->is_row, (struct tally){1, blames[m->odd], m->needs_operator});
+    differing_add(list, m->object, m->is_row,
+                  (struct tally){1, blames[m->odd], m->needs_operator, m->is_harmless});
 }
 
 static void mismatch_put_version(struct buf *text, const char *server, const char *role,
@@ -178,6 +179,7 @@ void mismatch_say(const struct run *r, const struct mismatch *m, const char *sou
         buf_printf(&text, "    %s agrees with the %s\n", m->evidence,
                    m->odd == ODD_SOURCE ? "replica" : "source");
     }
+    buf_str(&text, m->is_harmless ? "    this does not prevent a promotion\n" : "");
     run_print(r, &text);
 }
 

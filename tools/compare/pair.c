@@ -383,8 +383,8 @@ void pair_omit(struct comparison *c, const char *what, const char *why, bool is_
 
 void pair_omit_rows(struct comparison *c, struct table *t, const char *why)
 {
-    if (!t->has_gap && run_ok(c->r)) {
-        t->has_gap = true;
+    if (!t->is_incomplete && run_ok(c->r)) {
+        t->is_incomplete = true;
         pair_omit(c, t->label, why, true);
     }
 }

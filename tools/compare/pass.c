@@ -28,6 +28,17 @@ enum {
 
 static const char AFTER_DEFINITIONS[] = "-"; /* a place that sorts before every table */
 
+static bool pass_is_local_by_design(const struct table *t)
+{
+    size_t found = 0;
+    for (const struct exact_column *column = t->exact.columns;
+         column < t->exact.columns + t->exact.n; column++) {
+        found += !strcmp(column->plain_name, "this_crc") ||
+                 !strcmp(column->plain_name, "chunk_index");
+    }
+    return found == 2;
+}
+
 void pass_run_steps(struct comparison *c, struct table *t, table_step *step, void *arg)
 {
     enum { LOCK_WAIT_TIMEOUT = 1205 };
@@ -39,6 +50,12 @@ void pass_run_steps(struct comparison *c, struct table *t, table_step *step, voi
         if (failures || clock_seconds() >= describe_at) {
             exists = table_describe(c, t);
             describe_at = clock_seconds() + DESCRIPTION_S;
+        }
+        if (exists && pass_is_local_by_design(t)) {
+            LOCAL_STR(what) = mem_printf("the rows of %s.%s", t->database, t->name);
+            pair_omit(c, what, "pt-table-checksum stores each server's own results there", false);
+            t->is_incomplete = true;
+            return;
         }
         bool is_done = !exists || step(c, t, arg);
         if (run_ok(r) ? is_done : !r->failure.number) {
@@ -110,7 +127,7 @@ static void pass_walk_table(struct comparison *c, struct table *t, struct table_
     mem_free(p->walk.after);
     if (pair_continues(c) && t->exact.n) {
         c->pass->n_tables++;
-        if (c->on_equal && !t->n_mismatches && !t->has_gap) {
+        if (c->on_equal && !t->n_mismatches && !t->is_incomplete) {
             c->on_equal(c, t, "all rows");
         }
     }

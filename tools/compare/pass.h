@@ -21,8 +21,10 @@ struct mismatch {
      * the only text here that contains no values of rows. */
     const char *object;
     bool is_row;
-    bool needs_operator;                /* a pass of the leader cannot see this difference */
-    const char *key;                    /* "id = 7"; NULL: a definition, or a table without a key */
+    bool is_harmless;    /* an account or privilege that only the replica has: a promotion loses
+                            nothing */
+    bool needs_operator; /* a pass of the leader cannot see this difference */
+    const char *key;     /* "id = 7"; NULL: a definition, or a table without a key */
     const char *on_source, *on_replica; /* the two versions; NULL: that server has none */
     enum odd_server odd;
     const char *evidence; /* for `odd`: "the log", or the address of a replica; NULL: none */

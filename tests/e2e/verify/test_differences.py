@@ -73,7 +73,7 @@ DEFINITIONS = {
     "DROP PROCEDURE p": "the routine hf_load.p",
     "DROP TRIGGER g": "the trigger hf_load.g",
     "CREATE DATABASE stray": "the schema stray",
-    "ALTER USER clerk IDENTIFIED BY 'Another-1'": "the account clerk.%",
+    "ALTER USER clerk REQUIRE SSL": "the account clerk.%",
     "GRANT SELECT ON stray.* TO clerk": "a privilege of 'clerk'@'%'.stray",
 }
 HOT = ["SET binlog_row_image = MINIMAL", "UPDATE hot SET n = {n}", "DO SLEEP(0.002)"]

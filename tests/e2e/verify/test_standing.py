@@ -268,3 +268,24 @@ def test_replicas_from_one_dump_do_not_outvote_the_source(protected):
     protected.source.locally("CREATE PROCEDURE shop.report() BEGIN END; INSERT INTO shop.orders VALUES (3, 0)")
     for replica in protected.heir, protected.third, protected.heir:
         assert "agrees" not in verify(protected, replica).out and listed(protected, replica) == "differs"
+
+
+@flavours(full=BOTH)
+def test_what_operators_do_on_each_server_does_not_end_failover(topology):
+    source, heir, third = topology.servers
+    topology.set("verify_rate=0")
+    create_shop(topology)
+    for server in topology.servers:
+        comment = "/* why */ -- it's late\n# very\n" * (server is source)
+        server.locally("USE shop; CREATE USER monitor IDENTIFIED BY 'Same-pass-1';"
+                       f"CREATE PROCEDURE p() BEGIN {comment} SELECT '# 1'; END;"
+                       f"CREATE TABLE checksums (chunk_index TEXT, this_crc INT); INSERT INTO checksums VALUES ('', {server.port})")
+    assert verify(topology, third).status == 0
+    heir.locally("CREATE USER reports; GRANT SELECT ON shop.* TO reports")
+    assert "reports" in verify(topology, heir).out and listed(topology, heir) == "waived"
+    topology.switch(heir)
+    verify(topology, third)
+    topology.switch(third)
+
+    source.locally("DROP PROCEDURE shop.p; CREATE PROCEDURE shop.p() BEGIN SELECT '# 2'; END")
+    assert "SELECT '# 2'" in verify(topology, source).out and listed(topology, source) == "differs"

@@ -18,7 +18,7 @@ static void note(struct verification *v, enum pass_kind kind, const char *table,
                  enum blame blame)
 {
     struct differing_objects found = {.n = 0};
-    differing_add(&found, table, true, (struct tally){rows, (uint8_t)blame, false});
+    differing_add(&found, table, true, (struct tally){rows, (uint8_t)blame, false, false});
     v->clock++;
     verification_note(v, kind, &found, false);
 }
