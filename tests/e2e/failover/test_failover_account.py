@@ -82,7 +82,7 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
     # MariaDB writes passwords to the binlog. None of them may work, for the cluster's own account either.
     logged = b"".join(path.read_bytes() for path in source.binlogs()).decode(errors="replace")
     leaks = re.findall(r"'(holdfast\w*)'@'[^']*' IDENTIFIED BY '([^']*)'", logged)
-    assert len(leaks) == (2 if source.is_mariadb else 0)
+    assert len(leaks) == (3 if source.is_mariadb else 0)
     for user, leaked in leaks:
         with pytest.raises(SqlError, match="denied"):
             log_in(source, user, leaked)

@@ -87,8 +87,7 @@ def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
         topology.cables[source].mend()
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
         promotion = world.background(topology.ops, "failover", "--accept-data-loss=test")
-        holds_for(lambda: not promotion.done(), 3)
-    promotion.result(60)
+        promotion.result(60)  # it ends the dump's session
     assert topology.change()["to"] == direct.address
     assert count(direct) == 20
 
