@@ -37,6 +37,7 @@ struct monitor_probe {
     uint64_t wanted_since, proved_at, proved_wall;
     struct gtid_set *proved_held; /* what we held at proved_at, or else before the first probe */
     unsigned good_in_a_row;
+    bool is_logged; /* the present link has received a probe */
     char obstacle[300];
     bool lacks_account;
 };

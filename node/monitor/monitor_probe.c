@@ -88,6 +88,7 @@ static void probe_note_good(struct monitor *m)
 {
     struct monitor_probe *p = &m->probe;
     probe_finish(m, PAUSE_S, "");
+    p->is_logged = true;
     if (++p->good_in_a_row >= GOOD_TO_RECOVER || !monitor_returns_early(m)) {
         p->proved_at = env_now(m->loop);
         p->proved_wall = env_wall(m->loop);
@@ -104,12 +105,13 @@ static void probe_note_early(struct monitor *m)
 }
 
 /* COMMIT has returned before any ACK. That counts only if the source has logged the probe, because
- * a commit that a binlog filter omits never waits. */
+ * a commit that a binlog filter omits never waits. An earlier probe shows that there is no such
+ * filter; this one may be behind a long backlog. */
 static void probe_judge_returned(struct monitor *m)
 {
     enum probe_progress progress = source_probe_progress(m->source);
     m->probe.step = STEP_RETURNED;
-    if (progress >= PROBE_RECEIVED) {
+    if (progress >= PROBE_RECEIVED || (progress == PROBE_EXPECTED && m->probe.is_logged)) {
         probe_note_early(m);
     } else if (progress == PROBE_UNKNOWN ||
                env_now(m->loop) - m->probe.sent_at > ARRIVAL_S * ENV_S) {
@@ -236,6 +238,10 @@ static void probe_logged_in(void *owner)
 static void probe_failed(void *owner, uint16_t code, const char *why)
 {
     struct monitor *m = owner;
+    if (m->probe.step == STEP_RETURNED) { /* the verdict needs only the link */
+        client_free(&m->probe.client);
+        return;
+    }
     monitor_cancel_probe(m, code == ER_ACCESS_DENIED ? DENIED_PAUSE_S : PAUSE_S, why);
     m->probe.lacks_account = code == ER_ACCESS_DENIED;
 }
@@ -307,6 +313,7 @@ void monitor_tend_probe(struct monitor *m)
         monitor_cancel_probe(m, 0, "");
         memcpy(p->user, user, sizeof user);
         p->link_since = monitor_link(m).since_wall;
+        p->is_logged = false;
     }
     p->wanted_since = p->wanted_since ? p->wanted_since : env_now(m->loop);
     if (p->step == STEP_RETURNED) {

@@ -1,9 +1,11 @@
 """The probe: what it notices alone, what it must not report, and what it must not disturb."""
 import contextlib
+import time
 
 import pytest
 
 from harness import BOTH, OLDER, Uploads, flavours, holds_for, limit, wait_for, wait_until
+from harness.cable import Connection
 from harness.probe import kinds, probed_source, stray_ack, wait_proofs
 
 
@@ -112,3 +114,25 @@ def test_compressed_probes_disturb_no_replica_no_search_and_no_archive(world):
     source.sql("SET GLOBAL read_only = ON")
     gtids = source.gtids()
     holds_for(lambda: source.gtids() == gtids, 7)
+
+
+@flavours(full=BOTH)
+def test_an_early_return_is_reported_before_the_backlog_has_arrived(world, monkeypatch):
+    cluster = world.cluster()
+    source = probed_source(world, cluster, cable=True)
+    source.sql("CREATE TABLE hf_load.wide (v BLOB)")
+    send = Connection.send
+
+    def send_slowly(connection, end, data):
+        time.sleep(len(data) / 50e3 * (end is connection.client and len(data) > 4000))
+        send(connection, end, data)
+
+    probe = source.cable.hold(matching="^START TRANSACTION$")
+    wait_until(lambda: probe.statement)
+    with stray_ack(world, cluster, source):
+        monkeypatch.setattr(Connection, "send", send_slowly)
+        source.sql("INSERT INTO hf_load.wide VALUES (REPEAT('x', 30000));" * 200)
+        probe.release()
+        wait_until(lambda: "commits_return_early" in kinds(cluster), limit(15))
+        assert cluster.variable("source_fence") == "none"
+        monkeypatch.undo()
