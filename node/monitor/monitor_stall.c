@@ -21,13 +21,16 @@ enum {
     REDO_HANGS_S = 5   /* seconds after which a sync of the source's redo log is overdue */
 };
 
-/* The query must not read PROCESSLIST.INFO, for which MariaDB creates a table on disk. */
+/* The query must not read PROCESSLIST.INFO, for which MariaDB creates a table on disk. Before the
+ * silence, a transaction counts as having run for at most a second for each row, because it may
+ * have been idle. */
 enum { IS_RUNNING, WAITS_FOR_LOCK, AWAIT_ACK, OLDEST_COMMIT_S, OLDEST_WRITER_S, COLUMNS };
 #define SESSIONS_QUERY \
     "SELECT SUM(ID = %" PRIu64 "), SUM(ID = %" PRIu64 " AND STATE LIKE '%%lock%%'), " \
     "SUM(STATE LIKE '%%semi-sync ACK%%'), " \
     "MAX(IF(STATE LIKE '%%commit%%' OR STATE LIKE '%%end' OR STATE LIKE '%%binlog', TIME, 0)), " \
-    "MAX(IF(trx_rows_modified > 0, TIMESTAMPDIFF(SECOND, trx_started, NOW()), 0)) " \
+    "MAX(LEAST(trx_rows_modified, GREATEST(TIMESTAMPDIFF(SECOND, trx_started, NOW()) - %" PRIu64 \
+    ", 0))) + %" PRIu64 " " \
     "FROM information_schema.PROCESSLIST LEFT JOIN information_schema.INNODB_TRX ON trx_mysql_thread_id = ID " \
     "WHERE COMMAND NOT IN ('Sleep', 'Daemon') AND COMMAND NOT LIKE 'Binlog Dump%%' AND USER <> 'system user'"
 
@@ -134,7 +137,9 @@ void monitor_tend_stall(struct monitor *m)
         return;
     }
     if (s->client && stall_probe_is_stuck(m)) {
-        LOCAL_STR(sql) = mem_printf(SESSIONS_QUERY, m->probe.session, m->probe.session);
+        uint64_t quiet_s = (now - s->quiet_since) / ENV_S;
+        LOCAL_STR(sql) = mem_printf(SESSIONS_QUERY, m->probe.session, m->probe.session, quiet_s,
+                                    quiet_s);
         if (s->asked_about != m->probe.sent_at) {
             s->asked_about = m->probe.sent_at;
             s->since = s->absences = 0;

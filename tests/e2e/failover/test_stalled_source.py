@@ -59,7 +59,10 @@ def test_a_full_binlog_disk_of_an_idle_source_causes_a_failover(world):
     disk = SickDisk(world, old)
     old.start()
     managed(topology)
+    session = old.connect()
+    session.sql("BEGIN; INSERT INTO hf_load.commits VALUES (1, 0, ''); DO SLEEP(12)")  # old, but small
     disk.fill_binlog()
+    world.background(session.sql, "COMMIT")
     wait_until(lambda: topology.change()["step"] == "done", 90)
     assert "the source cannot write to its disk" in topology.cluster.log_text()
     wait_proofs(topology.cluster)
