@@ -65,9 +65,9 @@ enum server_match differing_match(const struct differing_object *o)
 
 enum server_match verification_match(const struct verification *v)
 {
-    enum server_match worst = v->objects.n    ? MATCH_SOURCE_ODD
-                              : v->covered_at ? MATCH_VERIFIED
-                                              : MATCH_UNVERIFIED;
+    enum server_match worst = v->objects.n                  ? MATCH_SOURCE_ODD
+                              : v->covered_at && !v->gap[0] ? MATCH_VERIFIED
+                                                            : MATCH_UNVERIFIED;
     for (size_t i = 0; i < v->objects.n; i++) {
         enum server_match match = differing_match(&v->objects.all[i]);
         worst = match > worst ? match : worst;

@@ -39,6 +39,7 @@ struct comparison {
     struct pass *pass;
     struct server *servers[SIDES];
     struct result answers[SIDES]; /* of pair_read */
+    unsigned damaged_sides;       /* pair_read adds those on which the table is damaged */
     bool is_stopped;              /* the caller wants no more results */
     bool may_ask, needs_operator; /* for consent to a read that blocks writers */
     /* Called for each table in which nothing differs or is omitted; may be NULL. */

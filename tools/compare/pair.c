@@ -162,6 +162,19 @@ static void pair_check_others(struct comparison *c, const struct table *t, unsig
     }
 }
 
+/* Errors for a corrupt or crashed table, a failed read, and a missing tablespace or engine. */
+static bool pair_is_damage(unsigned code)
+{
+    static const unsigned codes[] = {126,  127,  144,  145,  1017, 1024, 1030, 1033, 1034,
+                                     1194, 1195, 1286, 1296, 1712, 1812, 1814, 1877, 1932};
+    for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
+        if (code == codes[i]) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool pair_read(struct comparison *c, const struct table *t, unsigned sides, const char *fmt, ...)
 {
     struct run *r = c->r;
@@ -190,6 +203,9 @@ bool pair_read(struct comparison *c, const struct table *t, unsigned sides, cons
     for (enum side side = SOURCE; side < SIDES; side++) {
         if (busy & 1u << side) {
             pair_cancel(c, side, c->servers[side]);
+        }
+        if (sides & 1u << side && pair_is_damage(c->answers[side].code)) {
+            c->damaged_sides |= 1u << side;
         }
         if (!run_ok(r)) { /* the source must not wait until the replica has answered */
             pair_end_snapshot(c, side);

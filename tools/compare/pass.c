@@ -39,6 +39,19 @@ static bool pass_is_local_by_design(const struct table *t)
     return found == 2;
 }
 
+/* A replica that cannot read a table does not have its rows. */
+static void pass_give_up(struct comparison *c, struct table *t, const char *error)
+{
+    if (c->damaged_sides == ON_REPLICA) {
+        t->n_mismatches++;
+        c->pass->on_mismatch(c->pass->arg, &(struct mismatch){.object = t->label,
+                                                              .is_row = true,
+                                                              .on_source = "readable",
+                                                              .on_replica = error});
+    }
+    pair_omit_rows(c, t, error);
+}
+
 void pass_run_steps(struct comparison *c, struct table *t, table_step *step, void *arg)
 {
     enum { LOCK_WAIT_TIMEOUT = 1205 };
@@ -47,6 +60,7 @@ void pass_run_steps(struct comparison *c, struct table *t, table_step *step, voi
     for (unsigned failures = 0; rows_are_wanted(c, t);) {
         struct attempt attempt = run_attempt(r);
         bool exists = true;
+        c->damaged_sides = 0;
         if (failures || clock_seconds() >= describe_at) {
             exists = table_describe(c, t);
             describe_at = clock_seconds() + DESCRIPTION_S;
@@ -69,7 +83,7 @@ void pass_run_steps(struct comparison *c, struct table *t, table_step *step, voi
             run_recover(r, attempt, NULL);
             usleep(failures * RETRY_US);
             if (pair_await(c) && failures >= TRIES) {
-                pair_omit_rows(c, t, error);
+                pass_give_up(c, t, error);
                 return;
             }
         }

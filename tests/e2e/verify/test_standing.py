@@ -289,3 +289,17 @@ def test_what_operators_do_on_each_server_does_not_end_failover(topology):
 
     source.locally("DROP PROCEDURE shop.p; CREATE PROCEDURE shop.p() BEGIN SELECT '# 2'; END")
     assert "SELECT '# 2'" in verify(topology, source).out and listed(topology, source) == "differs"
+
+
+@flavours(full=MARIADB)
+def test_a_replica_with_a_damaged_page_differs(protected):
+    create_shop(protected, 11)
+    damaged = protected.heir
+    assert verify(protected, damaged).status == 0
+    damaged.stop()
+    with open(damaged.dir / "data/shop/orders.ibd", "r+b") as file:
+        file.seek(6 * 16384 + 500)
+        file.write(b"x" * 512)
+    damaged.start()
+    wait_until(damaged.replicates)
+    assert verify(protected, damaged).status == 1 and listed(protected, damaged) == "differs"
