@@ -1,8 +1,7 @@
 /* blame.c: looks for evidence of which server has the wrong version of a row.
  *
- * The last write to the row in the cluster's log is the best evidence. Other replicas count too.
- * The source is called the odd one only if no evidence supports it, because that verdict permits
- * the promotion of the replica.
+ * The last write to the row in the cluster's log is the best evidence. Other replicas count only
+ * without it, because a replica may have been copied from the wrong server.
  *
  * Failure mode: a witness or the log cannot be read. The verdict stays unknown. */
 #include "tools/compare/compare_impl.h"
@@ -68,6 +67,7 @@ enum odd_server blame_weigh(const struct comparison *c, const struct server *wit
                                                    : ODD_UNKNOWN;
 }
 
+/* One witness for the source is enough, because ODD_SOURCE permits a promotion. */
 static void blame_add_evidence(struct doubt *d, enum odd_server odd, const char *evidence)
 {
     if (odd != ODD_UNKNOWN && d->odd != ODD_REPLICA) {
@@ -198,7 +198,10 @@ static void blame_search_log(struct comparison *c, struct doubts *doubts)
     }
     log_reader_close(reader);
     for (size_t i = 0; i < doubts->n && run_ok(r); i++) {
-        blame_add_evidence(&doubts->all[i], search.odd[i], "the log");
+        if (search.odd[i] != ODD_UNKNOWN) {
+            doubts->all[i].odd = search.odd[i];
+            doubts->all[i].evidence = "the log";
+        }
     }
     run_recover(r, attempt, NULL);
 }
@@ -211,11 +214,7 @@ void blame_rows(struct comparison *c, struct doubts *doubts)
     for (size_t at = 0; is_cheap && (witness = blame_next_witness(c, &at));) {
         blame_ask_witness(c, doubts, witness);
     }
-    bool is_decided = true;
-    for (const struct doubt *d = doubts->all; d < doubts->all + doubts->n; d++) {
-        is_decided = is_decided && (d->state != DOUBT_DIFFERS || d->odd == ODD_REPLICA);
-    }
-    if (!is_decided && doubts->table->n_key && c->searched_bytes < ALL_SEARCHES_BYTES) {
+    if (doubts->table->n_key && c->searched_bytes < ALL_SEARCHES_BYTES) {
         blame_search_log(c, doubts);
     }
 }

@@ -162,13 +162,14 @@ def test_both_versions_are_printed_with_the_evidence_for_one(protected):
             server.catch_up(source)
         server.locally(f"USE hf_load; INSERT INTO pay VALUES (5, {unlogged}, ''), (6, {server.port % 9999}, '{server}');"
                        f"UPDATE pay SET amount = 999 WHERE id = {unlogged}")
-    replica.locally("DELETE FROM hf_load.pay WHERE id = 3")
+    replica.locally("DELETE FROM hf_load.pay WHERE id = 3; INSERT INTO hf_load.pay VALUES (7, 0, '')")
+    witness.locally("UPDATE hf_load.pay SET amount = 999 WHERE id = 1")  # as if it were a copy of the source
     source.locally("INSERT INTO hf_load.pay VALUES (4, 1, 'a\x1b[2J')")
 
     found = verify(protected, replica)["differences"]
     assert [(row["odd"], row["evidence"]) for row in found] == [
-        ("source", "the log"), ("replica", "the log"), ("replica", witness.address), ("source", "the log"),
-        ("source", witness.address), ("unknown", None)]
+        ("source", "the log"), ("replica", "the log"), ("replica", "the log"), ("source", "the log"),
+        ("source", witness.address), ("unknown", None), ("replica", witness.address)]
     assert [found[0][side] for side in ("key", "source", "replica")] == ["id = 1", "amount = 999.00", "amount = 4.99"]
     said = protected.cluster.refused("amount = 999.00", *verify_words(protected, replica)).text
     assert "\x1b" not in said
