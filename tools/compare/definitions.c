@@ -84,8 +84,12 @@ static const struct catalog_list CATALOG[] = {
     {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME", "''",
      "PRIVILEGE_TYPE, IS_GRANTABLE",
      "information_schema.COLUMN_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    /* With automatic_sp_privileges, the applier may grant a routine to its definer although the
+       source did not. */
     {"a privilege of", "User, Host, Db, LOWER(Routine_name)", "''", "Proc_priv",
-     "mysql.procs_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
+     "mysql.procs_priv WHERE CAST(CONCAT_WS('@', CAST(Db AS BINARY), LOWER(Routine_name), User, Host) AS BINARY) NOT IN "
+     "(SELECT CAST(CONCAT_WS('@', CAST(ROUTINE_SCHEMA AS BINARY), LOWER(ROUTINE_NAME), DEFINER) AS BINARY) FROM information_schema.ROUTINES) AND " IS_REMOTE_ACCOUNT(
+         "User", "Host")},
     {"a PROXY privilege of", "User, Host", "Proxied_user, Proxied_host, With_grant", "''",
      "mysql.proxies_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
 };

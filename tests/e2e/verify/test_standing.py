@@ -280,6 +280,7 @@ def test_what_operators_do_on_each_server_does_not_end_failover(topology):
         server.locally("USE shop; CREATE USER monitor IDENTIFIED BY 'Same-pass-1';"
                        f"CREATE PROCEDURE p() BEGIN {comment} SELECT '# 1'; END;"
                        f"CREATE TABLE checksums (chunk_index TEXT, this_crc INT); INSERT INTO checksums VALUES ('', {server.port})")
+    source.sql("CREATE DEFINER = monitor PROCEDURE shop.Owned() BEGIN END")
     assert verify(topology, third).status == 0
     heir.locally("CREATE USER reports; GRANT SELECT ON shop.* TO reports")
     assert "reports" in verify(topology, heir).out and listed(topology, heir) == "waived"
