@@ -215,6 +215,9 @@ void blame_rows(struct comparison *c, struct doubts *doubts)
         blame_ask_witness(c, doubts, witness);
     }
     if (doubts->table->n_key && c->searched_bytes < ALL_SEARCHES_BYTES) {
+        double began = clock_seconds();
         blame_search_log(c, doubts);
+        /* The leader repeats this for as long as the difference lasts. */
+        c->worked_s += c->r->options.unattended ? clock_seconds() - began : 0;
     }
 }
