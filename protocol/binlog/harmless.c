@@ -58,14 +58,49 @@ static bool drops_temporary_table(const struct event_query *q)
            event_query_begins(q, "DROP /*!40005 TEMPORARY */ ");
 }
 
+/* Moves the cursor past a table name, which may be qualified and quoted. */
+static void skip_table_name(struct cur *c)
+{
+    skip_blanks(c);
+    for (uint8_t quote = 0; cur_left(c); cur_skip(c, 1)) {
+        uint8_t byte = c->p[0];
+        if (quote) {
+            quote = byte == quote ? 0 : quote;
+        } else if (byte == '`' || byte == '"') {
+            quote = byte;
+        } else if (!isalnum(byte) && byte < 0x80 && byte != '_' && byte != '$' && byte != '.') {
+            return;
+        }
+    }
+}
+
+/* REPAIR can drop damaged rows, but only a comparison can tell whether it has. */
+static bool take_maintenance_verb(struct cur *c)
+{
+    return take_word(c, "ANALYZE") || take_word(c, "OPTIMIZE") || take_word(c, "CHECK") ||
+           take_word(c, "REPAIR");
+}
+
+static bool is_table_maintenance(const struct event_query *q)
+{
+    struct cur c = cur_of(q->text, q->text_len);
+    if (take_maintenance_verb(&c)) {
+        /* MariaDB's ANALYZE UPDATE and ANALYZE DELETE carry out their statement. */
+        return take_word(&c, "TABLE") || take_word(&c, "TABLES");
+    }
+    if (!take_word(&c, "ALTER") || !take_word(&c, "TABLE")) {
+        return false;
+    }
+    /* The grammar allows no other alteration after one of these. */
+    skip_table_name(&c);
+    return take_maintenance_verb(&c) && take_word(&c, "PARTITION");
+}
+
 bool harmless_statement(const struct event_query *q)
 {
     struct cur c = cur_of(q->text, q->text_len);
-    /* MariaDB's ANALYZE UPDATE and ANALYZE DELETE carry out their statement. */
     return event_query_is(q, "BEGIN") || event_query_is(q, "COMMIT") || is_note_of_restart(q) ||
-           drops_temporary_table(q) || take_word(&c, "FLUSH") ||
-           ((take_word(&c, "ANALYZE") || take_word(&c, "OPTIMIZE")) &&
-            (take_word(&c, "TABLE") || take_word(&c, "TABLES")));
+           drops_temporary_table(q) || take_word(&c, "FLUSH") || is_table_maintenance(q);
 }
 
 void harmless_put_verb(const struct event_query *q, struct buf *out)

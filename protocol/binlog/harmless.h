@@ -4,7 +4,7 @@
 
 #include "protocol/binlog/event.h"
 
-/* Is it certain that this statement has changed no data? Examples: FLUSH, ANALYZE TABLE. */
+/* Is this statement maintenance rather than a data change? Examples: FLUSH, ANALYZE TABLE. */
 bool harmless_statement(const struct event_query *q);
 /* Appends the first word of a statement. The rest may contain a password. */
 void harmless_put_verb(const struct event_query *q, struct buf *out);

@@ -7,8 +7,7 @@
 #include "tools/run/server.h"
 
 enum errant_kind {
-    ERRANT_HARMLESS, /* only FLUSH, ANALYZE or OPTIMIZE TABLE and empty transactions; or there are
-                        none */
+    ERRANT_HARMLESS, /* only maintenance (harmless.h) and empty transactions, or none */
     ERRANT_CHANGES_DATA,
     ERRANT_UNKNOWN /* their binlog is purged, may not be read, or takes too long to read */
 };

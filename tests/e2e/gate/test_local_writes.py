@@ -86,13 +86,15 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(topology):
 @flavours(full=[*BOTH, MYSQL_5_7], soak=[MARIADB_11, MYSQL_8_4])
 def test_harmless_and_generated_statements_do_not_count(topology):
     replica = topology.third
-    topology.source.sql("CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY")
+    topology.source.sql("CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY; "
+                        "CREATE TABLE hf_load.parts (a INT PRIMARY KEY) PARTITION BY HASH (a) PARTITIONS 2")
     replica.catch_up(topology.source)
     replica.restart()
     wait_guarded(replica)
     before = replica.gtids()
     as_root(replica, "SET GLOBAL read_only = OFF; SELECT * FROM hf_load.cache; FLUSH TABLES; FLUSH PRIVILEGES; "
                      "ANALYZE TABLE hf_load.commits; OPTIMIZE TABLE hf_load.commits; "
+                     "REPAIR TABLE hf_load.commits; ALTER TABLE hf_load.parts ANALYZE PARTITION p0; "
                      "CREATE TEMPORARY TABLE hf_load.t (a INT); INSERT INTO hf_load.t VALUES (1); DROP TABLE hf_load.t")
     assert replica.gtids() != before
     holds_for(lambda: not replica.closed, 3)
