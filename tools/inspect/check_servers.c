@@ -85,6 +85,19 @@ static void check_settle_harmless(struct run *r, struct server *s, struct check_
     }
 }
 
+static void check_resolve_errant(struct run *r, struct server *s, const struct inspection *in,
+                                 struct check_report *report)
+{
+    const bool *failed = in->found.failed.has;
+    if (failed[CHECK_harmless_errant]) {
+        check_settle_harmless(r, s, report);
+    }
+    if (r->options.unattended && in->policy.mode == MODE_MANAGED && !failed[CHECK_errant] &&
+        strict_gtids_have_stopped(s) && server_claim(r, s, false)) {
+        strict_gtids_pass_errant(r, s);
+    }
+}
+
 /* Stores what else a later failover has to know of a server that has answered. */
 static void check_remember(struct run *r, struct server *s, const struct inspection *in,
                            struct check_report *report)
@@ -115,6 +128,9 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
     }
     if (!k.candidate) {
         missing_rows_note_start(r, s);
+        if (in->as == OF_OTHER && failed[CHECK_harmless_errant]) {
+            check_resolve_errant(r, s, in, report);
+        }
         return;
     }
     if (k.status.replaced_by || k.status.state == STATE_REFUSED || failed[CHECK_rejoined]) {
@@ -128,13 +144,7 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         check_roles_are_unchanged(r)) {
         read_only_raise(r, s);
     }
-    if (failed[CHECK_harmless_errant]) {
-        check_settle_harmless(r, s, report);
-    }
-    if (r->options.unattended && in->policy.mode == MODE_MANAGED && !failed[CHECK_errant] &&
-        strict_gtids_have_stopped(s) && server_claim(r, s, false)) {
-        strict_gtids_pass_errant(r, s);
-    }
+    check_resolve_errant(r, s, in, report);
 }
 
 static unsigned check_say(struct run *r, const struct known_server *k,

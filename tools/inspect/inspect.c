@@ -836,7 +836,10 @@ static bool inspect_includes(const struct question *q, const struct check_row *r
 {
     const struct inspection *in = q->in;
     enum check_effect effect = policy_effect(&(struct policy){.mode = in->policy.mode}, row->id);
-    if (!ASK[row->id] || !(row->servers & in->as) ||
+    /* The leader restarts any replica that harmless transactions have stopped. */
+    bool explains_stop = row->id == CHECK_errant && in->as == OF_OTHER &&
+                         in->policy.mode == MODE_MANAGED && strict_gtids_have_stopped(q->s);
+    if (!ASK[row->id] || !(row->servers & in->as || explains_stop) ||
         effect < (in->advises ? CHECK_ADVISES : CHECK_WARNS)) {
         return false;
     }

@@ -221,6 +221,24 @@ def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
 
 
 @flavours(full=MARIADB)
+def test_a_harmless_statement_does_not_stop_a_former_candidate(world):
+    topology = Unattended(world)
+    replica = topology.third
+    topology.cluster.holdfast("replica", "set", replica.address, "--no-candidate")
+    topology.set("waive=writable")  # the checks must not rely on the gate's report
+    replica.sql("FLUSH PRIVILEGES")
+    topology.source.sql("CREATE DATABASE later")
+    wait_until(lambda: replica.rows("SHOW DATABASES LIKE 'later'"))
+    wait_for(lambda: int(replica.value("SELECT @@gtid_strict_mode")), 1)
+
+    replica.sql("CREATE DATABASE errant")
+    topology.source.sql("DROP DATABASE later")
+    wait_until(lambda: "errant" in topology.cluster.holdfast("check", check=False).out)
+    assert not replica.replicates()
+    topology.wait_failover_ready()
+
+
+@flavours(full=MARIADB)
 def test_a_waiver_does_not_make_a_filtered_replica_the_first_choice(topology):
     filtered, complete = topology.heir, topology.third
     filtered.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = 'hf_load'; START REPLICA")
