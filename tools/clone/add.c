@@ -12,6 +12,7 @@
  * goes on with the proof if the copy was complete. A copy that differs from the source is made
  * again. */
 #include "tools/clone/add.h"
+#include "tools/db/errant.h"
 #include "tools/replica/procedures.h"
 
 #include "protocol/base/mem.h"
@@ -146,7 +147,7 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
                s->name, databases.len ? buf_cstr(&databases) : "none");
     if (!gtid_set_is_empty(own)) {
         buf_str(&loss, "  transactions that the cluster lacks: ");
-        gtid_lacking_print(own, r->held, NAMED_MAX, &loss);
+        errant_put_gtids(s, own, NAMED_MAX, &loss);
         buf_str(&loss, "\n");
     }
     if (s->channels) {
@@ -170,7 +171,7 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
     }
     if (!r->options.dry_run && !is_ours && !gtid_set_is_empty(own)) {
         buf_reset(&loss);
-        gtid_lacking_print(own, r->held, NAMED_MAX, &loss);
+        errant_put_gtids(s, own, NAMED_MAX, &loss);
         consent_loss(r, "the rebuild of %s may destroy the only copy of the transactions %s",
                      s->name, buf_cstr(&loss));
     }
@@ -385,7 +386,8 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
 static void add_prove(struct run *r, struct server *s, const struct add_options *options,
                       bool from_source)
 {
-    struct rejoin_options rejoin = {{&options->address, 1}, options->no_checksum};
+    struct rejoin_options rejoin = {.named = {&options->address, 1},
+                                    .no_checksum = options->no_checksum};
     if (!run_ok(r)) {
         return;
     }

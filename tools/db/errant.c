@@ -234,6 +234,31 @@ int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
     return rv || own_is_done(&g) ? rv : err_set(em, E_NOTFOUND, "its binlog lacks some of them");
 }
 
+/* ---- GTIDs ---- */
+
+struct gtid_set *errant_local_gtids(const struct server *s)
+{
+    struct gtid gtid;
+    struct gtid_set *own = s->dialect.has_gtid_sets ? server_own_gtids(s)
+                                                    : gtid_set_new(s->dialect.flavour);
+    (void)gtid_set_intersect(own, s->has);
+    for (size_t at = 0; s->dialect.has_gtid_domains && gtid_set_next(s->has, &at, &gtid, NULL);) {
+        if (gtid.server == s->server_id) {
+            (void)gtid_set_add(own, &gtid);
+        }
+    }
+    return own;
+}
+
+void errant_put_gtids(const struct server *s, const struct gtid_set *gtids, size_t max,
+                      struct buf *out)
+{
+    LOCAL_BUF(text, SET_MAX);
+    gtid_set_print(gtids, &text);
+    buf_printf(out, "%s%.*s%s", s->dialect.has_gtid_domains ? "up to " : "", (int)max,
+               buf_cstr(&text), text.len > max ? "..." : "");
+}
+
 /* ---- harmless or not ---- */
 
 struct judgement {

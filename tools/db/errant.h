@@ -25,6 +25,13 @@ bool errant_fill(struct run *r, struct server *source, const struct gtid_set *gt
 /* Appends the statements of that step, each with a newline. */
 void errant_put_fill(const struct gtid_set *gtids, struct buf *sql);
 
+/* Returns the GTIDs that the server has generated itself. Needs server_look. */
+struct gtid_set *errant_local_gtids(const struct server *s);
+/* Appends errant GTIDs for a message. MariaDB knows only the last one of each server, so no range
+ * is shown. */
+void errant_put_gtids(const struct server *s, const struct gtid_set *gtids, size_t max,
+                      struct buf *out);
+
 /* One event of an errant transaction. */
 struct own_event {
     const char *file;

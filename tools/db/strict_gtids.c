@@ -3,7 +3,7 @@
 
 #include "tools/db/replication.h"
 
-enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, PASS_S = 5 };
+enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, PASS_S = 5, NEXT_S = 60 };
 
 bool strict_gtids_apply(struct run *r, struct server *s, struct policy policy)
 {
@@ -47,5 +47,21 @@ bool strict_gtids_pass_errant(struct run *r, struct server *s)
     struct cleanup cleanup = run_cleanup_begin(r);
     server_change(r, s, "SET GLOBAL gtid_strict_mode = ON");
     run_cleanup_end(r, &cleanup);
+    return run_ok(r);
+}
+
+bool strict_gtids_await_next(struct run *r, struct server *s)
+{
+    struct waiting w = run_begin_wait(r, NEXT_S);
+    while (s->dialect.has_gtid_domains && server_look(r, s) && strict_gtids_pass_errant(r, s) &&
+           binlog_ends_with_errant(r, s)) {
+        if (s->apply_failed) {
+            return run_fail(r, "the replication of %s has stopped: %s", s->name, s->stop_error);
+        }
+        run_wait(
+            r, &w,
+            "%s has replicated nothing since its errant transactions. Commit any transaction on the source, in the same GTID domain",
+            s->name);
+    }
     return run_ok(r);
 }

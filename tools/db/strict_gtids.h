@@ -15,5 +15,8 @@ bool strict_gtids_have_stopped(const struct server *s);
 /* If so, lets the replica apply that one transaction, after which its binlog is in order again. The
  * caller must have found its errant transactions acceptable. */
 bool strict_gtids_pass_errant(struct run *r, struct server *s);
+/* The same, but also waits for that transaction to arrive. Until then, a promotion of this server
+ * would send its errant transactions to the others. Does nothing on MySQL. */
+bool strict_gtids_await_next(struct run *r, struct server *s);
 
 #endif

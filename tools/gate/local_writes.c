@@ -176,20 +176,11 @@ void local_writes_ask(struct run *r, const struct local_server *s, struct gtid_s
 {
     LOCAL_SERVER(session);
     struct errmsg em;
-    struct gtid gtid;
     if (!local_server_log_in(r, s, &session) || !server_identify(r, &session) ||
         !server_look(r, &session)) {
         return;
     }
-    LOCAL_GTIDS(own) = session.dialect.has_gtid_sets ? server_own_gtids(&session)
-                                                     : gtid_set_new(session.dialect.flavour);
-    (void)gtid_set_intersect(own, session.has);
-    for (size_t at = 0;
-         session.dialect.has_gtid_domains && gtid_set_next(session.has, &at, &gtid, NULL);) {
-        if (gtid.server == s->server_id) {
-            (void)gtid_set_add(own, &gtid);
-        }
-    }
+    LOCAL_GTIDS(own) = errant_local_gtids(&session);
     if (*seen && errant_read(r, &session, own, *seen, writes_visit, found, &em)) {
         report_warn("cannot read the server's local transactions: %s", em.text);
     }

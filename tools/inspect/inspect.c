@@ -258,7 +258,7 @@ static void ask_errant(struct question *q)
     if (q->in->allow_errant && (!spreads || q->in->urgent)) {
         return;
     }
-    gtid_lacking_print(own, r->held, NAMED_MAX, &named);
+    errant_put_gtids(s, own, NAMED_MAX, &named);
     enum finding_code code = spreads ? FOUND_ERRANT : FOUND_OLD_ERRANT;
     struct errmsg why = {""};
     enum errant_kind kind = finding_is_stored(q, code, buf_cstr(&named))

@@ -304,6 +304,12 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     } else if (s->dialect.has_gtid_sets && d->n_errant && d->n_errant <= EMPTY_MAX) {
         examine_say_empty_transactions(r, d);
     }
+    if (!harmless && !refused && s->channels) {
+        run_say(
+            r,
+            "To keep a replica after an accidental write, revert the changes there, and run: holdfast replica rejoin %s --allow-errant",
+            s->name);
+    }
     if (d->doubt[0]) {
         run_say(r, "It must not become the source: %s.", d->doubt);
     }

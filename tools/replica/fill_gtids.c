@@ -27,8 +27,8 @@ static void fill_judge_server(struct run *r, const char *address, struct server 
     if (errant_classify(r, &s, own, NULL, &why) != ERRANT_HARMLESS) {
         run_fail(
             r,
-            "%s has errant transactions, and %s. Nothing was changed.\nholdfast check %s lists them",
-            s.name, why.text, s.name);
+            "%s has errant transactions, and %s. Nothing was changed.\nholdfast check %s lists them. After you have reverted their changes, run: holdfast replica rejoin %s --allow-errant",
+            s.name, why.text, s.name, s.name);
     }
     run_say(r, "%s has %" PRIu64 " errant transaction%s%s", s.name, gtid_set_count(own),
             gtid_set_count(own) == 1 ? "" : "s",

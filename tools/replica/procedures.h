@@ -13,6 +13,7 @@ struct move_options {
 struct rejoin_options {
     struct server_list named; /* the server, and then the replicas that were connected to it */
     bool no_checksum;
+    bool allow_errant; /* accept its local writes if all its data equals the source's */
 };
 
 void move_replicas(struct run *r, const struct move_options *options);

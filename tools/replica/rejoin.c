@@ -5,8 +5,11 @@
  * replicates until it has caught up. Then its data is compared with the source's (compare.h): after
  * a crash, equal GTIDs do not prove equal tables. Only then may clients connect.
  *
- * The leader runs it by itself for an old source that has passed its gate, and for a candidate that
- * has crashed or was left behind by a source change. Such a candidate keeps its own source.
+ * With --allow-errant the server may also have local writes, which an operator has reverted. All
+ * its data is compared then, and their GTIDs are accepted only afterwards.
+ *
+ * The leader runs it automatically for an old source that has passed its gate, and for a candidate
+ * that has crashed or was left behind by a source change. Such a candidate keeps its own source.
  *
  * Failure modes: a server with errant transactions is refused before anything is changed. If
  * its data differs, replication is stopped, and the server stays closed to clients. The cluster
@@ -26,6 +29,7 @@
 #include "tools/db/replication.h"
 #include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/run/known_servers.h"
 #include "tools/verify/results.h"
 
@@ -60,8 +64,24 @@ static struct gtid_set *rejoin_find_suspects(struct run *r, const struct differe
     return suspects;
 }
 
+/* Returns the errant GTIDs that were accepted earlier, and those in `allowed` (may be NULL). */
+static struct gtid_set *rejoin_accepted(struct run *r, const struct server *s,
+                                        const struct gtid_set *allowed)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    struct gtid_set *accepted = gtid_set_new(s->dialect.flavour);
+    if (!k.status.replaced_by) {
+        (void)gtid_set_parse(accepted, k.accepted, strlen(k.accepted), NULL);
+    }
+    if (allowed) {
+        (void)gtid_set_union(accepted, allowed);
+    }
+    return accepted;
+}
+
 /* *differs: trying again will not help. */
-static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
+static bool rejoin_check_gtids(struct run *r, struct server *s, const struct gtid_set *allowed,
+                               bool *differs)
 {
     LOCAL_BUF(named, RUN_TEXT_MAX);
     if (!server_look(r, s) || !run_read_status_and_gtids(r)) {
@@ -70,14 +90,25 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, bool *differs)
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
     LOCAL_GTIDS(suspects) = rejoin_find_suspects(r, &d);
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
+    LOCAL_GTIDS(accepted) = rejoin_accepted(r, s, allowed);
     /* A MariaDB server that is not a replica yet would ask for what follows its newest GTID. */
     bool unservable = s->dialect.has_gtid_domains && d.diverges && !s->channels;
     enum errant_kind kind = cut || unservable ? ERRANT_CHANGES_DATA
-                                              : errant_classify(r, s, suspects, NULL, NULL);
+                                              : errant_classify(r, s, suspects, accepted, NULL);
     s->errant_is_accepted = kind == ERRANT_HARMLESS;
     if (kind != ERRANT_HARMLESS) {
         *differs = kind == ERRANT_CHANGES_DATA;
-        gtid_lacking_print(d.n_errant ? d.errant : cut, r->held, NAMED_MAX, &named);
+        errant_put_gtids(s, d.n_errant ? d.errant : cut, NAMED_MAX, &named);
+        LOCAL_GTIDS(local) = errant_local_gtids(s);
+        if (!cut && !unservable && gtid_set_subset(suspects, local) &&
+            !known_server_find(r, s->server_id).status.replaced_by) {
+            return run_fail(
+                r,
+                "%s has transactions that the cluster does not hold (%s), so its tables may differ from the source's.\n"
+                "holdfast check %s lists them. Revert their changes there, and run: holdfast replica rejoin %s --allow-errant\n"
+                "Rebuild it if that is not possible: holdfast replica add %s --replace",
+                s->name, buf_cstr(&named), s->name, s->name, s->name);
+        }
         run_fail(
             r,
             "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast check %s lists them. Rebuild it after you have saved what you need: holdfast replica add %s --replace",
@@ -106,7 +137,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
     LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s.has, r->held);
     cut = cut ? cut : changes_find_cut(&r->changes, s.received, r->held);
     if (cut && s.channels && replica_stop(r, &s)) {
-        if (rejoin_check_gtids(r, &s, &differs)) {
+        if (rejoin_check_gtids(r, &s, NULL, &differs)) {
             run_fail(
                 r,
                 "%s has cut transactions in its relay log. Do not start its replication; holdfast replica rejoin %s discards them",
@@ -126,6 +157,7 @@ struct rejoining {
     struct known_server known;
     enum compare_scope scope;
     struct recording recording;
+    const struct gtid_set *errant; /* to accept if the data is equal; NULL: none */
     bool may_be_restored; /* from a backup; it then gets the mark `filtered` (missing_rows.h) */
     bool is_filtered;     /* it has that mark, and this run is to remove it */
     bool differs;         /* the run has failed, and trying again will not help */
@@ -170,6 +202,18 @@ static bool rejoin_position_looks_restored(const struct server *s)
     return false;
 }
 
+/* Returns the transactions that --allow-errant applies to, or NULL. Those of an old source are its
+ * unacknowledged tail, and the GTIDs of another server are not ours to fill in. */
+static struct gtid_set *rejoin_find_allowed(const struct rejoining *j)
+{
+    if (!run_ok(j->r) || !j->options->allow_errant || j->known.status.replaced_by) {
+        return NULL;
+    }
+    LOCAL_GTIDS(local) = errant_local_gtids(j->s);
+    (void)gtid_set_subtract(local, j->r->held);
+    return gtid_set_is_empty(local) ? NULL : gtid_set_copy(local);
+}
+
 static void rejoin_choose_scope(struct rejoining *j)
 {
     struct run *r = j->r;
@@ -178,7 +222,7 @@ static void rejoin_choose_scope(struct rejoining *j)
                                            : missing_rows_check_before_move(r, j->s);
     j->may_be_restored = !j->options->no_checksum && !r->options.unattended &&
                          j->known.status.replaced_by && rejoin_position_looks_restored(j->s);
-    j->is_filtered = j->is_filtered || j->may_be_restored;
+    j->is_filtered = j->is_filtered || j->may_be_restored || j->errant;
     /* It may be meant to differ, and a comparison would stop its replication. */
     if (j->is_filtered && missing_rows_has_cause(r, j->s)) {
         report_warn(
@@ -186,11 +230,14 @@ static void rejoin_choose_scope(struct rejoining *j)
             j->s->name);
         j->is_filtered = false;
     }
-    if (j->options->no_checksum && j->is_filtered) {
+    if (j->options->no_checksum && j->options->allow_errant) {
+        run_fail(r,
+                 "--allow-errant compares all data, so it cannot be combined with --no-checksum");
+    } else if (j->options->no_checksum && j->is_filtered) {
         run_fail(r, "%s has to be compared: " KNOWN_SERVER_FILTERED, j->s->name);
     } else if (j->options->no_checksum) {
         j->scope = COMPARE_NOTHING;
-    } else if (j->is_filtered || j->known.unfinished & UNFINISHED_BUILD ||
+    } else if (j->is_filtered || j->errant || j->known.unfinished & UNFINISHED_BUILD ||
                missing_rows_may_lack_rows(r, j->s)) {
         j->scope = COMPARE_ALL;
     } else if (j->known.status.replaced_by) { /* the cluster may have forgotten so old a change */
@@ -227,8 +274,8 @@ static void rejoin_replicate(struct rejoining *j)
 {
     struct run *r = j->r;
     struct server *s = j->s;
-    rejoin_check_gtids(r, s, &j->differs);
-    if (run_ok(r) && !gtid_set_subset(s->has, r->held)) {
+    rejoin_check_gtids(r, s, j->errant, &j->differs);
+    if (run_ok(r) && !j->errant && !gtid_set_subset(s->has, r->held)) {
         report_warn(
             "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast check %s lists them",
             s->name, s->name);
@@ -238,6 +285,9 @@ static void rejoin_replicate(struct rejoining *j)
     if (j->may_be_restored && known_server_suspect(r, s->server_id)) {
         run_say(r, "%s may have been restored from a backup, so all tables have to be compared.",
                 s->name);
+    }
+    if (j->errant && known_server_suspect(r, s->server_id)) {
+        run_say(r, "%s has errant transactions, so all tables have to be compared.", s->name);
     }
     run_say(r, "Make %s a replica:", s->name);
     if (!s->channels) {
@@ -283,6 +333,17 @@ static void rejoin_compare(struct rejoining *j, const struct change *change)
     compare_with_source(
         r, j->s, &(struct compare_request){j->scope, change, &rec->stored.objects, &rec->ahead},
         &j->differs);
+    /* The same accident on two replicas would outvote the source. */
+    for (size_t i = 0; j->errant && i < rec->ahead.n; i++) {
+        if (differing_match(&rec->ahead.all[i]) != MATCH_DIFFERS) {
+            run_fail(r, "%s differs between %s and the source", rec->ahead.all[i].name, j->s->name);
+        }
+    }
+    if (j->errant && !run_ok(r)) {
+        run_explain(
+            r,
+            "The errant transactions are not accepted, so the next rejoin needs --allow-errant too");
+    }
     if (rec->ahead.n) {
         struct cleanup cleanup = run_cleanup_begin(r);
         if (j->scope != COMPARE_ALL) {
@@ -301,7 +362,9 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
     struct server *s = j->s;
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     if (!s->delay && (!keeps_source || j->scope != COMPARE_NOTHING)) {
-        replica_catch_up(r, s, &w, false);
+        if (replica_catch_up(r, s, &w, false) && j->errant) {
+            strict_gtids_await_next(r, s);
+        }
         j->differs = j->differs || (s->apply_failed && !channel_is_unreadable(s));
     }
     const struct change *change = j->known.status.replaced_by
@@ -312,7 +375,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
         rejoin_compare(j, change);
     }
     if (!keeps_source) {
-        rejoin_check_gtids(r, s, &j->differs);
+        rejoin_check_gtids(r, s, j->errant, &j->differs);
     }
     json_open(&r->json, "stopped_replicas", '[');
     if (rewound) {
@@ -324,6 +387,26 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
     if (!keeps_source) {
         replica_await_running(r, s, r->node->timeout);
     }
+}
+
+static void rejoin_accept_errant(struct rejoining *j)
+{
+    struct run *r = j->r;
+    LOCAL_SERVER(source);
+    run_say(r, "Accept the errant transactions of %s:", j->s->name);
+    if (j->s->dialect.has_gtid_domains) {
+        LOCAL_GTIDS(accepted) = rejoin_accepted(r, j->s, j->errant);
+        LOCAL_BUF(text, RUN_TEXT_MAX);
+        gtid_set_print(accepted, &text);
+        known_server_alter_text(r, j->s->server_id, "SET accepted =", buf_cstr(&text));
+        return;
+    }
+    run_read_cluster(r); /* the comparison may have taken hours */
+    run_check_no_change(r);
+    if (server_open(r, &source, run_status(r, STATUS_source)) && !server_is_source(r, &source)) {
+        run_fail(r, "%s is not the server that the cluster has followed", source.name);
+    }
+    errant_fill(r, &source, j->errant);
 }
 
 static void rejoin_store_refusal(struct rejoining *j)
@@ -348,6 +431,8 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         rejoin_check_unattended(&j);
     }
     semi_sync_check_no_waiting(r, s);
+    LOCAL_GTIDS(errant) = rejoin_find_allowed(&j);
+    j.errant = errant;
     rejoin_choose_scope(&j);
     if (r->options.unattended) {
         (void)channel_repair(r, s);
@@ -361,6 +446,9 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     }
     if (run_ok(r) && !r->options.dry_run) {
         rejoin_prove(&j, keeps_source);
+        if (run_ok(r) && errant) {
+            rejoin_accept_errant(&j);
+        }
     }
     if (!run_ok(r) || r->options.dry_run) {
         rejoin_store_refusal(&j);

@@ -455,7 +455,7 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
     } else if (a->kind == ALARM_LOCAL_WRITE) {
         problem_advise(
             p,
-            "No other server has this change. Repeat it on the source if you need it, rebuild the server, and acknowledge the alarm. First list its errant transactions",
+            "No other server has this change. Revert it and run replica rejoin --allow-errant, or rebuild the server; then acknowledge the alarm. First list its errant transactions",
             "holdfast check %s --db-user USER", a->source);
     } else if (a->kind == ALARM_ARCHIVE_GAP) {
         problem_advise(p,

@@ -3,6 +3,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_4, PASSWORD, SqlError, Topology, flavours,
                      holds_for, wait_for, wait_until)
+from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
 
@@ -54,6 +55,36 @@ def test_a_write_on_a_replica_takes_it_offline(topology):
     check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits")
     topology.ledger.wait_commits()
     assert not topology.heir.closed
+
+
+@flavours(full=BOTH)
+def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topology):
+    source, lagging, replica = topology.source, topology.heir, topology.third
+    source.sql("CREATE TABLE hf_load.notes (a INT PRIMARY KEY)")
+    replica.catch_up(source)
+    lagging.sql("STOP REPLICA")
+    wait_guarded(replica)
+    replica.sql("FLUSH PRIVILEGES; " * 50)  # its sequence numbers are now far ahead of the source's
+    alarm = check_write_closes(topology, replica, "INSERT INTO hf_load.notes VALUES (1)", "rows of hf_load.notes")
+    assert f"0-{replica.port}-1 to" not in topology.refused("--allow-errant", "rejoin", replica).unwrapped
+    topology.refused("cannot be combined", "rejoin", replica, "--allow-errant", "--no-checksum")
+    topology.refused("notes.* differs", "rejoin", replica, "--allow-errant")
+    topology.refused("differ", "rejoin", replica)
+    assert replica.closed and topology.state(replica) == "refused"
+    assert replica.is_mariadb or replica.value("SELECT @@server_uuid") not in str(source.gtids())
+
+    replica.locally("DELETE FROM hf_load.notes")
+    Reader(topology.cluster.leader(), {"db3": replica}).follow(printed("gate.md", "## A write on a replica"))
+    assert not replica.closed and topology.state(replica) == "replica"
+    topology.cluster.holdfast("alarm", "ack", alarm["alarm"])
+    topology.switch(replica)
+    lagging.sql("START REPLICA")
+    replica.sql("INSERT INTO hf_load.notes VALUES (2)")
+    topology.check_all_equal()
+    assert lagging.value("SELECT COUNT(*) FROM hf_load.notes") == 1
+    wait_for(lambda: topology.cluster.json("status")["problems"], [])
+    topology.switch(source)
+    topology.check_all_equal()
 
 
 @flavours(full=BOTH)
