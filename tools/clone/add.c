@@ -370,10 +370,6 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
         add_clean_donor(r, c->donor->name);
         clone_await_restart(c, started);
         server_claim(r, s, false);
-    } else if (!c->clones && server_has_passed_gate(r, s)) {
-        report_warn(
-            "the copy has replaced the account of the gate on %s. Restart that server when this command has ended",
-            s->name);
     }
     if (!c->clones && !r->options.dry_run && run_ok(r)) { /* our account is now the donor's */
         LOCAL_STR(name) = mem_str(s->name);

@@ -20,6 +20,7 @@
  *   dump. */
 #include "tools/clone/copy.h"
 
+#include "protocol/base/mem.h"
 #include "tools/client/progress.h"
 #include "tools/compare/column_definitions.h"
 #include "tools/compare/lossless_read.h"
@@ -289,6 +290,22 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
     return run_ok(r) ? gtid_set_copy(d->applied ? d->applied : d->has) : NULL;
 }
 
+/* Activates the donor's accounts, except that of its gate. The recipient keeps its own, whose
+ * password its running guard has. */
+static void dump_activate_accounts(struct run *r, struct server *s, const char *create_gate)
+{
+    server_change(r, s, "FLUSH LOCAL PRIVILEGES");
+    struct attempt attempt = run_attempt(r);
+    server_ask(r, s, "SET SESSION sql_log_bin = OFF");
+    server_ask(r, s, "DROP USER IF EXISTS " GATE_LOCAL_ACCOUNT);
+    if (create_gate[0]) {
+        server_change_secret(r, s, create_gate, "CREATE USER " GATE_LOCAL_ACCOUNT " ...");
+        server_change(r, s, "GRANT %s ON *.* TO " GATE_LOCAL_ACCOUNT, s->dialect.gate_privileges);
+    }
+    run_recover(r, attempt,
+                create_gate[0] ? "the gate has no usable account until the server restarts" : NULL);
+}
+
 static void dump_and_load(struct copy *c, struct server *reader, uint64_t size)
 {
     struct run *r = c->r;
@@ -303,6 +320,12 @@ static void dump_and_load(struct copy *c, struct server *reader, uint64_t size)
     if (!c->has_unsafe_tables) {
         dump_unlock_donor(c);
     }
+    struct attempt attempt = run_attempt(r);
+    LOCAL_STR(create_gate) =
+        mem_str(server_value(r, c->recipient, "SHOW CREATE USER " GATE_LOCAL_ACCOUNT));
+    if (c->recipient->conn && r->failure.number) {
+        run_recover(r, attempt, NULL); /* it has no gate */
+    }
     dump_open_load(c, &load);
     dump_load_script(r, &g, &before_rows);
     dump_rows(c, &g, reader, &tables);
@@ -310,7 +333,7 @@ static void dump_and_load(struct copy *c, struct server *reader, uint64_t size)
     dump_unlock_donor(c);
     dump_await_load(&g);
     /* A view that calls a function cannot be created until the definer is known. */
-    server_change(r, c->recipient, "FLUSH LOCAL PRIVILEGES");
+    dump_activate_accounts(r, c->recipient, create_gate);
     dump_load_script(r, &g, &after_rows);
     progress_clear();
 }

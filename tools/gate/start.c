@@ -16,8 +16,6 @@
 
 enum { INIT_FILE_MAX = 64 << 20 }; /* bytes */
 
-#define ACCOUNT "'" GATE_LOCAL_USER "'@'localhost'"
-
 const char *const START_MODE_NAMES[START_MODES] = {[START_CLOSED] = "closed",
                                                    [START_READABLE] = "readable",
                                                    [START_REPLICA] = "replica",
@@ -46,8 +44,9 @@ void start_put_options(const struct local_server *s, struct buf *lines)
 void start_put_account(const struct local_server *s, const char *password, struct buf *lines)
 {
     buf_printf(lines,
-               "DROP USER IF EXISTS " ACCOUNT "\nCREATE USER " ACCOUNT " IDENTIFIED BY '%s'%s\n"
-               "GRANT %s ON *.* TO " ACCOUNT "\n",
+               "DROP USER IF EXISTS " GATE_LOCAL_ACCOUNT "\nCREATE USER " GATE_LOCAL_ACCOUNT
+               " IDENTIFIED BY '%s'%s\n"
+               "GRANT %s ON *.* TO " GATE_LOCAL_ACCOUNT "\n",
                password, s->dialect.password_never_expires, s->dialect.gate_privileges);
 }
 

@@ -55,6 +55,7 @@
     F(NO_TLS, "it does not support TLS 1.2") \
     F(ACKNOWLEDGES, "it is a semi-sync replica of $1") \
     F(NO_GATE, NO_GATE_FINDING) \
+    F(CANNOT_CLOSE, "its gate cannot take it offline, because $1") \
     F(SEVERAL_DOMAINS, "its binlog has several GTID domains ($1)") \
     F(NOT_FROM_NODE, "it replicates from $1, which is not a node") \
     F(LARGE_NON_INNODB, "it has large tables that are not InnoDB: $1") \

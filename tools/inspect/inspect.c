@@ -557,6 +557,25 @@ static void ask_gate(struct question *q)
     }
 }
 
+static void ask_guard(struct question *q)
+{
+    struct run *r = q->r;
+    struct server *s = q->s;
+    if (!policy_guards_writes(&q->in->policy) || !known_server_has_gate(&q->known)) {
+        return;
+    }
+    if (!s->dialect.has_offline_mode && !server_has_passed_gate(r, s) &&
+        value_is_yes(server_value(r, s, "SELECT @@GLOBAL.max_user_connections = 0"))) {
+        found(q, FOUND_CANNOT_CLOSE, "it was started with max_user_connections=0");
+    } else if (value_is_yes(
+                   server_value(r, s,
+                                "SELECT COUNT(*) = 0 FROM mysql.user WHERE User = '" GATE_LOCAL_USER
+                                "' AND Process_priv = 'Y'"))) {
+        found(q, FOUND_CANNOT_CLOSE,
+              "the account " GATE_LOCAL_USER " is missing or lacks its privileges");
+    }
+}
+
 static void ask_gtid_strict_mode(struct question *q)
 {
     if (q->s->dialect.has_gtid_domains &&
@@ -836,11 +855,14 @@ static bool inspect_includes(const struct question *q, const struct check_row *r
 {
     const struct inspection *in = q->in;
     enum check_effect effect = policy_effect(&(struct policy){.mode = in->policy.mode}, row->id);
+    /* This advice is cheap, so the leader keeps it current. */
+    bool advises = in->advises || (row->id == CHECK_guard && q->r->options.unattended &&
+                                   !in->urgent && !in->planned);
     /* The leader restarts any replica that harmless transactions have stopped. */
     bool explains_stop = row->id == CHECK_errant && in->as == OF_OTHER &&
                          in->policy.mode == MODE_MANAGED && strict_gtids_have_stopped(q->s);
     if (!ASK[row->id] || !(row->servers & in->as || explains_stop) ||
-        effect < (in->advises ? CHECK_ADVISES : CHECK_WARNS)) {
+        effect < (advises ? CHECK_ADVISES : CHECK_WARNS)) {
         return false;
     }
     if (in->rows_only) {

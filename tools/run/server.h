@@ -13,6 +13,7 @@ enum { SERVERS_MAX = 16, SERVER_PORT = 3306, SERVER_NAME_SIZE = 300 };
 enum { SERVER_IDLE_S = 86400 }; /* wait_timeout of a new session */
 
 #define GATE_LOCAL_USER "holdfast_gate" /* the account of a gate on its own server */
+#define GATE_LOCAL_ACCOUNT "'" GATE_LOCAL_USER "'@'localhost'"
 
 /* Servers that the operator has named, each as HOST or HOST:PORT. */
 struct server_list {

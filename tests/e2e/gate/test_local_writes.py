@@ -1,7 +1,7 @@
 """Only the source takes writes: the gate closes a replica that logs a change, and an old source stays offline."""
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_4, PASSWORD, SqlError, Topology, flavours,
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, SqlError, Topology, flavours,
                      holds_for, wait_for, wait_until)
 from harness.pages import Reader, printed
 from harness.programs import need
@@ -110,8 +110,41 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(topology):
     assert not replica.closed
     topology.cluster.holdfast("alarm", "ack", alarm["alarm"])
     wait_guarded(replica)
-    as_root(replica, "TRUNCATE hf_load.commits")  # after a dump the guard has no login, but it still reports
-    wait_until(lambda: "TRUNCATE statement on hf_load.commits" in str(alarms(topology)))
+    check_write_closes(topology, replica, "TRUNCATE hf_load.commits", "TRUNCATE statement on hf_load.commits")
+
+
+@flavours(full=MYSQL, soak=[MYSQL_5_7, MARIADB_11])
+def test_a_dump_keeps_the_account_of_the_gate(topology):
+    replica = topology.third
+    topology.source.add_admin("builder")
+    topology.source.sql("CREATE TABLE hf_load.not_cloned (a INT PRIMARY KEY) ENGINE=MyISAM")
+    topology.check_all_equal()
+    topology.cluster.holdfast("replica", "add", replica.address, "--replace", "--db-user", "builder", "--yes",
+                              "--accept-data-loss=test")
+    wait_guarded(replica)
+    check_write_closes(topology, replica, INSERT, "rows of hf_load.commits")
+
+
+@flavours(full=MARIADB)
+def test_check_shows_a_server_that_has_not_restarted_through_its_gate(protected):
+    for server in protected.servers:
+        protected.cluster.leader().sql(f"ALTER SERVER {server.port} GATE ON")
+    protected.ops("manage", "--auto", protected.heir, protected.third)
+    wait_for(lambda: protected.cluster.holdfast("check", check=False).out.count("max_user_connections=0"), 3)
+    protected.wait_failover_ready()
+    wait_for(lambda: protected.cluster.json("status")["problems"], [])
+
+
+@flavours(full=MARIADB)
+def test_check_shows_a_guard_that_cannot_log_in(topology):
+    topology.enable_failover()
+    assert "guard" not in topology.ops("check").out
+    topology.third.locally("DROP USER holdfast_gate@localhost")
+    wait_until(lambda: "cannot take it offline" in topology.cluster.holdfast("check").unwrapped)
+    topology.wait_failover_ready()
+    assert not topology.conditions(topology.third)
+    topology.third.restart()
+    wait_until(lambda: "guard" not in topology.cluster.holdfast("check", check=False).out)
 
 
 @flavours(full=[*BOTH, MYSQL_5_7], soak=[MARIADB_11, MYSQL_8_4])
