@@ -18,7 +18,7 @@ enum { RECHECK_S = 60 };
     F(flag, objects.all[i].name.needs_operator), F(flag, objects.all[i].name.is_harmless)
 #define OBJECT(i) \
     F(text, objects.all[i].name), F(flag, objects.all[i].is_table), F(flag, objects.all[i].is_waived), \
-    F(u64, objects.all[i].seen), TALLY(i, known), \
+    F(flag, objects.all[i].by_rejoin), F(u64, objects.all[i].seen), TALLY(i, known), \
     TALLY(i, found[0]), TALLY(i, found[1]), TALLY(i, found[2]), TALLY(i, found[3])
 const struct field verification_fields[] = {
     F(u32, server_id), F(u64, clock), F(u64, covered_at), F(u64, finished_at), F(u64, recheck_at), F(text, gap),
@@ -185,6 +185,7 @@ void verification_note(struct verification *v, enum pass_kind kind,
     for (const struct differing_object *f = found->all; f < found->all + found->n; f++) {
         struct differing_object *o = differing_get(&v->objects, f->name, f->is_table);
         struct tally sum = tally_sum(o->found[kind], f->known);
+        o->by_rejoin = f->by_rejoin && (o->by_rejoin || !o->known.count);
         if (sum.count >= o->known.count) {
             differing_update(o, sum);
         }

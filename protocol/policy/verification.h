@@ -38,6 +38,7 @@ struct differing_object {
     char name[160]; /* contains no values of rows */
     bool is_table;  /* its rows differ; false: a definition */
     bool is_waived; /* until the count rises */
+    bool by_rejoin; /* only a rejoin has seen it, so the next one may clear it without a scan */
     struct tally known;
     struct tally found[PASS_KINDS]; /* by each pass under way, before its place */
     uint64_t seen;                  /* the clock when a pass last found a mismatch */
@@ -74,7 +75,7 @@ struct verification {
     struct differing_objects objects;
 };
 
-enum { VERIFICATION_FIELDS = 8 + 9 * PASS_KINDS + (8 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
+enum { VERIFICATION_FIELDS = 8 + 9 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
 extern const struct field verification_fields[VERIFICATION_FIELDS];
 /* The form in which nodes and commands exchange the record. False: the text is invalid. */
 void verification_put_hex(const struct verification *v, struct buf *out);

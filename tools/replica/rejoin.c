@@ -344,11 +344,15 @@ static void rejoin_compare(struct rejoining *j, const struct change *change)
             r,
             "The errant transactions are not accepted, so the next rejoin needs --allow-errant too");
     }
-    if (rec->ahead.n) {
+    for (size_t i = 0; i < rec->ahead.n; i++) {
+        rec->ahead.all[i].by_rejoin = j->scope != COMPARE_ALL;
+    }
+    if (rec->ahead.n || (rec->stored.objects.n && j->known.refusal[0])) {
         struct cleanup cleanup = run_cleanup_begin(r);
         if (j->scope != COMPARE_ALL) {
             rec->kind = OPERATOR_PARTIAL;
             rec->tables = "";
+            rec->is_rejoin = true;
             recording_begin(rec, false);
         }
         recording_save(rec);
@@ -467,7 +471,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         known_server_compared(r, s->server_id);
     }
     struct attempt storing = run_attempt(r);
-    if (j.scope == COMPARE_ALL) {
+    if (j.recording.is_active) {
         recording_finish(&j.recording);
     }
     run_recover(r, storing, "the comparison is not recorded as a verification");

@@ -215,7 +215,8 @@ static bool recording_change_finish(struct recording *rec)
     verification_note(&rec->stored, rec->kind, &rec->ahead, false);
     for (size_t i = 0; i < rec->stored.objects.n; i++) {
         const struct differing_object *o = &rec->stored.objects.all[i];
-        if (results_is_among(o, rec->tables) || (!o->is_table && rec->has_all_definitions)) {
+        if (results_is_among(o, rec->tables) || (!o->is_table && rec->has_all_definitions) ||
+            (rec->is_rejoin && o->by_rejoin && differing_match(o) == MATCH_DIFFERS)) {
             in_scope |= 1u << i;
         }
     }

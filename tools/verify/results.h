@@ -17,6 +17,7 @@ struct recording {
     /* The caller updates these, and the place, the percentage and the gap of `pass`. */
     struct differing_objects unsaved; /* mismatches before the place */
     struct differing_objects ahead;   /* mismatches beyond it */
+    bool is_rejoin;                   /* it covers what a rejoin compares */
     bool has_all_definitions;         /* a partial pass has compared them, too */
     struct stored_pass pass;
 
