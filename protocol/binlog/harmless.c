@@ -22,6 +22,11 @@ static void skip_blanks(struct cur *c)
         if (cur_left(c) > 3 && !memcmp(c->p, "/*", 2) && c->p[2] != '!' && c->p[2] != 'M') {
             end = memmem(c->p + 2, cur_left(c) - 2, "*/", 2);
         }
+        if (c->p[0] == '#' || (cur_left(c) > 2 && !memcmp(c->p, "--", 2) && isspace(c->p[2]))) {
+            while (cur_left(c) && cur_u8(c) != '\n') {
+            }
+            continue;
+        }
         if (!end && !isspace(c->p[0])) {
             return;
         }

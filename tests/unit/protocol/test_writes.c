@@ -62,6 +62,7 @@ static void statements_are_described_without_values(void)
         {"/* backup */ flush tables", ""},
         {"OPTIMIZE TABLE d.t", ""},
         {"REPAIR TABLE d.t", ""},
+        {"-- nightly\n# job\nANALYZE TABLE t", ""},
         {"ALTER TABLE d.t ANALYZE PARTITION p0, p1", ""},
         {"alter table `d`.`a ``b` optimize partition all", ""},
         {"ALTER TABLE t /* nightly */ CHECK PARTITION p0", ""},
