@@ -372,6 +372,8 @@ def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world
     """The source has every setting that Holdfast asks for. max_statement_time is safe."""
     topology = Topology(world, gates=True, cables=True).prepare()
     old = topology.source
+    topology.set("probe=off")  # only the INSERT may wait
+    wait_for(lambda: old.semi_sync()["wait_sessions"], 0)
     topology.cables[old].cut()
     if old.is_mariadb:
         old.sql("SET GLOBAL max_statement_time = 1")

@@ -291,6 +291,7 @@ def test_a_source_whose_gtids_went_back_is_neither_opened_nor_followed(world):
 def test_a_replaced_source_with_a_torn_binlog_is_rewound(world, shape, intact):
     topology = gated(world)
     old = topology.source
+    topology.set("probe=off")  # the test knows where the binlog ends
     add_table(old)
     file, end = old.binlogs()[-1], old.position()[1]
     crash_with_waiting(topology.cluster, old, *map(insert, range(intact + 1)))

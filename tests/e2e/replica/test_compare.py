@@ -25,6 +25,7 @@ TABLES = """USE hf_load;
 
 def hang(topology, *statements):
     """Sends each statement to the source, which gets no more ACKs."""
+    topology.set("probe=off")  # the statements must not queue up behind a probe
     topology.wait_rewindable()
     topology.cluster.holdfast("source", "stop", "--yes")
     for statement in statements:

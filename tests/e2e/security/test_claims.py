@@ -149,6 +149,7 @@ def test_a_gate_cuts_only_its_own_unacknowledged_transactions(world):
 def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind(world):
     topology = Unattended(world)
     old = topology.source
+    topology.set("probe=off")  # only the INSERT may wait
     old.sql("CREATE TABLE hf_load.notes (id INT PRIMARY KEY, note TEXT)")
     topology.wait_rewindable()
     topology.cluster.holdfast("source", "stop", "--yes")
