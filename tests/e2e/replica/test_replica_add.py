@@ -521,14 +521,14 @@ def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
 def test_the_checksum_of_a_large_table_gives_way_to_ddl_on_the_source(world):
     site = Site(world)
     source = site.source
-    source.sql("CREATE TABLE shop.wide (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO shop.wide VALUES ();"
+    source.sql("CREATE TABLE shop.wide (id INT); INSERT INTO shop.wide VALUES ();"
                + "INSERT INTO shop.wide SELECT NULL FROM shop.wide;" * 18 + "ALTER TABLE shop.wide "
                + ", ".join(f"ADD c{i} DOUBLE DEFAULT 1" for i in range(800)) + "; ANALYZE TABLE shop.wide")
     replica = site.replica("db2")
     site.cluster.any().sql(f"ALTER SERVER {replica.port} SET unfinished = 4")  # the copy is complete
     command = start_add(site.cluster, replica)
-    wait_until(lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%rows, checksum%c0%' "
+    wait_until(lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%SUM(CRC32%c0%' "
                                   "AND TIME > 1"))
     source.sql("ALTER TABLE shop.wide COMMENT 'waits'", timeout=limit(4))
-    assert command.wait() == 1 and "clients of `shop`.`wide`" in command.output
-    wait_until(replica.replicates)
+    assert command.wait(280) == 0, command.output  # the scan is repeated
+    assert replica.replicates()
