@@ -13,7 +13,7 @@ enum { RECHECK_S = 60 };
 #define PASS(i) \
     F(u64, passes[i].number), F(u64, passes[i].owner), F(u32, passes[i].scope), F(u64, passes[i].began_at), \
     F(u64, passes[i].server_started_at), F(flag, passes[i].is_conclusive), F(u8, passes[i].percent), \
-    F(text, passes[i].place), F(text, passes[i].gap)
+    F(flag, passes[i].is_capped), F(text, passes[i].place), F(text, passes[i].gap)
 #define TALLY(i, name) F(u16, objects.all[i].name.count), F(u8, objects.all[i].name.blame), \
     F(flag, objects.all[i].name.needs_operator), F(flag, objects.all[i].name.is_harmless)
 #define OBJECT(i) \
@@ -65,9 +65,10 @@ enum server_match differing_match(const struct differing_object *o)
 
 enum server_match verification_match(const struct verification *v)
 {
-    enum server_match worst = v->objects.n                  ? MATCH_SOURCE_ODD
-                              : v->covered_at && !v->gap[0] ? MATCH_VERIFIED
-                                                            : MATCH_UNVERIFIED;
+    enum server_match worst = v->gap[0]       ? MATCH_UNVERIFIED
+                              : v->objects.n  ? MATCH_SOURCE_ODD
+                              : v->covered_at ? MATCH_VERIFIED
+                                              : MATCH_UNVERIFIED;
     for (size_t i = 0; i < v->objects.n; i++) {
         enum server_match match = differing_match(&v->objects.all[i]);
         worst = match > worst ? match : worst;
@@ -144,7 +145,9 @@ static struct tally tally_sum(struct tally a, struct tally b)
     /* The replica is known to be wrong only if that is known of every mismatch, and so is the
      * source. */
     return (struct tally){(uint16_t)(count < VERIFY_COUNT_MAX ? count : VERIFY_COUNT_MAX),
-                          !a.count || a.blame == b.blame ? b.blame : BLAME_UNKNOWN,
+                          !a.count || a.blame == b.blame                         ? b.blame
+                          : a.blame >= BLAME_REPLICA || b.blame >= BLAME_REPLICA ? BLAME_MIXED
+                                                                                 : BLAME_UNKNOWN,
                           a.needs_operator || b.needs_operator,
                           (!a.count || a.is_harmless) && b.is_harmless};
 }
@@ -188,6 +191,8 @@ void verification_note(struct verification *v, enum pass_kind kind,
         o->by_rejoin = f->by_rejoin && (o->by_rejoin || !o->known.count);
         if (sum.count >= o->known.count) {
             differing_update(o, sum);
+        } else if (sum.blame >= BLAME_REPLICA && o->known.blame == BLAME_SOURCE) {
+            o->known.blame = BLAME_MIXED;
         }
         if (!will_repeat) {
             o->found[kind] = sum;
@@ -209,8 +214,8 @@ void verification_finish(struct verification *v, enum pass_kind kind, uint32_t i
         if (o->seen < pass->number) {
             differing_remove(&v->objects, i);
             v->finished_at = v->gap[0] ? 0 : v->finished_at; /* the difference may have caused it */
-        } else if (by_leader && o->found[kind].count) {
-            /* Fewer rows may differ now. An operator's --max-rows would only make it seem so. */
+        } else if (!pass->is_capped && !o->is_waived && o->found[kind].count) {
+            /* Fewer rows may differ now. */
             differing_update(o, o->found[kind]);
         }
     }
@@ -247,7 +252,7 @@ static void verification_inherit(struct verification *v, const struct differing_
                                     : o->known.blame == BLAME_REPLICA ? BLAME_SOURCE
                                                                       : BLAME_UNKNOWN,
                                     o->known.needs_operator, false};
-        own->is_waived = o->is_waived || o->known.blame == BLAME_UNKNOWN;
+        own->is_waived = o->is_waived || own->known.blame == BLAME_UNKNOWN;
         own->seen = v->clock;
     }
 }

@@ -25,7 +25,12 @@ enum {
 enum pass_kind { LEADER_FULL, LEADER_PARTIAL, OPERATOR_FULL, OPERATOR_PARTIAL, PASS_KINDS };
 
 /* The server that is known to be wrong. */
-enum blame { BLAME_SOURCE, BLAME_UNKNOWN, BLAME_REPLICA };
+enum blame {
+    BLAME_SOURCE,
+    BLAME_UNKNOWN,
+    BLAME_REPLICA,
+    BLAME_MIXED /* the replica, in some rows */
+};
 
 struct tally {
     uint16_t count;      /* of mismatches */
@@ -55,6 +60,7 @@ struct stored_pass {
     uint32_t scope;  /* a checksum of its list of tables */
     uint64_t began_at, server_started_at;
     bool is_conclusive; /* it is full, and the replica was not seen to skip changes meanwhile */
+    bool is_capped;     /* by a low --max-rows, so its counts may be too low */
     uint8_t percent;
     char place[VERIFY_PLACE_SIZE]; /* contains a key of a row: only for administrators */
     char gap[200];                 /* the first thing that it could not compare; "": none */
@@ -75,7 +81,7 @@ struct verification {
     struct differing_objects objects;
 };
 
-enum { VERIFICATION_FIELDS = 8 + 9 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
+enum { VERIFICATION_FIELDS = 8 + 10 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
 extern const struct field verification_fields[VERIFICATION_FIELDS];
 /* The form in which nodes and commands exchange the record. False: the text is invalid. */
 void verification_put_hex(const struct verification *v, struct buf *out);

@@ -249,6 +249,7 @@ static void verify_continue(struct verifying *v)
     struct recording *rec = &v->rec;
     struct pass *pass = &v->pass;
     rec->ahead.n = 0;
+    rec->pass.is_capped |= pass->max_rows < VERIFY_COUNT_MAX;
     v->is_quiet = r->options.unattended;
     memcpy(pass->place, rec->pass.place, sizeof pass->place);
     pass->tables = rec->tables;

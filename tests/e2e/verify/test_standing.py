@@ -304,3 +304,15 @@ def test_a_replica_with_a_damaged_page_differs(protected):
     damaged.start()
     wait_until(damaged.replicates)
     assert verify(protected, damaged).status == 1 and listed(protected, damaged) == "differs"
+
+
+@flavours(full=MARIADB)
+def test_the_verdict_on_a_table_follows_its_rows(protected):
+    source, replica, _ = protected.servers
+    create_shop(protected, 1)
+    for changes, verdict in [([(source, 1, 0), (source, 2, 0)], "source_differs"), ([(source, 2, 499), (replica, 3, 0)], "differs"),
+                             ([(replica, 3, 499)], "source_differs")]:
+        for server, row, total in changes:
+            drift(server, row=row, total=total)
+        verify(protected, replica, "--table", "shop.orders")
+        assert listed(protected, replica) == verdict
