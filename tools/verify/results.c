@@ -206,6 +206,20 @@ bool recording_save(struct recording *rec)
     return run_ok(rec->r);
 }
 
+/* A table that is gone may have been renamed. Only a full pass finds its rows again. */
+static bool recording_has_lost_table(struct recording *rec, const struct differing_object *o)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    struct table_name name;
+    if (!rec->tables || !results_split_name(o, &name)) {
+        return false;
+    }
+    sql_literal(&sql,
+                "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = ", name.part[0]);
+    sql_literal(&sql, " AND TABLE_NAME = ", name.part[1]);
+    return !server_value(rec->r, rec->replica, "%s", buf_cstr(&sql))[0];
+}
+
 static bool recording_change_finish(struct recording *rec)
 {
     uint32_t in_scope = 0;
@@ -215,7 +229,8 @@ static bool recording_change_finish(struct recording *rec)
     verification_note(&rec->stored, rec->kind, &rec->ahead, false);
     for (size_t i = 0; i < rec->stored.objects.n; i++) {
         const struct differing_object *o = &rec->stored.objects.all[i];
-        if (results_is_among(o, rec->tables) || (!o->is_table && rec->has_all_definitions) ||
+        if ((results_is_among(o, rec->tables) && !recording_has_lost_table(rec, o)) ||
+            (!o->is_table && rec->has_all_definitions) ||
             (rec->is_rejoin && o->by_rejoin && differing_match(o) == MATCH_DIFFERS)) {
             in_scope |= 1u << i;
         }

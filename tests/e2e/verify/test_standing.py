@@ -316,3 +316,16 @@ def test_the_verdict_on_a_table_follows_its_rows(protected):
             drift(server, row=row, total=total)
         verify(protected, replica, "--table", "shop.orders")
         assert listed(protected, replica) == verdict
+
+
+@flavours(full=MARIADB)
+def test_a_difference_outlasts_the_name_of_its_table(protected):
+    source, replica, _ = protected.servers
+    create_shop(protected)
+    drift(replica)
+    verify(protected, replica)
+    source.sql("RENAME TABLE shop.orders TO shop.sales")
+    verify(protected, replica, "--table", "shop.orders,shop.cache")
+    assert listed(protected, replica) == "differs"
+    verify(protected, replica)
+    assert listed(protected, replica, "differences") == "`shop`.`sales`"
