@@ -14,23 +14,36 @@ enum {
     UNPACKED_MAX = 1 << 20 /* bytes; anything larger counts as a change */
 };
 
-/* Skips blanks and comments. A comment that begins with ! or M! is a part of the statement. */
+static bool take_text(struct cur *c, const char *text)
+{
+    size_t n = strlen(text);
+    return cur_left(c) >= n && !memcmp(c->p, text, n) && cur_bytes(c, n);
+}
+
+static void skip_past(struct cur *c, const char *end)
+{
+    while (cur_left(c) && !take_text(c, end)) {
+        cur_skip(c, 1);
+    }
+}
+
+/* Skips blanks and comments. The content of a versioned comment is a part of the statement. */
 static void skip_blanks(struct cur *c)
 {
     while (cur_left(c)) {
-        const uint8_t *end = NULL;
-        if (cur_left(c) > 3 && !memcmp(c->p, "/*", 2) && c->p[2] != '!' && c->p[2] != 'M') {
-            end = memmem(c->p + 2, cur_left(c) - 2, "*/", 2);
-        }
-        if (c->p[0] == '#' || (cur_left(c) > 2 && !memcmp(c->p, "--", 2) && isspace(c->p[2]))) {
-            while (cur_left(c) && cur_u8(c) != '\n') {
+        if (take_text(c, "/*!") || take_text(c, "/*M!")) {
+            while (cur_left(c) && isdigit(c->p[0])) {
+                cur_skip(c, 1);
             }
-            continue;
-        }
-        if (!end && !isspace(c->p[0])) {
+        } else if (take_text(c, "/*")) {
+            skip_past(c, "*/");
+        } else if (take_text(c, "#") || (cur_left(c) > 2 && c->p[2] <= ' ' && take_text(c, "--"))) {
+            skip_past(c, "\n");
+        } else if (isspace(c->p[0])) {
+            cur_skip(c, 1);
+        } else if (!take_text(c, "*/")) {
             return;
         }
-        cur_skip(c, end ? (size_t)(end - c->p) + 2 : 1);
     }
 }
 

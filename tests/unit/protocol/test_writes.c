@@ -63,6 +63,7 @@ static void statements_are_described_without_values(void)
         {"OPTIMIZE TABLE d.t", ""},
         {"REPAIR TABLE d.t", ""},
         {"-- nightly\n# job\nANALYZE TABLE t", ""},
+        {"/*Monthly*/ /*!40000 OPTIMIZE*/ /*M!TABLE t*/", ""},
         {"ALTER TABLE d.t ANALYZE PARTITION p0, p1", ""},
         {"alter table `d`.`a ``b` optimize partition all", ""},
         {"ALTER TABLE t /* nightly */ CHECK PARTITION p0", ""},
