@@ -21,6 +21,9 @@ enum {
     REDO_HANGS_S = 5   /* seconds after which a sync of the source's redo log is overdue */
 };
 
+#define IS_NOT_COMMITTING \
+    "STATE IN ('update', 'updating', 'executing', 'Sending data', 'User sleep')"
+
 /* The query must not read PROCESSLIST.INFO, for which MariaDB creates a table on disk. Before the
  * silence, a transaction counts as having run for at most a second for each row, because it may
  * have been idle. */
@@ -29,7 +32,8 @@ enum { IS_RUNNING, WAITS_FOR_LOCK, AWAIT_ACK, OLDEST_COMMIT_S, OLDEST_WRITER_S, 
     "SELECT SUM(ID = %" PRIu64 "), SUM(ID = %" PRIu64 " AND STATE LIKE '%%lock%%'), " \
     "SUM(STATE LIKE '%%semi-sync ACK%%'), " \
     "MAX(IF(STATE LIKE '%%commit%%' OR STATE LIKE '%%end' OR STATE LIKE '%%binlog', TIME, 0)), " \
-    "MAX(LEAST(trx_rows_modified, GREATEST(TIMESTAMPDIFF(SECOND, trx_started, NOW()) - %" PRIu64 \
+    "MAX(LEAST(IF(" IS_NOT_COMMITTING \
+    ", 0, trx_rows_modified), GREATEST(TIMESTAMPDIFF(SECOND, trx_started, NOW()) - %" PRIu64 \
     ", 0))) + %" PRIu64 " " \
     "FROM information_schema.PROCESSLIST LEFT JOIN information_schema.INNODB_TRX ON trx_mysql_thread_id = ID " \
     "WHERE COMMAND NOT IN ('Sleep', 'Daemon') AND COMMAND NOT LIKE 'Binlog Dump%%' AND USER <> 'system user'"

@@ -59,6 +59,8 @@ def test_a_full_binlog_disk_of_an_idle_source_causes_a_failover(world):
     disk = SickDisk(world, old)
     old.start()
     managed(topology)
+    rows = ", ".join(f"({n}, 0, '')" for n in range(100, 200))
+    world.background(old.sql, f"BEGIN; INSERT INTO hf_load.commits VALUES {rows}; DO SLEEP(200)")  # not committing
     session = old.connect()
     session.sql("BEGIN; INSERT INTO hf_load.commits VALUES (1, 0, ''); DO SLEEP(12)")  # old, but small
     disk.fill_binlog()
