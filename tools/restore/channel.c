@@ -226,7 +226,7 @@ static bool channel_name_account(struct restore *x, const char *note, char passw
 
 static bool channel_make_account(struct restore *x, const char *password)
 {
-    const struct log_place *last = &x->point.last[0].place;
+    const struct log_place *last = &x->point.last.place;
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     LOCAL_STR(file) = mem_printf("%" PRIu64 "/%s", last->era, last->file);

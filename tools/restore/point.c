@@ -148,7 +148,7 @@ static bool walk_include(struct walk *w, const struct log_txn *txn)
     char name[LOG_NAME_SIZE];
     if (!txn->gtid.flavour) {
         log_txn_name(txn, w->hole);
-        p->n_last = 0; /* those in p->last follow each other */
+        p->has_last = false;
         return true;
     }
     bool lacks = !backup_has(x, &txn->gtid);
@@ -167,9 +167,8 @@ static bool walk_include(struct walk *w, const struct log_txn *txn)
             x->server.name, name, txn->server_id);
     }
     p->lacking += lacks;
-    memmove(p->last + 1, p->last, (RESTORE_SHOWN - 1) * sizeof *p->last);
-    p->last[0] = *txn;
-    p->n_last += p->n_last < RESTORE_SHOWN;
+    p->last = *txn;
+    p->has_last = true;
     return lacks;
 }
 
@@ -196,6 +195,11 @@ static void walk_to_point(struct walk *w)
             log_txn_name(item.txn, w->hole);
         } else if (item.kind == LOG_END) {
             w->is_reached = is_named;
+            if (!item.txn->has_probe_row) {
+                memmove(p->shown + 1, p->shown, (RESTORE_SHOWN - 1) * sizeof *p->shown);
+                p->shown[0] = item.txn->place;
+                p->n_shown += p->n_shown < RESTORE_SHOWN;
+            }
         }
     }
 }
@@ -250,9 +254,11 @@ static bool point_check_backup(struct restore *x)
     if (!gtid_set_is_empty(related)) {
         gtid_set_print(related, &text);
         if (!x->server.dialect.has_gtid_sets || !point_are_all_empty(x, buf_cstr(&text))) {
-            return run_fail(
-                x->r, "the backup on %s is newer than the point: it has %.*s. Load an older backup",
-                x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+            return run_fail(x->r, "the backup on %s is newer than the point: it has %.*s. %s",
+                            x->server.name, GTIDS_SHOWN, buf_cstr(&text),
+                            gtid_set_subset(x->r->held, x->point.gtids)
+                                ? "The binlog ends there, so it has nothing to add to this backup"
+                                : "Load an older backup");
         }
         (void)gtid_set_union(own, related);
         buf_reset(&text);
@@ -296,7 +302,7 @@ static void point_check_time(struct walk *w)
     const struct point *p = &w->x->point;
     struct run *r = w->x->r;
     char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE];
-    if (!p->n_last && p->has_next) {
+    if (!p->has_last && p->has_next) {
         log_time_text(p->next.time, time);
         if (point_check_backup(w->x)) {
             run_fail(
@@ -304,13 +310,13 @@ static void point_check_time(struct walk *w)
                 "the binlog begins at %s UTC, after --until. Give a later time, or load a backup of that time",
                 time);
         }
-    } else if (!p->n_last) {
+    } else if (!p->has_last) {
         run_fail(r, "the binlog has no transaction, so it cannot tell how old the backup is");
     } else if (p->has_next) {
         point_check_times_rise(w);
     } else if (!w->is_current) {
-        log_txn_name(&p->last[0], name);
-        log_time_text(p->last[0].time, time);
+        log_txn_name(&p->last, name);
+        log_time_text(p->last.time, time);
         run_fail(
             r,
             "the binlog ends at %s UTC, and the source may have committed more up to --until.\nTo restore all that there is: --until-gtid %s",
@@ -383,11 +389,14 @@ static void point_print_around(struct restore *x)
     LOCAL_BUF(lines, RUN_TEXT_MAX);
     LOCAL_BUF(text, RUN_TEXT_MAX);
     struct attempt attempt = run_attempt(x->r);
-    find_put_lines(x->r, p->n_last ? &p->last[p->n_last - 1].place : &p->next.place,
-                   p->n_last + RESTORE_SHOWN, &lines);
+    find_put_lines(x->r,
+                   p->n_shown    ? &p->shown[p->n_shown - 1]
+                   : p->has_last ? &p->last.place
+                                 : &p->next.place,
+                   p->n_shown + RESTORE_SHOWN, &lines);
     run_recover(x->r, attempt, NULL); /* a gap may follow the point */
     const char *all = buf_cstr(&lines), *after = all;
-    for (size_t i = 0; i <= p->n_last && strchr(after, '\n'); i++) { /* the titles come first */
+    for (size_t i = 0; i <= p->n_shown && strchr(after, '\n'); i++) { /* the titles come first */
         after = strchr(after, '\n') + 1;
     }
     buf_printf(&text, "%.*s---- the point: %s ----\n%s\n", (int)(after - all), all,
@@ -407,8 +416,8 @@ void point_show(struct restore *x)
     json_str(&r->json, "server", x->server.name);
     json_str(&r->json, "gtids", buf_cstr(&gtids));
     json_u64(&r->json, "transactions", p->lacking);
-    point_put_txn(&r->json, "last", p->n_last ? &p->last[0] : NULL);
-    if (!r->options.json && (p->n_last || p->has_next)) {
+    point_put_txn(&r->json, "last", p->has_last ? &p->last : NULL);
+    if (!r->options.json && (p->has_last || p->has_next)) {
         point_print_around(x);
     }
     run_say(r, "The point is %s. %s lacks %" PRIu64 " transaction%s up to there.", buf_cstr(&gtids),

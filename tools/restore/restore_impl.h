@@ -19,9 +19,11 @@ enum { RESTORE_SHOWN = 3 /* transactions on each side of the point */, RESTORE_U
 struct point {
     struct gtid_set *gtids; /* all transactions up to it; MariaDB: a state */
     uint64_t lacking;       /* how many of them the backup lacks */
-    /* the last transactions before it, the newest first; fewer where the log begins */
-    struct log_txn last[RESTORE_SHOWN];
-    size_t n_last;
+    struct log_txn last;    /* the last transaction before it */
+    bool has_last;
+    /* where the last transactions begin, the newest first; without probes, which no list shows */
+    struct log_place shown[RESTORE_SHOWN];
+    size_t n_shown;
     struct log_txn next; /* the first transaction after it */
     bool has_next;
 };

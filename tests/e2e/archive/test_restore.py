@@ -8,6 +8,7 @@ import pytest
 
 from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, NEWEST, SqlError, Uploads, flavours, holds_for, printed,
                      wait_for, wait_until)
+from harness.probe import probed_source, wait_proofs
 from harness.spare import Held, Shop, Spare, orders, utc
 
 
@@ -452,3 +453,17 @@ def test_a_restore_warns_if_the_backup_is_older_than_an_import_that_was_not_logg
     assert "has imported" in older.restore("--until-gtid", point, "--yes").err
     assert "has imported" not in newer.restore("--until-gtid", point, "--yes").err
     assert orders(older) == orders(newer) == 2
+
+
+@flavours(full=MARIADB)
+def test_probes_do_not_shift_the_line_of_the_preview(world):
+    cluster = world.cluster()
+    source, spare = probed_source(world, cluster), world.server("spare")
+    spare.add_user("ops", "ALL ON *.*", logged=False)
+    spare.sql(f"SET GLOBAL gtid_slave_pos = '{source.gtids()}'")
+    source.sql("CREATE TABLE hf_load.t (id INT)")
+    wait_proofs(cluster)
+    mistake = source.value("DROP TABLE hf_load.t; SELECT @@last_gtid")
+    above, below = cluster.holdfast("restore", spare.address, "--before-gtid", mistake, "--dry-run",
+                                    "--db-user", "ops").out.split("---- the point")
+    assert "CREATE TABLE hf_load.t" in above and "DROP TABLE" in below
