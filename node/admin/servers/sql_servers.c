@@ -130,7 +130,10 @@ void sql_show_checks(struct sql_call *call)
     struct table *table = table_of("#Server_id Name Text");
     for (size_t i = 0; i < records->n; i++) {
         const struct record_check *c = &records->all[i].check;
-        if (records->all[i].kind == RECORD_CHECK && c->text[0]) {
+        /* The gate may have been installed since the last check. */
+        if (records->all[i].kind == RECORD_CHECK && c->text[0] &&
+            !(!strcmp(c->name, CHECK_ROWS[CHECK_gate].name) &&
+              servers_has_gate(cluster_state(call->control->cluster), c->server_id))) {
             TABLE_ROW(table, c->server_id, c->name, c->text);
         }
     }

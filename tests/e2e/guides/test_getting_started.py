@@ -296,4 +296,4 @@ def test_one_machine_with_and_without_systemd(world):
     person.type("one", "systemctl stop holdfast@shop")
 
     screen = person.follow(printed("getting-started.md", "## Without systemd"), "one")
-    assert len(re.findall(r"127.0.0.1:430[789] +voter", screen)) == 3
+    assert len(re.findall(r"127.0.0.1:330[789] +(?:leader|follower)", screen)) == 3
