@@ -65,15 +65,14 @@ enum server_match differing_match(const struct differing_object *o)
 
 enum server_match verification_match(const struct verification *v)
 {
-    enum server_match worst = v->gap[0]       ? MATCH_UNVERIFIED
-                              : v->objects.n  ? MATCH_SOURCE_ODD
+    enum server_match worst = v->objects.n    ? MATCH_SOURCE_ODD
                               : v->covered_at ? MATCH_VERIFIED
                                               : MATCH_UNVERIFIED;
     for (size_t i = 0; i < v->objects.n; i++) {
         enum server_match match = differing_match(&v->objects.all[i]);
         worst = match > worst ? match : worst;
     }
-    return worst;
+    return v->gap[0] && worst <= MATCH_SOURCE_ODD ? MATCH_UNVERIFIED : worst;
 }
 
 uint64_t verification_time(const struct verification *v)

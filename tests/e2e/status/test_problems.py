@@ -493,7 +493,7 @@ def test_servers_that_differ_or_cannot_be_compared(world, outputs):
     outputs.expect_end("verification_stalled")
 
     source.sql("SET sql_log_bin = 0; INSERT INTO shop.orders VALUES (2)")
-    assert "keep both" in outputs.expect("replica_differs", candidate.address, "holdfast verify")["action"]
+    assert "Keep both" in outputs.expect("replica_differs", candidate.address, "holdfast verify")["action"]
     witness = world.replica(cluster[1], "witness")
     witness.catch_up(source)
     cluster.holdfast("replica", "rejoin", witness.address, "--db-user", "ops")
