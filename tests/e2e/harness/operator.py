@@ -84,6 +84,8 @@ class Operator:
         elif words[0] == "replica" and "SIGKILL" in refusal:
             self.world.note(f"the operator sends SIGKILL to {self.servers[words[2]]}")
             self.servers[words[2]].process.signal(signal.SIGKILL)
+        elif words[:2] == ["replica", "rejoin"] and f"holdfast replica add {words[2]} --replace" in refusal:
+            self.obey(["replica", "add", words[2], "--replace", "--db-user", "ops"], problems)
 
     def run(self, words):
         """Returns the output if the command has failed, and otherwise ""."""
