@@ -211,7 +211,7 @@ def test_a_dead_archive_keeps_files_until_a_disk_fills_and_never_stops_commits(w
     fill(source, 20)
     assert "not archived" in cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, check=False).text
     # A quiet Raft log frees 16 MB, and a busy one takes them back. Neither may happen while the disk is filled.
-    wait_until(lambda: len(list(disk.ballast.parent.glob("raft/*-*"))) <= 2, 60)
+    wait_until(lambda: len(list(disk.ballast.parent.glob("raft/*-[0-9]*"))) <= 2, 60)
     disk.fill(free=0.07)
     holds_for(lambda: "lost" not in states(small), 14)
     disk.empty()
