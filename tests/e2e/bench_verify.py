@@ -76,7 +76,6 @@ def test_a_killed_source_with_a_large_hot_table_is_a_candidate_again(world):
     topology.set("verify_rate=0")
     load_everywhere(topology.servers, 5_000_000)
     topology.set("verify_rate=5")
-    topology.load()
 
     def update(pause):
         return [Repeating(topology.source, f"UPDATE big SET k = k + 1 WHERE id = ({{n}} * 7919 + {n} * 600000) MOD 5000000", *pause)
@@ -84,17 +83,14 @@ def test_a_killed_source_with_a_large_hot_table_is_a_candidate_again(world):
 
     for _ in range(ROUNDS):
         topology.wait_whole()
-        old, clients = topology.source, update([])
-        time.sleep(2)
-        for node in topology.cluster:  # so that there is something to cut
-            node.pause()
-        old.kill_sessions("COMMAND LIKE 'Binlog Dump%'")
-        clients += update([])
-        time.sleep(0.2)
+        old = topology.source
+        topology.set("probe=off")
+        topology.cluster.holdfast("source", "stop", "--yes")  # so that there is something to cut
+        clients = update([])
+        time.sleep(0.5)
         topology.switch_off(old)
-        for node in topology.cluster:
-            node.resume()
-        topology.wait_failover()
+        topology.promote()
+        topology.set("probe=auto")
         for client in clients:
             with pytest.raises(pymysql.Error):
                 client.stop()
@@ -105,7 +101,8 @@ def test_a_killed_source_with_a_large_hot_table_is_a_candidate_again(world):
         topology.wait_state(old, "replica")
         wait_for(lambda: topology.conditions(old), [])
         took = now() - began
-        print(f"\na candidate after {took:.1f} s; cut:", topology.cluster.any().rows("SHOW SOURCE CHANGES")[0]["Cut"])
-        assert took < 10
+        change = topology.cluster.any().rows("SHOW SOURCE CHANGES")[0]
+        print(f"\na candidate after {took:.1f} s; cut:", change["Cut"])
+        assert took < 10 and "big" in change["Tables"]
         for client in clients:
             client.stop()
