@@ -639,6 +639,10 @@ static void loss_fail_over(struct loss *l)
         l->now + 1, old->n_txns, source_sim_acked(loss_source(l)), held, part);
     l->held = held;
     loss_promote_next(l, part);
+    /* Replicas may get its transactions before the operator's statement has returned. */
+    if (part >= held) {
+        l->expect.history = source_sim_history(l->sources[l->now + 1]);
+    }
     snprintf(name, sizeof name, "db%zu", l->now + 2);
     if (l->by_source_change) {
         loss_take_step(l, "STEP following");
