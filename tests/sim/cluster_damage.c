@@ -167,9 +167,17 @@ static struct roles commit_without_third(struct world *w)
 static void damage_one_of_two_holders(struct world *w, bool has_marker)
 {
     struct roles r = commit_without_third(w);
-    if (!has_marker) { /* the binlog files are the only evidence, so they have to be written */
+    /* Without the marker the binlog files are the only evidence. So they have to be written, and
+     * the last entry has to be a transaction. */
+    for (bool has_evidence = has_marker; !has_evidence;) {
+        uint64_t index = cluster_state(w->nodes[r.leader].cluster)->index;
         world_run(w, ENV_S);
         r = find_roles(w, r.third);
+        has_evidence = cluster_state(w->nodes[r.leader].cluster)->index == index;
+        if (!has_evidence) {
+            sim_note(w->sim, "an entry without events has followed the last transaction");
+            commit_some(w);
+        }
     }
     kill_node(w, r.leader);
     world_run(w, ENV_MS / 10);
