@@ -83,7 +83,7 @@ def lose_sources_under_load(world, topology, count):
             topology.refused("were cut", "rejoin", direct)
             topology.rebuild(direct, old)
         elif direct is not topology.source:
-            topology.ops("rejoin", direct, "--no-checksum")
+            topology.ops("rejoin", direct)  # its source is a replica now, so it has to be compared
         topology.check_all_equal()
     return promotions, returns
 
