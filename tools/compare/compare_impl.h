@@ -90,8 +90,8 @@ struct table {
 };
 
 void table_init(struct table *t, const char *database, const char *name, const char *partition);
-void table_free(struct table *t);
-#define LOCAL_TABLE(name) __attribute__((cleanup(table_free))) struct table name = {.n_key = 0}
+void table_release(struct table *t);
+#define LOCAL_TABLE(name) __attribute__((cleanup(table_release))) struct table name = {.n_key = 0}
 bool table_describe(struct comparison *c, struct table *t); /* false also if it does not exist */
 bool table_read_relations(struct comparison *c, struct table *t);
 

@@ -40,7 +40,7 @@ static void table_forget(struct table *t)
     t->n_key = t->key_hash = 0;
 }
 
-void table_free(struct table *t)
+void table_release(struct table *t)
 {
     table_forget(t);
     mem_free(t->quoted);
