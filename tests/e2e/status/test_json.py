@@ -224,7 +224,8 @@ def check_source_changes(contract, topology):
     assert contract.ops("source account")["account"].startswith("holdfast_failover_")
     assert sorted(contract.ops("source manage", heir, third, "--auto")["candidates"]) == sorted(
         server.address for server in topology.servers)
-    assert [server["role"] for server in contract.check("server list")] == ["source", "replica", "replica"]
+    assert {server["address"]: server["role"] for server in contract.check("server list")} == {
+        source.address: "source", heir.address: "replica", third.address: "replica"}
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = STATEMENT; START REPLICA SQL_THREAD")
     blocked = topology.cluster.json("check", "--db-user", "ops", check=False)["blocked"]
     for title in ("check", "check --servers"):
