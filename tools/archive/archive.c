@@ -134,7 +134,7 @@ static int archive_download(struct archive *a, struct object_request *q, uint64_
 static int archive_check_size(const struct object_request *q, uint64_t size, struct errmsg *em)
 {
     return q->size && size != q->size
-               ? err_set(em, E_CORRUPT, "it has %" PRIu64 " bytes of binlog, not %" PRIu64, size,
+               ? err_set(em, E_CORRUPT, "it has %" PRIu64 " bytes of content, not %" PRIu64, size,
                          q->size)
                : 0;
 }
@@ -193,14 +193,19 @@ static int archive_read_object(struct archive *a, struct object_request q, struc
                            : err_wrap(em, rv, "cannot read %s/%s", url, q.key);
 }
 
+int archive_get_key(struct archive *a, const char *key, uint64_t size, struct buf *content,
+                    struct buf *record, struct errmsg *em)
+{
+    struct object_request q = {key, size, .content = content, .record = record};
+    return archive_read_object(a, q, em);
+}
+
 int archive_get_object(struct archive *a, const struct layout_object *object, struct buf *content,
                        struct archive_file *file, struct errmsg *em)
 {
     LOCAL_STR(key) = layout_key(a->cluster, object);
     LOCAL_BUF(record, OBJECT_MAX);
-    struct object_request q = {key, object->to - object->from, .content = content,
-                               .record = &record};
-    int rv = archive_read_object(a, q, em);
+    int rv = archive_get_key(a, key, object->to - object->from, content, &record, em);
     if (rv || !file) {
         return rv;
     }
@@ -272,19 +277,25 @@ static int archive_contradiction(struct archive *a, const char *key, struct errm
                    remote_url(a->remote), key);
 }
 
-/* E_EXISTS as remote_put. */
+/* Both return E_EXISTS as remote_put does. */
+static int archive_upload_record(struct archive *a, const char *key, struct span content,
+                                 struct span record, struct errmsg *em)
+{
+    buf_reset(&a->stored);
+    int rv = object_make(&a->cipher, key, content, record, &a->stored);
+    return rv ? err_set(em, rv, "cannot make %s: %s", key, err_text(rv))
+              : remote_put(a->remote, key, archive_span(&a->stored), em);
+}
+
 static int archive_upload(struct archive *a, const char *key, struct span content,
                           const struct archive_file *file, struct errmsg *em)
 {
     LOCAL_BUF(record, OBJECT_MAX);
-    LOCAL_BUF(object, OBJECT_MAX);
     if (file) {
         description_encode(file, &record);
     }
-    int rv = record.err ? record.err
-                        : object_make(&a->cipher, key, content, archive_span(&record), &object);
-    return rv ? err_set(em, rv, "cannot make %s: %s", key, err_text(rv))
-              : remote_put(a->remote, key, archive_span(&object), em);
+    return record.err ? err_set(em, record.err, "cannot make %s: %s", key, err_text(record.err))
+                      : archive_upload_record(a, key, content, archive_span(&record), em);
 }
 
 static int archive_read_back_failed(int rv, struct errmsg *em)
@@ -308,6 +319,16 @@ static int archive_read_back(struct archive *a, const char *key, struct span con
     bool is_same = found.len == content.len &&
                    (!found.len || memcmp(found.data, content.data, found.len) == 0);
     return is_same ? 0 : archive_contradiction(a, key, em);
+}
+
+int archive_put_key(struct archive *a, const char *key, struct span content, struct span record,
+                    uint64_t *stored, struct errmsg *em)
+{
+    int rv = archive_upload_record(a, key, content, record, em);
+    if (stored) {
+        *stored = a->stored.len;
+    }
+    return rv == E_EXISTS ? archive_read_back(a, key, content, em) : rv;
 }
 
 static int archive_put_verified(struct archive *a, const char *key, struct span content,

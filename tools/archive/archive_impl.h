@@ -9,7 +9,7 @@ struct archive {
     struct remote *remote;
     char *cluster;
     struct cipher cipher;
-    struct buf stored; /* the object that was read last; its memory is used again */
+    struct buf stored; /* the object that was last read or written; its memory is reused */
 };
 
 #define LOCAL_ARCHIVE_FILE(name) \
@@ -19,6 +19,13 @@ struct archive {
  * piece or a description has. Both may be NULL. */
 int archive_get_object(struct archive *a, const struct layout_object *object, struct buf *content,
                        struct archive_file *file, struct errmsg *em);
+
+/* The same for any key. `size` is that of the content; 0: any. */
+int archive_get_key(struct archive *a, const char *key, uint64_t size, struct buf *content,
+                    struct buf *record, struct errmsg *em);
+/* Writes any object. It is read back only if it exists already. `stored` may be NULL. */
+int archive_put_key(struct archive *a, const char *key, struct span content, struct span record,
+                    uint64_t *stored, struct errmsg *em);
 
 /* Does this error of archive_get_object concern the object, rather than the way to the storage? */
 static inline bool archive_is_bad_object(int error)

@@ -8,15 +8,14 @@
 #ifndef HOLDFAST_TOOLS_ARCHIVE_BACKUP_H
 #define HOLDFAST_TOOLS_ARCHIVE_BACKUP_H
 
+#include "node/os/owner.h"
 #include "protocol/admin/backups.h"
 #include "tools/archive/archive.h"
-#include "tools/archive/digest.h"
 
 enum { BACKUP_PART = ARCHIVE_SEGMENT };
 
 struct backup_stream {
     uint64_t size, stored; /* bytes before and after compression */
-    struct digest sum;     /* over the hashes of all parts, in order */
 };
 
 /* Whoever can write to an unencrypted archive can forge a manifest, so it is untrusted input. */
@@ -73,10 +72,15 @@ int backup_delete(struct archive *a, const char *id, double seconds, struct back
                   struct errmsg *em);
 void backup_deletion_free(struct backup_deletion *d); /* to give up; NULL is allowed */
 
-/* Parts are numbered from 0. Both functions add the size of the object to *stored. */
+/* Parts are numbered from 0. *stored: the size of the object. */
 int backup_put_part(struct archive *a, const char *id, uint64_t number, struct span bytes,
-                    uint64_t *stored, struct digest *hash, struct errmsg *em);
-int backup_get_part(struct archive *a, const char *id, uint64_t number, struct buf *bytes,
-                    uint64_t *stored, struct digest *hash, struct errmsg *em);
+                    uint64_t *stored, struct errmsg *em);
+/* Appends a part, which must have `size` bytes. */
+int backup_get_part(struct archive *a, const char *id, uint64_t number, size_t size,
+                    struct buf *bytes, struct errmsg *em);
+
+/* The user as whom root has to write parts: in a directory, the nodes must be able to delete them.
+ */
+int backup_find_writer(struct archive *a, struct owner *owner, struct errmsg *em);
 
 #endif

@@ -17,7 +17,7 @@ void archive_file_free(struct archive_file *file)
     *file = (struct archive_file){0};
 }
 
-static void description_put_set(struct buf *out, const struct gtid_set *set)
+void description_put_set(struct buf *out, const struct gtid_set *set)
 {
     buf_u8(out, set ? (uint8_t)gtid_set_flavour(set) : FLAVOUR_NONE);
     size_t at = out->len;
@@ -56,7 +56,7 @@ static enum flavour description_get_flavour(struct cur *c)
     return cur_ok(c) ? (enum flavour)flavour : FLAVOUR_NONE;
 }
 
-static struct gtid_set *description_get_set(struct cur *c)
+struct gtid_set *description_get_set(struct cur *c)
 {
     enum flavour flavour = description_get_flavour(c);
     struct cur bytes = cur_sub(c, cur_u32(c));

@@ -11,6 +11,10 @@ void description_encode(const struct archive_file *file, struct buf *out);
 int description_decode(struct span bytes, struct archive_file *file, struct errmsg *em);
 void description_print(const struct archive_file *file, struct buf *out);
 
+/* A GTID set with its flavour, or NULL. The caller frees the result even if the cursor fails. */
+void description_put_set(struct buf *out, const struct gtid_set *set);
+struct gtid_set *description_get_set(struct cur *c);
+
 /* Copies a GTID state without its marks (gtid_unlogged_marks), which come and go without any
  * transaction. For NULL, returns an empty set of this flavour. */
 struct gtid_set *description_without_marks(const struct gtid_set *set, enum flavour flavour);
