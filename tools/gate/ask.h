@@ -9,7 +9,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_ASK_H
 #define HOLDFAST_TOOLS_GATE_ASK_H
 
-#include "tools/gate/local_server.h"
+#include "tools/local/local_server.h"
 
 /* The answer of a majority about the server: its row of SHOW SERVERS. */
 struct standing {

@@ -3,7 +3,7 @@
 #define HOLDFAST_TOOLS_GATE_ENROL_H
 
 #include "protocol/admin/token.h"
-#include "tools/gate/local_server.h"
+#include "tools/local/local_server.h"
 
 struct enrolment {
     /* The caller sets these. The paths are absolute. */

@@ -12,7 +12,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_SYSTEMD_H
 #define HOLDFAST_TOOLS_GATE_SYSTEMD_H
 
-#include "tools/gate/local_server.h"
+#include "tools/local/local_server.h"
 
 #define SYSTEMD_DIR "/etc/systemd/system"
 #define SYSTEMD_DROP_IN GATE_NAME ".conf"

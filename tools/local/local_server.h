@@ -10,8 +10,8 @@
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *
  * Errors are those of the run. The caller owns the struct, which needs no freeing. */
-#ifndef HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
-#define HOLDFAST_TOOLS_GATE_LOCAL_SERVER_H
+#ifndef HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
+#define HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
 
 #include "protocol/admin/token.h"
 #include "tools/db/server_config.h"

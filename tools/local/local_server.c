@@ -1,5 +1,5 @@
 /* local_server.c: examines the configuration, binlog and process of the local database server. */
-#include "tools/gate/local_server.h"
+#include "tools/local/local_server.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

@@ -3,7 +3,7 @@
  * Failure modes: the binlog may be missing, encrypted or torn. None of these is an error, because
  * the server may well be able to start. Such a binlog cannot be rewound, so waiting for the cluster
  * would gain nothing. */
-#include "tools/gate/local_server.h"
+#include "tools/local/local_server.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
