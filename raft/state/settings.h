@@ -47,9 +47,17 @@ enum setting_kind {
     X(archive_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member writes to the archive; 0: no limit") \
     X(archive_expire, SETTING_SECONDS, 0, UINT32_MAX, NULL, "0", \
-      "seconds after which a binlog file is deleted from the archive, unless a base backup or a replica needs it; 0: never") \
+      "seconds that stay recoverable; older base backups and binlog files are deleted from the archive unless they are needed; 0: keep all") \
     X(archive_cache, SETTING_BYTES, 128 << 20, 1ull << 40, NULL, "256M", \
       "maximum bytes that a node keeps on its disk of binlog files that it reads from the archive") \
+    X(backup_interval, SETTING_SECONDS, 0, 31536000, NULL, "86400", \
+      "seconds between the starts of two scheduled base backups; 0: none is scheduled, or overdue") \
+    X(backup_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "100M", \
+      "bytes per second, before compression, at which a base backup is copied; 0: no limit") \
+    X(backup_from_source, SETTING_CHOICE, 0, 0, "off|on", "off", \
+      "on: a base backup may be made from the source; scheduled backups still prefer a replica") \
+    X(auto_rebuild, SETTING_CHOICE, 0, 0, "off|on", "off", \
+      "on: the gate rebuilds a former source that cannot be rewound, and keeps its old data; needs managed mode") \
     X(fetch_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits") \
     X(scrub_interval, SETTING_SECONDS, 0, 31536000, NULL, "604800", \
