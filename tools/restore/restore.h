@@ -16,8 +16,21 @@ struct restore_options {
     struct archive_access from; /* with a URL, no node of the cluster is needed */
     unsigned long era;          /* of the archive's histories, use the one with this era */
     const char *cluster;        /* see archive_open */
+
+    /* for a restore from a backup in the archive */
+    const char *into;        /* the data directory to create */
+    const char *scratch_dir; /* where restore_scratch works; default: TMPDIR or /var/tmp */
+    const char *backup;      /* its id */
+    const char *server_user, *server_program, *server_config;
 };
 
 void restore_server(struct run *r, const struct restore_options *options);
+
+struct server;
+/* Restores to the point in a scratch directory, calls `visit` with an all-powerful session on the
+ * result, and discards it. During the visit and afterwards r->node is the caller's node again, but
+ * r->held and r->status must be read again. A dry run does not visit. */
+bool restore_scratch(struct run *r, const struct restore_options *options,
+                     bool (*visit)(struct run *r, struct server *restored, void *arg), void *arg);
 
 #endif
