@@ -65,3 +65,9 @@ bool dialect_is_older(const struct dialect *a, const struct dialect *b)
 {
     return a->version < b->version;
 }
+
+bool dialect_can_open_data(const struct dialect *program, const struct dialect *data)
+{
+    return program->flavour == data->flavour && dialect_is_same_series(program, data) &&
+           (program->opens_newer_data || !dialect_is_older(program, data));
+}

@@ -32,6 +32,9 @@ struct dialect dialect_of_data_directory(bool has_mysql_ibd, bool has_aria_log_c
 /* Does this value of @@read_only stop ordinary accounts? False for NULL and "". */
 bool dialect_is_read_only(const char *value);
 
+/* Can this server program use the data directory of that server, without a major upgrade? */
+bool dialect_can_open_data(const struct dialect *program, const struct dialect *data);
+
 /* ---- two servers of the same flavour ---- */
 
 /* A release series is, for example, 8.4 or 10.11. */

@@ -26,7 +26,7 @@ struct private_server {
     char user[32], password[PASSWORD_SIZE];
 };
 
-/* Of the manifest, these functions use only server_version and settings. */
+/* Of the manifest, these functions use only server_version, settings and restored_size. */
 
 /* Fails unless the settings are valid, and the server program can open such data. */
 bool private_server_check(struct run *r, const struct private_server_options *options,

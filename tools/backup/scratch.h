@@ -18,6 +18,7 @@ struct scratch {
     int in_use, lock;
 };
 
+bool scratch_is_name(const char *name);
 const char *scratch_default_parent(void); /* TMPDIR, or /var/tmp */
 /* Also removes the owner's abandoned directories in `parent`. NULL: the default parent. */
 bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct owner owner);

@@ -225,7 +225,7 @@ static int write_bytes(void *arg, struct span bytes, struct errmsg *em)
 static int download_newest(struct from_archive *f, struct errmsg *em)
 {
     const struct archive_file *newest = f->files;
-    LOCAL_STR(binlog_dir) = mem_printf("%s/binlog", f->node.dir);
+    LOCAL_STR(binlog_dir) = mem_printf("%s/binlog", f->node.dir.path);
     LOCAL_STR(era_dir) = dirs_era(binlog_dir, newest->name.era);
     LOCAL_STR(path) = dirs_file(binlog_dir, newest->name.era, newest->name.file);
     struct download d = {.size = newest->size};
@@ -288,15 +288,17 @@ static int write_seed(const struct restore *x, struct errmsg *em)
     rv = rv ? rv : list_files(f, &seed.files, em);
     if (!rv) {
         seed_encode(&seed, &bytes);
+        scratch_write(x->r, &f->node.dir, "seed", &bytes);
     }
-    return rv ? rv : temporary_node_write(&f->node, "seed", &bytes, em);
+    return rv;
 }
 
 bool from_archive_serve(struct restore *x)
 {
     struct from_archive *f = x->from;
     struct errmsg em;
-    if (find_needed_files(x) && temporary_node_make_dir(x->r, &f->node) &&
+    if (find_needed_files(x) &&
+        scratch_make(x->r, &f->node.dir, NULL, (struct owner){geteuid(), getegid()}) &&
         (download_newest(f, &em) || write_seed(x, &em))) {
         run_fail(x->r, "%s", em.text);
     }

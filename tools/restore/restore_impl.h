@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 
+#include "tools/backup/scratch.h"
 #include "tools/log/reader.h"
 #include "tools/restore/restore.h"
 #include "tools/run/server.h"
@@ -99,15 +100,11 @@ void from_archive_close(struct restore *x);
 
 /* Begins zeroed. */
 struct temporary_node {
-    char dir[PATH_MAX];         /* its data directory */
+    struct scratch dir;         /* its data directory */
     char via[SERVER_NAME_SIZE]; /* where the server reaches it */
-    pid_t pid, remover;
-    int in_use; /* the directory is removed when this descriptor is closed */
+    pid_t pid;
 };
 
-bool temporary_node_make_dir(struct run *r, struct temporary_node *t);
-int temporary_node_write(const struct temporary_node *t, const char *name,
-                         const struct buf *content, struct errmsg *em);
 /* Needs a seed in the directory (storage/seed.h). Points r->node and --via at the node. */
 bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s);
 void temporary_node_end(struct run *r, struct temporary_node *t);

@@ -4,19 +4,15 @@
  * server, or on that of --via. It has no account but the one of the restore. At the end it is
  * killed, and its directory is removed.
  *
- * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The directory may hold
- * gigabytes of decrypted binlog, so a third process removes it: it waits until a pipe from this
- * one is closed. Both have sessions of their own, so that Ctrl-C reaches only the command. */
+ * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The node has a session
+ * of its own, so that Ctrl-C reaches only the command. */
 #include "tools/restore/restore_impl.h"
 
-#include "node/os/owner.h"
 #include "protocol/base/mem.h"
 #include "tools/client/holdfastd.h"
 #include "tools/client/input.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <ftw.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <signal.h>
@@ -27,67 +23,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-enum { START_S = 600 /* the node reads its newest file first */, OPEN_FOLDERS = 16 };
-
-/* ---- the directory ---- */
-
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
-{
-    (void)st, (void)type, (void)ftw;
-    (void)remove(path);
-    return 0;
-}
-
-/* A child of the node may still write for a moment. */
-static void remove_when_unused(const char *dir, int pipe_end)
-{
-    enum { TRIES = 20, PAUSE_US = 100000 };
-    char byte;
-    while (read(pipe_end, &byte, 1) < 0 && errno == EINTR) {
-    }
-    for (int i = 0; i < TRIES && !nftw(dir, remove_entry, OPEN_FOLDERS, FTW_DEPTH | FTW_PHYS) &&
-                    !access(dir, F_OK);
-         i++) {
-        usleep(PAUSE_US);
-    }
-}
-
-bool temporary_node_make_dir(struct run *r, struct temporary_node *t)
-{
-    const char *parent = getenv("TMPDIR");
-    int ends[2];
-    struct owner owner;
-    parent = parent && parent[0] == '/' ? parent : "/var/tmp";
-    if (owner_find(parent, &owner, NULL) ? errno == EPERM : owner.uid != geteuid()) {
-        return run_fail(r, "another user controls %s. Set TMPDIR to a directory of root", parent);
-    }
-    snprintf(t->dir, sizeof t->dir, "%s/holdfast-restore.XXXXXX", parent);
-    if (pipe2(ends, O_CLOEXEC) || !mkdtemp(t->dir) || (t->remover = fork()) < 0) {
-        t->remover = 0;
-        return run_fail(r, "cannot make %s: %s. TMPDIR names another place", t->dir,
-                        strerror(errno));
-    }
-    if (!t->remover) {
-        (void)setsid();
-        /* close the pipe's other end, and the connection that holds the lock on the server */
-        (void)dup2(ends[0], STDIN_FILENO);
-        closefrom(STDOUT_FILENO);
-        remove_when_unused(t->dir, STDIN_FILENO);
-        _exit(EXIT_SUCCESS);
-    }
-    close(ends[0]);
-    t->in_use = ends[1];
-    return true;
-}
-
-int temporary_node_write(const struct temporary_node *t, const char *name,
-                         const struct buf *content, struct errmsg *em)
-{
-    LOCAL_STR(path) = mem_printf("%s/%s", t->dir, name);
-    FILE *file = content->err ? NULL : fopen(path, "wxe");
-    bool written = file && fwrite(content->data, 1, content->len, file) == content->len;
-    return (file && fclose(file)) || !written ? err_errno(em, errno, "cannot write %s", path) : 0;
-}
+enum { START_S = 600 /* the node reads its newest file first */ };
 
 /* ---- addresses ---- */
 
@@ -122,7 +58,6 @@ static bool find_own_address(const char *host, struct env_addr *own)
 static bool write_config(struct run *r, struct temporary_node *t, const struct server *s)
 {
     struct env_addr listen = {.port = 0}, raft = {.port = 0}, via;
-    struct errmsg em;
     char listen_text[SERVER_NAME_SIZE];
     LOCAL_BUF(text, RUN_TEXT_MAX);
     if (!find_own_address(s->addr.host, &listen) || !find_own_address("127.0.0.1", &raft)) {
@@ -143,16 +78,15 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
         &text,
         "[node]\nid = 1\ndata_dir = %s\n[mysql]\nlisten = %s\nsocket = %s/sock\n"
         "[raft]\ninitial_cluster = 1@127.0.0.1:%u\nsecret_file = %s/secret\n[log]\nlevel = error\n",
-        t->dir, listen_text, t->dir, raft.port, t->dir);
+        t->dir.path, listen_text, t->dir.path, raft.port, t->dir.path);
     LOCAL_SECRET(secret, RUN_TEXT_MAX);
     char password[64];
     if (password_make(password)) {
         return run_fail(r, "cannot make a password: no random numbers are available");
     }
     buf_str(&secret, password);
-    return !(temporary_node_write(t, "holdfast.conf", &text, &em) ||
-             temporary_node_write(t, "secret", &secret, &em)) ||
-           run_fail(r, "%s", em.text);
+    return scratch_write(r, &t->dir, "holdfast.conf", &text) &&
+           scratch_write(r, &t->dir, "secret", &secret);
 }
 
 /* ---- the process ---- */
@@ -160,7 +94,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
 /* Runs in the child. The node's errors go to our standard error. */
 static void become_node(const struct temporary_node *t, pid_t parent)
 {
-    LOCAL_STR(config) = mem_printf("%s/holdfast.conf", t->dir);
+    LOCAL_STR(config) = mem_printf("%s/holdfast.conf", t->dir.path);
     sigset_t none;
     sigemptyset(&none);
     (void)setsid();
@@ -177,7 +111,7 @@ static void become_node(const struct temporary_node *t, pid_t parent)
 
 bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s)
 {
-    LOCAL_STR(socket_path) = mem_printf("%s/sock", t->dir);
+    LOCAL_STR(socket_path) = mem_printf("%s/sock", t->dir.path);
     pid_t parent = getpid();
     struct errmsg em;
     *r->node = (struct node){.naddrs = 1, .timeout = r->node->timeout};
@@ -213,8 +147,5 @@ void temporary_node_end(struct run *r, struct temporary_node *t)
         (void)kill(t->pid, SIGKILL);
         (void)waitpid(t->pid, NULL, 0);
     }
-    if (t->remover) {
-        close(t->in_use);
-        (void)waitpid(t->remover, NULL, 0);
-    }
+    scratch_remove(&t->dir);
 }

@@ -173,7 +173,9 @@ bool server_change_secret(struct run *r, struct server *s, const char *sql, cons
 {
     bool sends = !r->options.dry_run && server_is_usable(r, s);
     bool hides = sends && s->dialect.logs_passwords && strcmp(sql, shown) != 0;
-    run_show(r, s->name, "%s", shown);
+    if (!s->is_private) {
+        run_show(r, s->name, "%s", shown);
+    }
     if (hides) {
         server_switch_logs(r, s, false);
         sends = run_ok(r);
@@ -519,13 +521,15 @@ static bool server_is_node(const struct server *s)
     return strstr(conn_version(s->conn), "-holdfast");
 }
 
-static bool server_log_in(struct run *r, struct server *s)
+bool server_begin_session(struct run *r, struct server *s)
 {
-    if (!server_authenticate(r, s)) {
-        return false;
-    }
     s->dialect = dialect_of_greeting(conn_version(s->conn));
     return server_is_node(s) || server_set_up_session(r, s);
+}
+
+static bool server_log_in(struct run *r, struct server *s)
+{
+    return server_authenticate(r, s) && server_begin_session(r, s);
 }
 
 bool server_connect(struct run *r, struct server *s, const char *address)

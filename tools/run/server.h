@@ -31,6 +31,7 @@ struct server {
     /* A signal ends the wait for an answer, and the connection. For statements in a transaction,
      * which the server then rolls back. */
     bool stops_at_signal;
+    bool is_private;        /* it runs only for this command, so its changes are not printed */
     enum tls_mode tls_mode; /* TLS_REQUIRED also if a pin requires it */
     struct dialect dialect;
     uint32_t server_id;        /* set by server_open and server_identify */
@@ -111,6 +112,7 @@ bool server_connect(struct run *r, struct server *s, const char *address);
 /* Connects to a server whose role may change: it must be of the cluster's flavour, so r->held must
  * be known. Limits waits for locks, and does server_find_plugin and server_look. */
 bool server_open(struct run *r, struct server *s, const char *address);
+bool server_begin_session(struct run *r, struct server *s); /* if the caller has opened s->conn */
 /* Replaces a lost connection. Of the caller's own settings, only lock_wait_timeout is set again. */
 bool server_reconnect(struct run *r, struct server *s);
 void server_close(struct server *s); /* also accepts a server that was never connected */
