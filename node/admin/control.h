@@ -7,6 +7,7 @@
 #define HOLDFAST_NODE_ADMIN_CONTROL_H
 
 #include "node/admin/archive/uploaders.h"
+#include "node/admin/backups/inventory.h"
 #include "node/admin/config.h"
 #include "node/admin/replicas/roster.h"
 #include "node/admin/servers/verifier.h"
@@ -75,6 +76,7 @@ struct control {
     struct roster roster;
     struct verifier verifier;
     struct uploaders uploaders;
+    struct backup_leases backup_leases;
 };
 
 /* Opens the serving part, which runs its clients' statements with this control. *serve comes from

@@ -8,7 +8,8 @@
 
 const char *sql_needed(uint32_t roles)
 {
-    roles &= ~(uint32_t)(ROLE_GATE | ROLE_WATCH); /* only these programs should have them */
+    roles &= ~(uint32_t)(ROLE_GATE | ROLE_BACKUP |
+                         ROLE_WATCH); /* only these programs should have them */
     return roles == SQL_ANYBODY   ? ""
            : roles == SQL_ADMIN   ? "CLUSTER_ADMIN"
            : roles == SQL_READER  ? "REPLICATION SLAVE, CLUSTER_ADMIN"

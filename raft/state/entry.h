@@ -120,7 +120,7 @@ void source_password_seal(struct source_settings *s, const struct seal_key *key,
 int source_password(const struct source_settings *s, const struct seal_key *key,
                     char password[SOURCE_PASSWORD_SIZE], struct errmsg *em);
 
-enum { ROLE_REPLICA = 1, ROLE_MONITOR = 2, ROLE_ADMIN = 4, ROLE_GATE = 8 };
+enum { ROLE_REPLICA = 1, ROLE_MONITOR = 2, ROLE_ADMIN = 4, ROLE_GATE = 8, ROLE_BACKUP = 16 };
 
 enum { USER_NAME_SIZE = 97, USER_HOST_SIZE = 96 };
 

@@ -82,6 +82,12 @@ static const struct field record_token_fields[] = {
 #define F(type, name) FIELD(type, struct record_pin, name)
 static const struct field record_pin_fields[] = {F(text, address), F(text, key.tls), F(text, key.rsa), F(flag, by_operator)};
 #undef F
+#define F(type, name) FIELD(type, struct base_backup, name)
+static const struct field base_backup_fields[] = {
+    F(u32, slot), F(u8, state), F(text, id), F(u64, number), F(u32, server_id), F(u64, era), F(text, file),
+    F(u64, started), F(u64, ended), F(u64, verified), F(u64, rehearsed), F(u64, checked), F(u64, epoch),
+    F(u8, method), F(u64, size), F(u64, stored), F(u64, reader), F(flag, is_swept), F(u8, failed_test), F(text, error)};
+#undef F
 /* clang-format on */
 
 static const struct record_format {
@@ -160,6 +166,11 @@ static bool record_get(struct cur *c, struct record *record)
     }
     *record = (struct record){.kind = (enum record_kind)kind};
     fields_get(c, RECORD_BODY(record), formats[kind].fields, formats[kind].n);
+    const struct base_backup *b = &record->base_backup;
+    if (kind == RECORD_BASE_BACKUP &&
+        (b->slot >= BASE_BACKUPS_MAX || b->state >= BACKUP_STATES || b->method >= BACKUP_METHODS)) {
+        cur_fail(c);
+    }
     if (kind == RECORD_VERIFICATION && record->verification.objects.n > VERIFY_OBJECTS_MAX) {
         cur_fail(c);
     }

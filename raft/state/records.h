@@ -13,6 +13,7 @@
 #include "protocol/admin/archiving.h"
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
+#include "protocol/policy/backups.h"
 #include "protocol/policy/server_state.h"
 #include "protocol/policy/verification.h"
 #include "protocol/wire/seal.h"
@@ -147,7 +148,8 @@ struct record_trial {
     char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
 };
 
-/* A base backup. No record can be removed, so the slot of a forgotten one is used again. */
+/* A backup of `archive keep`. No record can be removed, so the slot of a forgotten one is used
+ * again. */
 struct record_backup {
     uint32_t slot;
     char name[128];   /* "": the slot is free */
@@ -233,7 +235,8 @@ struct record_proof {
     X(PIN, pin, record_pin, 1) \
     X(CUT_ROWS, cut_rows, record_cut_rows, 2) \
     X(PROOF, proof, record_proof, 0) \
-    X(VERIFICATION, verification, verification, 1)
+    X(VERIFICATION, verification, verification, 1) \
+    X(BASE_BACKUP, base_backup, base_backup, 1)
 
 /* clang-format off */
 enum record_kind {

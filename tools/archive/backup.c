@@ -9,12 +9,12 @@
 #include "protocol/base/mem.h"
 #include "tools/archive/archive_impl.h"
 #include "tools/archive/description.h"
-#include "tools/client/clock.h"
 #include "tools/client/out.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define STREAM_MAX (UINT64_C(9999999999) * BACKUP_PART) /* a part's number has ten digits */
 enum { MANIFEST_MAX = 64 << 20 };                       /* bytes, almost all for the GTIDs */
@@ -188,20 +188,6 @@ int backup_get_part(struct archive *a, const char *id, uint64_t number, size_t s
     return archive_get_key(a, key, size, bytes, NULL, em);
 }
 
-/* ---- deleting ---- */
-
-struct backup_deletion {
-    struct buf numbers; /* of the remaining parts, 8 bytes each */
-};
-
-void backup_deletion_free(struct backup_deletion *d)
-{
-    if (d) {
-        buf_free(&d->numbers);
-        mem_free(d);
-    }
-}
-
 static void backup_collect_part(void *numbers, const char *key, uint64_t size)
 {
     const char *slash = strrchr(key, '/');
@@ -209,31 +195,40 @@ static void backup_collect_part(void *numbers, const char *key, uint64_t size)
     buf_u64(numbers, strtoull(slash ? slash + 1 : key, NULL, 10));
 }
 
-int backup_delete(struct archive *a, const char *id, double seconds, struct backup_deletion **d,
-                  struct errmsg *em)
+/* Appends the number of each part, as 8 bytes. */
+static int backup_list_parts(struct archive *a, const char *id, struct buf *numbers,
+                             struct errmsg *em)
 {
-    int rv = 0;
-    if (!*d) {
-        LOCAL_STR(manifest) = backup_manifest_key(a, id);
-        LOCAL_STR(folder) = mem_printf("%s/backups/%s/", a->cluster, id);
-        *d = MEM_NEW(struct backup_deletion, .numbers.max = OBJECT_MAX);
-        rv = remote_delete(a->remote, manifest, em);
-        rv = rv ? rv
-                : remote_list(a->remote, folder, false, backup_collect_part, &(*d)->numbers, em);
+    LOCAL_STR(folder) = mem_printf("%s/backups/%s/", a->cluster, id);
+    int rv = remote_list(a->remote, folder, false, backup_collect_part, numbers, em);
+    return rv || !numbers->err ? rv : err_set(em, numbers->err, "backup %s has too many parts", id);
+}
+
+int backup_check_parts(struct archive *a, const struct backup_manifest *m, struct errmsg *em)
+{
+    LOCAL_BUF(numbers, OBJECT_MAX);
+    uint64_t parts = (m->stream.size + BACKUP_PART - 1) / BACKUP_PART, found = 0;
+    int rv = backup_list_parts(a, m->id, &numbers, em);
+    struct cur c = cur_of(numbers.data, numbers.len);
+    for (size_t i = 0; i < numbers.len / 8; i++) {
+        found += cur_u64(&c) < parts;
     }
-    struct buf *left = &(*d)->numbers;
-    for (double end = clock_seconds() + seconds; !rv && left->len;) {
-        left->len -= 8;
-        struct cur c = cur_of(left->data + left->len, 8);
+    return rv || found >= parts
+               ? rv
+               : err_set(em, E_CORRUPT, "the archive lacks %" PRIu64 " of its %" PRIu64 " parts",
+                         parts - found, parts);
+}
+
+int backup_delete(struct archive *a, const char *id, struct errmsg *em)
+{
+    LOCAL_STR(manifest) = backup_manifest_key(a, id);
+    LOCAL_BUF(numbers, OBJECT_MAX);
+    int rv = remote_delete(a->remote, manifest, em);
+    rv = rv ? rv : backup_list_parts(a, id, &numbers, em);
+    struct cur c = cur_of(numbers.data, numbers.len);
+    for (size_t i = 0; !rv && i < numbers.len / 8; i++) {
         LOCAL_STR(key) = backup_part_key(a, id, cur_u64(&c));
         rv = remote_delete(a->remote, key, em);
-        if (clock_seconds() >= end) {
-            break;
-        }
-    }
-    if (rv || !left->len) {
-        backup_deletion_free(*d);
-        *d = NULL;
     }
     return rv;
 }

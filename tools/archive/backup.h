@@ -65,12 +65,10 @@ struct backup_id {
 /* Lists the manifests, oldest first, without reading them. The caller frees *ids. */
 int backup_list(struct archive *a, struct backup_id **ids, size_t *n, struct errmsg *em);
 
-/* Deletes a complete or partial backup, for about `seconds` per call. Repeat the call until *d is
- * NULL again; it begins as NULL, and is also freed after an error. */
-struct backup_deletion;
-int backup_delete(struct archive *a, const char *id, double seconds, struct backup_deletion **d,
-                  struct errmsg *em);
-void backup_deletion_free(struct backup_deletion *d); /* to give up; NULL is allowed */
+/* Lists the parts without reading them. E_CORRUPT: some are missing. */
+int backup_check_parts(struct archive *a, const struct backup_manifest *m, struct errmsg *em);
+/* Deletes a complete or partial backup. An interrupted call can be repeated. */
+int backup_delete(struct archive *a, const char *id, struct errmsg *em);
 
 /* Parts are numbered from 0. *stored: the size of the object. */
 int backup_put_part(struct archive *a, const char *id, uint64_t number, struct span bytes,

@@ -227,6 +227,7 @@ int upload_push(struct node *node, const char *data_dir)
             outcome = report_fail(OUTCOME_UNREACHABLE, "%s", p->em.text);
         } else if (!rv) {
             trial_follow(p);
+            push_tend_backups(p);
         }
         if (!rv && take_turn(p)) {
             continue;

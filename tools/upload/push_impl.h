@@ -4,6 +4,7 @@
 #define HOLDFAST_TOOLS_UPLOAD_PUSH_IMPL_H
 
 #include "protocol/admin/archiving.h"
+#include "tools/archive/backup.h"
 #include "tools/upload/local_file.h"
 #include "tools/upload/upload.h"
 
@@ -30,6 +31,7 @@ struct orders {
     uint64_t trial;                  /* 0: none */
     enum trial_step trial_step;
     struct place trial_place;
+    struct backup_id to_check, to_delete; /* "": none */
 };
 
 struct known_piece {
@@ -81,6 +83,14 @@ struct push {
         uint32_t last_time;
     } ages[AGES_MAX];
     size_t n_ages;
+
+    /* push_backups.c */
+    struct backup_child {
+        pid_t pid; /* 0: none is running */
+        uint64_t epoch;
+        struct backup_id id;
+        double repeat_at; /* the same backup is not taken again before this time */
+    } checker, deleter;
 
     /* trial.c */
     struct {
@@ -142,6 +152,11 @@ int pieces_delete_all(struct push *p, const struct archive_name *name);
 /* ---- push_expire.c ---- */
 
 int expire_files(struct push *p, bool *more);
+
+/* ---- push_backups.c ---- */
+
+/* Starts and ends the child processes for the current orders. Never waits for the archive. */
+void push_tend_backups(struct push *p);
 
 /* ---- trial.c ---- */
 

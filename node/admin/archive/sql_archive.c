@@ -220,11 +220,13 @@ void sql_report_archive(struct sql_call *call)
     struct table *t = table_of(
         "#Epoch Running Chosen Has_work Url Cluster Credentials_file Ca_file Key_file #Next_era "
         "Next_file Expired #Interval #Rate #Expire #Untimed_era Untimed_file #Trial #Trial_step "
-        "Trial_url Trial_cluster Trial_credentials_file Trial_ca_file Trial_key_file");
+        "Trial_url Trial_cluster Trial_credentials_file Trial_ca_file Trial_key_file " INVENTORY_WORK_COLUMNS);
+    /* A backup may end with probes, which are not normally uploaded on their own. */
+    bool hurries = env_now(call->env) < call->control->backup_leases.hurry_until;
     TABLE_ROW(t, a->epoch, a->running ? "yes" : "no", chosen == node ? "yes" : "no",
-              uploaders_have_work(call->control) ? "yes" : "no", a->url, a->cluster,
+              hurries || uploaders_have_work(call->control) ? "yes" : "no", a->url, a->cluster,
               a->credentials_file, a->ca_file, a->key_file, a->next_era, a->next_file, a->expired);
-    table_number(t, setting_number(state, SETTING_ID_archive_interval));
+    table_number(t, hurries ? 1 : setting_number(state, SETTING_ID_archive_interval));
     table_number(t, setting_number(state, SETTING_ID_archive_rate));
     table_number(t, setting_number(state, SETTING_ID_archive_expire));
     /* the file from which the first recoverable second has to be searched */
@@ -237,5 +239,6 @@ void sql_report_archive(struct sql_call *call)
     for (size_t i = 0; i < sizeof place / sizeof *place; i++) {
         table_text(t, place[i]);
     }
+    inventory_put_work(call->control, t);
     reply_rows(call->reply, t);
 }

@@ -75,25 +75,38 @@ struct backup_asked {
     const char *gtids; /* in the statement, which lives until the reply */
 };
 
-static bool find_needed_file(const struct state *state, const char *text,
-                             struct filelist_file *file, struct reply *reply)
+bool sql_archive_is_running(const struct state *state, struct reply *reply)
 {
+    const struct record_archive *a = state_archive(state);
+    return a->running || reply_fail(reply, "%s; run holdfast archive set first",
+                                    a->url[0] ? "the archive is paused since holdfast recover"
+                                              : "there is no archive");
+}
+
+struct gtid_set *sql_parse_backup_gtids(const struct state *state, const char *text,
+                                        struct reply *reply)
+{
+    struct errmsg em;
+    if (!state->executed) {
+        reply_fail(reply, "the cluster has no binlog with GTIDs yet");
+        return NULL;
+    }
     enum flavour flavour = gtid_set_flavour(state->executed);
-    LOCAL_GTIDS(gtids) = gtid_set_new(flavour);
+    struct gtid_set *gtids = gtid_set_new(flavour);
+    if (gtid_set_parse(gtids, text, strlen(text), &em)) {
+        reply_fail(reply, "invalid GTIDs for a %s source: %.300s", flavour_name(flavour), em.text);
+        gtid_set_free(gtids);
+        return NULL;
+    }
+    return gtids;
+}
+
+bool sql_find_file_after(const struct state *state, struct gtid_set *gtids,
+                         struct filelist_file *file, struct reply *reply)
+{
     struct filelist_walk w;
     struct errmsg em;
     size_t at = 0;
-    if (gtid_set_parse(gtids, text, strlen(text), &em)) {
-        return reply_fail(reply, "invalid GTIDs for a %s source: %.300s", flavour_name(flavour),
-                          em.text);
-    }
-    LOCAL_GTIDS(related) = gtid_set_copy(gtids);
-    (void)gtid_set_keep_related(related, state->executed);
-    if (!gtid_set_subset(related, state->executed) ||
-        (gtid_set_is_empty(related) && !gtid_set_is_empty(gtids))) {
-        return reply_fail(
-            reply, "the cluster does not hold these GTIDs; compare them with holdfast gtid show");
-    }
     int rv = filelist_search(state->files, filelist_count(state->files), reader_has_all_before,
                              gtids, &at, &em);
     if (rv == E_NOTFOUND || (!rv && at < state_archive_first(state))) {
@@ -114,6 +127,23 @@ static bool find_needed_file(const struct state *state, const char *text,
     }
     filelist_get(state->files, at, file);
     return true;
+}
+
+static bool find_needed_file(const struct state *state, const char *text,
+                             struct filelist_file *file, struct reply *reply)
+{
+    LOCAL_GTIDS(gtids) = sql_parse_backup_gtids(state, text, reply);
+    if (!gtids) {
+        return false;
+    }
+    LOCAL_GTIDS(related) = gtid_set_copy(gtids);
+    (void)gtid_set_keep_related(related, state->executed);
+    if (!gtid_set_subset(related, state->executed) ||
+        (gtid_set_is_empty(related) && !gtid_set_is_empty(gtids))) {
+        return reply_fail(
+            reply, "the cluster does not hold these GTIDs; compare them with holdfast gtid show");
+    }
+    return sql_find_file_after(state, gtids, file, reply);
 }
 
 static bool build_keep(struct control *control, const void *what, struct reply *reply,

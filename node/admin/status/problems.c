@@ -45,6 +45,7 @@ void problems_find(struct control *control, struct problem_list *list)
     struct problem_list known = {NULL};
     uint64_t leader = cluster_leader(control->cluster), now = env_wall(control->loop);
     (void)uploaders_current(control); /* an archive falls behind also if no member reports */
+    inventory_note_term(control);
     if (!leader || leader == cluster_id(control->cluster)) {
         problems_find_of_cluster(control, list);
     }

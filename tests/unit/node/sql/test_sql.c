@@ -752,7 +752,7 @@ static void every_row_is_whole(void)
             printf("# row %zu: %s\n", i, row->words);
             continue;
         }
-        UNIT_TRUE((row->roles & ~(SQL_ALL_ROLES | ROLE_GATE | ROLE_WATCH)) == 0);
+        UNIT_TRUE((row->roles & ~(SQL_ALL_ROLES | ROLE_GATE | ROLE_BACKUP | ROLE_WATCH)) == 0);
         UNIT_TRUE(row->roles == 0 || sql_needed(row->roles)[0]);
         for (size_t other = 0; other < n; other++) {
             UNIT_TRUE(other == i || strcmp(rows[other].words, row->words) != 0);

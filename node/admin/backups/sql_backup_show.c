@@ -1,0 +1,73 @@
+/* sql_backup_show.c: the statements about base backups that change no record. */
+#include "node/admin/handler.h"
+
+static void put_backup_time(struct table *t, uint64_t seconds)
+{
+    char text[SQL_TIME_SIZE];
+    sql_time_text(seconds * 1000000, text);
+    table_text(t, seconds ? text : NULL);
+}
+
+void sql_show_base_backups(struct sql_call *call)
+{
+    LOCAL_INVENTORY(inventory, call->control);
+    struct table *t = table_of(
+        "Id State #Server_id Method Reaches_present In_use Kept_for Error #Size #Stored Started Finished Verified Rehearsed");
+    for (size_t i = 0; i < inventory.set.n; i++) {
+        const struct backup_facts *facts = &inventory.set.all[i];
+        const struct base_backup *b = facts->record;
+        enum backup_state state = backup_state_of(facts);
+        const char *error = state != b->state ? BACKUP_HOST_IS_SILENT : b->error;
+        TABLE_ROW(t, b->id, BACKUP_STATE_NAMES[state], b->server_id,
+                  b->size ? backup_method_name(b->method) : NULL,
+                  backup_is_usable(facts) ? "yes" : "no", backup_is_in_use(facts) ? "yes" : "no",
+                  BACKUP_KEEPING_NAMES[inventory.plans[i].keeping], error[0] ? error : NULL,
+                  b->size, b->stored);
+        put_backup_time(t, b->started);
+        put_backup_time(t, b->ended);
+        put_backup_time(t, b->verified);
+        put_backup_time(t, b->rehearsed);
+    }
+    reply_rows(call->reply, t);
+}
+
+void sql_show_backup_clock(struct sql_call *call)
+{
+    struct table *t = table_of("#Now");
+    TABLE_ROW(t, env_wall(call->control->loop) / 1000000);
+    reply_rows(call->reply, t);
+}
+
+/* The cluster knows how far the archive reaches only as a position. So the first answer that finds
+ * the GTIDs in the log names the end of the log, and the caller then asks about that position. */
+void sql_check_archived(struct sql_call *call)
+{
+    enum { HURRY_S = 3 };
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct record_archive *a = state_archive(state);
+    const char *text = sql_take_string(call), *name = state->file.name;
+    uint64_t era = state->file.era, offset = state->boundary;
+    struct filelist_file needed;
+    size_t at = 0, next = state_archive_next(state);
+    if (sql_take_word(call, "BEFORE") && sql_read_number(call, &era)) {
+        name = sql_take_string(call);
+        sql_read_number(call, &offset);
+    }
+    if (!sql_expect_end(call) || !sql_archive_is_running(state, call->reply)) {
+        return;
+    }
+    LOCAL_GTIDS(gtids) = sql_parse_backup_gtids(state, text, call->reply);
+    if (!gtids || !sql_find_file_after(state, gtids, &needed, call->reply)) {
+        return;
+    }
+    struct table *t = table_of("Archived #Era File #Offset");
+    if (gtid_set_subset(gtids, state->executed) && filelist_find(state->files, era, name, &at)) {
+        bool is_archived = at < next || (era == a->next_era && !strcmp(name, a->next_file) &&
+                                         (offset <= a->next_offset || offset <= STORE_MAGIC));
+        TABLE_ROW(t, is_archived ? "yes" : "no", era, name, offset);
+        if (!is_archived) {
+            call->control->backup_leases.hurry_until = env_now(call->env) + HURRY_S * ENV_S;
+        }
+    }
+    reply_rows(call->reply, t);
+}

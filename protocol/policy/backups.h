@@ -1,0 +1,120 @@
+/* backups.h: the record of a base backup, and the decisions about backups: which server may be
+ * copied, when the next backup is due, and which backups are kept.
+ *
+ *     running -> uploaded -> good <-> damaged -> deleting
+ *           \-> failed ----------------------/
+ *
+ * Backups are ordered by their numbers, because clocks can be wrong. Times are seconds since 1970,
+ * or 0 for never. */
+#ifndef HOLDFAST_PROTOCOL_POLICY_BACKUPS_H
+#define HOLDFAST_PROTOCOL_POLICY_BACKUPS_H
+
+#include "protocol/admin/backups.h"
+#include "protocol/policy/server_state.h"
+
+enum { BASE_BACKUPS_MAX = 1000 };
+
+enum backup_state {
+    BACKUP_FREE, /* the slot is unused */
+    BACKUP_RUNNING,
+    BACKUP_UPLOADED, /* according to its host; no node has read the manifest yet */
+    BACKUP_GOOD,
+    BACKUP_DAMAGED,
+    BACKUP_FAILED,
+    BACKUP_DELETING,
+    BACKUP_STATES
+};
+extern const char *const BACKUP_STATE_NAMES[BACKUP_STATES];
+
+/* In ascending order of thoroughness. */
+enum backup_test { BACKUP_TEST_OBJECTS, BACKUP_TEST_CHECKSUMS, BACKUP_TEST_RESTORE };
+
+enum { BACKUP_SEVERAL_READERS = 1 };
+
+struct base_backup {
+    uint32_t slot;
+    enum backup_state state;
+    char id[BACKUP_ID_SIZE];
+    uint64_t number;
+    uint32_t server_id;
+    /* the oldest binlog file that it needs; era 0: the backup was refused before it started */
+    uint64_t era;
+    char file[256];
+    uint64_t started, ended, verified, rehearsed;
+    /* When a node last looked for its objects, and in which epoch of the archive. */
+    uint64_t checked, epoch;
+    /* from the manifest; size 0: no node has accepted the manifest */
+    enum backup_method method;
+    uint64_t size, stored;
+    uint64_t reader; /* a random number of the process that restores it; 0: none */
+    bool is_swept;   /* it has failed, and its parts are deleted */
+    enum backup_test failed_test;
+    char error[400];
+};
+
+struct backup_facts {
+    const struct base_backup *record;
+    bool has_lease;  /* its writer or a reader has reported recently */
+    bool has_binlog; /* without a gap, up to the present */
+};
+
+struct backup_set {
+    struct backup_facts *all; /* oldest first */
+    size_t n;
+    uint64_t now, epoch;
+    uint64_t interval, expire; /* backup_interval and archive_expire */
+};
+
+/* The stored state, except that a running backup without a lease has failed. */
+enum backup_state backup_state_of(const struct backup_facts *b);
+bool backup_is_in_use(const struct backup_facts *b);
+/* Can it be restored up to the present? */
+bool backup_is_usable(const struct backup_facts *b);
+bool backup_needs_binlog(const struct base_backup *b);
+/* Records the result of a test of a complete backup. `damage` is "" if the test passed. */
+void backup_note_test(struct base_backup *b, enum backup_test test, const char *damage);
+
+struct backup_summary {
+    const struct base_backup *oldest, *newest; /* of the usable ones; NULL: none */
+    uint64_t rehearsed;                        /* the last successful rehearsal of a good backup */
+    bool is_under_way;
+};
+struct backup_summary backup_summarize(const struct backup_set *set);
+/* The server's last failure since the newest good backup; NULL: none. */
+const struct base_backup *backup_last_failure(const struct backup_set *set, uint32_t server_id);
+
+/* ---- making backups ---- */
+
+/* Returns why a server must not be copied; NULL: it may be. */
+const char *decide_backup_donor(struct server_status status, bool allows_source);
+bool decide_backup_due(const struct backup_set *set);
+/* Does this server start a scheduled backup now? `is_last_resort`: it is the source, and a replica
+ * is expected to make the backup. */
+bool decide_backup_turn(const struct backup_set *set, uint32_t server_id, bool is_last_resort);
+/* `has_hosts`: holdfast backup install was run for a server. */
+bool decide_backup_overdue(const struct backup_set *set, bool has_hosts);
+
+/* ---- retention ---- */
+
+enum backup_keeping {
+    KEEP_NOT,
+    KEEP_UNFINISHED,
+    KEEP_FAILURE,
+    KEEP_IN_USE,
+    KEEP_NEWEST,
+    KEEP_WINDOW,
+    KEEP_REHEARSED,
+    BACKUP_KEEPINGS
+};
+extern const char *const BACKUP_KEEPING_NAMES[BACKUP_KEEPINGS];
+
+struct backup_plan {
+    enum backup_keeping keeping;
+    bool checks, deletes; /* what the uploading node does with the objects */
+};
+/* Fills in one plan for each backup. */
+void decide_backup_retention(const struct backup_set *set, struct backup_plan *plans);
+/* Does the deletion of this backup need the operator's consent to a loss? */
+bool decide_backup_is_last(const struct backup_set *set, const struct base_backup *b);
+
+#endif
