@@ -19,6 +19,8 @@ struct unpack_options {
      * reason. The next backup is then tried, unless that is a usage error. */
     bool (*accept)(struct run *r, const struct backup_manifest *m, void *arg);
     void *arg;
+    /* MySQL: are these transactions of r->held all empty in the binlog? May be NULL. */
+    bool (*are_empty)(struct run *r, const char *gtids);
 };
 
 /* Begins zeroed, and must not be moved. */
@@ -26,6 +28,7 @@ struct unpacked {
     struct backup_manifest manifest;
     struct private_server private;
     bool is_damaged; /* after a failure: the cause is the backup, not this machine or the storage */
+    bool has_bad_object; /* that damage can be found without a restore */
     struct unpack_lease *lease;
 };
 
@@ -34,6 +37,8 @@ struct unpacked {
  * only sets u->manifest and does the checks, and `dir` may be any path in the same file system. */
 bool unpack_backup(struct run *r, const struct unpack_options *options, const char *dir,
                    struct unpacked *u);
+/* Lists all backups, oldest first, or only `id`. Fails if there is none. The caller frees *ids. */
+size_t unpack_list(struct run *r, struct archive *archive, const char *id, struct backup_id **ids);
 bool unpack_sync(struct run *r, const char *dir, struct owner owner); /* makes its files durable */
 /* Kills the server if it still runs, and releases the lease. Call it before run_end. */
 void unpack_free(struct unpacked *u);

@@ -245,10 +245,17 @@ int cmd_replica_fill(struct cli *cli)
 int cmd_restore(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    cli->options.restore.address = cli->words[0];
-    cli->options.restore.from = cli->options.archive.access;
-    cli->options.restore.cluster = cli->options.archive.cluster;
-    restore_server(r, &cli->options.restore);
+    struct restore_options *o = &cli->options.restore;
+    o->address = cli->nwords ? cli->words[0] : NULL;
+    o->from = cli->options.archive.access;
+    o->cluster = cli->options.archive.cluster;
+    if (!o->address == !o->into) {
+        run_fail_usage(r, "restore: give either --into DIR or HOST");
+    } else if (o->into) {
+        restore_into(r, o);
+    } else {
+        restore_server(r, o);
+    }
     return procedure_end(cli, r);
 }
 

@@ -76,6 +76,14 @@
 
 #define RESULT_FD OPTION("result-fd", "N", NULL, .set = option_set_result_fd)
 
+#define PRIVATE_SERVER \
+    OPTION("server-user", "USER", \
+           "run the private server as USER (the directory's owner, or mysql)", \
+           TEXT(options.restore.server_user)), \
+        OPTION("server-program", "FILE", "its program (mariadbd or mysqld)", \
+               TEXT(options.restore.server_program)), \
+        OPTION("server-config", "FILE", "an option file for it, as for a keyring or plugins", \
+               TEXT(options.restore.server_config))
 #define ARCHIVE_FILES \
     OPTION( \
         "credentials-file", "FILE", \

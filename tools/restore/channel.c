@@ -126,7 +126,7 @@ static void warn_of_temporary_tables(struct run *r, struct server *s)
 void channel_close(struct restore *x)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     struct cleanup cleanup = run_cleanup_begin(r);
     s->extra_time = SLOW_S;
     progress_clear();
@@ -158,10 +158,18 @@ void channel_close(struct restore *x)
         s->name);
 }
 
+void channel_close_private(struct restore *x)
+{
+    progress_clear();
+    replica_stop(x->r, x->server);
+    warn_of_temporary_tables(x->r, x->server);
+    server_change(x->r, x->server, "RESET %s ALL", x->server->dialect.replica);
+}
+
 bool channel_close_leftover(struct restore *x)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     const char *user = s->source_user;
     if (s->channels != 1 || strncmp(user, USER_PREFIX, strlen(USER_PREFIX)) != 0 ||
         strlen(user) <= strlen(USER_PREFIX) + RANDOM_DIGITS || note_of(user)[0] != '_' ||
@@ -204,8 +212,8 @@ static bool channel_name_account(struct restore *x, const char *note, char passw
 {
     struct run *r = x->r;
     LOCAL_RESULT(files);
-    uint64_t started = server_start_time(r, &x->server);
-    uint64_t file = read_binlog_files(r, &x->server, &files) && files.nrows
+    uint64_t started = server_start_time(r, x->server);
+    uint64_t file = read_binlog_files(r, x->server, &files) && files.nrows
                         ? file_number(rows_cell(&files, files.nrows - 1, "Log_name"))
                         : 0;
     uint32_t random;
@@ -216,7 +224,7 @@ static bool channel_name_account(struct restore *x, const char *note, char passw
     LOCAL_STR(user) = mem_printf(USER_PREFIX "%0*" PRIu32 "_%" PRIu64 "_%" PRIu64 "%s",
                                  RANDOM_DIGITS, random % 1000000, started, file, note);
     if (strlen(user) >= sizeof x->user) {
-        return run_fail(r, "too many settings of %s would have to be changed", x->server.name);
+        return run_fail(r, "too many settings of %s would have to be changed", x->server->name);
     }
     if (run_ok(r)) {
         memcpy(x->user, user, strlen(user) + 1);
@@ -237,7 +245,9 @@ static bool channel_make_account(struct restore *x, const char *password)
         sql_literal(b, " UNTIL ", file);
         buf_printf(b, " %" PRIu64, last->offset);
     }
-    run_change_secret(x->r, buf_cstr(&sql), buf_cstr(&shown));
+    if (x->server->is_private) { /* nothing that lasts is changed, so nothing is printed */
+return run_sql(x->r, "%s", buf_cstr(&sql)) && run_sql(x->r, "GRANT REPLICATION SLAVE ON *.* TO '%s'", x->user); }
+run_change_secret(x->r, buf_cstr(&sql), buf_cstr(&shown));
     return run_change(x->r, "GRANT REPLICATION SLAVE ON *.* TO '%s'", x->user);
 }
 
@@ -245,11 +255,11 @@ static bool channel_point(struct restore *x, const struct env_addr *node, const 
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
-    replica_put_source(&x->server, node,
+    replica_put_source(x->server, node,
                        &(struct replica_account){.user = x->user, .password = password}, &sql);
-    replica_put_source(&x->server, node,
+    replica_put_source(x->server, node,
                        &(struct replica_account){.user = x->user, .password = "..."}, &shown);
-    server_change_secret(x->r, &x->server, buf_cstr(&sql), buf_cstr(&shown));
+    server_change_secret(x->r, x->server, buf_cstr(&sql), buf_cstr(&shown));
     x->has_channel = x->has_channel || x->r->may_have_run;
     return run_ok(x->r);
 }
@@ -262,7 +272,7 @@ uint64_t channel_count_missing(const struct restore *x, const struct gtid_set *h
     struct gtid wanted, at;
     uint64_t n = 0;
     bool is_newest;
-    if (x->server.dialect.has_gtid_sets) {
+    if (x->server->dialect.has_gtid_sets) {
         (void)gtid_set_subtract(missing, has);
         return gtid_set_count(missing);
     }
@@ -300,7 +310,7 @@ static void watch_show_progress(struct restore *x, struct watch *w, uint64_t mis
 
 static uint64_t watch_count_unsent(const struct restore *x)
 {
-    const struct server *s = &x->server;
+    const struct server *s = x->server;
     LOCAL_GTIDS(sent) = gtid_set_copy(s->applied ? s->applied : s->has);
     if (s->received) {
         (void)gtid_set_union(sent, s->received);
@@ -312,7 +322,7 @@ static uint64_t watch_count_unsent(const struct restore *x)
 static void watch_find_node(struct restore *x, struct watch *w, const char *password)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     double now = clock_seconds();
     if (!s->receives && !s->io_error[0]) {
         run_fail(r, "somebody has stopped the replication of %s", s->name);
@@ -357,7 +367,7 @@ static void fail_to_apply(struct run *r, struct server *s)
 static bool channel_await_point(struct restore *x, struct watch *w, const char *password)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     uint64_t missing;
     w->began = w->connected_at = clock_seconds();
     w->unsent = UINT64_MAX;
@@ -391,9 +401,9 @@ static bool channel_choose_node(struct restore *x, struct watch *w, struct env_a
 {
     struct run *r = x->r;
     struct nodes *nodes = &w->nodes;
-    if (r->options.via || !nodes_choose(r, &x->server, nodes, node)) {
+    if (r->options.via || !nodes_choose(r, x->server, nodes, node)) {
         nodes->n = 0;
-        return replica_find_node(r, &x->server, &r->node->conn_addr, node);
+        return replica_find_node(r, x->server, &r->node->conn_addr, node);
     }
     size_t all = nodes->n;
     nodes->n = 0;
@@ -409,7 +419,7 @@ bool channel_run(struct restore *x)
 {
     static struct watch w; /* it is large */
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     LOCAL_BUF(note, RUN_TEXT_MAX);
     LOCAL_BUF(settings, RUN_TEXT_MAX);
     struct env_addr node;

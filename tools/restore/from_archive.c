@@ -30,7 +30,8 @@ struct from_archive {
     size_t n_names;
     struct archive_file *files; /* without a gap between them, the newest first */
     size_t n;
-    struct temporary_node node;
+    uint64_t first_era, last_era; /* all that can belong to the chosen history */
+struct temporary_node node;
 };
 
 static void forget_files(struct from_archive *f)
@@ -117,14 +118,13 @@ static void choose_history(struct restore *x)
         if (end == f->n_names || follows_reset(x, end)) {
             uint64_t first = f->names[begin].era, last = f->names[end - 1].era;
             buf_printf(&eras, "%s%" PRIu64 " to %" PRIu64, histories++ ? ", " : "", first, last);
-            if (!wanted || (first <= wanted && wanted <= last)) {
-                chosen = begin;
-                n = end - begin;
+            uint64_t from = begin ? first : 0, to = end < f->n_names ? f->names[end].era - 1 : UINT64_MAX;
+if (wanted ? first <= wanted && wanted <= last : from <= x->usual_era) { f->first_era = from; f->last_era = to; chosen = begin;n = end - begin;
             }
             begin = end;
         }
     }
-    if (wanted ? !n : histories > 1) {
+    if (wanted ? !n : histories > 1 && !x->usual_era) {
         run_fail_usage(
             x->r,
             "say with --era N from which history the backup is. The archive has one for each source reset: eras %s.\nholdfast archive list shows their times",
@@ -168,18 +168,23 @@ bool from_archive_open(struct restore *x)
         return run_fail(r, "the archive has no transaction with a GTID");
     }
     remote_on_tick(archive_remote(f->archive), goes_on, r);
-    r->held = gtid_set_copy(newest->after);
+    gtid_set_free(r->held); r->held = gtid_set_copy(newest->after);
     gtid_set_free(gtid_unlogged_take(r->held));
     return run_ok(r);
 }
 
+bool from_archive_has_era(const struct restore *x, uint64_t era)
+{
+    return x->from->first_era <= era && era <= x->from->last_era;
+}
+
 bool from_archive_check_server(struct restore *x)
 {
-    return x->server.server_id != x->from->files->server_id ||
+    return x->server->server_id != x->from->files->server_id ||
            run_fail(
                x->r,
                "%s is the last source of that archive, or has its server_id. A restore needs a spare server.\n" IF_A_COPY,
-               x->server.name);
+               x->server->name);
 }
 
 /* Reads on until the oldest file has the last transaction of the backup, or follows it directly
@@ -302,7 +307,7 @@ bool from_archive_serve(struct restore *x)
         (download_newest(f, &em) || write_seed(x, &em))) {
         run_fail(x->r, "%s", em.text);
     }
-    return run_ok(x->r) && temporary_node_start(x->r, &f->node, &x->server) &&
+    return run_ok(x->r) && temporary_node_start(x->r, &f->node, x->server) &&
            run_read_status(x->r);
 }
 
@@ -315,6 +320,6 @@ void from_archive_close(struct restore *x)
         mem_free(f->files);
         mem_free(f->names);
         archive_close(f->archive);
-        mem_free(f);
+        mem_free(f); x->from = NULL;
     }
 }

@@ -47,7 +47,7 @@ static bool walk_read_named(struct walk *w)
     const struct restore_options *o = w->x->options;
     const char *text = o->until_gtid ? o->until_gtid : o->before_gtid;
     struct errmsg em;
-    if (text && gtid_parse(&w->named, w->x->server.dialect.flavour, text, &em)) {
+    if (text && gtid_parse(&w->named, w->x->server->dialect.flavour, text, &em)) {
         return run_fail_usage(r, "--%s-gtid: %s", o->until_gtid ? "until" : "before", em.text);
     }
     return !text || gtid_set_contains(r->held, &w->named) ||
@@ -82,11 +82,11 @@ static bool walk_open(struct walk *w)
     if (!run_sql(r, "SHOW BINLOG RESTORE '%s'", buf_cstr(&text))) {
         return false;
     }
-    if (!r->rows.nrows) {
+    if (!r->rows.nrows) { x->needs_other_backup = true;
         return run_fail(
             r,
-            "the binlog begins after the backup on %s, which has the GTIDs '%.*s': the transactions between them were purged, or have expired.\nLoad a newer backup",
-            x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+            "the binlog begins after %s, which has the GTIDs '%.*s': the transactions between them were purged, or have expired.\nLoad a newer backup",
+            x->backup_name, GTIDS_SHOWN, buf_cstr(&text));
     }
     struct row_reader in = {.rows = &r->rows};
     struct log_place place = {.era = row_number(&in, "Era"), .offset = EVENT_MAGIC_SIZE};
@@ -95,7 +95,7 @@ static bool walk_open(struct walk *w)
     if (lost[0]) {
         snprintf(x->gap, sizeof x->gap, "%s", lost);
     }
-    x->point.gtids = gtid_set_new(x->server.dialect.flavour);
+    x->point.gtids = gtid_set_new(x->server->dialect.flavour);
     if (in.bad || gtid_set_parse(x->point.gtids, before, strlen(before), NULL)) {
         return run_fail_version(r, in.bad ? in.bad : "Gtids_before");
     }
@@ -111,7 +111,7 @@ static bool walk_open(struct walk *w)
 /* Call it before the transaction is added to the point. MariaDB: the backup has everything of a
  * domain up to its position there, if that is in the log at all. It is not if the backup is a copy
  * of a source with commits that were never acknowledged. */
-static bool backup_has(const struct restore *x, const struct gtid *gtid)
+static bool backup_has(struct restore *x, const struct gtid *gtid)
 {
     struct gtid position;
     char text[GTID_TEXT_SIZE];
@@ -123,11 +123,12 @@ static bool backup_has(const struct restore *x, const struct gtid *gtid)
         return false;
     }
     gtid_text(&position, text, sizeof text);
-    return gtid->server != position.server || gtid->gno <= position.gno ||
+    x->needs_other_backup = gtid->server == position.server && gtid->gno > position.gno;
+return !x->needs_other_backup ||
            run_fail(
                x->r,
-               "the backup on %s ends with %s, which is not in the binlog: it has transactions that the cluster never held. Load another backup",
-               x->server.name, text);
+               "%s ends with %s, which is not in the binlog: it has transactions that the cluster never held. Load another backup",
+               x->backup_name, text);
 }
 
 static void walk_check_complete(struct walk *w)
@@ -158,13 +159,13 @@ static bool walk_include(struct walk *w, const struct log_txn *txn)
     w->hole[0] = 0;
     if (gtid_set_add(p->gtids, &txn->gtid)) {
         run_fail(x->r, "the binlog has too many GTIDs, or an invalid one");
-    } else if (lacks && txn->server_id == x->server.server_id) {
+    } else if (lacks && txn->server_id == x->server->server_id) {
         log_txn_name(txn, name);
         run_fail(
             x->r,
             "%s would skip %s without an error, because that transaction has its own server_id %" PRIu32
             ".\nStart it with a server_id that no source has had",
-            x->server.name, name, txn->server_id);
+            x->server->name, name, txn->server_id);
     }
     p->lacking += lacks;
     p->last = *txn;
@@ -209,13 +210,13 @@ static void walk_to_point(struct walk *w)
 /* Are all these transactions empty in the binlog? `replica fill` logs an empty one for a replica's
  * own transaction, maybe months later. A backup of that replica has the GTID, and is not newer for
  * that. */
-static bool point_are_all_empty(struct restore *x, const char *gtids)
+bool point_are_all_empty(struct run *r, const char *gtids)
 {
     LOCAL_STR(word) = mem_str(gtids);
-    struct attempt attempt = run_attempt(x->r);
-    struct txn_names *names = txn_names_read(x->r, &word, 1);
+    struct attempt attempt = run_attempt(r);
+    struct txn_names *names = txn_names_read(r, &word, 1);
     struct log_reader *reader =
-        names ? log_reader_open(x->r, &(struct log_start){.names = names}, false) : NULL;
+        names ? log_reader_open(r, &(struct log_start){.names = names}, false) : NULL;
     struct log_item item;
     bool is_named = false, are_empty = false;
     while (reader && !are_empty && log_reader_next(reader, &item)) {
@@ -231,7 +232,7 @@ static bool point_are_all_empty(struct restore *x, const char *gtids)
     }
     log_reader_close(reader);
     txn_names_free(names);
-    return !run_recover(x->r, attempt, NULL) && are_empty;
+    return !run_recover(r, attempt, NULL) && are_empty;
 }
 
 static bool point_check_backup(struct restore *x)
@@ -243,19 +244,18 @@ static bool point_check_backup(struct restore *x)
     LOCAL_GTIDS(imported) = missing_rows_imported(x->r); /* in no file, so never after the point */
     (void)gtid_set_subtract(imported, x->point.gtids);
     (void)gtid_set_subtract(related, imported);
-    if (missing_rows_put_imported(x->r, &x->server, &text)) {
+    if (missing_rows_put_imported(x->r, x->server, &text)) {
         report_warn("%s " MISSING_ROWS_IMPORTED
                     " (%s). If the point is after that import, its data will be missing",
-                    x->server.name, buf_cstr(&text));
+                    x->server->name, buf_cstr(&text));
         buf_reset(&text);
     }
     (void)gtid_set_subtract(own, related);
     (void)gtid_set_subtract(related, x->point.gtids);
     if (!gtid_set_is_empty(related)) {
         gtid_set_print(related, &text);
-        if (!x->server.dialect.has_gtid_sets || !point_are_all_empty(x, buf_cstr(&text))) {
-            return run_fail(x->r, "the backup on %s is newer than the point: it has %.*s. %s",
-                            x->server.name, GTIDS_SHOWN, buf_cstr(&text),
+        if (!x->server->dialect.has_gtid_sets || !point_are_all_empty(x->r, buf_cstr(&text))) { x->needs_other_backup = true; return run_fail(x->r, "%s is newer than the point: it has %.*s. %s",
+                            x->backup_name, GTIDS_SHOWN, buf_cstr(&text),
                             gtid_set_subset(x->r->held, x->point.gtids)
                                 ? "The binlog ends there, so it has nothing to add to this backup"
                                 : "Load an older backup");
@@ -266,7 +266,7 @@ static bool point_check_backup(struct restore *x)
     if (!gtid_set_is_empty(own)) {
         gtid_set_print(own, &text);
         report_warn("%s also has transactions that are not in this binlog, and keeps them: %.*s",
-                    x->server.name, GTIDS_SHOWN, buf_cstr(&text));
+                    x->server->name, GTIDS_SHOWN, buf_cstr(&text));
     }
     return true;
 }
@@ -324,20 +324,24 @@ static void point_check_time(struct walk *w)
     }
 }
 
+bool point_await_second(struct run *r, uint32_t until)
+{
+    if (until > time(NULL)) {
+        run_fail_usage(r, "--until is in the future. Times are in UTC, unless an offset follows");
+    }
+    while (until == time(NULL)) {
+        clock_nap();
+    }
+    return run_ok(r);
+}
+
 /* The second of --until has to be over, and then commits have to be protected. A lag of 0 proves
  * nothing: the source may just have been cut off. */
 static void walk_note_if_current(struct walk *w)
 {
     struct run *r = w->x->r;
-    const struct restore_options *o = w->x->options;
-    if (o->until > time(NULL)) {
-        run_fail_usage(r, "--until is in the future. Times are in UTC, unless an offset follows");
-    }
-    while (o->until == time(NULL)) {
-        clock_nap();
-    }
-    w->is_current = !o->from.url && run_read_status_and_gtids(r) &&
-                    run_status_is_yes(r, STATUS_protected);
+    point_await_second(r, w->x->options->until);
+    w->is_current = w->x->from ? w->x->is_current : run_read_status_and_gtids(r) && run_status_is_yes(r, STATUS_protected);
 }
 
 bool point_find(struct restore *x)
@@ -347,11 +351,11 @@ bool point_find(struct restore *x)
     struct walk w = {.x = x};
     walk_note_if_current(&w);
     if (run_ok(r) && walk_read_named(&w) && walk_open(&w)) {
-        if (w.named.flavour && gtid_set_contains(x->point.gtids, &w.named)) {
+        if (w.named.flavour && gtid_set_contains(x->point.gtids, &w.named)) { x->needs_other_backup = true;
             run_fail(
                 r,
-                "the backup on %s is newer than the point, or ends there: it has %s. Load an older backup",
-                x->server.name, o->until_gtid ? o->until_gtid : o->before_gtid);
+                "%s is newer than the point, or ends there: it has %s. Load an older backup",
+                x->backup_name, o->until_gtid ? o->until_gtid : o->before_gtid);
         }
         walk_to_point(&w);
         walk_check_complete(&w);
@@ -413,13 +417,13 @@ void point_show(struct restore *x)
     const struct point *p = &x->point;
     LOCAL_BUF(gtids, RUN_TEXT_MAX);
     gtid_set_print_position(p->gtids, &gtids);
-    json_str(&r->json, "server", x->server.name);
+    if (!x->server->is_private) { json_str(&r->json, "server", x->server->name); }
     json_str(&r->json, "gtids", buf_cstr(&gtids));
     json_u64(&r->json, "transactions", p->lacking);
     point_put_txn(&r->json, "last", p->has_last ? &p->last : NULL);
-    if (!r->options.json && (p->has_last || p->has_next)) {
+    if (!r->options.json && !x->options->is_rehearsal && (p->has_last || p->has_next)) {
         point_print_around(x);
     }
     run_say(r, "The point is %s. %s lacks %" PRIu64 " transaction%s up to there.", buf_cstr(&gtids),
-            x->server.name, p->lacking, p->lacking == 1 ? "" : "s");
+            x->server->name, p->lacking, p->lacking == 1 ? "" : "s");
 }

@@ -29,8 +29,7 @@ static bool restore_check_options(struct run *r, const struct restore_options *o
         run_fail_usage(r, "restore: give one of --until, --until-gtid and --before-gtid");
     } else if (!o->from.url && (o->cluster || o->era || o->from.credentials_file ||
                                 o->from.ca_file || o->from.key_file)) {
-        run_fail_usage(r, "restore: the options of an archive need --from URL");
-    }
+        run_fail_usage(r, "restore: the options of an archive need --from URL"); } else if (o->backup || o->scratch_dir || o->server_user || o->server_program || o->server_config) { run_fail_usage(r, "restore: the options of a private server need --into or --table"); }
     return run_ok(r);
 }
 
@@ -38,7 +37,7 @@ static bool restore_check_options(struct run *r, const struct restore_options *o
 static bool restore_remove_old_channel(struct restore *x)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     if (!s->channels) {
         return run_ok(r);
     }
@@ -55,7 +54,7 @@ static bool restore_remove_old_channel(struct restore *x)
  * point. `logged`: MariaDB's binlog state before the restore. */
 static struct gtid_set *restore_surplus(const struct restore *x, const struct gtid_set *logged)
 {
-    const struct server *s = &x->server;
+    const struct server *s = x->server;
     struct gtid_set *surplus = gtid_set_copy(s->applied ? s->applied : s->has);
     struct gtid gtid;
     if (s->applied) { /* a MariaDB position does not show what clients have written */
@@ -71,10 +70,10 @@ static struct gtid_set *restore_surplus(const struct restore *x, const struct gt
     return surplus;
 }
 
-static bool restore_prove(struct restore *x, const struct gtid_set *logged)
+bool restore_prove(struct restore *x, const struct gtid_set *logged)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     if (!server_look(r, s)) {
         return false;
@@ -95,10 +94,10 @@ static bool restore_prove(struct restore *x, const struct gtid_set *logged)
 }
 
 /* These wait for a decision that only a person can make. */
-static void restore_warn_of_leftovers(struct restore *x)
+void restore_warn_of_leftovers(struct restore *x)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     struct attempt attempt = run_attempt(r);
     if (!server_ask(r, s, "XA RECOVER")) {
         run_recover(r, attempt, "cannot look for prepared XA transactions");
@@ -133,7 +132,7 @@ static void restore_warn_of_leftovers(struct restore *x)
 static void restore_apply(struct restore *x)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     LOCAL_GTIDS(logged) = gtid_set_copy(s->has);
     double began = clock_seconds();
     restore_remove_old_channel(x);
@@ -154,8 +153,8 @@ static void restore_apply(struct restore *x)
 /* The connection is idle while the log is read. */
 static bool restore_open_server(struct restore *x)
 {
-    return server_open(x->r, &x->server, x->options->address) &&
-           server_ask(x->r, &x->server, "SET SESSION wait_timeout = %d", IDLE_MAX_S);
+    return server_open(x->r, x->server, x->options->address) &&
+           server_ask(x->r, x->server, "SET SESSION wait_timeout = %d", IDLE_MAX_S);
 }
 
 /* --from needs no cluster. But if one answers, its servers are refused as without --from. */
@@ -194,10 +193,12 @@ static bool restore_open(struct restore *x)
 
 void restore_server(struct run *r, const struct restore_options *options)
 {
-    struct restore x = {.r = r, .options = options};
+    LOCAL_SERVER(server);
+struct restore x = {.r = r, .options = options, .server = &server};
     if (restore_check_options(r, options) && restore_open(&x)) {
-        run_hold_signals();
-        if (server_claim(r, &x.server, false) && channel_close_leftover(&x) && spare_check(&x) &&
+        snprintf(x.backup_name, sizeof x.backup_name, "the backup on %s", server.name);
+run_hold_signals();
+        if (server_claim(r, x.server, false) && channel_close_leftover(&x) && spare_check(&x) &&
             spare_read_backup(&x) && (!x.from || from_archive_serve(&x)) && point_find(&x)) {
             point_show(&x);
             if (!r->options.dry_run) {
@@ -206,7 +207,6 @@ void restore_server(struct run *r, const struct restore_options *options)
         }
     }
     from_archive_close(&x);
-    server_close(&x.server);
     gtid_set_free(x.backup);
     gtid_set_free(x.point.gtids);
 }

@@ -1,4 +1,4 @@
-/* restore.h: `holdfast restore`: brings a spare server from a base backup to one point of the
+/* restore.h: `holdfast restore`: brings a base backup forward to one point of the
  * cluster's log. docs/point-in-time-recovery.md says what users see. */
 #ifndef HOLDFAST_TOOLS_RESTORE_RESTORE_H
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_H
@@ -22,9 +22,12 @@ struct restore_options {
     const char *scratch_dir; /* where restore_scratch works; default: TMPDIR or /var/tmp */
     const char *backup;      /* its id */
     const char *server_user, *server_program, *server_config;
+bool is_rehearsal; /* `backup verify --restore` */
 };
 
 void restore_server(struct run *r, const struct restore_options *options);
+void restore_into(struct run *r, const struct restore_options *options);
+void restore_verify_backup(struct run *r, const struct restore_options *options);
 
 struct server;
 /* Restores to the point in a scratch directory, calls `visit` with an all-powerful session on the

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 
-#include "tools/backup/scratch.h"
+#include "tools/backup/unpack.h"
 #include "tools/log/reader.h"
 #include "tools/restore/restore.h"
 #include "tools/run/server.h"
@@ -32,17 +32,44 @@ struct point {
 struct restore {
     struct run *r;
     const struct restore_options *options;
-    struct server server;
+    struct server *server;
+char backup_name[SERVER_NAME_SIZE + 16]; /* for messages */
     /* The server's transactions before the restore. MariaDB: a position. */
     struct gtid_set *backup;
     struct point point;
     char gap[LOG_NAME_SIZE]; /* the first file after the backup that is lost; "": none */
 
-    struct from_archive *from; /* NULL without --from */
+    bool needs_other_backup; /* point_find has failed, but might not with another backup */
+
+struct from_archive *from; /* NULL: the binlog comes from the cluster's nodes */
+bool is_current; /* the archive has every commit that had returned when --until was over */
+uint64_t usual_era; /* without --era, use the history nearest to this era; 0: there must be only one */
 
     char user[RESTORE_USER_SIZE]; /* the account on the nodes; "": there is none to remove */
     bool has_channel;             /* the server has, or may have, a channel with that account */
 };
+
+/* ---- restore.c ---- */
+
+/* Fails unless the server is exactly at the point. `logged`: its s->has before the restore. */
+bool restore_prove(struct restore *x, const struct gtid_set *logged);
+void restore_warn_of_leftovers(struct restore *x);
+
+/* ---- target.c: the directory of --into ---- */
+
+/* Begins zeroed. */
+struct restore_target {
+    char path[PATH_MAX]; /* in a dry run, its parent if it does not exist */
+    struct owner owner;
+    struct scratch scratch; /* where the data is built; not in a dry run */
+    int fd;
+    bool has_marker;
+};
+
+/* Creates and locks the directory, and refuses one with data. Close it in any case. */
+bool target_open(struct run *r, struct restore_target *t, const char *path, const char *user);
+bool target_complete(struct run *r, struct restore_target *t);
+void target_close(struct run *r, struct restore_target *t); /* after a failure, empties it again */
 
 /* ---- spare.c: the server ---- */
 
@@ -57,6 +84,8 @@ bool spare_check_unknown(struct restore *x);
 
 /* Reads the log from the backup up to the point of the options, and sets x->point. */
 bool point_find(struct restore *x);
+bool point_await_second(struct run *r, uint32_t until); /* until that second is over */
+bool point_are_all_empty(struct run *r, const char *gtids);
 /* Prints the transactions around the point, and adds its fields to the JSON. */
 void point_show(struct restore *x);
 
@@ -82,6 +111,7 @@ bool channel_close_leftover(struct restore *x);
 bool channel_run(struct restore *x);
 /* Takes back all that channel_run has changed. Works after a failure too, which it keeps. */
 void channel_close(struct restore *x);
+void channel_close_private(struct restore *x); /* its settings end with the server */
 /* Are some of the point's transactions missing in `has`? Returns how many; for MariaDB, whose
  * numbers may have gaps, at most how many. */
 uint64_t channel_count_missing(const struct restore *x, const struct gtid_set *has);
@@ -90,6 +120,7 @@ uint64_t channel_count_missing(const struct restore *x, const struct gtid_set *h
 
 /* Opens the archive, and sets r->held. Close it in any case. */
 bool from_archive_open(struct restore *x);
+bool from_archive_has_era(const struct restore *x, uint64_t era); /* in the chosen history */
 /* Refuses the server that wrote the newest file. */
 bool from_archive_check_server(struct restore *x);
 /* Starts a node that serves the archive from x->backup on. It becomes the node of the run. */

@@ -17,7 +17,7 @@
 bool spare_check_unknown(struct restore *x)
 {
     struct run *r = x->r;
-    const struct server *s = &x->server;
+    const struct server *s = x->server;
     const struct known_server *same = NULL;
     for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
         if (k->address[0] && (k->server_id == s->server_id || !strcmp(k->address, s->name) ||
@@ -48,7 +48,7 @@ bool spare_check_unknown(struct restore *x)
 static void spare_check_unused(struct restore *x)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     if (s->channels > 1) {
         run_fail(
             r,
@@ -66,13 +66,13 @@ static void spare_check_unused(struct restore *x)
 bool spare_check(struct restore *x)
 {
     spare_check_unused(x);
-    if (own_id_find_gap(x->r, &x->server) == OWN_ID_MAY_HAVE_SKIPPED) {
+    if (own_id_find_gap(x->r, x->server) == OWN_ID_MAY_HAVE_SKIPPED) {
         run_fail(x->r,
                  "%s cannot be restored to: it " OWN_ID_MAY_HAVE_SKIPPED_TEXT
                  ".\nLoad the backup again, and give it a server_id that no source has had",
-                 x->server.name);
+                 x->server->name);
     }
-    server_check_skips_nothing(x->r, &x->server, true);
+    server_check_skips_nothing(x->r, x->server, true);
     return run_ok(x->r);
 }
 
@@ -84,7 +84,7 @@ bool spare_check(struct restore *x)
  * the binlog is left from an earlier restore. */
 static void spare_check_mariadb_position(struct restore *x)
 {
-    const struct server *s = &x->server;
+    const struct server *s = x->server;
     struct gtid logged, other;
     LOCAL_GTIDS(position) = gtid_set_copy(s->applied);
     LOCAL_BUF(text, RUN_TEXT_MAX);
@@ -110,7 +110,7 @@ static void spare_check_mariadb_position(struct restore *x)
 bool spare_read_backup(struct restore *x)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     gtid_set_free(x->backup);
     x->backup = gtid_set_copy(s->applied ? s->applied : s->has);

@@ -23,7 +23,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-enum { START_S = 600 /* the node reads its newest file first */ };
+enum { START_S = 600 /* the node reads its newest file first */, POLL_US = 10000 };
 
 /* ---- addresses ---- */
 
@@ -134,7 +134,7 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
         } else if (clock_seconds() > end) {
             run_fail(r, "the temporary node does not answer: %s", r->node->error);
         }
-        clock_nap();
+        usleep(POLL_US);
     }
     return run_ok(r);
 }

@@ -72,7 +72,7 @@ static bool tuning_spans_domains(const struct restore *x)
     struct gtid last, applied;
     bool is_newest;
     unsigned domains = 0;
-    for (size_t at = 0; x->server.dialect.has_gtid_domains &&
+    for (size_t at = 0; x->server->dialect.has_gtid_domains &&
                         gtid_set_next(x->point.gtids, &at, &last, &is_newest);) {
         domains += is_newest && !(gtid_set_newest(x->backup, last.domain, &applied) &&
                                   gtid_equal(&last, &applied));
@@ -83,7 +83,7 @@ static bool tuning_spans_domains(const struct restore *x)
 /* "": leave the setting as it is. */
 static void tuning_choose_workers(struct restore *x, char text[24])
 {
-    struct server *s = &x->server;
+    struct server *s = x->server;
     unsigned long n = x->options->workers;
     if (run_ok(x->r) && tuning_spans_domains(x)) {
         run_say(
@@ -105,11 +105,11 @@ bool tuning_plan(struct restore *x, struct buf *note, struct buf *sql)
     LOCAL_RESULT(variables);
     char workers[24];
     tuning_choose_workers(x, workers);
-    server_query(x->r, &x->server, "SHOW GLOBAL VARIABLES", &variables);
+    server_query(x->r, x->server, "SHOW GLOBAL VARIABLES", &variables);
     for (size_t i = 0; i < N_SETTINGS; i++) {
         const char *wanted = SETTINGS[i].value ? SETTINGS[i].value : workers, *now;
         if (i == LOG_FLUSH_ROW) {
-            wanted = x->server.dialect.fast_log_flush;
+            wanted = x->server->dialect.fast_log_flush;
         }
         const char *name = setting_find(&variables, &SETTINGS[i], &now);
         if (name && wanted[0] && strcmp(now, wanted) != 0 && strcmp(now, "DISABLED") != 0 &&
@@ -128,12 +128,12 @@ bool tuning_restart_may_reorder(struct restore *x, const char *note)
 {
     return strstr(note, NOTE_SPANS_DOMAINS) &&
            value_is_yes(
-               server_value(x->r, &x->server, "SELECT @@GLOBAL.slave_parallel_threads > 0"));
+               server_value(x->r, x->server, "SELECT @@GLOBAL.slave_parallel_threads > 0"));
 }
 
 bool tuning_release_commits(struct restore *x, const char *note)
 {
-    struct server *s = &x->server;
+    struct server *s = x->server;
     if (strstr(note, (char[]){'_', 'a' + SEMI_SYNC_ROW, 0}) && server_find_plugin(x->r, s) &&
         s->semi_sync_on) {
         server_change(x->r, s, "SET GLOBAL %s_enabled = OFF", s->plugin);
@@ -144,7 +144,7 @@ bool tuning_release_commits(struct restore *x, const char *note)
 bool tuning_take_back(struct restore *x, const char *note)
 {
     struct run *r = x->r;
-    struct server *s = &x->server;
+    struct server *s = x->server;
     LOCAL_RESULT(variables);
     server_query(r, s, "SHOW GLOBAL VARIABLES", &variables);
     for (size_t i = N_SETTINGS; i-- > 0;) {
