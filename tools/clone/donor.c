@@ -16,32 +16,6 @@
 #define MEMORY_TABLES \
     "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA
 
-static const enum check_id DONOR_CHECKS[] = {CHECK_rejoined, CHECK_replication,       CHECK_skips,
-                                             CHECK_filtered, CHECK_replicates,        CHECK_errant,
-                                             CHECK_restart,  CHECK_non_innodb_restart};
-
-/* No waiver applies: a copy would spread the fault. */
-static void donor_check_data(struct run *r, struct server *d)
-{
-    struct inspection in = {.as = OF_CANDIDATE};
-    struct known_server k = known_server_find(r, d->server_id);
-    struct check_report report;
-    if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
-        run_fail(r, "%s: %s", d->name, SERVER_STATE_MEANINGS[k.status.state]);
-    }
-    if (k.differences[0]) {
-        run_fail(r, "%s differs from the source in %s", d->name, k.differences);
-    }
-    inspect_server(r, d, &in);
-    missing_rows_store(r, in.suspect);
-    findings_describe(&in.found, d->name, &report);
-    for (size_t i = 0; i < sizeof DONOR_CHECKS / sizeof *DONOR_CHECKS; i++) {
-        if (in.found.failed.has[DONOR_CHECKS[i]]) {
-            run_fail(r, "%s: %s", d->name, report.text[DONOR_CHECKS[i]]);
-        }
-    }
-}
-
 /* When a MEMORY table is first opened after a start, the server logs that it is empty now. So the
  * dump would make an errant transaction. MariaDB can open the table without that; MySQL cannot. */
 static void donor_open_memory_tables(struct run *r, struct server *d)
@@ -96,7 +70,7 @@ static bool donor_objects(struct copy *c)
             d->name);
     }
     if (!c->from_source) {
-        donor_check_data(r, d);
+        inspect_check_copyable(r, d, true);
     }
     if (!c->from_source && !c->clones) {
         donor_open_memory_tables(r, d);

@@ -865,6 +865,9 @@ static bool inspect_includes(const struct question *q, const struct check_row *r
         effect < (advises ? CHECK_ADVISES : CHECK_WARNS)) {
         return false;
     }
+    if (in->only && !in->only->has[row->id]) {
+        return false;
+    }
     if (in->rows_only) {
         return row->dangers & DANGER_ROWS ||
                (row->id == CHECK_rejoined && q->known.unfinished & UNFINISHED_BUILD);
@@ -922,4 +925,36 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
         }
     }
     return run_ok(r) && (in->as == OF_OTHER || in->rows_only || inspect_settings(r, s, in));
+}
+
+bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate)
+{
+    struct check_set checks = {.has = {[CHECK_rejoined] = true,
+                                       [CHECK_replication] = true,
+                                       [CHECK_skips] = true,
+                                       [CHECK_filtered] = true,
+                                       [CHECK_replicates] = must_replicate,
+                                       [CHECK_errant] = true,
+                                       [CHECK_restart] = true,
+                                       [CHECK_non_innodb_restart] = true}};
+    struct inspection in = {.as = OF_CANDIDATE, .only = &checks};
+    struct known_server k = known_server_find(r, s->server_id);
+    struct check_report report;
+    if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
+        run_fail(r, "%s: %s", s->name, SERVER_STATE_MEANINGS[k.status.state]);
+    }
+    if (k.differences[0]) {
+        run_fail(r, "%s differs from the source in %s", s->name, k.differences);
+    }
+    inspect_server(r, s, &in);
+    struct attempt attempt = run_attempt(r);
+    missing_rows_store(r, in.suspect);
+    run_recover(r, attempt, NULL); /* the role `backup` may not mark a server */
+    findings_describe(&in.found, s->name, &report);
+    for (size_t i = 0; i < CHECK_COUNT; i++) {
+        if (checks.has[i] && in.found.failed.has[i]) {
+            run_fail(r, "%s: %s", s->name, report.text[i]);
+        }
+    }
+    return run_ok(r);
 }

@@ -19,6 +19,7 @@ struct inspection {
     bool advises; /* include the checks that only give advice */
     /* Only the checks with DANGER_ROWS. They need no leader. */
     bool rows_only;
+    const struct check_set *only; /* NULL: all checks that apply */
     /* The future source, if the cluster does not follow it yet; otherwise NULL. */
     struct server *source;
 
@@ -30,6 +31,10 @@ struct inspection {
 bool inspect_server(struct run *r, struct server *s, struct inspection *in);
 /* Only the settings, for a server that is connected and has no GTIDs. */
 bool inspect_settings(struct run *r, struct server *s, struct inspection *in);
+
+/* Fails unless this replica is an exact copy of the source, as far as is known. No waiver applies,
+ * because a copy would spread the fault. */
+bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate);
 
 /* Does the server have more semi-sync replicas than `expected`, apart from the cluster? */
 bool inspect_has_semi_sync_replicas(struct run *r, struct server *s, uint64_t expected);
