@@ -16,6 +16,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/account/cluster_account.h"
+#include "tools/db/backup_sessions.h"
 #include "tools/db/demotion.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
@@ -498,6 +499,10 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
     run_say(r, "%s %" PRIu64 ": from %s to %s.",
             r->options.dry_run ? "Dry run of change" : "Change", r->change.number, c->from, c->to);
     run_record(r, SOURCE_CHANGE_BEGUN);
+    backup_sessions_end(r, &c->new); /* from now on, no new backup starts */
+    if (c->planned) {
+        backup_sessions_end(r, &c->old);
+    }
     run_read_changes(r);
     /* See release_with_majority in release.c. */
     if (!c->planned && !c->accepts_loss && run_read_settings(r) && run_mode(r) == MODE_COPY) {

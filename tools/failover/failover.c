@@ -9,6 +9,7 @@
 #include "tools/failover/procedures.h"
 
 #include "tools/clone/copy.h"
+#include "tools/db/backup_sessions.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
 #include "tools/db/semi_sync.h"
@@ -185,6 +186,7 @@ static bool failover_await_candidate(struct failover_run *p, struct server *chos
     struct run *r = p->r;
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     double ready_since = 0;
+    backup_sessions_end(r, &p->candidates.all[0].server);
     while (run_ok(r)) {
         size_t i = failover_find_ready(p);
         if (run_ok(r) && i < p->candidates.n) {

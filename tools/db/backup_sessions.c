@@ -1,0 +1,53 @@
+/* backup_sessions.c: marks, finds and ends the sessions of a backup. A client that imitates a mark
+ * affects only the sessions of its own account. */
+#include "tools/db/backup_sessions.h"
+
+#include <stdlib.h>
+
+#define MARK(kind, id) "CONCAT('holdfast_" kind "_', " id ")"
+#define HAS_MARK(kind, id) "IS_USED_LOCK(" MARK(kind, id) ") = " id
+
+static bool backup_sessions_take(struct run *r, struct server *s, const char *mark)
+{
+    return value_is_yes(server_value(r, s, "SELECT GET_LOCK(%s, 0)", mark)) ||
+           run_fail(r, "another client of %s holds the named lock of the backup", s->name);
+}
+
+bool backup_sessions_claim(struct run *r, struct server *s)
+{
+    backup_sessions_take(r, s, MARK("backup", "CONNECTION_ID()"));
+    return !server_value(
+               r, s,
+               "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() "
+               "AND USER = SUBSTRING_INDEX(USER(), '@', 1) AND " HAS_MARK("backup", "ID"))[0] &&
+           run_ok(r);
+}
+
+bool backup_sessions_mark_clone(struct run *r, struct server *s)
+{
+    return backup_sessions_take(r, s, MARK("staging", "CONNECTION_ID()"));
+}
+
+bool backup_sessions_end(struct run *r, struct server *s)
+{
+    LOCAL_RESULT(sessions);
+    struct attempt attempt = run_attempt(r);
+    server_query(
+        r, s,
+        "SELECT ID FROM information_schema.PROCESSLIST p WHERE HOST = 'localhost' AND ID <> CONNECTION_ID() "
+        "AND (" HAS_MARK(
+            "staging",
+            "ID") " OR EXISTS (SELECT 1 FROM information_schema.PROCESSLIST m "
+                  "WHERE m.ID <> CONNECTION_ID() AND m.ID <= p.ID AND m.USER = p.USER AND " HAS_MARK(
+                      "backup", "m.ID") ")) ORDER BY ID",
+        &sessions);
+    run_recover(r, attempt, "a backup may still be running");
+    if (sessions.nrows) {
+        run_say(r, "Cancel the backup of %s:", s->name);
+    }
+    for (size_t i = 0; i < sessions.nrows; i++) {
+        server_change(r, s, "KILL %llu", strtoull(rows_cell(&sessions, i, "ID"), NULL, 10));
+        run_recover(r, attempt, NULL); /* it has just ended */
+    }
+    return sessions.nrows;
+}
