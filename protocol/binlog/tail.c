@@ -88,8 +88,9 @@ static int tail_take_gtid(struct tail *t, const uint8_t *event, const struct eve
     t->transactions++;
     cut_rows_add(&t->rows, &t->format, event, h->size);
     if (g.gtid.flavour == FLAVOUR_MARIADB) {
-        if (!(g.flags & GTID_TRANSACTIONAL) ||
-            g.flags & (GTID_STANDALONE | GTID_DDL | GTID_PREPARED_XA | GTID_COMPLETED_XA)) {
+        if (!t->is_discarded &&
+            (!(g.flags & GTID_TRANSACTIONAL) ||
+             g.flags & (GTID_STANDALONE | GTID_DDL | GTID_PREPARED_XA | GTID_COMPLETED_XA))) {
             return err_set(
                 em, E_UNSUPPORTED,
                 "MariaDB does not roll back DDL, XA statements or changes to tables without transactions, and one of them was not acknowledged");
@@ -136,7 +137,8 @@ static int tail_take_query(struct tail *t, const struct event_format *f, const u
     struct event_query q;
     int rv = event_query_read(f, event, n, &q, em);
     rv = rv ? rv : tail_take_session(t, q.thread, em);
-    if (rv || !t->found || event_query_is(&q, "BEGIN") || event_query_begins(&q, "SAVEPOINT ") ||
+    if (rv || !t->found || t->is_discarded || event_query_is(&q, "BEGIN") ||
+        event_query_begins(&q, "SAVEPOINT ") ||
         (event_query_begins(&q, "XA ") && tail_rolls_back_xa(f)) || event_ddl_xid(f, event, n)) {
         return rv;
     }
@@ -176,8 +178,9 @@ static int tail_take_content(struct tail *t, const struct event_format *f, const
     if (h->type == EVENT_QUERY) {
         return tail_take_query(t, f, event, h->size, em);
     }
-    if (t->found && (h->type == EVENT_QUERY_COMPRESSED || h->type == EVENT_EXECUTE_LOAD_QUERY ||
-                     h->type == EVENT_INCIDENT)) {
+    if (t->found && !t->is_discarded &&
+        (h->type == EVENT_QUERY_COMPRESSED || h->type == EVENT_EXECUTE_LOAD_QUERY ||
+         h->type == EVENT_INCIDENT)) {
         return err_set(
             em, E_UNSUPPORTED,
             "an event of the type %s was not acknowledged, and the server may not roll it back",

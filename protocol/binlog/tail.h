@@ -31,6 +31,10 @@ struct tail {
     void (*list)(void *arg, const struct event_format *f, const uint8_t *event, uint64_t offset);
     void *list_arg;
 
+    /* The data will be replaced, so the tail only has to be unacknowledged, and need not roll back.
+     */
+    bool is_discarded;
+
     /* private to tail.c */
     const struct gtid_set *held;
     /* The GTIDs to cut off. MySQL: `last` has them all. MariaDB: `first` and `last` have the first

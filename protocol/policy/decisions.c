@@ -242,3 +242,19 @@ enum rejoining_by decide_rejoin(enum mode mode, struct server_status status, boo
     default: return REJOIN_BY_NOBODY;
     }
 }
+
+const char *const REBUILD_VERDICT_NAMES[REBUILD_VERDICTS] = {"off",        "loss",    "errant",
+                                                             "difference", "waiting", "allowed"};
+
+enum rebuild_verdict decide_rebuild(const struct rebuild_facts *f)
+{
+    if (!f->is_enabled || f->mode != MODE_MANAGED ||
+        (f->state != STATE_REJOINING && f->state != STATE_BLOCKED)) {
+        return REBUILD_OFF;
+    }
+    return f->has_loss_alarm      ? REBUILD_AFTER_LOSS
+           : f->has_errant_writes ? REBUILD_HAS_ERRANT
+           : f->has_difference    ? REBUILD_HAS_DIFFERENCE
+           : f->source_is_healthy ? REBUILD_ALLOWED
+                                  : REBUILD_AWAITS_SOURCE;
+}

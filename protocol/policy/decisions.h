@@ -133,6 +133,29 @@ struct start {
 
 struct start decide_start(const struct start_facts *facts);
 
+/* May the gate replace the data of an old source that it cannot rewind? */
+enum rebuild_verdict {
+    REBUILD_OFF,
+    REBUILD_AFTER_LOSS,
+    REBUILD_HAS_ERRANT,
+    REBUILD_HAS_DIFFERENCE,
+    REBUILD_AWAITS_SOURCE,
+    REBUILD_ALLOWED,
+    REBUILD_VERDICTS
+};
+extern const char *const REBUILD_VERDICT_NAMES[REBUILD_VERDICTS];
+
+struct rebuild_facts {
+    enum mode mode;
+    bool is_enabled;
+    enum server_state state;
+    bool has_loss_alarm, has_errant_writes;
+    bool has_difference; /* between any two servers: the old source may have the correct version */
+    bool source_is_healthy;
+};
+
+enum rebuild_verdict decide_rebuild(const struct rebuild_facts *facts);
+
 enum reopening {
     REOPEN_NOTHING,
     REOPEN_SEMI_SYNC, /* the replication account is enough for this */

@@ -124,6 +124,10 @@ bool ask_state(struct asker *a, struct standing *state)
                           .stays_offline = value_is_yes(rows_cell(&answer, 0, "Stays_offline")),
                           .is_guarded = value_is_yes(rows_cell(&answer, 0, "Guarded")),
                           .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
+    int rebuild = state_name_find(REBUILD_VERDICT_NAMES, REBUILD_VERDICTS,
+                                  rows_cell(&answer, 0, "Rebuild"));
+    state->rebuild = rebuild < 0 ? REBUILD_OFF : (enum rebuild_verdict)rebuild;
+    state->replaced_by = strtoull(rows_cell(&answer, 0, "Replaced_by"), NULL, 10);
     snprintf(state->acked_file, sizeof state->acked_file, "%s",
              rows_cell(&answer, 0, "Acked_file"));
     state->acked_position = strtoull(rows_cell(&answer, 0, "Acked_position"), NULL, 10);

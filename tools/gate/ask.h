@@ -15,12 +15,14 @@
 struct standing {
     enum server_role role;
     enum leave_state leaving;
-    bool gate;          /* the cluster knows that it has the gate */
-    bool crashed;       /* the cluster has not opened it since a crash */
-    bool strict_gtids;  /* see local_strict_read */
-    bool stays_offline; /* see struct start_facts */
-    bool is_guarded;    /* see decide_guarding */
-    bool must_end;      /* it was replaced as the source, and may still run as one */
+    enum rebuild_verdict rebuild;
+    uint64_t replaced_by; /* the number of a source change */
+    bool gate;            /* the cluster knows that it has the gate */
+    bool crashed;         /* the cluster has not opened it since a crash */
+    bool strict_gtids;    /* see local_strict_read */
+    bool stays_offline;   /* see struct start_facts */
+    bool is_guarded;      /* see decide_guarding */
+    bool must_end;        /* it was replaced as the source, and may still run as one */
     /* The source has committed nothing beyond this position, where the cluster's copy ends. "":
      * that is not known. */
     char acked_file[NAME_MAX + 1];

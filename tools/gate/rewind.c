@@ -333,7 +333,8 @@ static bool rewind_read_tail(struct rewind *w)
 {
     struct errmsg em;
     int rv = 0;
-    w->tail.list = rewind_list_event;
+    w->tail.is_discarded = w->options->only_proves_unacknowledged;
+    w->tail.list = w->tail.is_discarded ? NULL : rewind_list_event;
     w->tail.list_arg = w;
     for (size_t i = w->first; !rv && i < w->n_files && rewind_map(w, &w->files[i]); i++) {
         rv = tail_read_file(&w->tail, w->files[i].bytes, w->files[i].n,
@@ -541,7 +542,8 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
         rewind_lock(w);
     }
     if (run_ok(r) && rewind_read_index(w) && rewind_find_change(w) && rewind_compare_end(w) &&
-        rewind_check_not_released(w) && rewind_read_tail(w)) {
+        rewind_check_not_released(w) && rewind_read_tail(w) &&
+        !options->only_proves_unacknowledged) {
         rewind_finish(w);
     }
     for (size_t i = 0; i < w->n_files; i++) {

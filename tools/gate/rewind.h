@@ -11,6 +11,8 @@ struct rewind_options {
     /* Only the gate sets this: the configuration, which it has read already. The gate starts the
      * server itself, so the rewind does not say how to. */
     const struct server_config *gate_config;
+    /* Changes nothing, and succeeds if no client has seen a commit that only this server has. */
+    bool only_proves_unacknowledged;
 };
 
 /* Returns false if the cluster did not answer: then the failure of the run is not a refusal. */

@@ -70,11 +70,16 @@ static char *walk_guess_index(const struct local_server *s)
     return copy;
 }
 
+char *local_binlog_index(const struct local_server *s)
+{
+    char *path = server_config_binlog_index(&s->config, s->dir);
+    return path ? path : walk_guess_index(s);
+}
+
 static struct binlog_walk walk_begin(const struct local_server *s)
 {
     struct binlog_walk w = {.server = s, .index.max = INDEX_MAX};
-    LOCAL_STR(path) = server_config_binlog_index(&s->config, s->dir);
-    path = path ? path : walk_guess_index(s);
+    LOCAL_STR(path) = local_binlog_index(s);
     if (path && input_read_path(path, &w.index)) {
         buf_reset(&w.index);
     }

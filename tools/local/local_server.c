@@ -5,6 +5,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/file.h"
 #include "tools/client/input.h"
+#include "tools/local/swap.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -113,10 +114,12 @@ bool local_strict_set(struct run *r, const struct local_server *s, bool is_stric
 
 #define CRASHED " AFTER CRASH"
 #define NEW_DATA " WITH NEW DATA"
+#define REBUILT " AFTER REBUILD"
 
 void local_news_put(struct start_news news, struct buf *words)
 {
-    buf_printf(words, "%s%s", news.crashed ? CRASHED : "", news.new_data ? NEW_DATA : "");
+    buf_printf(words, "%s%s%s", news.crashed ? CRASHED : "", news.new_data ? NEW_DATA : "",
+               news.rebuilt ? REBUILT : "");
 }
 
 bool local_server_is_remembered(const struct local_server *s)
@@ -132,6 +135,7 @@ struct start_news local_news_read(const struct local_server *s)
     const char *words = local_read(s, GATE_NEWS_FILE, &text);
     return (struct start_news){.untold = words[0],
                                .crashed = strstr(words, CRASHED),
+                               .rebuilt = strstr(words, REBUILT),
                                .new_data = strstr(words, NEW_DATA) ||
                                            !local_server_is_remembered(s)};
 }
@@ -251,7 +255,7 @@ static bool local_find_directory(struct run *r, struct local_server *s)
         return local_fail_directory(r, dir);
     }
     LOCAL_STR(innodb) = local_innodb_path(s);
-    if (access(innodb, F_OK)) {
+    if (access(innodb, F_OK) && !swap_is_interrupted(s)) {
         return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
     }
     snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);

@@ -109,6 +109,7 @@ struct start_news {
     bool untold; /* the news file exists */
     bool crashed;
     bool new_data; /* no gate of this server has seen the data directory before */
+    bool rebuilt;  /* its data was replaced by a backup (swap.h) */
 };
 
 /* Returns the news that are kept in the data directory. */
@@ -123,6 +124,8 @@ void local_news_put(struct start_news news, struct buf *words);
 /* Returns the path of the next binlog file, which the caller frees; NULL if there is none yet. If
  * the index does not list `path`, returns that of the newest file. */
 char *local_binlog_file_after(const struct local_server *s, const char *path);
+/* Returns the path of the index, which the caller frees; NULL if it is unknown. */
+char *local_binlog_index(const struct local_server *s);
 /* The server_id in the newest binlog file. 0: unknown. */
 uint32_t local_binlog_server_id(const struct local_server *s);
 /* Was the newest binlog file left open? Also true if it cannot be read. */

@@ -9,6 +9,7 @@
  * without a majority: a stale role could let an old source start as the source. */
 #include "node/admin/handler.h"
 #include "node/failover/failover.h"
+#include "node/monitor/monitor.h"
 #include "protocol/base/fields.h"
 #include "raft/core/message.h"
 #include "raft/state/servers.h"
@@ -51,6 +52,43 @@ static bool read_u32(struct sql_call *call, uint32_t *value)
 
 /* ---- reading ---- */
 
+static enum rebuild_verdict judge_rebuild(const struct control *control,
+                                          const struct record_server *s)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct rebuild_facts f = {.mode = state_policy(state).mode,
+                              .is_enabled = setting_number(state, SETTING_ID_auto_rebuild),
+                              .state = servers_status(state, s->server_id).state};
+    const struct record_server *other;
+    struct failed_check failed;
+    char reason[80];
+    uint64_t since;
+    if (decide_rebuild(&f) == REBUILD_OFF) { /* each guard asks twice a second */
+        return REBUILD_OFF;
+    }
+    for (const struct alarm *a = state->alarms; a < state->alarms + state->n_alarms; a++) {
+        bool is_open = !a->acknowledged || !a->until;
+        f.has_loss_alarm |= is_open &&
+                            (a->kind == ALARM_LOSS_WINDOW || a->kind == ALARM_COMMITS_LOST ||
+                             a->kind == ALARM_LOSS_ACCEPTED || a->kind == ALARM_OTHER_CLIENT);
+    }
+    f.has_errant_writes = servers_has_write_alarm(state, s->address);
+    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
+        f.has_errant_writes |= failed.server.server_id == s->server_id &&
+                               failed.row->id == CHECK_errant;
+    }
+    for (size_t at = 0; (other = servers_next(state, &at));) {
+        const struct differing_objects *objects =
+            &verifications_get(state, other->server_id)->objects;
+        for (size_t i = 0; other->address[0] && i < objects->n; i++) {
+            f.has_difference |= !objects->all[i].is_waived;
+        }
+    }
+    f.source_is_healthy = servers_role(state, servers_source_id(state)) == SERVER_SOURCE &&
+                          monitor_verdict(control->monitor, reason, sizeof reason, &since);
+    return decide_rebuild(&f);
+}
+
 static void put_server(struct table *table, const struct control *control,
                        const struct record_server *s)
 {
@@ -82,7 +120,8 @@ static void put_server(struct table *table, const struct control *control,
     LOCAL_BUF(objects, 1024);
     verification_put_objects(v, SERVER_MATCHES, &objects);
     sql_put_verification(table, control, s->server_id);
-    TABLE_2(table, buf_cstr(&objects), yes_no(verification_has_conclusive_pass(v)));
+    TABLE_3(table, buf_cstr(&objects), yes_no(verification_has_conclusive_pass(v)),
+            REBUILD_VERDICT_NAMES[judge_rebuild(control, s)]);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -104,7 +143,7 @@ void sql_show_servers(struct sql_call *call)
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
         "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
-        " Differences Has_conclusive_pass");
+        " Differences Has_conclusive_pass Rebuild");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -483,6 +522,7 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         change->verb = starts ? VERB_STARTS : VERB_STARTED;
         change->events = sql_match(call, "AFTER CRASH") ? EVENT(ON_CRASH) : 0;
         change->new_data = sql_match(call, "WITH NEW DATA");
+        change->events |= sql_match(call, "AFTER REBUILD") ? EVENT(ON_SUSPECTED) : 0;
         if (sql_take_word(call, "MAX_USER_CONNECTIONS")) {
             read_u32(call, &with->max_user_connections);
         }
