@@ -3,6 +3,7 @@
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tools/archive/archive_impl.h"
+#include "tools/archive/backup.h"
 #include "tools/archive/description.h"
 #include "tools/archive/remote_impl.h"
 #include "tools/archive/s3_url.h"
@@ -55,10 +56,23 @@ static void fuzz_object(const struct cipher *cipher, struct cur *in)
     }
 }
 
+static void fuzz_manifest(struct span bytes)
+{
+    LOCAL_MANIFEST(m);
+    LOCAL_MANIFEST(again);
+    LOCAL_BUF(out, CONTENT_MAX);
+    if (!backup_manifest_decode(bytes, &m)) {
+        backup_manifest_encode(&m, &out);
+        MUST(backup_manifest_decode((struct span){out.data, out.len}, &again) == 0);
+        MUST(again.stream.size == m.stream.size && gtid_set_equal(again.gtids, m.gtids));
+    }
+}
+
 static void fuzz_description(struct span bytes)
 {
     struct archive_file file, again;
     LOCAL_BUF(out, CONTENT_MAX);
+    fuzz_manifest(bytes);
     if (description_decode(bytes, &file, NULL)) {
         return;
     }

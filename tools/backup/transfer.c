@@ -9,7 +9,6 @@
 #include "protocol/base/mem.h"
 #include "tools/client/parent.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -147,20 +146,6 @@ static void *transfer_download_parts(void *arg)
     return NULL;
 }
 
-/* An inherited descriptor would keep a pipe open, or a session with its locks. */
-static void transfer_close_inherited(int keep)
-{
-    DIR *dir = opendir("/proc/self/fd");
-    CHECK(dir);
-    for (const struct dirent *entry; (entry = readdir(dir));) {
-        int fd = (int)strtol(entry->d_name, NULL, 10);
-        if (fd > STDERR_FILENO && fd != keep && fd != dirfd(dir)) {
-            close(fd);
-        }
-    }
-    closedir(dir);
-}
-
 static _Noreturn void transfer_work(struct transfer_job *job, pid_t parent)
 {
     struct transfer_thread threads[THREADS_MAX];
@@ -174,7 +159,8 @@ static _Noreturn void transfer_work(struct transfer_job *job, pid_t parent)
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, NULL); /* the parent decides what a signal means */
     end_with_parent(parent, SIGKILL);
-    transfer_close_inherited(job->fd);
+    job->fd = job->fd < 0 ? -1 : dup2(job->fd, STDIN_FILENO);
+    closefrom(STDERR_FILENO + 1); /* they would keep a pipe open, or a session with its locks */
     (void)fcntl(job->fd, F_SETPIPE_SZ, PIPE_BYTES);
     pthread_mutex_init(&job->mutex, NULL);
     pthread_cond_init(&job->turn_changed, NULL);

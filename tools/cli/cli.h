@@ -12,6 +12,7 @@
 
 #include "tools/account/failover_account.h"
 #include "tools/archive/remote.h"
+#include "tools/backup/create.h"
 #include "tools/client/clock.h"
 #include "tools/client/input.h"
 #include "tools/client/local_clusters.h"
@@ -93,6 +94,7 @@ struct command_options {
         struct archive_access access; /* the URL only with --from */
         const char *cluster, *to;
     } archive;
+    struct create_options create;
     struct {
         const char *data_dir, *cache_size;
     } pull;

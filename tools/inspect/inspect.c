@@ -943,7 +943,7 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
     if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
         run_fail(r, "%s: %s", s->name, SERVER_STATE_MEANINGS[k.status.state]);
     }
-    if (k.differences[0]) {
+    if (k.differences[0] && !k.differs_harmlessly) {
         run_fail(r, "%s differs from the source in %s", s->name, k.differences);
     }
     inspect_server(r, s, &in);

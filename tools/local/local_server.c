@@ -366,13 +366,30 @@ void local_process_close(struct local_process *p)
 
 /* ---- logging in ---- */
 
-bool local_server_connect(struct run *r, const struct local_server *s, struct server *session)
+static char *local_socket(const struct local_server *s)
 {
     /* the defaults of Debian's packages, and of MySQL's for Red Hat */
     const char *usual = local_has(s, "mysql.sock") ? "mysql.sock" : "/run/mysqld/mysqld.sock";
-    LOCAL_STR(path) = server_config_path(s->dir, s->config.socket[0] ? s->config.socket : usual,
-                                         "");
+    return server_config_path(s->dir, s->config.socket[0] ? s->config.socket : usual, "");
+}
+
+bool local_server_connect(struct run *r, const struct local_server *s, struct server *session)
+{
+    LOCAL_STR(path) = local_socket(s);
     return server_connect(r, session, path);
+}
+
+bool local_server_open(struct run *r, const struct local_server *s, struct server *session)
+{
+    LOCAL_STR(path) = local_socket(s);
+    return server_open(r, session, path);
+}
+
+bool local_server_is(struct run *r, const struct local_server *s, struct server *session)
+{
+    char dir[PATH_MAX];
+    return realpath(server_value(r, session, "SELECT @@datadir"), dir) && !strcmp(dir, s->dir) &&
+           (session->addr.is_path || session->server_id == s->server_id) && local_server_locker(s);
 }
 
 bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session)

@@ -80,7 +80,11 @@ void local_process_close(struct local_process *p);
 
 /* Connects through the server's socket, with r->options.user and r->password. */
 bool local_server_connect(struct run *r, const struct local_server *s, struct server *session);
-/* The same with the local account. */
+/* The same with server_open. */
+bool local_server_open(struct run *r, const struct local_server *s, struct server *session);
+/* Is this a session of the server that runs on the data directory? */
+bool local_server_is(struct run *r, const struct local_server *s, struct server *session);
+/* Connects with the local account. */
 bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session);
 /* Takes a lock with a random name, which lasts as long as the session. If the cluster finds it
  * (CHECK SERVER), this is the server that the cluster knows. */

@@ -55,6 +55,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     snprintf(k->compared, sizeof k->compared, "%s", row_text(&in, "Compared"));
     snprintf(k->uuid, sizeof k->uuid, "%s", row_text(&in, "Uuid"));
     snprintf(k->differences, sizeof k->differences, "%s", rows_cell(&r->rows, row, "Differences"));
+    k->differs_harmlessly = value_is_yes(rows_cell(&r->rows, row, "Harmless"));
     k->has_conclusive_pass = value_is_yes(rows_cell(&r->rows, row, "Has_conclusive_pass"));
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }

@@ -18,6 +18,7 @@ struct known_server {
     uint64_t starts, checked_start;
     char refusal[400], accepted[256], compared[256], uuid[UUID_TEXT_SIZE];
     char differences[256];    /* the names of a few objects */
+    bool differs_harmlessly;  /* such as by an account that only it has */
     bool has_conclusive_pass; /* see verification_has_conclusive_pass */
 };
 

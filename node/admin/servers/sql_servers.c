@@ -56,9 +56,10 @@ static enum rebuild_verdict judge_rebuild(const struct control *control,
                                           const struct record_server *s)
 {
     const struct state *state = cluster_state(control->cluster);
-    struct rebuild_facts f = {.mode = state_policy(state).mode,
-                              .is_enabled = setting_number(state, SETTING_ID_auto_rebuild),
-                              .state = servers_status(state, s->server_id).state};
+    struct rebuild_facts f = {
+        .mode = state_policy(state).mode,
+        .is_enabled = !strcmp(setting_text(state, SETTING_ID_auto_rebuild), "on"),
+        .state = servers_status(state, s->server_id).state};
     const struct record_server *other;
     struct failed_check failed;
     char reason[80];
@@ -120,7 +121,12 @@ static void put_server(struct table *table, const struct control *control,
     LOCAL_BUF(objects, 1024);
     verification_put_objects(v, SERVER_MATCHES, &objects);
     sql_put_verification(table, control, s->server_id);
-    TABLE_3(table, buf_cstr(&objects), yes_no(verification_has_conclusive_pass(v)),
+    bool is_harmless = true;
+    for (size_t i = 0; i < v->objects.n; i++) {
+        is_harmless &= v->objects.all[i].known.is_harmless;
+    }
+    TABLE_4(table, buf_cstr(&objects), yes_no(is_harmless),
+            yes_no(verification_has_conclusive_pass(v)),
             REBUILD_VERDICT_NAMES[judge_rebuild(control, s)]);
 }
 
@@ -143,7 +149,7 @@ void sql_show_servers(struct sql_call *call)
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
         "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
-        " Differences Has_conclusive_pass Rebuild");
+        " Differences Harmless Has_conclusive_pass Rebuild");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {

@@ -1,0 +1,247 @@
+"""holdfast backup create: its position, its refusals, its locks, and what an interruption leaves."""
+import getpass
+import itertools
+import os
+import shutil
+import signal
+import time
+from pathlib import Path
+
+import pytest
+
+from harness import BOTH, MARIADB, MYSQL, Uploads, flavours, limit, need, now, wait_for, wait_until
+from harness.backups import backup_words, create_backup
+from harness.server import Server
+
+
+class Shop:
+    """One node with an archive, a source and a replica."""
+
+    def __init__(self, world, s3=None, **options):
+        self.world, self.cluster = world, world.cluster(1)
+        self.source = world.followed_source(self.cluster, **options)
+        world.ledger.prepare(self.source)
+        self.cluster.add_user("repl")
+        self.replica = world.replica(self.cluster[1], **options)
+        self.uploads = Uploads(world, self.cluster, s3).set()
+
+    def create(self, *words):
+        self.replica.catch_up(self.source)
+        return create_backup(self.world, self.cluster, self.replica, *words)
+
+    def refused(self, reason, *words):
+        self.replica.catch_up(self.source)
+        self.cluster.refused(reason, *backup_words(self.replica, *words))
+
+    def check_nothing_left(self):
+        assert not self.uploads.keys("/manifests/")
+        wait_for(lambda: programs_in(self.world.dir / "staging") + list(self.world.dir.glob("staging/*")), [])
+
+
+def restore(shop, backup, name):
+    server = Server(shop.world, name, shop.world.flavour)
+    shutil.rmtree(server.dir / "data")
+    shop.cluster.holdfast("restore", "--into", server.dir / "data", "--backup", backup, "--server-user", getpass.getuser())
+    server.start()
+    return server
+
+
+def programs_in(folder):
+    found = []
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        try:
+            found += [int(path.parent.name)] * (f"{folder}/".encode() in path.read_bytes())
+        except OSError:
+            pass
+    return found
+
+
+def start_backup(cluster, server, *words):
+    return server.world.start(*cluster.any().command(*backup_words(server, *words)), log="backup.log")
+
+
+@flavours(full=BOTH, soak=["mariadb-11.8", "mysql-8.0", "mysql-8.4"])
+def test_the_position_is_exact_with_parallel_appliers_and_ddl(world):
+    """Each statement fails if it is applied twice, or if the previous one was skipped."""
+    shop = Shop(world, options=["--slave-parallel-threads=4"] if world.flavour.startswith("mariadb") else [])
+    shop.cluster.holdfast("setting", "set", "backup_from_source=on")
+    shop.source.sql("CREATE USER u0; CREATE TABLE hf_load.t0 (id INT PRIMARY KEY)")
+    shop.replica.sql("FLUSH PRIVILEGES")  # a harmless errant transaction
+
+    def churn():
+        for n in itertools.takewhile(lambda _: not load.stopping.wait(0.01), itertools.count()):
+            shop.source.sql(f"RENAME USER u{n} TO u{n + 1}; RENAME TABLE hf_load.t{n} TO hf_load.t{n + 1}")
+
+    with world.load(shop.source) as load:
+        churning = world.background(churn)
+        backups = [create_backup(world, shop.cluster, server, "--wait", "60") for server in (shop.replica, shop.replica, shop.source)]
+    churning.result(60)
+    shop.uploads.wait_caught_up()
+    for n, backup in enumerate(backups):
+        restored = restore(shop, backup["id"], f"restored{n}")
+        assert restored.content() == shop.source.content()
+        restored.kill()
+
+
+@flavours(full=BOTH)
+def test_what_could_not_be_restored_is_refused_by_name(world):
+    outside = world.dir / "outside"
+    outside.mkdir()
+    shop = Shop(world, options=[f"--loose-innodb-directories={outside}"])
+    for options in ["ENGINE=MEMORY", f"DATA DIRECTORY='{outside}'"] + ["ENGINE=MyISAM"] * (not shop.source.is_mariadb):
+        shop.replica.catch_up(shop.source)
+        shop.replica.locally(f"CREATE TABLE hf_load.odd (id INT PRIMARY KEY) {options}")
+        shop.refused("could not be restored.*hf_load.odd")
+        shop.replica.locally("DROP TABLE hf_load.odd")
+    shop.check_nothing_left()
+    assert shop.create("--dry-run")["id"] is None
+    shop.check_nothing_left()
+    assert shop.create()["size"] > 10 << 20
+
+
+@flavours(full=[MARIADB, "mysql-8.0"])
+def test_encrypted_tables_are_refused_without_a_keyring(world):
+    if world.flavour == MARIADB:
+        keys = world.file("keys", f"1;{'a1' * 32}\n")
+        options = [f"--plugin-dir={need(f'plugins-{MARIADB}')}/root/usr/lib/mysql/plugin",
+                   "--plugin-load-add=file_key_management", f"--file-key-management-filename={keys}"]
+    else:
+        options = ["--early-plugin-load=keyring_file.so", "--keyring-file-data=./keyring"]
+    shop = Shop(world, options=options)
+    shop.source.sql("CREATE TABLE hf_load.secret (id INT PRIMARY KEY) " + ("ENCRYPTED=YES" if shop.source.is_mariadb else "ENCRYPTION='Y'"))
+    shop.refused("hf_load/secret.*keyring")
+    if shop.source.is_mariadb:
+        assert shop.create("--assume", "keyring-saved")["id"]
+
+
+@flavours(full=BOTH)
+def test_only_a_healthy_replica_is_copied(world):
+    shop = Shop(world)
+    replica = shop.replica
+    shop.cluster.refused("backup_from_source", *backup_words(shop.source))
+    replica.catch_up(shop.source)
+    replica.sql("STOP REPLICA")
+    shop.cluster.refused("not replicat|stopped", *backup_words(replica))
+    replica.sql("START REPLICA")
+    wait_until(replica.replicates)
+
+    shop.cluster.holdfast("setting", "set", f"backup_rate={(2 if replica.is_mariadb else 20) << 20}")
+    backup = start_backup(shop.cluster, replica)
+    wait_until(lambda: list(world.dir.glob("staging/*")))
+    backup.pause()
+    replica.sql("INSERT INTO hf_load.commits VALUES (1, 1, 'errant')")
+    backup.resume()
+    assert backup.wait(120) == 1 and "errant" in backup.output
+    shop.check_nothing_left()
+
+
+@flavours(full=[MARIADB])
+def test_a_filtered_replica_is_refused(world):
+    shop = Shop(world, options=["--replicate-ignore-db=x"])
+    shop.refused("filter")
+
+
+@flavours(full=[MARIADB])
+def test_a_backup_gives_up_on_a_lock(world):
+    shop = Shop(world)
+    shop.source.sql("CREATE TABLE hf_load.old (id INT) ENGINE=MyISAM")
+    shop.replica.catch_up(shop.source)
+    world.background(shop.replica.locally, "INSERT INTO hf_load.old SELECT 1 FROM DUAL WHERE SLEEP(100)")
+    wait_until(lambda: shop.replica.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'"))
+    shop.refused("waited for the backup lock for 10 s")
+    shop.source.sql("CREATE TABLE hf_load.later (id INT)")
+    shop.replica.catch_up(shop.source, 10)
+    shop.check_nothing_left()
+
+
+@flavours(full=BOTH)
+def test_a_frozen_backup_does_not_delay_a_failover(world, topology):
+    """MariaDB's tool is replaced by a client that stays in the stage which blocks commits."""
+    heir, cluster = topology.heir, topology.cluster
+    Uploads(world, cluster).set()
+    topology.set(f"backup_rate={1 << 20}")
+    topology.load()
+    stuck = (f"{heir.bin}/mysql --no-defaults -uroot -S {heir.socket} "
+             "-e 'BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; DO SLEEP(200)'; false")
+    backup = start_backup(cluster, heir, *["--command", stuck] * heir.is_mariadb)
+    wait_until(lambda: heir.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for backup lock'")
+               or list(world.dir.glob("staging/*/data/ibdata1")))
+    backup.pause()
+    topology.source.kill()
+    cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    said = topology.ops("failover", heir).text
+    assert "Cancel the backup" in said and "the applier waits for a lock" not in said
+    world.ledger.wait_commits()
+    backup.resume()
+    assert backup.wait() == 1
+    assert not list(world.dir.glob("archive/*/manifests/*"))
+    assert heir.is_mariadb or heir.value("SELECT @@clone_max_data_bandwidth") == 0
+
+
+@pytest.mark.timeout(900)
+@flavours(full=BOTH)
+def test_an_interrupted_backup_is_not_listed_and_can_be_repeated(world):
+    s3 = world.s3()
+    shop = Shop(world, s3)
+    staging, moments = world.dir / "staging", []
+    moments.append(lambda: list(staging.glob("*")))
+    if not shop.replica.is_mariadb:
+        moments.append(lambda: list(staging.glob("*/data/ibdata1")))
+    moments.append(lambda: programs_in(staging))
+    moments.append(lambda: len(s3.proxy.seen("PUT", "/backups/")) > uploaded)
+    moments.append(lambda: rule.hits)
+    for number, moment in [(signal.SIGINT, moments[1])] + [(signal.SIGKILL, moment) for moment in moments]:
+        uploaded, rule = len(s3.proxy.seen("PUT", "/backups/")), s3.proxy.stall("PROBE", "/manifests/")
+        backup = start_backup(shop.cluster, shop.replica)
+        while not moment() and not rule.hits:
+            assert backup.running, backup.output
+            time.sleep(0.005)
+        backup.signal(number)
+        assert backup.wait()
+        s3.proxy.mend()
+        shop.check_nothing_left()
+    for part in "/backups/", "/manifests/":
+        s3.proxy.fail("PUT", part, status=403, code="AccessDenied")
+        shop.refused("cannot write")
+        s3.proxy.mend()
+        shop.check_nothing_left()
+    s3.proxy.lose_answer("PUT", "/backups/", times=1)
+    good = shop.create()["id"]
+    shop.cluster.holdfast("backup", "verify", good)
+
+
+@flavours(full=[MARIADB])
+def test_a_backup_is_rate_limited_and_waits_for_the_binlog(world):
+    s3 = world.s3()
+    shop = Shop(world, s3)
+    shop.cluster.holdfast("setting", "set", f"backup_rate={2 << 20}")
+    s3.proxy.stall("PROBE", "/pieces/")
+    shop.source.sql("CREATE DATABASE not_archived")
+    shop.replica.catch_up(shop.source)
+    began, backup = now(), start_backup(shop.cluster, shop.replica)
+    wait_until(lambda: len(s3.keys("/backups/")) == 2)
+    assert now() - began > 5  # for more than 12 MB
+    time.sleep(limit(2))
+    assert backup.running and not s3.keys("/manifests/")
+    s3.proxy.mend()
+    assert backup.wait(120) == 0
+
+
+@flavours(full=[MYSQL])
+def test_clone_is_cancelled_before_the_disk_fills(world):
+    staging = world.dir / "staging"
+    staging.mkdir()
+    if world.run("mount", "-t", "tmpfs", "-o", "size=600m", "tmpfs", staging, check=False).status:
+        pytest.skip("no right to mount a small disk")
+    world.cleanup.callback(os.system, f"umount -l {staging}")
+    shop = Shop(world)
+    shop.cluster.holdfast("setting", "set", f"backup_rate={1 << 20}")
+    backup = start_backup(shop.cluster, shop.replica)
+    wait_until(lambda: list(staging.glob("*/data/ibdata1")))
+    world.run("fallocate", "-l", "400M", staging / "ballast")
+    assert backup.wait(50) == 1 and "not enough space" in backup.output
+    shop.refused("not enough space")
+    (staging / "ballast").unlink()
+    shop.check_nothing_left()
+    shop.cluster.holdfast("setting", "set", "backup_rate=0")
+    assert shop.create()["id"]

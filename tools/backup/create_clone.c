@@ -1,0 +1,161 @@
+/* create_clone.c: a backup with MySQL's CLONE.
+ *
+ * Happy path: the server clones itself into a staging directory. MySQL reveals the position of a
+ * clone only after its recovery, so a private server starts on it once. Then tar streams it.
+ *
+ * Failure modes: the statement is killed before the disk fills. If this command is killed instead,
+ * the directory is removed, so that the statement fails at its next file. */
+#include "tools/backup/create_impl.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/base/units.h"
+#include "tools/client/progress.h"
+#include "tools/db/backup_sessions.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/statvfs.h>
+
+#define RESERVE_MIN (UINT64_C(256) << 20)
+#define RESERVE_MAX (UINT64_C(10) << 30)
+enum { END_S = 60 }; /* for a CLONE to end after KILL */
+
+static const char *staging_parent(const struct creation *c)
+{
+    return c->options->staging_dir ? c->options->staging_dir : scratch_default_parent();
+}
+
+/* The file system may be the server's own, so a twentieth of it has to stay free. */
+static bool staging_check_space(struct creation *c, uint64_t needed)
+{
+    struct statvfs fs;
+    if (statvfs(staging_parent(c), &fs)) {
+        return run_fail(c->r, "the staging directory %s does not exist", staging_parent(c));
+    }
+    uint64_t reserve = (uint64_t)fs.f_blocks * fs.f_frsize / 20,
+             available = (uint64_t)fs.f_bavail * fs.f_frsize;
+    reserve = reserve < RESERVE_MIN ? RESERVE_MIN : reserve > RESERVE_MAX ? RESERVE_MAX : reserve;
+    return available >= needed + reserve ||
+           run_fail(
+               c->r,
+               "not enough space in %s: %s is free, the copy needs about %s in all, and %s has to stay free. Choose another place with --staging-dir",
+               staging_parent(c), units_size_text(available).text, units_size_text(c->size).text,
+               units_size_text(reserve).text);
+}
+
+bool create_check_clone(struct creation *c)
+{
+    char tar[PATH_MAX];
+    if (!c->server.dialect.has_clone) {
+        return run_fail(c->r, "MySQL %s has no CLONE. Use XtraBackup: --command xtrabackup",
+                        c->manifest.server_version);
+    }
+    return program_need(c->r, "tar", tar) &&
+           private_server_check(c->r, &(struct private_server_options){.owner = c->local.user},
+                                &c->manifest) &&
+           staging_check_space(c, c->size);
+}
+
+/* The plugin stays for later backups. */
+static bool staging_install_plugin(struct run *r, struct server *s)
+{
+    if (server_value(r, s,
+                     "SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone'")[0]) {
+        return true;
+    }
+    bool is_strict = value_is_yes(server_value(r, s, "SELECT @@GLOBAL.super_read_only"));
+    if (is_strict) {
+        server_change(r, s, "SET GLOBAL super_read_only = OFF");
+    }
+    server_change(r, s, "INSTALL PLUGIN clone SONAME 'mysql_clone.so'");
+    struct cleanup cleanup = run_cleanup_begin(r);
+    if (is_strict) { /* not simply ON, in case the server has just been promoted */
+        server_lock_quickly(r, s, "SET GLOBAL super_read_only = @@GLOBAL.read_only");
+    }
+    run_cleanup_end(r, &cleanup);
+    return run_ok(r);
+}
+
+static void staging_run_clone(struct creation *c, const char *dir)
+{
+    struct run *r = c->r;
+    LOCAL_SERVER(session);
+    LOCAL_RESULT(answer);
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    uint64_t before = scratch_free_space(staging_parent(c));
+    struct errmsg em;
+    sql_literal(&sql, "CLONE LOCAL DATA DIRECTORY ", dir);
+    if (!server_connect(r, &session, c->server.name) || !backup_sessions_mark_clone(r, &session) ||
+        !create_watch(c)) {
+        return;
+    }
+    run_show(r, c->server.name, "%s", buf_cstr(&sql));
+    conn_set_timeout(session.conn, CREATE_POLL_MS);
+    int rv = conn_query(session.conn, buf_cstr(&sql), &answer, &em);
+    while (rv == E_TIMEOUT && create_watch(c) && staging_check_space(c, 0)) {
+        uint64_t now = scratch_free_space(staging_parent(c)),
+                 used = before > now ? before - now : 0;
+        used = used < c->size ? used : c->size;
+        progress_show(used, c->size, "%s of about %s staged", units_size_text(used).text,
+                      units_size_text(c->size).text);
+        rv = conn_await(session.conn, &answer, &em);
+    }
+    progress_clear();
+    if (rv && create_watch(c)) {
+        run_fail(
+            r,
+            "CLONE has failed: %s\nThe server itself has to be able to write to %s; see --staging-dir",
+            em.text, staging_parent(c));
+    }
+}
+
+static bool staging_clone(struct creation *c, const char *dir)
+{
+    struct run *r = c->r;
+    struct server *s = &c->server;
+    uint64_t old_limit = strtoull(server_value(r, s, "SELECT @@GLOBAL.clone_max_data_bandwidth"),
+                                  NULL, 10);
+    if (!server_change(r, s, "SET GLOBAL clone_max_data_bandwidth = %" PRIu64,
+                       (c->rate + (1 << 20) - 1) >> 20)) {
+        return false;
+    }
+    staging_run_clone(c, dir);
+    bool has_failed = !run_ok(r);
+    struct cleanup cleanup = run_cleanup_begin(r);
+    if (!s->conn) {
+        server_reconnect(r, s);
+    }
+    for (double end = clock_seconds() + END_S;
+         has_failed && backup_sessions_end(r, s) && clock_seconds() < end;) {
+        clock_nap();
+    }
+    server_change(r, s, "SET GLOBAL clone_max_data_bandwidth = %" PRIu64, old_limit);
+    run_cleanup_end(r, &cleanup);
+    return run_ok(r);
+}
+
+bool create_with_clone(struct creation *c)
+{
+    struct run *r = c->r;
+    char tar[PATH_MAX];
+    LOCAL_SCRATCH(scratch);
+    LOCAL_PRIVATE_SERVER(copy);
+    if (!program_need(r, "tar", tar) ||
+        !scratch_make(r, &scratch, staging_parent(c), c->local.user)) {
+        return false;
+    }
+    LOCAL_STR(dir) = mem_printf("%s/data", scratch.path);
+    if (!staging_install_plugin(r, &c->server) || !staging_clone(c, dir)) {
+        return false;
+    }
+    c->manifest.finished = (uint64_t)time(NULL);
+    if (!private_server_start(r, &copy, &(struct private_server_options){.owner = c->local.user},
+                              &c->manifest, dir)) {
+        return false;
+    }
+    (void)gtid_set_union(c->manifest.gtids, copy.server.has);
+    const char *argv[] = {tar, "-c", "-b", "2048", "-f", "-", "--exclude=#ib_redo*_tmp", ".", NULL};
+    return private_server_stop(r, &copy) &&
+           create_upload(c, (struct program_options){argv, .owner = c->local.user, .dir = dir},
+                         NULL);
+}
