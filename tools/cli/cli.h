@@ -19,7 +19,7 @@
 #include "tools/client/quote.h"
 #include "tools/client/redeem.h"
 #include "tools/client/status.h"
-#include "tools/clone/add.h"
+#include "tools/provision/add.h"
 #include "tools/failover/procedures.h"
 #include "tools/gate/gate.h"
 #include "tools/gate/rewind.h"

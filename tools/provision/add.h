@@ -1,7 +1,7 @@
 /* add.h: `holdfast replica add` builds a replica from a copy of another server. The caller does
  * run_begin before and run_end after a procedure (tools/run/run.h). */
-#ifndef HOLDFAST_TOOLS_CLONE_ADD_H
-#define HOLDFAST_TOOLS_CLONE_ADD_H
+#ifndef HOLDFAST_TOOLS_PROVISION_ADD_H
+#define HOLDFAST_TOOLS_PROVISION_ADD_H
 
 #include "tools/run/server.h"
 

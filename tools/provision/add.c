@@ -11,7 +11,7 @@
  * such a mark is neither a candidate nor a donor. The next run copies again without --replace, or
  * goes on with the proof if the copy was complete. A copy that differs from the source is made
  * again. */
-#include "tools/clone/add.h"
+#include "tools/provision/add.h"
 #include "tools/db/errant.h"
 #include "tools/replica/procedures.h"
 
