@@ -134,12 +134,32 @@ static bool staging_clone(struct creation *c, const char *dir)
     return run_ok(r);
 }
 
+static void staging_renew_lease(struct run *r, void *id)
+{
+    catalog_renew(r, id);
+}
+
+/* Recovers the clone, and reads its position. */
+static bool staging_recover(struct creation *c, const char *dir)
+{
+    struct run *r = c->r;
+    LOCAL_PRIVATE_SERVER(copy);
+    r->tick = staging_renew_lease;
+    r->tick_arg = c->manifest.id;
+    if (private_server_start(r, &copy, &(struct private_server_options){.owner = c->local.user},
+                             &c->manifest, dir)) {
+        (void)gtid_set_union(c->manifest.gtids, copy.server.has);
+        private_server_stop(r, &copy);
+    }
+    r->tick = NULL;
+    return run_ok(r);
+}
+
 bool create_with_clone(struct creation *c)
 {
     struct run *r = c->r;
     char tar[PATH_MAX];
     LOCAL_SCRATCH(scratch);
-    LOCAL_PRIVATE_SERVER(copy);
     if (!program_need(r, "tar", tar) ||
         !scratch_make(r, &scratch, staging_parent(c), c->local.user)) {
         return false;
@@ -149,13 +169,8 @@ bool create_with_clone(struct creation *c)
         return false;
     }
     c->manifest.finished = (uint64_t)time(NULL);
-    if (!private_server_start(r, &copy, &(struct private_server_options){.owner = c->local.user},
-                              &c->manifest, dir)) {
-        return false;
-    }
-    (void)gtid_set_union(c->manifest.gtids, copy.server.has);
     const char *argv[] = {tar, "-c", "-b", "2048", "-f", "-", "--exclude=#ib_redo*_tmp", ".", NULL};
-    return private_server_stop(r, &copy) &&
+    return staging_recover(c, dir) &&
            create_upload(c, (struct program_options){argv, .owner = c->local.user, .dir = dir},
                          NULL);
 }
