@@ -21,6 +21,7 @@
 #include "tools/compare/cut.h"
 #include "tools/db/server_config.h"
 #include "tools/inspect/release_mark.h"
+#include "tools/local/local_server.h"
 #include "tools/run/known_servers.h"
 
 #include <errno.h>
@@ -147,7 +148,7 @@ static void rewind_lock(struct rewind *w)
         struct flock lock = {.l_type = F_WRLCK};
         int fd = w->locks[i] = open(paths[i], O_RDWR | O_CLOEXEC);
         while (rewind_io(w, fd >= 0, "open", paths[i]) && !w->running &&
-               fcntl(fd, F_SETLK, &lock)) {
+               (fcntl(fd, F_SETLK, &lock) || local_temporary_locker(w->dir, &w->config))) {
             /* A server that was just killed keeps its locks until its memory has been freed. */
             w->running = clock_seconds() > deadline;
             (void)nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL);

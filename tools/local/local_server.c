@@ -297,13 +297,10 @@ bool local_server_enter(struct run *r, struct local_server *s, bool after_gate)
 
 /* ---- the process ---- */
 
-/* MySQL locks InnoDB's first file. MariaDB may not, but always locks that of Aria. */
-pid_t local_server_locker(const struct local_server *s)
+static pid_t local_file_locker(const char *dir, const char *name)
 {
-    LOCAL_STR(path) = s->dialect.locks_aria_log ? server_config_path(s->dir, "aria_log_control", "")
-                                                : local_innodb_path(s);
+    LOCAL_STR(path) = server_config_path(dir, name, "");
     struct flock lock = {.l_type = F_WRLCK};
-    AS_OWNER(s->user);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return 0;
@@ -311,6 +308,23 @@ pid_t local_server_locker(const struct local_server *s)
     bool locked = !fcntl(fd, F_GETLK, &lock) && lock.l_type != F_UNLCK;
     close(fd);
     return !locked ? 0 : lock.l_pid > 0 ? lock.l_pid : -1;
+}
+
+pid_t local_temporary_locker(const char *dir, const struct server_config *config)
+{
+    LOCAL_STR(home) = server_config_path(dir, config->innodb_home, "");
+    pid_t pid = local_file_locker(home, "ibtmp1");
+    pid = pid ? pid : local_file_locker(home, "#ib_16384_0.dblwr");
+    return pid ? pid : local_file_locker(dir, "#innodb_temp/temp_1.ibt");
+}
+
+/* MySQL locks InnoDB's first file. MariaDB may not, but always locks that of Aria. */
+pid_t local_server_locker(const struct local_server *s)
+{
+    LOCAL_STR(innodb) = local_innodb_path(s);
+    AS_OWNER(s->user);
+    pid_t pid = local_file_locker(s->dir, s->dialect.locks_aria_log ? "aria_log_control" : innodb);
+    return pid ? pid : local_temporary_locker(s->dir, &s->config);
 }
 
 struct local_process local_process_open(pid_t pid)

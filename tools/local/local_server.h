@@ -62,6 +62,9 @@ bool local_server_is_remembered(const struct local_server *s);
 /* Returns the process that has locked the data directory: a server, or a rewind. 0: none. -1: one
  * in another pid namespace. */
 pid_t local_server_locker(const struct local_server *s);
+/* The part of that for files which CLONE does not copy. MySQL loses its lock on each file that
+ * CLONE has read, because closing any descriptor releases a process's POSIX locks. */
+pid_t local_temporary_locker(const char *dir, const struct server_config *config);
 
 /* The descriptor (a pidfd) keeps its meaning when the pid is reused. It becomes readable when the
  * process ends. */
