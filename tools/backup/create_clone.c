@@ -122,7 +122,8 @@ static bool staging_clone(struct creation *c, const char *dir)
     staging_run_clone(c, dir);
     bool has_failed = !run_ok(r);
     struct cleanup cleanup = run_cleanup_begin(r);
-    if (!s->conn) {
+    struct attempt attempt = run_attempt(r);
+    if (!server_ask(r, s, "DO 0") && run_recover(r, attempt, NULL)) {
         server_reconnect(r, s);
     }
     for (double end = clock_seconds() + END_S;
