@@ -123,3 +123,13 @@ tests:
       - {series: 'holdfast_archive_last_timestamp_seconds{cluster="west"}', values: '1x40'}
     promql_expr_test:
       - {expr: 'count by (cluster) (ALERTS{alertname="HoldfastArchiveLag",alertstate="firing"})', eval_time: 8m, exp_samples: [{labels: '{cluster="east"}', value: 1}]}
+  - name: one cluster has neither a recent backup nor a recent rehearsal
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_problem{cluster="east",kind="backup_overdue"}', values: '1x1500'}
+      - {series: 'holdfast_problem{cluster="west",kind="backup_overdue"}', values: '1x60'}
+      - {series: 'holdfast_backup_rehearsed_timestamp_seconds{cluster="east"}', values: '-3100000x20'}
+      - {series: 'holdfast_backup_rehearsed_timestamp_seconds{cluster="west"}', values: '1x20'}
+    promql_expr_test:
+      - {expr: 'count by (cluster) (ALERTS{alertname="HoldfastBackupOverdue",alertstate="firing"})', eval_time: 1450m, exp_samples: [{labels: '{cluster="east"}', value: 1}]}
+      - {expr: 'count by (cluster) (ALERTS{alertname="HoldfastRehearsalOld",alertstate="firing"})', eval_time: 8m, exp_samples: [{labels: '{cluster="east"}', value: 1}]}

@@ -66,3 +66,19 @@ groups:
         annotations:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The archive lacks the binlog of the last {{ $value }} s."
           action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}archive show"
+      # Overdue, failed and damaged backups are warnings of HoldfastProblem.
+      - alert: HoldfastBackupOverdue
+        expr: max by (cluster) (max_over_time(holdfast_problem{kind="backup_overdue"}[10m])) > 0
+        for: 1d
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}A base backup has been overdue for a day."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}backup list"
+      # The last rehearsed backup never expires, and neither does the binlog after it.
+      - alert: HoldfastRehearsalOld
+        expr: time() - max by (cluster) (holdfast_backup_rehearsed_timestamp_seconds) > 35 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}No restore has been rehearsed for 35 days."
+          action: "Run on a spare host: holdfast backup verify --restore"

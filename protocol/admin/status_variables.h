@@ -113,6 +113,10 @@
     V(archive_last, "holdfast_archive_last_timestamp_seconds", true, "the last recoverable second: when the newest transaction in the archive was committed") \
     V(archive_lag_bytes, "holdfast_archive_lag_bytes", true, "binlog that the archive still lacks") \
     V(archive_lag_seconds, "holdfast_archive_lag_seconds", true, "age of the oldest transaction in that binlog") \
+    V(restorable_from, "holdfast_restorable_from_timestamp_seconds", true, "the first second to which a base backup and the archive can restore; empty: there is no usable backup") \
+    V(restorable_to, "holdfast_restorable_to_timestamp_seconds", true, "the last such second") \
+    V(backup_last, "holdfast_backup_last_timestamp_seconds", true, "when the newest usable base backup was finished") \
+    V(backup_rehearsed, "holdfast_backup_rehearsed_timestamp_seconds", true, "when holdfast backup verify --restore last succeeded") \
     V(replicas, "holdfast_replicas", false, "replicas that read from this node") \
     V(loop_turn_seconds, "holdfast_loop_turn_seconds", false, "longest time for which the node could not react") \
     V(logins_failed, "holdfast_logins_failed_total", false, "refused logins of clients") \

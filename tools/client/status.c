@@ -95,6 +95,21 @@ static void status_json_archive(struct json *j, const struct result *status)
     json_close(j, '}');
 }
 
+static void status_json_backups(struct json *j, const struct result *status)
+{
+    char time[TIME_SIZE];
+    if (!status_shown(status, STATUS_backup_last)[0]) {
+        json_str(j, "backups", NULL);
+        return;
+    }
+    json_open(j, "backups", '{');
+    json_str(j, "restorable_from", status_time(status, STATUS_restorable_from, time));
+    json_str(j, "restorable_to", status_time(status, STATUS_restorable_to, time));
+    json_str(j, "last_backup", status_time(status, STATUS_backup_last, time));
+    json_str(j, "last_rehearsal", status_time(status, STATUS_backup_rehearsed, time));
+    json_close(j, '}');
+}
+
 static void status_json_waivers(struct json *j, const char *names)
 {
     json_open(j, "waivers", '[');
@@ -148,6 +163,7 @@ static void status_print_json(struct buf *b, const struct report *r)
         json_str(&j, "source", NULL);
     }
     status_json_archive(&j, status);
+    status_json_backups(&j, status);
     status_json_servers(&j, &r->servers.rows);
     status_json_part(&j, "replicas", "replicas_error", &r->replicas);
     json_end(&j, '}');

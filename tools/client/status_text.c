@@ -141,8 +141,14 @@ static void put_survival_and_archive(struct buf *b, const struct result *status)
     if (!VALUE(archive)[0]) {
         return;
     }
-    if (status_time(status, STATUS_archive_first, first) &&
-        status_time(status, STATUS_archive_last, last)) {
+    if (status_time(status, STATUS_restorable_from, first) &&
+        status_time(status, STATUS_restorable_to, last)) {
+        put_line(b, "archive: restores from %s to %s", first, last);
+        put_line(b, "last backup: %s, last rehearsal: %s",
+                 status_time(status, STATUS_backup_last, first) ? first : "unknown",
+                 status_time(status, STATUS_backup_rehearsed, last) ? last : "never");
+    } else if (status_time(status, STATUS_archive_first, first) &&
+               status_time(status, STATUS_archive_last, last)) {
         put_line(b, "archive: restores from %s to %s", first, last);
     } else {
         put_line(b, "archive: no transactions yet");

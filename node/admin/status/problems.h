@@ -8,6 +8,7 @@
  *     problems_cluster.c       members, failover, stored alarms   } while there is no leader
  *     problems_replicas.c      stopped and stranded replicas        on the leader
  *     problems_archive.c       an archive that falls behind         on the leader
+ *     problems_backups.c       overdue, failed and damaged backups  on the leader
  *     problems_node.c          this node's disk, files, logins      on every node
  *
  * protocol/admin/problem_kinds.h has the kinds. The daemon owns struct problems, which remembers
@@ -31,6 +32,8 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
 void problems_find_of_replicas(const struct control *control, struct problem_list *list);
 /* problems_archive.c: the part that is about the archive. Only for the leader. */
 void problems_find_of_archive(const struct control *control, struct problem_list *list);
+/* problems_backups.c: the same for base backups. */
+void problems_find_of_backups(const struct control *control, struct problem_list *list);
 /* problems_node.c: adds the problems with SCOPE_NODE. */
 void problems_find_of_node(const struct control *control, struct problem_list *list);
 

@@ -518,6 +518,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_stored_alarms(state, list);
     if (cluster_leading(control->cluster)) {
         problems_find_of_archive(control, list);
+        problems_find_of_backups(control, list);
         holds_find_problems(control, list);
     }
     if (!cluster_leading(control->cluster) || !state->has_source) {

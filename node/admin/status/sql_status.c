@@ -346,6 +346,17 @@ static void put_archive(const struct status_facts *f, struct table *t)
     put_number_if(t, NAME(archive_lag_seconds), a->running, lag.seconds);
 }
 
+static void put_backups(const struct status_facts *f, struct table *t)
+{
+    LOCAL_INVENTORY(inventory, f->control);
+    struct backup_summary s = backup_summarize(&inventory.set);
+    uint64_t last = s.newest ? s.newest->ended : 0, archived = state_archive(f->state)->last_time;
+    put_number_if(t, NAME(restorable_from), s.oldest, s.oldest ? s.oldest->ended : 0);
+    put_number_if(t, NAME(restorable_to), last, archived > last ? archived : last);
+    put_number_if(t, NAME(backup_last), last, last);
+    put_number_if(t, NAME(backup_rehearsed), s.rehearsed, s.rehearsed);
+}
+
 /* ---- clients ---- */
 
 static void count_replica(void *arg, const struct serve_replica *replica)
@@ -406,6 +417,7 @@ struct table *sql_status_table(struct sql_call *call)
         put_alarms(&f, table);
         put_progress(&f, table);
         put_archive(&f, table);
+        put_backups(&f, table);
         put_serving(control, table);
     }
     put_server_variables(call, table);
