@@ -1,6 +1,7 @@
 /* token.c: encodes and verifies the tokens with which a node or a gate joins a cluster. */
 #include "protocol/admin/token.h"
 
+#include "protocol/admin/backups.h"
 #include "protocol/base/check.h"
 #include "protocol/base/fields.h"
 
@@ -9,7 +10,20 @@
 #include <stdio.h>
 #include <string.h>
 
-const char *const TOKEN_KIND_NAMES[TOKEN_KINDS] = {"node", "gate"};
+const char *const TOKEN_KIND_NAMES[TOKEN_KINDS] = {"node", "gate", "backup"};
+
+struct token_user token_request_user(const struct token_request *request)
+{
+    struct token_user user;
+    if (request->kind == TOKEN_FOR_GATE) {
+        snprintf(user.name, sizeof user.name, GATE_USER_FORMAT, request->server_id);
+    } else if (request->server_id) {
+        snprintf(user.name, sizeof user.name, BACKUP_USER_PREFIX "%" PRIu32, request->server_id);
+    } else {
+        snprintf(user.name, sizeof user.name, BACKUP_USER_PREFIX "at_%.21s", request->address);
+    }
+    return user;
+}
 
 void token_derive_id(struct token *token)
 {

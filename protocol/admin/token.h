@@ -5,8 +5,8 @@
  * has a key that is derived from it, and a public id that is derived from the key. The holder opens
  * TLS on the members' port with that key, sends one request, and gets one answer.
  *
- * A token for gates ends with @HOST:PORT, the members' port of a member. So it is all that a
- * database machine needs.
+ * A token for gates or backups ends with @HOST:PORT, the members' port of a member. So it is all
+ * that a database machine needs.
  *
  * Pure functions. The node's side is node/admin/accounts/redeem_token.c; the holder's is
  * tools/client/redeem.c. */
@@ -31,7 +31,7 @@ enum {
     TOKEN_MESSAGE_MAX = 16384 /* bytes of a request or an answer */
 };
 
-enum token_kind { TOKEN_FOR_NODE, TOKEN_FOR_GATE, TOKEN_KINDS };
+enum token_kind { TOKEN_FOR_NODE, TOKEN_FOR_GATE, TOKEN_FOR_BACKUP, TOKEN_KINDS };
 extern const char *const TOKEN_KIND_NAMES[TOKEN_KINDS];
 
 struct token {
@@ -46,7 +46,7 @@ void token_derive_id(struct token *token);               /* from token->key */
 #define GATE_USER_FORMAT "gate_%" PRIu32 /* with the server_id */
 /* The arguments are the name of the account, twice. */
 #define GATE_ACCOUNT_EXISTS \
-    "the nodes have an account %s already, and a token cannot take it over.\nIs the server_id unique? If the old gate is gone, run on a node: holdfast user drop %s"
+    "the nodes have an account %s already, and a token cannot take it over.\nIs the server_id unique? If its old holder is gone, run on a node: holdfast user drop %s"
 
 /* The name of a lock becomes a part of statements, so it may have only hexadecimal digits. */
 bool server_lock_is_valid(const char *name);
@@ -57,12 +57,18 @@ struct token_request {
     /* A random number that the holder has stored before it asks. A request with the same claim and
      * address repeats an earlier one, and costs no further use. */
     uint8_t claim[TOKEN_CLAIM_BYTES];
-    char address[300];  /* of a new node: where the members will reach it */
+    char address[300];  /* where the members will reach a new node; the name of a spare host */
     uint32_t server_id; /* of a gate's server; the claim, in hexadecimal, becomes its password */
     /* The name of a lock that the holder has taken on the gate's server. The request is refused
      * unless the cluster finds it there (CHECK SERVER). Only without `uses`; "": no check. */
     char lock[SERVER_LOCK_SIZE];
 };
+
+/* The account that a gate or a backup host gets for this request. */
+struct token_user {
+    char name[32];
+};
+struct token_user token_request_user(const struct token_request *request);
 
 enum token_verdict {
     TOKEN_REFUSED,

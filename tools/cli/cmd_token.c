@@ -18,7 +18,7 @@ int cli_read_token_options(const struct cli *cli, struct token_wish *wish)
     *wish = (struct token_wish){.kind = (enum token_kind)found, .uses = DEFAULT_USES};
     wish->lifetime = cli->options.token.expires ? cli->options.token.expires : DEFAULT_LIFETIME;
     if (found < 0) {
-        return report_usage("--for: '%s' is neither node nor gate", kind);
+        return report_usage("--for: unknown kind '%s'; valid kinds: node, gate, backup", kind);
     }
     if (uses && input_read_number(uses, TOKEN_USES_MAX, &wish->uses)) {
         return report_usage("--uses: invalid number '%s' (1-%d)", uses, TOKEN_USES_MAX);
@@ -48,13 +48,13 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
         buf_printf(&cli->out, "On the other machines run: holdfast join %s %s\n", made->member,
                    made->text);
     } else {
-        buf_printf(&cli->out, "On each database machine run: holdfast gate install %s\n",
-                   made->text);
+        buf_printf(&cli->out, "On each database machine run: holdfast %s install %s\n",
+                   TOKEN_KIND_NAMES[wish->kind], made->text);
     }
     buf_printf(&cli->out,
                "This token admits %lu %s%s within %s%s. To revoke it: holdfast token revoke %s\n",
-               wish->uses, TOKEN_KIND_NAMES[wish->kind], wish->uses == 1 ? "" : "s", wish->lifetime,
-               unit, made->id);
+               wish->uses, wish->kind == TOKEN_FOR_BACKUP ? "host" : TOKEN_KIND_NAMES[wish->kind],
+               wish->uses == 1 ? "" : "s", wish->lifetime, unit, made->id);
 }
 
 int cmd_token_create(struct cli *cli)

@@ -48,7 +48,7 @@ int token_try_create(struct node *node, enum token_kind kind, unsigned long uses
     }
     (void)token_parse(made->text, &token);
     memcpy(made->id, token.id, sizeof made->id);
-    if (kind == TOKEN_FOR_GATE) {
+    if (kind != TOKEN_FOR_NODE) {
         snprintf(made->text + TOKEN_TEXT_SIZE - 1, TOKEN_ADDRESS_SIZE + 1, "@%s", made->member);
     }
     hex_write(key, token.key, sizeof token.key);

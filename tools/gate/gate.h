@@ -7,7 +7,6 @@
  *     leave.c      before an orderly stop
  *     wrapper.c    does all three around the server's command
  *     install.c    makes systemd do all three; systemd.c has its files
- *     enrol.c      gets the account on the nodes with a token; node_list.c knows the nodes
  *     override.c   the way out if no node answers
  *
  * They are procedures (tools/run/run.h): the caller does run_begin before and run_end after. It

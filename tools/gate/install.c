@@ -17,7 +17,7 @@
 #include "tools/client/file.h"
 #include "tools/db/read_only.h"
 #include "tools/gate/ask.h"
-#include "tools/gate/enrol.h"
+#include "tools/local/enrol.h"
 #include "tools/gate/start.h"
 #include "tools/gate/systemd.h"
 
@@ -87,12 +87,13 @@ static bool install_check_cluster_account(struct run *r, struct server *session,
 static bool install_check_server(struct run *r, const struct local_server *s, struct enrolment *e,
                                  struct server *session)
 {
-    if (!enrol_ask(r, s, e) || !install_log_in(r, s, session)) {
+    e->holder = (struct token_request){.kind = TOKEN_FOR_GATE, .server_id = s->server_id};
+    if (!enrol_ask(r, e) || !install_log_in(r, s, session)) {
         return false;
     }
     /* A used-up token only repeats an installation, which has passed these checks. */
     return e->cluster.is_used_up ||
-           (enrol_prove(r, s, session, e) &&
+           (enrol_prove(r, session, e) &&
             install_check_cluster_account(r, session, e->cluster.source_user));
 }
 
@@ -185,7 +186,7 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
     memcpy(s->credentials, e.credentials, sizeof s->credentials);
     if (install_check_server(r, s, &e, &session) &&
         (is_missing || install_check_access(r, s, absolute, X_OK))) {
-        enrol_finish(r, s, &e);
+        enrol_finish(r, &e);
     }
     AS_OWNER(s->user);
     /* Otherwise the first gate would report a new data directory. */
@@ -224,7 +225,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     if (run_ok(r) && !r->options.dry_run) {
         systemd_make_directory_of(in.credentials);
     }
-    enrol_finish(r, s, &e);
+    enrol_finish(r, &e);
     install_local_account(r, s, &session);
     run_say(r, "Put the gate into the server's unit:");
     /* This init file is only for a start by hand: systemd runs the gate, which writes its own. */

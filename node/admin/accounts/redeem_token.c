@@ -3,9 +3,9 @@
  * Happy path: TLS has proved that the holder has the token. This member runs a few statements for
  * it, one after the other. They go to the leader like those of any client. The first one counts the
  * use. For a new node, the second one lets the cluster expect it. Only when all are committed does
- * the answer get the node's id and the members' secret. For a gate, the other statements create its
- * account, with the password that the holder has chosen; the answer has nothing secret. The last
- * statement notes that the use is finished.
+ * the answer get the node's id and the members' secret. For a gate or a backup host, the other
+ * statements create its account, with the password that the holder has chosen; the answer has
+ * nothing secret. The last statement notes that the use is finished.
  *
  * A gate first sends a request that counts no use. Its one statement looks for a lock on the
  * server.
@@ -76,17 +76,18 @@ static void redeem_describe(const struct control *control, struct token_answer *
     }
 }
 
-static void redeem_describe_for_gate(const struct control *control, const char *id,
-                                     uint32_t server_id, struct token_answer *answer)
+static void redeem_describe_for_host(const struct control *control, const char *id,
+                                     const struct token_request *request,
+                                     struct token_answer *answer)
 {
     const struct record_token *t = tokens_find(control, id);
-    LOCAL_STR(user) = mem_printf(GATE_USER_FORMAT, server_id);
+    struct token_user user = token_request_user(request);
     LOCAL_BUF(pem, TOKEN_MESSAGE_MAX);
     (void)tls_ctx_certificate(control->tls, &pem);
     snprintf(answer->certificate, sizeof answer->certificate, "%s", buf_cstr(&pem));
     _Static_assert(sizeof answer->client_address >= MEMBER_ADDRESS_SIZE, "room");
     nodes_own_address(control, answer->client_address);
-    answer->has_gate_account = tokens_account_exists(control, user);
+    answer->has_gate_account = tokens_account_exists(control, user.name);
     answer->is_used_up = !t || t->used >= t->uses;
     snprintf(answer->source_user, sizeof answer->source_user, "%s",
              answer->is_used_up ? "" : cluster_state(control->cluster)->source.user);
@@ -110,7 +111,7 @@ static void redeem_grant(struct control *control, const struct redemption *r)
         answer.secret_length = (uint16_t)control->secret.len;
         memcpy(answer.secret, control->secret.data, control->secret.len);
     } else {
-        redeem_describe_for_gate(control, r->id, r->request.server_id, &answer);
+        redeem_describe_for_host(control, r->id, &r->request, &answer);
     }
     if (r->request.uses) {
         env_log(control->loop, ENV_INFO,
@@ -133,7 +134,7 @@ static void redeem_put_use(const struct redemption *r, struct buf *sql)
     if (r->request.kind == TOKEN_FOR_NODE) {
         buf_printf(sql, " FOR MEMBER '%s'", r->request.address);
     } else {
-        buf_printf(sql, " FOR GATE '" GATE_USER_FORMAT "'", r->request.server_id);
+        buf_printf(sql, " FOR GATE '%s'", token_request_user(&r->request).name);
     }
 }
 
@@ -152,13 +153,15 @@ static void redeem_put_statement(const struct redemption *r, struct buf *sql)
     } else if (r->step == 1) {
         char password[2 * TOKEN_CLAIM_BYTES + 1];
         hex_write(password, r->request.claim, sizeof r->request.claim);
-        buf_printf(
-            sql, "CREATE USER IF NOT EXISTS '" GATE_USER_FORMAT "' IDENTIFIED BY '%s' REQUIRE SSL",
-            r->request.server_id, password);
+        buf_printf(sql, "CREATE USER IF NOT EXISTS '%s' IDENTIFIED BY '%s' REQUIRE SSL",
+                   token_request_user(&r->request).name, password);
         explicit_bzero(password, sizeof password);
-    } else if (r->step == 2 && r->request.kind == TOKEN_FOR_GATE) {
-        buf_printf(sql, "GRANT SERVER_GATE ON *.* TO '" GATE_USER_FORMAT "'", r->request.server_id);
-    } else if (r->step == (r->request.kind == TOKEN_FOR_GATE ? 3 : 2)) {
+    } else if (r->step == 2 && r->request.kind != TOKEN_FOR_NODE) {
+        buf_printf(sql, "GRANT %s ON *.* TO '%s'",
+                   r->request.kind == TOKEN_FOR_GATE ? "SERVER_GATE"
+                                                     : "REPLICATION CLIENT, SERVER_BACKUP",
+                   token_request_user(&r->request).name);
+    } else if (r->step == (r->request.kind != TOKEN_FOR_NODE ? 3 : 2)) {
         redeem_put_use(r, sql);
         buf_str(sql, " FINISH");
     }
@@ -282,8 +285,8 @@ void redeem_begin(struct control *control, struct view *view, uint64_t ticket, c
         redeem_refuse(control, ticket, TOKEN_REFUSED, em.text);
     } else if (!request->uses && !request->lock[0]) {
         redeem_describe(control, &answer);
-        if (request->kind == TOKEN_FOR_GATE) {
-            redeem_describe_for_gate(control, id, request->server_id, &answer);
+        if (request->kind != TOKEN_FOR_NODE) {
+            redeem_describe_for_host(control, id, request, &answer);
         }
         redeem_send(control, ticket, &answer);
     } else if (control->redeeming == REDEEMING_MAX) {

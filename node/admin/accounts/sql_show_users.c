@@ -17,6 +17,7 @@ static const struct {
     {ROLE_MONITOR, "monitor", "REPLICATION CLIENT", "BINLOG MONITOR"},
     {ROLE_ADMIN, "admin", "CLUSTER_ADMIN", "CLUSTER_ADMIN"},
     {ROLE_GATE, "gate", "SERVER_GATE", "SERVER_GATE"},
+    {ROLE_BACKUP, "backup", "SERVER_BACKUP", "SERVER_BACKUP"},
 };
 
 enum { N_ROLES = sizeof roles_table / sizeof *roles_table, TEXT_MAX = 8192 };

@@ -7,6 +7,7 @@
  * Failure modes: a token that is unknown, expired or used up is refused, and nothing changes. */
 #include "node/admin/handler.h"
 #include "node/admin/accounts/tokens.h"
+#include "raft/core/message.h"
 
 #include <openssl/crypto.h>
 
@@ -154,7 +155,9 @@ void sql_create_token(struct sql_call *call)
 {
     struct control *control = call->control;
     const struct seal_key *seal_key = cluster_seal_key(control->cluster);
-    struct record_token t = {.kind = sql_take_word(call, "GATE") ? TOKEN_FOR_GATE : TOKEN_FOR_NODE};
+    struct record_token t = {.kind = sql_take_word(call, "GATE")     ? TOKEN_FOR_GATE
+                                     : sql_take_word(call, "BACKUP") ? TOKEN_FOR_BACKUP
+                                                                     : TOKEN_FOR_NODE};
     struct token token;
     struct errmsg em;
     uint64_t uses = 0, seconds = 0;
@@ -164,7 +167,8 @@ void sql_create_token(struct sql_call *call)
         !read_hex_string(call, token.key, sizeof token.key) ||
         !read_token_limit(call, "USES", TOKEN_USES_MAX, &uses) ||
         !read_token_limit(call, "EXPIRES", TOKEN_LIFETIME_MAX_S, &seconds) ||
-        !sql_expect_end(call)) {
+        !sql_expect_end(call) ||
+        (t.kind == TOKEN_FOR_BACKUP && !sql_require_level(call, LEVEL_BACKUPS))) {
         return;
     }
     if (tokens_check_kind(control, t.kind, &em)) {

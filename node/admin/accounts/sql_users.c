@@ -18,6 +18,7 @@
  *   here. */
 #include "node/admin/control.h"
 #include "node/admin/handler.h"
+#include "raft/core/message.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/cursor.h"
@@ -192,7 +193,7 @@ static void put_changed_account(const struct user_change *change, const struct u
 
 static void check_account(const struct user_account *account, struct reply *reply)
 {
-    if (account->filter.tables[0] && account->roles & (ROLE_ADMIN | ROLE_GATE)) {
+    if (account->filter.tables[0] && account->roles & (ROLE_ADMIN | ROLE_GATE | ROLE_BACKUP)) {
         reply_free(reply);
         reply_fail(reply,
                    "'%s'@'%s' cannot both be limited to tables and have the role admin or gate",
@@ -605,6 +606,7 @@ static const struct {
     {"SLAVE|REPLICA MONITOR", ROLE_MONITOR},
     {"CLUSTER_ADMIN", ROLE_ADMIN},
     {"SERVER_GATE", ROLE_GATE},
+    {"SERVER_BACKUP", ROLE_BACKUP},
     {"ALL [PRIVILEGES]", SQL_ALL_ROLES},
     {"USAGE", 0},
     {"LOCK TABLES", NO_ROLE},
@@ -664,6 +666,9 @@ void sql_grant(struct sql_call *call)
     } while (item && sql_take_mark(call, ","));
     while (read_account_option(call, &change)) {
     }
+    if (change.roles & ROLE_BACKUP) {
+        sql_require_level(call, LEVEL_BACKUPS);
+    }
     if (sql_match(call, "WITH GRANT OPTION") && !(change.roles & ROLE_ADMIN)) {
         sql_error(call, 1235, "42000",
                   "WITH GRANT OPTION is possible only together with CLUSTER_ADMIN");
@@ -677,7 +682,7 @@ void sql_revoke(struct sql_call *call)
     size_t from = call->at;
     if (sql_match(call, "ALL [PRIVILEGES]") && sql_take_mark(call, ",") &&
         sql_match(call, "GRANT OPTION")) {
-        change.roles = SQL_ALL_ROLES | ROLE_GATE;
+        change.roles = SQL_ALL_ROLES | ROLE_GATE | ROLE_BACKUP;
     } else {
         call->at = from;
         while (read_privilege(call, &change.roles) && sql_take_mark(call, ",")) {

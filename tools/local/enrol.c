@@ -1,4 +1,4 @@
-/* enrol.c: gets the gate's account on the nodes with a token, for `holdfast gate install`.
+/* enrol.c: gets the account of a gate or a backup host on the nodes, with a token.
  *
  * Happy path: the token proves both sides to each other, so the member's answer can be trusted: its
  * address for clients, and its certificate. Make a password, store it, and send it with the token.
@@ -7,14 +7,14 @@
  * Failure modes: the files of a working gate are replaced only after that login. Until then the
  * password is in a file beside them. So an interrupted command sends the same password again, which
  * costs no second use. A token never changes an account that exists. */
-#include "tools/gate/enrol.h"
+#include "tools/local/enrol.h"
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/client/file.h"
 #include "tools/client/input.h"
 #include "tools/client/redeem.h"
-#include "tools/gate/node_list.h"
+#include "tools/local/node_list.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -51,17 +51,18 @@ static bool enrol_read_password(const struct enrolment *e, const char *ending,
     return at && hex_read(at, password, TOKEN_CLAIM_BYTES);
 }
 
-bool enrol_ask(struct run *r, const struct local_server *s, struct enrolment *e)
+bool enrol_ask(struct run *r, struct enrolment *e)
 {
     uint8_t password[TOKEN_CLAIM_BYTES];
-    snprintf(e->user, sizeof e->user, GATE_USER_FORMAT, s->server_id);
+    const char *kind = TOKEN_KIND_NAMES[e->holder.kind];
+    snprintf(e->user, sizeof e->user, "%s", token_request_user(&e->holder).name);
     if (env_addr_parse(e->token.member, PORT_MEMBERS, &e->member, NULL) || e->member.is_path) {
         return run_fail_usage(
             r,
-            "this token is not for a gate: it lacks @HOST:PORT. On a node run: holdfast token create --for gate");
+            "this token is not for a %s: it lacks @HOST:PORT. On a node run: holdfast token create --for %s",
+            kind, kind);
     }
-    if (!enrol_send(r, e,
-                    &(struct token_request){.kind = TOKEN_FOR_GATE, .server_id = s->server_id})) {
+    if (!enrol_send(r, e, &e->holder)) {
         return false;
     }
     bool is_unfinished = enrol_read_password(e, UNFINISHED, password),
@@ -73,15 +74,14 @@ bool enrol_ask(struct run *r, const struct local_server *s, struct enrolment *e)
     if (e->cluster.has_gate_account) {
         run_fail(r, GATE_ACCOUNT_EXISTS, e->user, e->user);
     } else if (e->cluster.is_used_up) {
-        run_fail(r, "the token is used up; on a node run: holdfast token create --for gate");
+        run_fail(r, "the token is used up; on a node run: holdfast token create --for %s", kind);
     }
     return run_ok(r);
 }
 
-bool enrol_prove(struct run *r, const struct local_server *s, struct server *session,
-                 struct enrolment *e)
+bool enrol_prove(struct run *r, struct server *session, struct enrolment *e)
 {
-    struct token_request request = {.kind = TOKEN_FOR_GATE, .server_id = s->server_id};
+    struct token_request request = e->holder;
     LOCAL_STR(name) = mem_str(e->cluster.name);
     if (local_server_take_lock(r, session, request.lock) && !enrol_send(r, e, &request)) {
         run_explain(
@@ -92,17 +92,17 @@ bool enrol_prove(struct run *r, const struct local_server *s, struct server *ses
     return run_ok(r);
 }
 
-static bool enrol_write_credentials(struct run *r, const struct local_server *s,
-                                    const struct enrolment *e, const char *ending)
+static bool enrol_write_credentials(struct run *r, const struct enrolment *e, const char *ending)
 {
     LOCAL_STR(path) = mem_printf("%s%s", e->credentials, ending);
     LOCAL_SECRET(text, RUN_TEXT_MAX);
     buf_printf(&text,
-               "# Written by holdfast gate install. The gate takes the nodes' present addresses "
+               "# Written by holdfast %s install. The nodes' current addresses are taken "
                "from the file of ssl-ca.\n[client]\nhost = %s\nuser = %s\npassword = %s\n"
                "ssl-mode = verify_ca\nssl-ca = %s\n",
-               e->cluster.client_address, e->user, r->node->password, e->list);
-    return local_file_write(r, path, &text, s->user.uid, s->user.gid, 0400);
+               TOKEN_KIND_NAMES[e->holder.kind], e->cluster.client_address, e->user,
+               r->node->password, e->list);
+    return local_file_write(r, path, &text, e->owner.uid, e->owner.gid, 0400);
 }
 
 /* The login has worked if the account may list the nodes. */
@@ -128,17 +128,16 @@ static bool enrol_try_stored(struct run *r, const struct enrolment *e, const cha
 
 /* The password of a finished install is never sent again: the operator has dropped that account,
  * perhaps because the password is known. */
-static void enrol_use_token(struct run *r, const struct local_server *s, struct enrolment *e,
-                            struct buf *first, struct buf *all)
+static void enrol_use_token(struct run *r, struct enrolment *e, struct buf *first, struct buf *all)
 {
-    struct token_request request = {
-        .kind = TOKEN_FOR_GATE, .uses = true, .server_id = s->server_id};
+    struct token_request request = e->holder;
+    request.uses = true;
     if (!enrol_read_password(e, UNFINISHED, request.claim) &&
         getrandom(request.claim, sizeof request.claim, 0) != (ssize_t)sizeof request.claim) {
         run_fail(r, "cannot make a password: no random numbers are available");
     }
     hex_write(r->node->password, request.claim, sizeof request.claim);
-    enrol_write_credentials(r, s, e, UNFINISHED);
+    enrol_write_credentials(r, e, UNFINISHED);
     if (!enrol_send(r, e, &request) && r->node->error[0]) {
         run_explain(r, "The login with the password on this machine has failed: %s",
                     r->node->error);
@@ -156,7 +155,7 @@ static void enrol_use_token(struct run *r, const struct local_server *s, struct 
     explicit_bzero(&request, sizeof request);
 }
 
-bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment *e)
+bool enrol_finish(struct run *r, struct enrolment *e)
 {
     struct node *node = r->node;
     struct errmsg em;
@@ -169,8 +168,8 @@ bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment 
     if (node->tls.ca && input_load("ssl-ca", node->tls.ca, "", &authorities, &em)) {
         run_fail_usage(r, "%s", em.text);
     }
-    run_say(r, "%s the gate's account %s on the nodes:",
-            e->cluster.has_gate_account ? "Keep" : "Create", e->user);
+    run_say(r, "%s the account %s on the nodes:", e->cluster.has_gate_account ? "Keep" : "Create",
+            e->user);
     run_say(r, "  write %s", e->list);
     run_say(r, "  write %s", e->credentials);
     if (!run_ok(r) || r->options.dry_run) {
@@ -179,11 +178,11 @@ bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment 
     node_list_begin(&first, buf_cstr(&authorities), e->cluster.client_address,
                     e->cluster.certificate);
     if (!file_make_directory(e->dir, 0700, &e->owner)) {
-        return run_fail(r, "cannot create %s for the server's user: %s", e->dir, strerror(errno));
+        return run_fail(r, "cannot create %s: %s", e->dir, strerror(errno));
     }
     LOCAL_BUF(copy, NODE_LIST_MAX);
     buf_str(&copy, buf_cstr(&first));
-    local_file_write(r, new_list, &copy, s->user.uid, s->user.gid, 0600);
+    local_file_write(r, new_list, &copy, e->owner.uid, e->owner.gid, 0600);
     node_close(node);
     node->user = e->user;
     node->tls = (struct tls_choice){.has_mode = true, .mode = TLS_VERIFY_CA, .ca = new_list};
@@ -193,12 +192,12 @@ bool enrol_finish(struct run *r, const struct local_server *s, struct enrolment 
     }
     if (!enrol_try_stored(r, e, "", &first, &all) &&
         !enrol_try_stored(r, e, UNFINISHED, &first, &all)) {
-        enrol_use_token(r, s, e, &first, &all);
+        enrol_use_token(r, e, &first, &all);
     }
     node->tls.ca = e->list;
-    local_file_write(r, e->list, &all, s->user.uid, s->user.gid, 0600);
+    local_file_write(r, e->list, &all, e->owner.uid, e->owner.gid, 0600);
     (void)file_remove(new_list);
-    if (enrol_write_credentials(r, s, e, "")) {
+    if (enrol_write_credentials(r, e, "")) {
         (void)file_remove(new_credentials);
     }
     return run_ok(r);
