@@ -1,0 +1,188 @@
+/* test_backups.c: the schedule and the retention of base backups. */
+#include "protocol/policy/backups.h"
+#include "tests/unit/unit.h"
+
+enum { DAY = 86400, NOW = 1000 * DAY, MAX = 16 };
+
+static struct base_backup records[MAX];
+static struct backup_facts facts[MAX];
+static struct backup_plan plans[MAX];
+static struct backup_set set;
+
+static void begin(void)
+{
+    set = (struct backup_set){facts, .now = NOW, .epoch = 1, .interval = DAY, .expire = 7 * DAY};
+}
+
+static struct base_backup *add(enum backup_state state, int days_ago)
+{
+    struct base_backup *b = &records[set.n];
+    uint64_t time = (uint64_t)(NOW - days_ago * DAY);
+    *b = (struct base_backup){.state = state,
+                              .server_id = 1,
+                              .era = 1,
+                              .started = time,
+                              .ended = state == BACKUP_RUNNING ? 0 : time,
+                              .checked = NOW,
+                              .epoch = 1,
+                              .size = 1};
+    facts[set.n++] = (struct backup_facts){b, .has_lease = true, .has_binlog = true};
+    return b;
+}
+
+static void begin_with_four(void)
+{
+    begin();
+    add(BACKUP_GOOD, 30);
+    add(BACKUP_GOOD, 20);
+    add(BACKUP_GOOD, 10);
+    add(BACKUP_GOOD, 1);
+}
+
+/* One letter for each backup: deleted, checked or kept. */
+static const char *plan(void)
+{
+    static char letters[MAX + 1];
+    decide_backup_retention(&set, plans);
+    for (size_t i = 0; i < set.n; i++) {
+        letters[i] = plans[i].deletes ? 'd' : plans[i].checks ? 'c' : 'k';
+    }
+    letters[set.n] = '\0';
+    return letters;
+}
+
+static void the_whole_window_stays_recoverable(void)
+{
+    begin_with_four();
+    UNIT_STR(plan(), "ddkk");
+    set.expire = 0;
+    UNIT_STR(plan(), "kkkk");
+    set.expire = 1;
+    UNIT_STR(plan(), "dddk");
+}
+
+static void only_a_confirmed_and_usable_backup_displaces_others(void)
+{
+    begin_with_four();
+    records[2].state = BACKUP_UPLOADED;
+    UNIT_STR(plan(), "dkck");
+    records[2].state = BACKUP_DAMAGED;
+    UNIT_STR(plan(), "dkkk");
+    records[2].state = BACKUP_GOOD;
+    set.epoch++; /* archive set */
+    UNIT_STR(plan(), "cccc");
+    set.epoch--;
+    facts[0].has_binlog = facts[1].has_binlog = facts[2].has_binlog = false; /* a gap, or a reset */
+    UNIT_STR(plan(), "kkkk");
+    set.expire = 1;
+    UNIT_STR(plan(), "dddk");
+}
+
+static void a_rehearsed_backup_and_one_in_use_stay(void)
+{
+    begin_with_four();
+    records[0].rehearsed = records[1].rehearsed = NOW;
+    UNIT_STR(plan(), "dkkk");
+    records[1].state = BACKUP_DAMAGED;
+    UNIT_STR(plan(), "kkkk");
+    records[3].rehearsed = NOW;
+    records[0].reader = 7;
+    UNIT_STR(plan(), "kdkk");
+    facts[0].has_lease = false;
+    UNIT_STR(plan(), "ddkk");
+}
+
+static void one_wrong_clock_neither_deletes_nor_stops_backups(void)
+{
+    begin_with_four();
+    set.now += 365 * DAY;
+    UNIT_STR(plan(), "ddkc");
+
+    begin();
+    add(BACKUP_GOOD, -365);
+    UNIT_TRUE(decide_backup_due(&set));
+    add(BACKUP_GOOD, 10);
+    UNIT_STR(plan(), "dk");
+}
+
+static void a_failure_is_swept_and_remembered_until_a_success(void)
+{
+    begin();
+    struct base_backup *b = add(BACKUP_RUNNING, 0);
+    UNIT_STR(plan(), "k");
+    facts[0].has_lease = false;
+    UNIT_STR(plan(), "d");
+    b->state = BACKUP_FAILED;
+    b->is_swept = true;
+    add(BACKUP_RUNNING, 0);
+    UNIT_STR(plan(), "kk");
+    records[1].state = BACKUP_GOOD;
+    UNIT_STR(plan(), "dk");
+}
+
+static void there_is_one_backup_per_interval(void)
+{
+    begin();
+    UNIT_TRUE(decide_backup_turn(&set, 1, false) && !decide_backup_turn(&set, 1, true));
+    UNIT_TRUE(!decide_backup_overdue(&set, false) && decide_backup_overdue(&set, true));
+    struct base_backup *b = add(BACKUP_RUNNING, 0);
+    UNIT_TRUE(!decide_backup_due(&set) && !decide_backup_overdue(&set, true));
+    b->state = BACKUP_GOOD;
+    b->ended = NOW;
+    UNIT_TRUE(!decide_backup_due(&set));
+    facts[0].has_binlog = false;
+    UNIT_TRUE(decide_backup_due(&set) && decide_backup_overdue(&set, false));
+    facts[0].has_binlog = true;
+    set.now += DAY;
+    UNIT_TRUE(decide_backup_turn(&set, 2, false) && !decide_backup_turn(&set, 3, true));
+    set.now += DAY / 2;
+    UNIT_TRUE(decide_backup_overdue(&set, false) && decide_backup_turn(&set, 3, true));
+    set.interval = 0;
+    UNIT_TRUE(!decide_backup_due(&set) && !decide_backup_overdue(&set, true));
+}
+
+static void failing_hosts_give_way(void)
+{
+    begin();
+    add(BACKUP_FAILED, 1);
+    add(BACKUP_FAILED, 0)->server_id = 2;
+    UNIT_TRUE(!decide_backup_turn(&set, 1, false) && !decide_backup_turn(&set, 2, false));
+    UNIT_TRUE(decide_backup_turn(&set, 3, false));
+    set.now += 3600;
+    UNIT_TRUE(decide_backup_turn(&set, 1, false));
+}
+
+static void a_weaker_test_does_not_clear_damage(void)
+{
+    begin();
+    struct base_backup *b = add(BACKUP_GOOD, 0), *other = add(BACKUP_GOOD, 0);
+    UNIT_TRUE(!decide_backup_is_last(&set, other));
+    backup_note_test(b, BACKUP_TEST_RESTORE, "it does not start");
+    backup_note_test(b, BACKUP_TEST_CHECKSUMS, "");
+    UNIT_INT(b->state, BACKUP_DAMAGED);
+    UNIT_TRUE(decide_backup_is_last(&set, other) && !decide_backup_is_last(&set, b));
+    backup_note_test(b, BACKUP_TEST_RESTORE, "");
+    UNIT_INT(b->state, BACKUP_GOOD);
+    UNIT_STR(plan(), "ck");
+}
+
+static void only_a_sound_replica_or_an_allowed_source_is_copied(void)
+{
+    for (int state = 0; state < SERVER_STATES; state++) {
+        struct server_status status = {.state = (enum server_state)state};
+        UNIT_INT(!decide_backup_donor(status, false), state == STATE_REPLICA);
+        UNIT_INT(!decide_backup_donor(status, true),
+                 state == STATE_REPLICA || state == STATE_SOURCE);
+    }
+    UNIT_TRUE(decide_backup_donor((struct server_status){.data = DATA_SUSPECT}, true));
+    UNIT_TRUE(decide_backup_donor((struct server_status){.match = MATCH_WAIVED}, true));
+}
+
+UNIT_MAIN("backups", UNIT_TEST(the_whole_window_stays_recoverable),
+          UNIT_TEST(only_a_confirmed_and_usable_backup_displaces_others),
+          UNIT_TEST(a_rehearsed_backup_and_one_in_use_stay),
+          UNIT_TEST(one_wrong_clock_neither_deletes_nor_stops_backups),
+          UNIT_TEST(a_failure_is_swept_and_remembered_until_a_success),
+          UNIT_TEST(there_is_one_backup_per_interval), UNIT_TEST(failing_hosts_give_way),
+          UNIT_TEST(a_weaker_test_does_not_clear_damage),
+          UNIT_TEST(only_a_sound_replica_or_an_allowed_source_is_copied))
