@@ -41,7 +41,7 @@ enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
  * false: not given. */
 struct command_options {
     bool all; /* all clusters of this machine */
-    bool force_restart, drill, mdoc;
+    bool force_restart, drill, mdoc, spare_host;
     struct {
         bool source, servers;
         const char *gtids;
@@ -199,6 +199,12 @@ int cli_read_machine(struct cli *cli, const char *command, struct local_clusters
 
 struct run *procedure_begin(struct cli *cli);
 int procedure_end(struct cli *cli, struct run *r); /* returns an enum outcome */
+
+/* ---- cmd_backup_catalog.c ---- */
+
+/* Returns the options, completed by this host's backup configuration. Also applies its files to
+ * options.archive.access, and its account to cli->node unless the user has named a node. */
+struct backup_host cli_use_backup_host(struct cli *cli);
 
 /* ---- cmd_gtid.c ---- */
 

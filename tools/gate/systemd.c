@@ -6,17 +6,16 @@
 #include "tools/client/file.h"
 #include "tools/client/input.h"
 #include "tools/gate/start.h"
+#include "tools/local/systemctl.h"
 
 #include <errno.h>
 #include <glob.h>
 #include <inttypes.h>
-#include <spawn.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 
 enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
 
@@ -50,11 +49,6 @@ static bool ends_with(const char *text, const char *ending)
 {
     size_t n = strlen(text), m = strlen(ending);
     return n >= m && !strcmp(text + n - m, ending);
-}
-
-static bool systemd_is_running(void)
-{
-    return !access("/run/systemd/system", F_OK);
 }
 
 /* ---- names ---- */
@@ -186,24 +180,6 @@ bool systemd_remove(struct run *r, const char *path)
         }
     }
     return run_ok(r);
-}
-
-/* `unit` may be NULL. Does nothing without systemd, as when a package is removed in a chroot. */
-static bool systemd_control(struct run *r, const char *verb, const char *unit)
-{
-    LOCAL_STR(verb_word) = mem_str(verb);
-    LOCAL_STR(unit_word) = mem_str(unit);
-    char program[] = "systemctl", *argv[] = {program, verb_word, unit_word, NULL};
-    pid_t pid;
-    int status;
-    if (!run_ok(r) || !systemd_is_running()) {
-        return run_ok(r);
-    }
-    run_say(r, "  systemctl %s%s%s", verb, unit ? " " : "", unit ? unit : "");
-    return r->options.dry_run ||
-           (!posix_spawnp(&pid, program, NULL, NULL, argv, environ) &&
-            waitpid(pid, &status, 0) == pid && !status) ||
-           run_fail(r, "systemctl %s has failed", verb);
 }
 
 /* ---- the server's options ---- */
@@ -356,7 +332,7 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
         buf_printf(&text, "%s%s\n", f->key, (const char *)in + f->offset);
     }
     systemd_write(r, drop_in_path, &text);
-    return systemd_control(r, "daemon-reload", NULL) && systemd_control(r, "restart", guard);
+    return systemctl_run(r, "daemon-reload", NULL) && systemctl_run(r, "restart", guard);
 }
 
 bool systemd_remove_units(struct run *r, const struct installation *in)
@@ -366,12 +342,12 @@ bool systemd_remove_units(struct run *r, const struct installation *in)
     LOCAL_STR(drop_in_path) = systemd_drop_in_path(in);
     LOCAL_STR(drop_in_dir) = directory_of(drop_in_path);
     struct attempt attempt = run_attempt(r);
-    if (run_ok(r) && !systemd_control(r, "stop", guard)) {
+    if (run_ok(r) && !systemctl_run(r, "stop", guard)) {
         run_recover(r, attempt, "cannot stop the guard");
     }
     systemd_remove(r, guard_path);
     if (systemd_remove(r, drop_in_path) && !r->options.dry_run) {
         (void)rmdir(drop_in_dir); /* fails if the user has drop-ins there */
     }
-    return systemd_control(r, "daemon-reload", NULL);
+    return systemctl_run(r, "daemon-reload", NULL);
 }

@@ -125,7 +125,7 @@ class Machine:
                  "usr/sbin/holdfast-watch": built("holdfast-watch"),
                  "etc/holdfast/holdfast.conf": debian / "holdfast.conf",
                  "usr/lib/sysusers.d/holdfast.conf": debian / "holdfast.sysusers",
-                 **{f"lib/systemd/system/{unit.name}": unit for unit in debian.glob("*.service")}}
+                 **{f"lib/systemd/system/{unit.name}": unit for unit in [*debian.glob("*.service"), *debian.glob("*.timer")]}}
         self.write("/package/DEBIAN/control", f"Package: holdfast\nVersion: {version}\nArchitecture: all\n"
                                               "Maintainer: nobody\nDescription: for a test\n")
         for script, added in (("postinst", "systemd-sysusers"), ("prerm", ""), ("postrm", "")):

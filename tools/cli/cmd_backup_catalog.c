@@ -1,0 +1,206 @@
+/* cmd_backup_catalog.c: `holdfast backup list`, `delete` and `install`. */
+#include "tools/cli/cli.h"
+
+#include "protocol/admin/errors.h"
+#include "protocol/base/mem.h"
+#include "protocol/base/units.h"
+#include "protocol/policy/backups.h"
+#include "tools/archive/backup.h"
+#include "tools/archive/description.h"
+#include "tools/backup/host.h"
+#include "tools/run/consent.h"
+
+#include <stdlib.h>
+
+#define NO_BACKUPS \
+    "There are no backups. To make one, run on a replica's host: holdfast backup create\n"
+#define LIST_LINE "%-25s  %-8s  %10s  %9s  %s\n"
+
+static struct backup_host given_backup_options(const struct cli *cli)
+{
+    const struct command_options *o = &cli->options;
+    return (struct backup_host){.access = o->archive.access,
+                                .db_user = o->run.user,
+                                .db_password_file = o->run.password_file,
+                                .server_config = o->gate.server.server_config,
+                                .staging_dir = o->create.staging_dir,
+                                .command = o->create.command};
+}
+
+struct backup_host cli_use_backup_host(struct cli *cli)
+{
+    struct backup_host host = given_backup_options(cli);
+    bool names_node = cli->hosts || cli->socket || cli->cluster || cli->defaults_file;
+    if (backup_host_load(cli->dir, &host) && !host.access.url && !names_node &&
+        backup_host_use_account(cli->dir, &cli->node)) {
+        backup_host_renew_nodes(&cli->node);
+    }
+    if (cli->options.run.user) { /* the stored password belongs to the stored account */
+        host.db_password_file = cli->options.run.password_file;
+    }
+    cli->options.archive.access = host.access;
+    return host;
+}
+
+int cmd_backup_install(struct cli *cli)
+{
+    struct token token;
+    bool has_token = cli->nwords || !backup_host_use_account(cli->dir, &cli->node);
+    int rv = has_token ? token_read(cli->nwords ? cli->words[0] : NULL, &token) : OUTCOME_OK;
+    if (rv) {
+        return rv;
+    }
+    struct run *r = procedure_begin(cli);
+    backup_install(r, cli->dir, has_token ? &token : NULL, given_backup_options(cli),
+                   cli->options.spare_host);
+    return procedure_end(cli, r);
+}
+
+/* ---- list ---- */
+
+static void put_recorded_backup(struct buf *b, struct row_reader *in)
+{
+    const char *state = row_text(in, "State"), *error = row_text(in, "Error"),
+               *rehearsed = row_text(in, "Rehearsed");
+    uint64_t stored = row_number(in, "Stored");
+    buf_printf(b, LIST_LINE, row_text(in, "Id"), state, row_text(in, "Server_id"),
+               stored ? units_size_text(stored).text : "-", rehearsed[0] ? rehearsed : "-");
+    if (error[0]) {
+        out_text(b, "  ", error, "\n");
+    }
+    if (!strcmp(state, BACKUP_STATE_NAMES[BACKUP_GOOD]) && !row_is_yes(in, "Reaches_present")) {
+        buf_str(b, "  the archived binlog after it does not reach the present\n");
+    }
+    if (row_is_yes(in, "In_use")) {
+        buf_str(b, "  in use by a restore\n");
+    } else if (!strcmp(row_text(in, "Kept_for"), BACKUP_KEEPING_NAMES[KEEP_REHEARSED])) {
+        buf_str(b, "  kept with its binlog until a newer backup is rehearsed\n");
+    }
+}
+
+static int list_recorded_backups(struct cli *cli)
+{
+    LOCAL_RESULT(rows);
+    int rv = node_query(&cli->node, "SHOW BACKUPS", &rows);
+    if (rv) {
+        return rv;
+    }
+    if (cli->json) {
+        out_json_rows(&cli->out, &rows);
+    } else if (!rows.nrows) {
+        buf_str(&cli->out, NO_BACKUPS);
+    } else {
+        buf_printf(&cli->out, LIST_LINE, "ID", "STATE", "SERVER ID", "STORED", "REHEARSED");
+        for (struct row_reader in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
+            put_recorded_backup(&cli->out, &in);
+        }
+    }
+    return OUTCOME_OK;
+}
+
+/* `error` NULL: the manifest was read. */
+static void put_manifest(struct cli *cli, struct json *j, const char *id,
+                         const struct backup_manifest *m, const char *error)
+{
+    const char *state = BACKUP_STATE_NAMES[error ? BACKUP_DAMAGED : BACKUP_GOOD];
+    LOCAL_STR(server_id) = mem_printf("%" PRIu32, m->server_id);
+    LOCAL_BUF(gtids, CLI_STATEMENT_MAX);
+    if (!cli->json && error) {
+        buf_printf(&cli->out, "%s  %s\n", id, state);
+        out_text(&cli->out, "  ", error, "\n");
+        return;
+    }
+    if (!cli->json) {
+        buf_printf(&cli->out, LIST_LINE, id, state, server_id,
+                   units_size_text(m->stream.stored).text,
+                   description_time((uint32_t)m->finished).text);
+        return;
+    }
+    json_open(j, NULL, '{');
+    json_str(j, "id", id);
+    json_str(j, "state", state);
+    json_str(j, "error", error);
+    if (!error) {
+        gtid_set_print(m->gtids, &gtids);
+        json_u64(j, "server_id", m->server_id);
+        json_str(j, "method", backup_method_name(m->method));
+        json_u64(j, "size", m->stream.size);
+        json_u64(j, "stored", m->stream.stored);
+        json_str(j, "started", description_time((uint32_t)m->started).text);
+        json_str(j, "finished", description_time((uint32_t)m->finished).text);
+        json_str(j, "server_version", m->server_version);
+        json_str(j, "gtids", buf_cstr(&gtids));
+    }
+    json_close(j, '}');
+}
+
+static int list_manifests(struct cli *cli)
+{
+    struct archive *archive = NULL;
+    struct backup_id *ids = NULL;
+    struct errmsg em;
+    struct json j = {.b = NULL};
+    size_t n = 0, denied = 0;
+    int rv = archive_open(&cli->options.archive.access, cli->options.archive.cluster, &archive,
+                          &em);
+    rv = rv ? rv : backup_list(archive, &ids, &n, &em);
+    if (cli->json) {
+        j = json_begin(&cli->out, '[');
+    } else if (n) {
+        buf_printf(&cli->out, LIST_LINE, "ID", "STATE", "SERVER ID", "STORED", "FINISHED");
+    } else {
+        buf_str(&cli->out, NO_BACKUPS);
+    }
+    for (size_t i = 0; !rv && i < n; i++) {
+        LOCAL_MANIFEST(m);
+        int got = backup_get_manifest(archive, ids[i].text, &m, &em);
+        /* One forged object must not hide the others. If all are refused, the key is wrong. */
+        if (!got || got == E_CORRUPT || got == E_VERSION || (got == E_DENIED && ++denied < n)) {
+            put_manifest(cli, &j, ids[i].text, &m, got ? em.text : NULL);
+        } else if (got != E_NOTFOUND) {
+            rv = got;
+        }
+    }
+    archive_close(archive);
+    mem_free(ids);
+    if (rv) {
+        buf_reset(&cli->out);
+        return report_fail(rv == E_INVALID ? OUTCOME_USAGE : OUTCOME_FAILED, "%s", em.text);
+    }
+    if (cli->json) {
+        json_end(&j, ']');
+    }
+    return OUTCOME_OK;
+}
+
+int cmd_backup_list(struct cli *cli)
+{
+    return cli_use_backup_host(cli).access.url ? list_manifests(cli) : list_recorded_backups(cli);
+}
+
+/* ---- delete ---- */
+
+int cmd_backup_delete(struct cli *cli)
+{
+    const char *id = cli->words[0];
+    if (!backup_id_is_valid(id)) {
+        return report_usage("invalid backup id '%s'; see holdfast backup list", id);
+    }
+    struct run *r = procedure_begin(cli);
+    struct attempt attempt = run_attempt(r);
+    bool is_last = !run_sql(r, "ALTER BACKUP '%s' DELETE DRY RUN", id) &&
+                   r->failure.number == ADMIN_STEP_REFUSED && run_recover(r, attempt, NULL);
+    if (r->failure.outcome == OUTCOME_UNREACHABLE) {
+        run_explain(r, "Database hosts cannot delete backups; run this command on a node.");
+    } else if (is_last) {
+        consent_loss(r, "without backup %s, no backup can be restored up to the present", id);
+    } else if (run_ok(r)) {
+        consent_continue(r, "Backup %s will be deleted from the archive. This cannot be undone.",
+                         id);
+    }
+    if (run_change(r, "ALTER BACKUP '%s' DELETE%s", id, is_last ? " FORCE" : "") &&
+        !r->options.dry_run) {
+        run_done(r, "The uploading node deletes the backup in the background.");
+    }
+    return procedure_end(cli, r);
+}
