@@ -2,7 +2,10 @@
 import secrets
 import time
 
-from harness import MARIADB, Uploads, flavours, wait_for
+import pytest
+
+from harness import MARIADB, PASSWORD, Uploads, flavours, wait_for
+from harness.sql import Session, SqlError
 
 
 def new_id():
@@ -46,3 +49,44 @@ def test_a_node_checks_the_claim_of_a_host_and_deletes_the_parts_of_a_failed_bac
     records.alter(claimed, "REHEARSED")
     assert records.states()[claimed] != "good"
     wait_for(lambda: records.states()[claimed], "damaged", 60)
+
+
+@flavours(full=MARIADB)
+def test_a_host_changes_only_its_own_backups(world):
+    records = Records(world, 3)
+    node = records.cluster.followers()[0]
+    node.sql(f"CREATE USER backup_7 IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION CLIENT, SERVER_BACKUP ON *.* TO backup_7")
+    own, other = records.start(7), records.start(8)
+    with Session(host=node.host, port=node.port, user="backup_7", password=PASSWORD) as host:
+        host.sql(f"ALTER BACKUP '{own}' RENEW")
+        for statement in (
+                *(f"ALTER BACKUP '{other}' {step} SERVER 7" for step in ("RENEW", "FINISH", "FAIL")),
+                *(f"ALTER BACKUP '{own}' {step} EPOCH 1" for step in ("FOUND", "MISSING", "EXPIRE", "DELETED", "DELETE")),
+                f"ALTER BACKUP '{new_id()}' START SERVER 8", "ALTER SERVER 7 GATE OFF", "SHOW BINLOG EVENTS",
+                "SET GLOBAL holdfast_archive_expire = 1", "ALTER ARCHIVE OFF", "SHOW CREATE USER backup_7"):
+            with pytest.raises(SqlError, match="1227"):
+                host.sql(statement)
+        with pytest.raises(SqlError, match="current time"):
+            host.sql("ALTER BACKUP '20200101T000000Z-00000000' START SERVER 7")
+    assert records.states() == {own: "running", other: "running"}
+
+
+@flavours(full=MARIADB)
+def test_a_lease_survives_an_election_and_a_silent_host_loses_its_turn(world):
+    records = Records(world, 3)
+    with pytest.raises(SqlError, match="backup_from_source"):
+        records.start(records.source.port)
+    silent = records.start(7, "IF DUE")
+    records.cluster.leader().kill()
+    with pytest.raises(SqlError, match="is due"):
+        records.start(8, "IF DUE")
+    records.alter(silent, "RENEW")
+
+    records.cluster.holdfast("setting", "set", "backup_interval=1")
+    wait_for(lambda: records.uploads.keys(silent), [], 120)
+    records.cluster.holdfast("setting", "set", "backup_interval=1d")
+    with pytest.raises(SqlError, match="stopped reporting"):
+        records.alter(silent, "FINISH")
+    with pytest.raises(SqlError, match="is due"):
+        records.start(7, "IF DUE")
+    records.start(8, "IF DUE")

@@ -10,6 +10,7 @@ import pytest
 
 from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
                      flavours, holds_for, wait_for, wait_until)
+from harness.backups import backup_words, create_backup
 from harness.damage import damage_end_of_log, flip
 from harness.probe import probed_source, stray_ack
 
@@ -791,6 +792,29 @@ def test_an_archive_that_refuses_everything(world, outputs):
     outputs.expect_end("archive_stalled")
     outputs.expect_end("archive_unreachable")
     uploads.check()
+
+
+@flavours(full=MARIADB)
+@raises("backup_failed", "backup_overdue", "backup_damaged")
+def test_backups_that_fail_stop_and_decay(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    uploads = Uploads(world, cluster).set()
+    cluster.holdfast("setting", "set", "backup_from_source=on")
+    cluster.holdfast("setting", "set", "backup_interval=1")
+    assert not outputs.listed("backup_overdue")
+    cluster.refused("", *backup_words(source, "--command", "false"))
+    outputs.expect("backup_failed", command="holdfast backup create")
+
+    backup = create_backup(world, cluster, source)["id"]
+    assert not outputs.listed("backup_failed")
+    outputs.expect("backup_overdue", command="holdfast backup create")
+    assert "Last rehearsal" in outputs.browser.text(cluster[1])
+    assert re.search(r"(?m)^holdfast_backup_last_timestamp_seconds", cluster.leader().get("/metrics").text)
+
+    (uploads.dir / uploads.keys("/backups/")[0]).write_text("decayed")
+    cluster.refused("damaged", "backup", "verify")
+    outputs.expect("backup_damaged", command=f"holdfast backup delete {backup}")
 
 
 @flavours(full=MARIADB)

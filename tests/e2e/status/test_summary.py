@@ -2,6 +2,7 @@
 import re
 
 from harness import MARIADB, MYSQL, Uploads, flavours, holds_for, wait_for, wait_until
+from harness.backups import create_backup
 from harness.topology import Topology
 
 LONG_ADDRESS = "db-orders-01.prod.eu-west-1.example.com:3306"
@@ -20,6 +21,8 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
     Uploads(world, cluster).set()
     topology.ops("switchover", topology.heir, "--yes")
     topology.heir.sql("CREATE DATABASE archived")
+    backup = create_backup(world, cluster, topology.third)["id"]
+    cluster.leader().sql(f"ALTER BACKUP '{backup}' REHEARSED")
 
     def healthy_screen(node):
         text = node.holdfast("status", quiet=True).out
@@ -32,7 +35,7 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
     for node in cluster:
         text = wait_until(lambda: healthy_screen(node), 60)
         print(text)
-        assert "\nsource change: switchover at " in text and "term:" not in text
+        assert "\nsource change: switchover at " in text and "\nlast backup: " in text and "term:" not in text
         # With long host names, the source change takes one more line and the table becomes wider.
         assert len(text.splitlines()) + 1 <= 24 and max(map(len, text.splitlines())) <= 80
         table = text.split("\n\n")[-1].splitlines()[1:]

@@ -1,0 +1,79 @@
+"""holdfast backup install: a host's account, its credentials and its timer, as docs/backups.md describes them."""
+import json
+import re
+
+from harness import BOTH, Uploads, flavours, wait_for, wait_until
+from harness.backups import host_config, tools_path
+from harness.cli import Cli
+from harness.pages import Reader, printed, printed_file, substitute
+from harness.programs import built
+from harness.s3 import BUCKET, PREFIX
+from status.test_json import differences, promised
+
+
+class BackupHost(Cli):
+    def __init__(self, world, name):
+        self.world, self.dir = world, world.dir / name
+
+    def command(self, *words):
+        return [built("holdfast"), "--dir", self.dir, *words]
+
+
+def checked(at, verb, *words):
+    document = at.json("backup", verb, *words)
+    assert not list(differences(document, list(promised(f"backup {verb}"))))
+    return document
+
+
+@flavours(full=BOTH)
+def test_hosts_need_no_options_and_cannot_delete(world):
+    s3, cluster = world.s3(), world.cluster()
+    source = world.protected_source(cluster)
+    replica = world.replica(cluster[2])
+    key = ["--key-file", world.file("key", "5e" * 32)]
+    uploads = Uploads(world, cluster, s3, key).set()
+    policy = printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [').replace(
+        "/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}").replace(":::backups", f":::{BUCKET}")
+    limited = world.file("limited", "[default]\n" + s3.temporary_credentials(policy))
+    cluster.refused("AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run")
+
+    *on_node, install = printed("backups.md", "## Set up")
+    token = re.search(r"backup install (\S+)", Reader(cluster[1]).follow(on_node))[1]
+    words = [*substitute(install.line, {"TOKEN": token, "/root/s3": limited}).split()[3:], *key]
+    db1, db2, spare, thief = (BackupHost(world, name) for name in ("db1", "db2", "spare", "thief"))
+    world.env["PATH"] = tools_path(replica)
+    db2.holdfast("backup", "install", *words, "--server-config", host_config(replica), "--dry-run")
+    assert not db2.dir.exists()
+    for host, server in ((db1, source), (db2, replica)):
+        assert checked(host, "install", *words, "--server-config", host_config(server),
+                       "--staging-dir", world.dir)["account"] == f"backup_{server.port}"
+    checked(spare, "install", *words, "--spare", "--staging-dir", world.dir)
+    thief.refused("cannot take it over", "backup", "install", *words, "--server-config", host_config(replica))
+    db2.refused("key mismatch", "backup", "install", "--key-file", world.file("wrong", "00" * 32))
+    assert not [path for path in db2.dir.rglob("*") if path.stat().st_mode & 0o077]
+    limited.unlink()
+
+    cluster[1].kill()  # the node that the token names
+    source.sql("CREATE DATABASE shop")
+    replica.catch_up(source)
+    assert db1.json("backup", "create", "--if-due")["id"] is None
+    first = db2.json("backup", "create", "--if-due")["id"]
+    assert db2.json("backup", "create", "--if-due")["id"] is None
+    spare.holdfast("backup", "verify", "--restore")
+    spare.holdfast("restore", "--into", world.dir / "restored")
+    assert (world.dir / "restored/shop").is_dir()
+    [listed] = checked(spare, "list")
+    assert (listed["id"], listed["state"], listed["in_use"]) == (first, "good", False)
+    status = cluster.json("status")
+    assert listed["rehearsed"] and status["backups"]["last_rehearsal"] == listed["rehearsed"]
+    assert not list(differences(status, list(promised("status"))))
+    assert [backup["id"] for backup in checked(spare, "list", "--from", s3.url)] == [first]
+    assert first in spare.holdfast("backup", "list", "--from", s3.url).out
+
+    second = db2.json("backup", "create")["id"]
+    db2.refused("on a node", "backup", "delete", first, "--yes")
+    Reader(cluster[2], {"20261229T140310Z-5f3a09c1": first}).follow(printed("backups.md", "## Retention"))
+    cluster.refused("--accept-data-loss", "backup", "delete", second, "--yes")
+    checked(cluster, "delete", second, "--accept-data-loss", "a test")
+    wait_for(lambda: cluster.json("backup", "list"), [], 60)
+    assert not s3.keys("/backups/") + s3.keys("/manifests/")
