@@ -13,6 +13,7 @@
 #include "tools/account/failover_account.h"
 #include "tools/archive/remote.h"
 #include "tools/backup/create.h"
+#include "tools/backup/host.h"
 #include "tools/client/clock.h"
 #include "tools/client/input.h"
 #include "tools/client/local_clusters.h"
@@ -205,6 +206,7 @@ int procedure_end(struct cli *cli, struct run *r); /* returns an enum outcome */
 /* Returns the options, completed by this host's backup configuration. Also applies its files to
  * options.archive.access, and its account to cli->node unless the user has named a node. */
 struct backup_host cli_use_backup_host(struct cli *cli);
+void cli_use_backup_host_to_restore(struct cli *cli); /* also completes options.restore */
 
 /* ---- cmd_gtid.c ---- */
 

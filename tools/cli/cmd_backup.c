@@ -3,8 +3,14 @@
 
 int cmd_backup_create(struct cli *cli)
 {
+    struct backup_host host = cli_use_backup_host(cli);
+    cli->options.run.user = host.db_user;
+    cli->options.run.password_file = host.db_password_file;
     struct run *r = procedure_begin(cli);
     cli->options.create.server = cli->options.gate.server;
+    cli->options.create.server.server_config = host.server_config;
+    cli->options.create.staging_dir = host.staging_dir;
+    cli->options.create.command = host.command;
     cli->options.create.access = cli->options.archive.access;
     backup_create(r, &cli->options.create);
     return procedure_end(cli, r);

@@ -7,7 +7,6 @@
 #include "protocol/policy/backups.h"
 #include "tools/archive/backup.h"
 #include "tools/archive/description.h"
-#include "tools/backup/host.h"
 #include "tools/run/consent.h"
 
 #include <stdlib.h>
@@ -40,6 +39,14 @@ struct backup_host cli_use_backup_host(struct cli *cli)
     }
     cli->options.archive.access = host.access;
     return host;
+}
+
+void cli_use_backup_host_to_restore(struct cli *cli)
+{
+    struct backup_host host = cli_use_backup_host(cli);
+    if (!cli->options.restore.scratch_dir) {
+        cli->options.restore.scratch_dir = host.staging_dir;
+    }
 }
 
 int cmd_backup_install(struct cli *cli)

@@ -247,6 +247,9 @@ int cmd_restore(struct cli *cli)
     struct run *r = procedure_begin(cli);
     struct restore_options *o = &cli->options.restore;
     o->address = cli->nwords ? cli->words[0] : NULL;
+    if (!o->address) {
+        cli_use_backup_host_to_restore(cli);
+    }
     o->from = cli->options.archive.access;
     o->cluster = cli->options.archive.cluster;
     if (!o->address == !o->into) {

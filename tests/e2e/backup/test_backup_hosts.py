@@ -2,6 +2,9 @@
 import json
 import re
 
+import pytest
+
+from gate.test_gate_systemd import NODE_UNITS, site  # noqa: F401 (a fixture)
 from harness import BOTH, Uploads, flavours, wait_for, wait_until
 from harness.backups import host_config, tools_path
 from harness.cli import Cli
@@ -77,3 +80,37 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     checked(cluster, "delete", second, "--accept-data-loss", "a test")
     wait_for(lambda: cluster.json("backup", "list"), [], 60)
     assert not s3.keys("/backups/") + s3.keys("/manifests/")
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_the_packaged_timer_backs_up_debians_mariadb(world, site):
+    machine = site.machine
+    machine.install("mariadb-backup")
+    for unit in NODE_UNITS:
+        machine.write(f"/etc/systemd/system/{unit}.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive\n")
+    machine.write("/etc/holdfast/key", "5e" * 32, 0o600)
+    machine.write("/etc/systemd/system/holdfast-backup.timer.d/soon.conf",
+                  "[Timer]\nOnActiveSec=1\nRandomizedDelaySec=0\nAccuracySec=1\n")
+    machine.run("sh", "-ec", "install -d -o holdfast /srv/archive; chown holdfast /etc/holdfast/key; systemctl daemon-reload")
+    machine.run("systemctl", "restart", *NODE_UNITS)
+    site.add_user("ops", "ALL ON *.*")
+    wait_until(lambda: site.holdfast("setting", "set", "backup_from_source=on"), 60)
+    wait_until(lambda: site.ops("protect", site.address, "--yes"), 60)
+    site.holdfast("archive", "set", "file:///srv/archive", "--key-file", "/etc/holdfast/key")
+    site.sql("CREATE DATABASE shop")
+
+    token = json.loads(site.holdfast("--format", "json", "token", "create", "--for", "backup").out)["token"]
+    machine.run("holdfast", "backup", "install", token, "--key-file", "/etc/holdfast/key")
+    assert machine.property("holdfast-backup.timer", "UnitFileState") == "enabled"
+    for name in ("account", "key"):
+        assert "Permission denied" in machine.run(
+            "runuser", "-u", "mysql", "cat", f"/etc/holdfast/backup.d/{name}", check=False).err
+    wait_until(lambda: " good " in machine.run("holdfast", "backup", "list", quiet=True).out, 120)
+    machine.run("holdfast", "restore", "--into", "/srv/restored")
+    assert machine.run("stat", "-c", "%U", "/srv/restored/shop").out == "mysql\n"
+
+    site.holdfast("backup", "delete", site.rows_of_node("SHOW BACKUPS")[0][0], "--accept-data-loss", "a test")
+    wait_for(lambda: site.rows_of_node("SHOW BACKUPS"), [], 60)
+    machine.run("dpkg", "--remove", "holdfast")
+    assert machine.property("holdfast-backup.timer", "ActiveState") == "inactive"
