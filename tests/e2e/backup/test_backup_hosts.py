@@ -1,6 +1,7 @@
 """holdfast backup install: a host's account, its credentials and its timer, as docs/backups.md describes them."""
 import json
 import re
+import secrets
 
 import pytest
 
@@ -33,7 +34,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     s3, cluster = world.s3(), world.cluster()
     source = world.protected_source(cluster)
     replica = world.replica(cluster[2])
-    key = ["--key-file", world.file("key", "5e" * 32)]
+    key = ["--key-file", world.file("key", secrets.token_hex(32))]
     uploads = Uploads(world, cluster, s3, key).set()
     policy = printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [').replace(
         "/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}").replace(":::backups", f":::{BUCKET}")
@@ -52,7 +53,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
                        "--staging-dir", world.dir)["account"] == f"backup_{server.port}"
     checked(spare, "install", *words, "--spare", "--staging-dir", world.dir)
     thief.refused("cannot take it over", "backup", "install", *words, "--server-config", host_config(replica))
-    db2.refused("key mismatch", "backup", "install", "--key-file", world.file("wrong", "00" * 32))
+    db2.refused("key mismatch", "backup", "install", "--key-file", world.file("wrong", secrets.token_hex(32)))
     assert not [path for path in db2.dir.rglob("*") if path.stat().st_mode & 0o077]
     limited.unlink()
 
@@ -89,7 +90,7 @@ def test_the_packaged_timer_backs_up_debians_mariadb(world, site):
     machine.install("mariadb-backup")
     for unit in NODE_UNITS:
         machine.write(f"/etc/systemd/system/{unit}.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive\n")
-    machine.write("/etc/holdfast/key", "5e" * 32, 0o600)
+    machine.write("/etc/holdfast/key", secrets.token_hex(32), 0o600)
     machine.write("/etc/systemd/system/holdfast-backup.timer.d/soon.conf",
                   "[Timer]\nOnActiveSec=1\nRandomizedDelaySec=0\nAccuracySec=1\n")
     machine.run("sh", "-ec", "install -d -o holdfast /srv/archive; chown holdfast /etc/holdfast/key; systemctl daemon-reload")
