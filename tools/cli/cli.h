@@ -122,6 +122,7 @@ struct command_options {
         struct local_options server;
         const char *unit;
         bool writable;
+        const char *backup_dir;
     } gate;
     unsigned long result_fd; /* see cmd_procedures.c */
 };

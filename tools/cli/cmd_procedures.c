@@ -6,6 +6,7 @@
  * message. So it never has to search the output for that. */
 #include "tools/cli/commands.h"
 
+#include "tools/gate/rebuild.h"
 #include "tools/verify/results.h"
 
 #include <stdio.h>
@@ -194,6 +195,8 @@ int cmd_replica_add(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.add.address = cli->words[0];
+    cli->options.add.local = cli->options.gate.server;
+    cli->options.add.host_dir = cli->dir;
     add_replica(r, &cli->options.add);
     return procedure_end(cli, r);
 }
@@ -291,9 +294,19 @@ int cmd_gate_run(struct cli *cli)
     struct run *r = procedure_begin(cli);
     struct local_server *s = procedure_find_server(cli, r);
     if (s && s->options.command) {
-        gate_wrap(r, s);
+        gate_wrap(r, s, cli->options.gate.backup_dir);
     } else if (s && local_server_enter(r, s, false)) {
         gate_pass(r, s);
+    }
+    return procedure_end(cli, r);
+}
+
+int cmd_gate_rebuild(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    struct local_server *s = procedure_find_server(cli, r);
+    if (s) {
+        rebuild_serve_request(r, s, cli->dir);
     }
     return procedure_end(cli, r);
 }

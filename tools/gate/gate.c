@@ -12,7 +12,8 @@
  * The cluster then opens the server in its role.
  *
  * Failure modes:
- * - The rewind is refused. The server does not start, because a start would commit its tail.
+ * - The rewind is refused. The server does not start, because a start would commit its tail. With
+ * auto_rebuild, it gets new data instead (rebuild.h).
  * - No majority answers. Only a crashed server whose binlog ends with its own transactions can need
  *   a rewind, so only that one waits. Any other starts read-only after a few seconds: the gate must
  *   never be why a healthy database stays down. The guard tells the cluster of that start later. */
@@ -20,8 +21,10 @@
 
 #include "protocol/base/mem.h"
 #include "tools/gate/ask.h"
+#include "tools/gate/rebuild.h"
 #include "tools/gate/rewind.h"
 #include "tools/gate/start.h"
+#include "tools/local/swap.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -48,7 +51,8 @@ struct gate {
     struct start_news news; /* of this start, and of earlier ones that the cluster has missed */
     bool own_is_known, own; /* see gate_ends_with_own */
     const char *role;       /* NULL: no majority has answered */
-    bool rewound;
+    bool rewound, may_rebuild;
+    char not_rebuilt[1024]; /* why */
     struct start start;
 };
 
@@ -108,13 +112,38 @@ static bool gate_try_rewind(struct gate *g)
     return decided;
 }
 
+static void gate_read_start(struct gate *g)
+{
+    g->crashed = local_binlog_has_crashed(g->s);
+    g->own_is_known = false;
+    g->news = local_news_read(g->s);
+    g->news.crashed = g->news.crashed || g->crashed;
+}
+
+/* Afterwards the decision is made anew, with the new data or the old. */
+static void gate_try_rebuild(struct gate *g, struct standing state)
+{
+    struct attempt attempt = run_attempt(g->r);
+    g->may_rebuild = false;
+    if (rebuild_server(g->r, g->s, g->asker, state)) {
+        gate_read_start(g);
+    } else if (!swap_is_interrupted(g->s)) {
+        snprintf(g->not_rebuilt, sizeof g->not_rebuilt, ". No automatic rebuild: %.*s",
+                 (int)strcspn(g->r->failure.text, "\n"), g->r->failure.text);
+        run_recover(g->r, attempt, "no automatic rebuild");
+    }
+    g->began = clock_seconds();
+}
+
 static void gate_report_refusal(struct gate *g, struct attempt attempt)
 {
     struct run *r = g->r;
     struct failure refusal = r->failure;
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     size_t n = strcspn(refusal.text, "\n");
-    LOCAL_STR(reason) = mem_printf("%.*s", (int)(n < REFUSAL_MAX ? n : REFUSAL_MAX), refusal.text);
+    LOCAL_STR(reason) =
+        mem_printf("%.*s%s", (int)(n < REFUSAL_MAX ? n : REFUSAL_MAX), refusal.text,
+                   g->not_rebuilt + (g->not_rebuilt[0] && n && refusal.text[n - 1] == '.'));
     sql_literal(&literal, "", reason);
     run_recover(r, attempt, NULL);
     bool told = false;
@@ -156,6 +185,12 @@ static bool gate_ask_cluster(struct gate *g)
                  g->start.waits ? "a source change is under way"
                                 : "the cluster stopped answering during the rewind");
         return false;
+    }
+    if (g->start.rewinds && g->may_rebuild && state.rebuild != REBUILD_OFF &&
+        (!run_ok(g->r) || rebuild_finds_unfinished_ddl(g->s))) {
+        run_recover(g->r, attempt, NULL);
+        gate_try_rebuild(g, state);
+        return !run_ok(g->r);
     }
     if (!run_ok(g->r)) {
         gate_report_refusal(g, attempt);
@@ -210,13 +245,12 @@ void gate_pass(struct run *r, struct local_server *s)
         [START_CONFIGURED] = "as its configuration says"};
     LOCAL_ASKER(asker, r, s->server_id);
     struct gate g = {.r = r, .s = s, .asker = &asker};
-    if (!gate_await_no_server(&g)) {
+    if (!gate_await_no_server(&g) || !swap_resume(r, s)) {
         return;
     }
     g.began = clock_seconds();
-    g.crashed = local_binlog_has_crashed(s);
-    g.news = local_news_read(s);
-    g.news.crashed = g.news.crashed || g.crashed;
+    g.may_rebuild = local_marker_read(s) == MARKER_NONE;
+    gate_read_start(&g);
     while (!gate_ask_cluster(&g) && !gate_decide_alone(&g)) {
         usleep(clock_seconds() < g.began + EAGER_S && !asker.denied ? EAGER_US : PATIENT_US);
     }

@@ -2,6 +2,7 @@
  * docs/gate.md describes them for operators.
  *
  *     gate.c       before the start: asks the cluster, rewinds, decides
+ *     rebuild.c    replaces the data of a server that cannot be rewound
  *     start.c      turns that decision into the server's options and its init file
  *     guard.c      while it runs: ends a replaced source, and closes a replica that takes a write
  *     leave.c      before an orderly stop
@@ -20,8 +21,8 @@
 /* Returns when the server may start, or fails. */
 void gate_pass(struct run *r, struct local_server *s);
 /* gate_pass; then runs the server's command until it ends, and ends this process in the same way.
- * Returns only after a failure. */
-void gate_wrap(struct run *r, struct local_server *s);
+ * Returns only after a failure. `host_dir`: see rebuild.h. */
+void gate_wrap(struct run *r, struct local_server *s, const char *host_dir);
 /* `until`: returns when this descriptor is readable; -1: never returns. */
 void gate_guard(struct run *r, const struct local_server *s, int until);
 void gate_leave(struct run *r, const struct local_server *s);

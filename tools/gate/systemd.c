@@ -3,8 +3,10 @@
 
 #include "build.h"
 #include "protocol/base/mem.h"
+#include "tools/backup/program.h"
 #include "tools/client/file.h"
 #include "tools/client/input.h"
+#include "tools/gate/rebuild.h"
 #include "tools/gate/start.h"
 #include "tools/local/systemctl.h"
 
@@ -100,6 +102,20 @@ static char *systemd_unit_of(pid_t pid)
         }
     }
     return NULL;
+}
+
+char *systemd_service_of(struct run *r, pid_t pid)
+{
+    LOCAL_STR(unit) = systemd_unit_of(pid);
+    char path[PATH_MAX];
+    if (!unit || !systemd_is_running() || !program_find("systemctl", path)) {
+        return NULL;
+    }
+    const char *argv[] = {path, "show", "--value", "--property=MainPID", "--", unit, NULL};
+    LOCAL_PROGRAM(p) =
+        program_start(r, &(struct program_options){argv, .owner = {geteuid(), getegid()}});
+    const char *line = program_wait(r, p) ? program_read_line(p) : NULL;
+    return line && strtol(line, NULL, 10) == pid ? mem_str(unit) : NULL;
 }
 
 static bool systemd_check_word(struct run *r, const char *word)
@@ -282,9 +298,42 @@ static void systemd_put_command(struct run *r, const struct installation *in, co
         run_fail(r, "cannot find the path of this program: %s", strerror(errno));
     }
     systemd_check_word(r, program);
-    buf_printf(text, "%s%s gate %s --defaults-file %s --data-dir %s%s%s\n", key, program, verb,
-               in->credentials, in->data_dir, in->server_config[0] ? " --server-config " : "",
-               in->server_config);
+    buf_printf(text, "%s%s gate %s", key, program, verb);
+    if (in->credentials[0]) {
+        buf_printf(text, " --defaults-file %s", in->credentials);
+    }
+    buf_printf(text, " --data-dir %s%s%s\n", in->data_dir,
+               in->server_config[0] ? " --server-config " : "", in->server_config);
+}
+
+/* Returns the path of a unit for the rebuild. */
+static char *systemd_rebuild_path(const struct installation *in, const char *type)
+{
+    LOCAL_STR(stem) = systemd_stem(in);
+    return mem_printf(SYSTEMD_DIR "/holdfast-rebuild-%s.%s", stem, type);
+}
+
+static void systemd_add_rebuild_units(struct run *r, struct installation in)
+{
+    LOCAL_STR(watcher) = systemd_rebuild_path(&in, "path");
+    LOCAL_STR(service) = systemd_rebuild_path(&in, "service");
+    LOCAL_BUF(text, TEXT_MAX);
+    buf_printf(
+        &text,
+        HEADING
+        "[Unit]\nDescription=Holdfast's requests to rebuild %s\nDefaultDependencies=no\nPartOf=%s\n\n"
+        "[Path]\nPathExists=%s/" REBUILD_REQUEST "\n",
+        in.unit, in.unit, in.data_dir);
+    systemd_write(r, watcher, &text);
+    buf_reset(&text);
+    buf_printf(
+        &text,
+        HEADING
+        "[Unit]\nDescription=Holdfast's rebuild of %s\nDocumentation=man:holdfast(1)\n\n[Service]\n",
+        in.unit);
+    in.credentials[0] = 0; /* root must not obey a file of the server's user */
+    systemd_put_command(r, &in, "ExecStart=", "rebuild", &text);
+    systemd_write(r, service, &text);
 }
 
 /* A node on this machine has to start before the gate asks, and to stop after `leave`. */
@@ -319,9 +368,13 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     systemd_put_command(r, in, "ExecStart=", "guard", &text);
     systemd_write(r, guard_path, &text);
 
+    LOCAL_STR(watcher) = systemd_rebuild_path(in, "path");
+    systemd_add_rebuild_units(r, *in);
+
     buf_reset(&text);
-    buf_printf(&text, HEADING "[Unit]\nWants=network-online.target %s\nAfter=network-online.target",
-               guard);
+    buf_printf(&text,
+               HEADING "[Unit]\nWants=network-online.target %s %s\nAfter=network-online.target",
+               guard, strrchr(watcher, '/') + 1);
     systemd_put_nodes(&text);
     buf_str(&text, "\n\n[Service]\n# A crashed source waits for a majority of the nodes.\n"
                    "TimeoutStartSec=infinity\n");
@@ -346,6 +399,13 @@ bool systemd_remove_units(struct run *r, const struct installation *in)
         run_recover(r, attempt, "cannot stop the guard");
     }
     systemd_remove(r, guard_path);
+    LOCAL_STR(watcher) = systemd_rebuild_path(in, "path");
+    LOCAL_STR(service) = systemd_rebuild_path(in, "service");
+    if (!access(watcher, F_OK) && !systemctl_run(r, "stop", strrchr(watcher, '/') + 1)) {
+        run_recover(r, attempt, NULL);
+    }
+    systemd_remove(r, watcher);
+    systemd_remove(r, service);
     if (systemd_remove(r, drop_in_path) && !r->options.dry_run) {
         (void)rmdir(drop_in_dir); /* fails if the user has drop-ins there */
     }

@@ -3,6 +3,7 @@
  *
  *     /etc/systemd/system/mariadb.service.d/holdfast-gate.conf   the drop-in: gate and leave
  *     /etc/systemd/system/holdfast-guard-mariadb.service         the guard
+ *     /etc/systemd/system/holdfast-rebuild-mariadb.path          and .service: see rebuild.h
  *     /etc/mysql/mariadb.conf.d/zz-holdfast-gate.cnf             the server's options (start.h)
  *     /etc/holdfast/gate-mariadb.cnf                             the gate's account on the nodes
  *     /var/lib/holdfast_gate-mariadb/nodes.pem                   the nodes (node_list.h)
@@ -30,6 +31,8 @@ struct installation {
 
 /* Returns the unit's name as a new string, with ".service" if `name` lacks that. */
 char *systemd_unit_name(const char *name);
+/* Returns the service whose main process this is, as a new string; NULL: there is none. */
+char *systemd_service_of(struct run *r, pid_t pid);
 /* Fills in all but the option file. `unit` NULL: the unit in which process `pid` runs. */
 bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const char *unit,
                   struct installation *in);

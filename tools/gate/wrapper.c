@@ -16,6 +16,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/parent.h"
+#include "tools/gate/rebuild.h"
 #include "tools/gate/start.h"
 
 #include <errno.h>
@@ -28,6 +29,7 @@
 enum {
     CANNOT_RUN = 127, /* exit status if the server's program is missing, as in a shell */
     BY_SIGNAL = 128,  /* a shell adds this to the number of a signal */
+    REQUEST_POLL_MS = 200,
     GUARD_PAUSE_S = 1 /* before a guard that has died is started again */
 };
 
@@ -37,6 +39,7 @@ static const int OTHER_SIGNALS[] = {SIGCHLD, SIGHUP, SIGUSR1, SIGUSR2};
 struct wrapper {
     struct run *r;
     struct local_server *s;
+    const char *host_dir;
     sigset_t handled, mask_before;
     struct local_process server;
     pid_t guard, leave; /* 0 or less: it does not run */
@@ -132,6 +135,21 @@ static void wrapper_reap(struct wrapper *w)
     }
 }
 
+/* Waits for the gate, and serves its request for a rebuild in another child. */
+static bool wrapper_await_gate(struct wrapper *w, pid_t gate, int *status)
+{
+    LOCAL_PROCESS(process) = local_process_open(gate);
+    pid_t ended, rebuild = 0;
+    while (!(ended = waitpid(gate, status, WNOHANG))) {
+        if (!local_process_has_ended(&process, REQUEST_POLL_MS) && !rebuild &&
+            rebuild_is_requested(w->s) && !(rebuild = fork())) {
+            rebuild_serve_request(w->r, w->s, w->host_dir);
+            _exit(w->r->failure.outcome);
+        }
+    }
+    return ended == gate;
+}
+
 /* If the gate refuses, it is the child that returns false, and so reports the failure. The wrapper
  * then ends with the child's status. */
 static bool wrapper_pass_gate(struct wrapper *w)
@@ -146,7 +164,7 @@ static bool wrapper_pass_gate(struct wrapper *w)
         if (run_ok(w->r)) {
             _exit(OUTCOME_OK);
         }
-    } else if (pid < 0 || waitpid(pid, &status, 0) != pid) {
+    } else if (pid < 0 || !wrapper_await_gate(w, pid, &status)) {
         run_fail(w->r, "cannot run the gate: %s", strerror(errno));
     } else if (status) {
         wrapper_end_like(w, status);
@@ -154,9 +172,9 @@ static bool wrapper_pass_gate(struct wrapper *w)
     return run_ok(w->r);
 }
 
-void gate_wrap(struct run *r, struct local_server *s)
+void gate_wrap(struct run *r, struct local_server *s, const char *host_dir)
 {
-    struct wrapper w = {.r = r, .s = s};
+    struct wrapper w = {.r = r, .s = s, .host_dir = host_dir};
     bool stopping = false;
     sigemptyset(&w.handled);
     for (size_t i = 0; i < sizeof STOP_SIGNALS / sizeof *STOP_SIGNALS; i++) {

@@ -255,12 +255,12 @@ static bool local_find_directory(struct run *r, struct local_server *s)
         return local_fail_directory(r, dir);
     }
     LOCAL_STR(innodb) = local_innodb_path(s);
-    if (access(innodb, F_OK) && !swap_is_interrupted(s)) {
+    if (access(innodb, F_OK) && !swap_finds(s, "ibdata1")) {
         return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
     }
     snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);
-    s->dialect = dialect_of_data_directory(local_has(s, "mysql.ibd"),
-                                           local_has(s, "aria_log_control"));
+    s->dialect = dialect_of_data_directory(swap_finds(s, "mysql.ibd"),
+                                           swap_finds(s, "aria_log_control"));
     return true;
 }
 
@@ -402,8 +402,13 @@ bool local_server_open(struct run *r, const struct local_server *s, struct serve
 bool local_server_is(struct run *r, const struct local_server *s, struct server *session)
 {
     char dir[PATH_MAX];
+    char host[HOST_NAME_MAX + 1] = "";
+    (void)gethostname(host, sizeof host - 1);
     return realpath(server_value(r, session, "SELECT @@datadir"), dir) && !strcmp(dir, s->dir) &&
-           (session->addr.is_path || session->server_id == s->server_id) && local_server_locker(s);
+           (session->addr.is_path ||
+            (session->server_id == s->server_id &&
+             !strcmp(host, server_value(r, session, "SELECT @@hostname")))) &&
+           local_server_locker(s);
 }
 
 bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session)

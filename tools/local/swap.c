@@ -167,6 +167,13 @@ static void swap_move_binlog(struct run *r, const struct local_server *s, const 
     swap_move_log_file(r, s, index, "", old);
 }
 
+bool swap_finds(const struct local_server *s, const char *name)
+{
+    LOCAL_STR(ready) = mem_printf(READY "/%s", name);
+    LOCAL_STR(moving) = mem_printf(MOVING "/%s", name);
+    return swap_has(s, name) || swap_has(s, ready) || swap_has(s, moving);
+}
+
 bool swap_is_interrupted(const struct local_server *s)
 {
     AS_OWNER(s->user);
@@ -195,7 +202,9 @@ bool swap_resume(struct run *r, const struct local_server *s)
         return run_fail(r, "cannot create %s: %s", aside, strerror(errno));
     }
     if (swap_has(s, READY)) {
-        local_news_keep(r, s, &(struct start_news){.rebuilt = true});
+        if (local_server_is_remembered(s)) {
+            local_news_keep(r, s, &(struct start_news){.rebuilt = true});
+        }
         swap_each(r, s, ".", swap_move_out);
         swap_move_binlog(r, s, strchr(old, '/') + 1);
         swap_rename(r, s, READY, MOVING);

@@ -22,6 +22,8 @@
 bool swap_check(struct run *r, const struct local_server *s);
 /* Makes SWAP_NEW the server's data. */
 bool swap_commit(struct run *r, const struct local_server *s);
+/* Is the file in the data directory, or on its way there? */
+bool swap_finds(const struct local_server *s, const char *name);
 bool swap_is_interrupted(const struct local_server *s);
 bool swap_resume(struct run *r, const struct local_server *s); /* does nothing otherwise */
 

@@ -3,7 +3,7 @@
  * Happy path:
  * - Check the recipient, choose the donor (donor.c), and ask before any data is destroyed.
  * - Make the recipient quiet: read-only, without replication, scheduled events and semi-sync.
- * - Copy the donor (copy_clone.c, copy_dump.c).
+ * - Copy the donor (tools/clone), or restart the recipient with a restored backup (from_backup.c).
  * - Remove what belongs only to the donor: its replication, its errant GTIDs, its running events.
  * - Go on as `replica rejoin` does, and compare all tables with the source's.
  *
@@ -12,7 +12,9 @@
  * goes on with the proof if the copy was complete. A copy that differs from the source is made
  * again. */
 #include "tools/provision/add.h"
+#include "tools/compare/compare.h"
 #include "tools/db/errant.h"
+#include "tools/provision/from_backup.h"
 #include "tools/replica/procedures.h"
 
 #include "protocol/base/mem.h"
@@ -26,6 +28,7 @@
 #include "tools/db/scheduled_events.h"
 #include "tools/db/semi_sync.h"
 #include "tools/inspect/inspect.h"
+#include "tools/restore/replacement.h"
 #include "tools/run/consent.h"
 
 #include <inttypes.h>
@@ -280,6 +283,10 @@ static void add_settle(struct run *r, struct server *s)
     server_ask(r, s, "SET SESSION sql_log_bin = OFF");
     events_disable_on_replica(r, s);
     add_remove_errant_gtids(r, s);
+    if (s->applied && server_look(r, s) && gtid_set_is_empty(s->has) &&
+        run_read_status_and_gtids(r)) {
+        copy_set_gtids(r, s, s->applied); /* a backup has no binlog state */
+    }
     replica_lift_account_limit(r, s);
     if (known_server_find(r, s->server_id).status.data == DATA_SUSPECT) {
         known_server_compared(r, s->server_id);
@@ -338,11 +345,9 @@ static void add_clean_recipient(struct run *r, struct server *s)
     run_cleanup_end(r, &cleanup);
 }
 
-static void add_copy(struct copy *c, const struct known_server *k, bool has_data)
+static bool add_prepare(struct run *r, struct server *s, const struct known_server *k,
+                        bool has_data)
 {
-    struct run *r = c->r;
-    struct server *s = c->recipient;
-    uint64_t started = server_start_time(r, s);
     run_say(r, "Prepare %s:", s->name);
     /* No failover chooses a server that is refused, and the leader does not rejoin it. */
     if (k->address[0]) {
@@ -354,7 +359,38 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
     add_stop_scheduler(r, s);
     clone_end_leftover(r, s);
     add_make_quiet(r, s, has_data);
-    if (!known_server_mark(r, s->server_id, UNFINISHED_COPY, UNFINISHED_PROOF)) {
+    return known_server_mark(r, s->server_id, UNFINISHED_COPY, UNFINISHED_PROOF);
+}
+
+/* The server keeps running, unchanged, until its new data is complete. */
+static void add_copy_backup(struct copy *c, const struct add_options *options,
+                            const struct local_server *local, const struct known_server *k,
+                            bool has_data)
+{
+    struct run *r = c->r;
+    struct server *s = c->recipient;
+    uint64_t started = server_start_time(r, s);
+    run_say(r, "Restore the newest backup for %s:", s->name);
+    if (!replacement_restore(r, local, options->host_dir)) {
+        run_explain(r, "%s was not changed. To copy a running server instead, name it with --from.",
+                    s->name);
+        return;
+    }
+    if (run_read_cluster(r) && server_look(r, s)) { /* the restore may have taken hours */
+        add_check_recipient(r, s, k);
+    }
+    if (add_prepare(r, s, k, has_data) && provision_swap(r, s, local) && !r->options.dry_run) {
+        clone_await_restart(c, started);
+        server_claim(r, s, false);
+    }
+}
+
+static void add_copy(struct copy *c, const struct known_server *k, bool has_data)
+{
+    struct run *r = c->r;
+    struct server *s = c->recipient;
+    uint64_t started = server_start_time(r, s);
+    if (!add_prepare(r, s, k, has_data)) {
         return;
     }
     run_say(r, "Copy %s to %s:", c->donor->name, s->name);
@@ -409,13 +445,23 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     }
 }
 
+static bool add_can_clone(struct run *r, const struct server *s)
+{
+    LOCAL_SERVER(source);
+    return s->dialect.has_clone && server_open(r, &source, run_status(r, STATUS_source)) &&
+           !compare_has_unsafe_tables(r, &source);
+}
+
 void add_replica(struct run *r, const struct add_options *options)
 {
     LOCAL_SERVER(s);
     LOCAL_SERVER(donor);
     struct copy c = {.r = r, .recipient = &s, .donor = &donor};
     struct known_server k;
+    struct local_server local;
+    bool uses_backup = false;
     char *named[] = {options->address, (char *)options->donor};
+    provision_resume_swap(r, options);
     server_prepare_login(r, (struct server_list){named, options->donor ? 2 : 1});
     run_read_cluster(r);
     server_open(r, &s, options->address);
@@ -431,17 +477,26 @@ void add_replica(struct run *r, const struct add_options *options)
     if (is_copied) {
         run_say(r, "An earlier run has copied the data to %s.", s.name);
     } else {
-        if (donor_choose(&c, options->donor)) {
+        uses_backup = !add_can_clone(r, &s) && provision_can_use_backup(r, options, &s, &local);
+        if (uses_backup) {
+            privileges_need(r, &s, (const char *[]){"SHUTDOWN", NULL});
+        } else if (donor_choose(&c, options->donor)) {
             (void)(c.clones ? clone_check(&c) : dump_check(&c));
         }
         bool has_data = add_confirm_loss(r, &s, options->replace, is_ours);
         run_hold_signals();
-        if (run_ok(r)) {
+        if (run_ok(r) && uses_backup) {
+            add_copy_backup(&c, options, &local, &k, has_data);
+        } else if (run_ok(r)) {
             add_copy(&c, &k, has_data);
         }
     }
-    json_str(&r->json, "donor", is_copied ? NULL : donor.name);
-    json_str(&r->json, "method", is_copied ? NULL : c.clones ? "clone" : "dump");
+    json_str(&r->json, "donor", is_copied || uses_backup ? NULL : donor.name);
+    json_str(&r->json, "method",
+             is_copied     ? NULL
+             : uses_backup ? "backup"
+             : c.clones    ? "clone"
+                           : "dump");
     if (!run_ok(r) || r->options.dry_run) {
         return;
     }

@@ -3,12 +3,15 @@
 #ifndef HOLDFAST_TOOLS_PROVISION_ADD_H
 #define HOLDFAST_TOOLS_PROVISION_ADD_H
 
-#include "tools/run/server.h"
+#include "tools/local/local_server.h"
 
 struct add_options {
     char *address;
     const char *donor; /* NULL: choose one */
     bool replace, no_checksum;
+    /* for a copy from a backup, on the machine of the server */
+    struct local_options local;
+    const char *host_dir;
 };
 
 void add_replica(struct run *r, const struct add_options *options);

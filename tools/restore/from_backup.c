@@ -44,26 +44,31 @@ static bool from_backup_await_archive(struct backup_restore *b)
     struct run *r = b->x.r;
     const struct restore_options *o = &b->options;
     struct gtid named;
-    if (!point_await_second(r, o->until) || !run_read_settings(r) || !run_read_status_and_gtids(r) ||
+    if (!point_await_second(r, o->until) || !run_read_settings(r) ||
+        !run_read_status_and_gtids(r) ||
         (o->until && strtoull(run_status(r, STATUS_archive_last), NULL, 10) > o->until)) {
         return run_ok(r);
     }
     LOCAL_GTIDS(needed) = gtid_set_copy(r->held);
     if (named_gtid(o)) {
-        if (gtid_parse(&named, gtid_set_flavour(needed), named_gtid(o), NULL) || !gtid_set_contains(needed, &named)) {
+        if (gtid_parse(&named, gtid_set_flavour(needed), named_gtid(o), NULL) ||
+            !gtid_set_contains(needed, &named)) {
             return true; /* point_find has the error */
         }
         gtid_set_clear(needed);
         (void)gtid_set_add(needed, &named);
     }
     bool is_protected = run_status_is_yes(r, STATUS_protected);
-    struct waiting w = run_begin_wait(r, UPLOAD_S + strtod(run_setting(r, "archive_interval"), NULL));
+    struct waiting w = run_begin_wait(r,
+                                      UPLOAD_S + strtod(run_setting(r, "archive_interval"), NULL));
     for (struct attempt attempt = run_attempt(r); !catalog_is_archived(r, needed);) {
         if (named_gtid(o) && run_recover(r, attempt, NULL)) {
             return true; /* only a gap between the backup and the point matters */
         }
         if (!run_wait(r, &w, "the archive does not have the binlog up to the point yet")) {
-            run_explain(r, "See holdfast archive show. With --from URL, the command uses what the archive has.");
+            run_explain(
+                r,
+                "See holdfast archive show. With --from URL, the command uses what the archive has.");
             return false;
         }
     }
@@ -79,7 +84,8 @@ static void from_backup_forget(struct backup_restore *b)
     from_archive_close(x);
     gtid_set_free(x->backup);
     gtid_set_free(x->point.gtids);
-    *x = (struct restore){.r = x->r, .options = &b->options, .server = &b->planned, .is_current = b->is_current};
+    *x = (struct restore){
+        .r = x->r, .options = &b->options, .server = &b->planned, .is_current = b->is_current};
     x->r->node = b->cluster;
 }
 
@@ -105,7 +111,9 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
         return run_fail(r, "backup %s is newer than the point", m->id);
     }
     from_backup_forget(b);
-    b->planned = (struct server){.name = "The backup", .addr.host = "127.0.0.1", .is_private = true,
+    b->planned = (struct server){.name = "The backup",
+                                 .addr.host = "127.0.0.1",
+                                 .is_private = true,
                                  .dialect = dialect_of_greeting(m->server_version)};
     b->temporary = (struct node){.timeout = b->cluster->timeout};
     r->node = &b->temporary;
@@ -113,7 +121,10 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
     x->backup = gtid_set_copy(m->gtids);
     x->usual_era = b->options.backup ? m->era : b->has_cluster ? UINT64_MAX : 0;
     if (from_archive_open(x) && !from_archive_has_era(x, m->era)) {
-        return run_fail(r, "backup %s belongs to another history: the source was reset. Its history is --era %" PRIu64, m->id, m->era);
+        return run_fail(
+            r,
+            "backup %s belongs to another history: the source was reset. Its history is --era %" PRIu64,
+            m->id, m->era);
     }
     if (!(run_ok(r) && from_archive_serve(x) && point_find(x)) && !x->needs_other_backup) {
         b->hopeless = r->failure;
@@ -149,9 +160,15 @@ static bool from_backup_run(struct backup_restore *b, const char *dir, struct ow
     struct restore *x = &b->x;
     struct run *r = x->r;
     const struct restore_options *o = &b->options;
-    struct unpack_options unpack = {.access = &o->from, .cluster = o->cluster, .has_cluster = b->has_cluster,
-        .server = {owner, o->server_program, o->server_config}, .id = o->backup, .before = o->until,
-        .accept = from_backup_accept, .are_empty = point_are_all_empty, .arg = b};
+    struct unpack_options unpack = {.access = &o->from,
+                                    .cluster = o->cluster,
+                                    .has_cluster = b->has_cluster,
+                                    .server = {owner, o->server_program, o->server_config},
+                                    .id = o->backup,
+                                    .before = o->until,
+                                    .accept = from_backup_accept,
+                                    .are_empty = point_are_all_empty,
+                                    .arg = b};
     if (b->has_cluster && !o->is_rehearsal && !o->era && !from_backup_await_archive(b)) {
         return false;
     }
@@ -169,7 +186,9 @@ static bool from_backup_run(struct backup_restore *b, const char *dir, struct ow
         }
         if (!restore_prove(x, logged) && (x->server->apply_failed || !x->server->conn)) {
             program_explain(r, b->unpacked.private.process);
-            run_explain(r, "--backup ID selects another backup, and --server-config FILE gives the server options.");
+            run_explain(
+                r,
+                "--backup ID selects another backup, and --server-config FILE gives the server options.");
         }
     }
     from_archive_close(x);
@@ -189,11 +208,13 @@ static void from_backup_end(struct backup_restore *b)
 static void from_backup_name_settings(struct run *r, const struct backup_manifest *m)
 {
     static const char *const defaults[] = {"lower_case_table_names=0", "innodb_page_size=16384",
-        "innodb_data_file_path=ibdata1:12M:autoextend", "aria_block_size=8192"};
+                                           "innodb_data_file_path=ibdata1:12M:autoextend",
+                                           "aria_block_size=8192"};
     LOCAL_STR(all) = mem_str(m->settings);
     for (char *rest = all, *line; (line = strsep(&rest, "\n"));) {
         for (size_t i = 0; i < sizeof defaults / sizeof *defaults; i++) {
-            if (!strncmp(line, defaults[i], strcspn(defaults[i], "=") + 1) && strcmp(line, defaults[i]) != 0) {
+            if (!strncmp(line, defaults[i], strcspn(defaults[i], "=") + 1) &&
+                strcmp(line, defaults[i]) != 0) {
                 run_say(r, "The server's configuration must contain: %s", line);
             }
         }
@@ -207,12 +228,19 @@ void restore_into(struct run *r, const struct restore_options *o)
     double began = clock_seconds();
     json_str(&r->json, "directory", o->into);
     if (run_ok(r) && target_open(r, &t, o->into, o->server_user) &&
-        from_backup_run(b, r->options.dry_run ? t.path : t.scratch.path, t.owner) && !r->options.dry_run) {
+        from_backup_run(b, r->options.dry_run ? t.path : t.scratch.path, t.owner) &&
+        !r->options.dry_run) {
         snprintf(b->x.server->name, sizeof b->x.server->name, "the restored server");
-        restore_warn_of_leftovers(&b->x);
-        if (private_server_stop(r, &b->unpacked.private) && target_complete(r, &t)) {
+        if (!o->is_replacement) {
+            restore_warn_of_leftovers(&b->x);
+        }
+        if (private_server_stop(r, &b->unpacked.private) && target_complete(r, &t) &&
+            !o->is_replacement) {
             from_backup_name_settings(r, &b->unpacked.manifest);
-            run_done(r, "%s was restored to the point in %.1f s. Start a server on it, with a new server_id and without old binlog files.", o->into, clock_seconds() - began);
+            run_done(
+                r,
+                "%s was restored to the point in %.1f s. Start a server on it, with a new server_id and without old binlog files.",
+                o->into, clock_seconds() - began);
         }
     }
     from_backup_end(b);
@@ -226,8 +254,9 @@ bool restore_scratch(struct run *r, const struct restore_options *o,
     struct backup_restore *b = from_backup_begin(r, o);
     struct owner owner;
     LOCAL_SCRATCH(scratch);
-    if (program_choose_owner(r, o->server_user, parent, &owner) && scratch_make(r, &scratch, parent, owner) &&
-        from_backup_run(b, scratch.path, owner) && !r->options.dry_run) {
+    if (program_choose_owner(r, o->server_user, parent, &owner) &&
+        scratch_make(r, &scratch, parent, owner) && from_backup_run(b, scratch.path, owner) &&
+        !r->options.dry_run) {
         visit(r, b->x.server, arg);
     }
     from_backup_end(b);

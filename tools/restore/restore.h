@@ -22,7 +22,8 @@ struct restore_options {
     const char *scratch_dir; /* where restore_scratch works; default: TMPDIR or /var/tmp */
     const char *backup;      /* its id */
     const char *server_user, *server_program, *server_config;
-bool is_rehearsal; /* `backup verify --restore` */
+    bool is_replacement; /* the caller starts the server: see replacement.h */
+    bool is_rehearsal;   /* `backup verify --restore` */
 };
 
 void restore_server(struct run *r, const struct restore_options *options);

@@ -46,6 +46,7 @@ class Server(SqlEndpoint):
         self.wrapper = []  # a command that starts the server, such as env
         self.process = None
         self.gate_file = None  # the nodes and the gate's account; see use_gate
+        self.gate_options = []
         self.dies_with_gate = True  # so that no server is left if pytest is killed
         self.restarts_itself = False
         self.unrouted = set()  # the reasons why the clients of a Load avoid it
@@ -65,7 +66,7 @@ class Server(SqlEndpoint):
                 (self.dir / name).unlink(missing_ok=True)
             before = self.place.enter
             if self.gate_file:
-                before = [*self.gate_command("run"), "--", *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate]
+                before = [*self.gate_command("run", *self.gate_options), "--", *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate]
             self.process = self.world.start(*before, *self.wrapper, *self.command, *self.options, *options,
                                             log=self.log)
         if wait:

@@ -1,5 +1,6 @@
 /* test_backups.c: the schedule and the retention of base backups. */
 #include "protocol/policy/backups.h"
+#include "protocol/policy/decisions.h"
 #include "tests/unit/unit.h"
 
 enum { DAY = 86400, NOW = 1000 * DAY, MAX = 16 };
@@ -178,7 +179,26 @@ static void only_a_sound_replica_or_an_allowed_source_is_copied(void)
     UNIT_TRUE(decide_backup_donor((struct server_status){.match = MATCH_WAIVED}, true));
 }
 
-UNIT_MAIN("backups", UNIT_TEST(the_whole_window_stays_recoverable),
+static void a_rebuild_needs_every_condition(void)
+{
+    for (unsigned faults = 0; faults < 64; faults++) {
+        for (int state = 0; state < SERVER_STATES; state++) {
+            struct rebuild_facts f = {.mode = faults & 1 ? MODE_PROTECTED : MODE_MANAGED,
+                                      .is_enabled = !(faults & 2),
+                                      .state = (enum server_state)state,
+                                      .has_loss_alarm = faults & 4,
+                                      .has_errant_writes = faults & 8,
+                                      .has_difference = faults & 16,
+                                      .source_is_healthy = !(faults & 32)};
+            bool is_at_gate = state == STATE_REJOINING || state == STATE_BLOCKED;
+            UNIT_INT(decide_rebuild(&f) == REBUILD_ALLOWED, is_at_gate && !faults);
+            UNIT_INT(decide_rebuild(&f) == REBUILD_AWAITS_SOURCE, is_at_gate && faults == 32);
+        }
+    }
+}
+
+UNIT_MAIN("backups", UNIT_TEST(a_rebuild_needs_every_condition),
+          UNIT_TEST(the_whole_window_stays_recoverable),
           UNIT_TEST(only_a_confirmed_and_usable_backup_displaces_others),
           UNIT_TEST(a_rehearsed_backup_and_one_in_use_stay),
           UNIT_TEST(one_wrong_clock_neither_deletes_nor_stops_backups),

@@ -1,0 +1,160 @@
+/* rebuild.c: the automatic rebuild of an old source from the newest backup.
+ *
+ * Happy path: the cluster allows it (decide_rebuild), and the server's binlog proves that no client
+ * has seen a commit that only this server has. The backup is restored beside the old data, and both
+ * change places. The server then rejoins like a rewound one, but is suspect until it is verified.
+ *
+ * Failure mode: the old data is untouched, and the server remains blocked. */
+#include "tools/gate/rebuild.h"
+
+#include "protocol/base/mem.h"
+#include "tools/backup/host.h"
+#include "tools/client/input.h"
+#include "tools/gate/rewind.h"
+#include "tools/restore/replacement.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+
+#define RESTORED "restored"
+
+enum {
+    SOURCE_S = 600,
+    /* for the new source to be healthy */ TAKEN_S = 30 /* for a request to be taken */
+};
+
+/* The log consists of blocks. Each statement under way has one that begins with EXECUTE. */
+bool rebuild_finds_unfinished_ddl(const struct local_server *s)
+{
+    enum { BLOCK = 4096, EXECUTE = 1 };
+    LOCAL_STR(path) = server_config_path(s->dir, "ddl_recovery.log", "");
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    uint8_t type = 0;
+    for (off_t at = BLOCK; fd >= 0 && type != EXECUTE && pread(fd, &type, 1, at) == 1;
+         at += BLOCK) {
+    }
+    return fd >= 0 && !close(fd) && type == EXECUTE;
+}
+
+/* ---- the gate ---- */
+
+static bool rebuild_await_permission(struct run *r, struct asker *asker)
+{
+    static const char *const reasons[REBUILD_VERDICTS] = {
+        [REBUILD_OFF] = "the cluster no longer allows it",
+        [REBUILD_AFTER_LOSS] = "an alarm reports that commits may have been lost",
+        [REBUILD_HAS_ERRANT] = "the server has errant transactions",
+        [REBUILD_HAS_DIFFERENCE] = "a difference between servers is unresolved"};
+    struct waiting w = run_begin_wait(r, SOURCE_S);
+    struct standing state;
+    while (!ask_state(asker, &state) || state.rebuild == REBUILD_AWAITS_SOURCE) {
+        if (!run_wait(r, &w, "the new source is not protected")) {
+            return false;
+        }
+    }
+    return state.rebuild == REBUILD_ALLOWED ? run_ok(r) : run_fail(r, "%s", reasons[state.rebuild]);
+}
+
+/* Waits for the lock, and returns the result of the attempt after this change; NULL: there was
+ * none. */
+static char *rebuild_read_record(const struct local_server *s, uint64_t change)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, REBUILD_RECORD, "");
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    char *result;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return NULL;
+    }
+    (void)flock(fd, LOCK_SH);
+    (void)input_read_all(fd, &text);
+    close(fd);
+    return strtoull(buf_cstr(&text), &result, 10) == change && *result ? mem_str(result + 1) : NULL;
+}
+
+static bool rebuild_request(struct run *r, const struct local_server *s, uint64_t change)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, REBUILD_REQUEST, "");
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    buf_printf(&text, "%" PRIu64 "\n", change);
+    local_server_write(r, s, REBUILD_REQUEST, &text);
+    for (double end = clock_seconds() + TAKEN_S;
+         rebuild_is_requested(s) && clock_seconds() < end;) {
+        clock_nap();
+    }
+    return unlink(path)
+               ? run_ok(r)
+               : run_fail(r, "no service has taken the request; repeat holdfast gate install");
+}
+
+bool rebuild_server(struct run *r, const struct local_server *s, struct asker *asker,
+                    struct standing state)
+{
+    if (!rebuild_await_permission(r, asker) || !swap_check(r, s)) {
+        return false;
+    }
+    rewind_server(r, &(struct rewind_options){.data_dir = s->dir,
+                                              .gate_config = &s->config,
+                                              .only_proves_unacknowledged = true});
+    if (!run_ok(r)) {
+        return false;
+    }
+    run_say(r, "Rebuild the server from the newest backup.");
+    (void)ask_alter(
+        asker,
+        "REFUSED TO START 'its gate is rebuilding it from the newest backup; no action is needed yet'");
+    LOCAL_STR(result) = rebuild_read_record(s, state.replaced_by);
+    if (!result && rebuild_request(r, s, state.replaced_by)) {
+        result = rebuild_read_record(s, state.replaced_by);
+    }
+    if (!result || strcmp(result, RESTORED) != 0) {
+        return run_fail(
+            r, "the attempt has failed: %s\nTo allow another attempt, delete %s/" REBUILD_RECORD,
+            result && result[0] ? result : "it was interrupted", s->dir);
+    }
+    /* The restore may have taken hours. */
+    return rebuild_await_permission(r, asker) && swap_commit(r, s);
+}
+
+/* ---- the privileged process ---- */
+
+bool rebuild_is_requested(const struct local_server *s)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, REBUILD_REQUEST, "");
+    return !access(path, F_OK);
+}
+
+static int rebuild_take_request(const struct local_server *s)
+{
+    LOCAL_STR(request) = server_config_path(s->dir, REBUILD_REQUEST, "");
+    LOCAL_STR(record) = server_config_path(s->dir, REBUILD_RECORD, "");
+    AS_OWNER(s->user);
+    int fd = open(request, O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0 && (flock(fd, LOCK_EX | LOCK_NB) || rename(request, record))) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+void rebuild_serve_request(struct run *r, const struct local_server *s, const char *host_dir)
+{
+    int record = rebuild_take_request(s);
+    if (record < 0) {
+        run_fail(r, "the gate of %s has not requested a rebuild: %s", s->dir, strerror(errno));
+        return;
+    }
+    if (!backup_host_use_account(host_dir, r->node)) {
+        run_fail(r, "this host has no backup configuration; see holdfast backup install");
+    }
+    replacement_restore(r, s, host_dir);
+    AS_OWNER(s->user);
+    (void)dprintf(record, "%s", run_ok(r) ? RESTORED : r->failure.text);
+    (void)fsync(record);
+    close(record);
+}
