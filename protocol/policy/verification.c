@@ -63,6 +63,15 @@ enum server_match differing_match(const struct differing_object *o)
     return o->is_waived ? MATCH_WAIVED : MATCH_DIFFERS;
 }
 
+bool verification_is_harmless(const struct verification *v)
+{
+    bool is_harmless = true;
+    for (size_t i = 0; i < v->objects.n; i++) {
+        is_harmless &= v->objects.all[i].known.is_harmless;
+    }
+    return is_harmless;
+}
+
 enum server_match verification_match(const struct verification *v)
 {
     enum server_match worst = v->objects.n    ? MATCH_SOURCE_ODD

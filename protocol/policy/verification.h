@@ -88,6 +88,8 @@ void verification_put_hex(const struct verification *v, struct buf *out);
 bool verification_read_hex(const char *text, struct verification *v);
 
 enum server_match verification_match(const struct verification *v);
+/* Does the server differ at most by such things as an account that only it has? */
+bool verification_is_harmless(const struct verification *v);
 enum server_match differing_match(const struct differing_object *o);
 /* When did the last pass begin that found the replica fit? 0: never, or it differs now. */
 uint64_t verification_time(const struct verification *v);

@@ -206,7 +206,7 @@ static bool catalog_is_confirmed(struct run *r, const char *id)
 bool catalog_finish(struct run *r, const struct backup_manifest *m)
 {
     LOCAL_STR(options) = mem_printf("SERVER %" PRIu32, m->server_id);
-    struct waiting w = run_begin_wait(r, CONFIRM_S);
+    struct waiting w = {.began = clock_seconds(), .timeout = CONFIRM_S};
     lease.id[0] = '\0';
     catalog_alter(r, m->id, "FINISH", "", options);
     while (run_ok(r) && !catalog_is_confirmed(r, m->id)) {

@@ -26,6 +26,8 @@ static const struct host_item {
     {"server-config", ITEM_PATH, offsetof(struct backup_host, server_config)},
     {"staging-dir", ITEM_PATH, offsetof(struct backup_host, staging_dir)},
     {"command", ITEM_TEXT, offsetof(struct backup_host, command)},
+    {"assume", ITEM_TEXT, offsetof(struct backup_host, assumed)},
+    {"wait", ITEM_TEXT, offsetof(struct backup_host, wait)},
 };
 enum { N_ITEMS = sizeof ITEMS / sizeof *ITEMS };
 

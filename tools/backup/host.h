@@ -15,6 +15,7 @@
 struct backup_host {
     struct archive_access access; /* only the files */
     const char *db_user, *db_password_file, *server_config, *staging_dir, *command;
+    const char *assumed, *wait; /* for backup create; `wait` is in seconds */
 };
 
 /* `dir` is always the value of --dir, or NULL. The strings that these functions store are static.

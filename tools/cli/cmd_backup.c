@@ -1,11 +1,18 @@
 /* cmd_backup.c: the commands for base backups. */
 #include "tools/cli/cli.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+
 int cmd_backup_create(struct cli *cli)
 {
     struct backup_host host = cli_use_backup_host(cli);
     cli->options.run.user = host.db_user;
     cli->options.run.password_file = host.db_password_file;
+    cli->options.run.wait = host.wait ? (unsigned)strtoul(host.wait, NULL, 10) : 0;
+    if (host.assumed && !cli->options.run.assumed[0]) {
+        snprintf(cli->options.run.assumed, sizeof cli->options.run.assumed, "%s", host.assumed);
+    }
     struct run *r = procedure_begin(cli);
     cli->options.create.server = cli->options.gate.server;
     cli->options.create.server.server_config = host.server_config;

@@ -9,6 +9,7 @@
 #include "tools/archive/description.h"
 #include "tools/run/consent.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #define NO_BACKUPS \
@@ -18,12 +19,16 @@
 static struct backup_host given_backup_options(const struct cli *cli)
 {
     const struct command_options *o = &cli->options;
+    static char wait[16];
+    snprintf(wait, sizeof wait, "%u", o->run.wait);
     return (struct backup_host){.access = o->archive.access,
                                 .db_user = o->run.user,
                                 .db_password_file = o->run.password_file,
                                 .server_config = o->gate.server.server_config,
                                 .staging_dir = o->create.staging_dir,
-                                .command = o->create.command};
+                                .command = o->create.command,
+                                .assumed = o->run.assumed[0] ? o->run.assumed : NULL,
+                                .wait = o->run.wait ? wait : NULL};
 }
 
 struct backup_host cli_use_backup_host(struct cli *cli)

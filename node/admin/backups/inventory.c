@@ -5,6 +5,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "raft/state/settings.h"
+#include "raft/state/verifications.h"
 
 #include <stdlib.h>
 
@@ -128,6 +129,10 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id)
     struct record_server server = servers_get(state, server_id);
     struct server_status status = servers_status(state, server_id);
     struct failed_check failed;
+    if (status.match == MATCH_WAIVED &&
+        verification_is_harmless(verifications_get(state, server_id))) {
+        status.match = MATCH_UNVERIFIED;
+    }
     const char *why = decide_backup_donor(
         status, !strcmp(setting_text(state, SETTING_ID_backup_from_source), "on"));
     if (why || status.state == STATE_SOURCE) {

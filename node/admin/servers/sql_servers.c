@@ -121,11 +121,7 @@ static void put_server(struct table *table, const struct control *control,
     LOCAL_BUF(objects, 1024);
     verification_put_objects(v, SERVER_MATCHES, &objects);
     sql_put_verification(table, control, s->server_id);
-    bool is_harmless = true;
-    for (size_t i = 0; i < v->objects.n; i++) {
-        is_harmless &= v->objects.all[i].known.is_harmless;
-    }
-    TABLE_4(table, buf_cstr(&objects), yes_no(is_harmless),
+    TABLE_4(table, buf_cstr(&objects), yes_no(verification_is_harmless(v)),
             yes_no(verification_has_conclusive_pass(v)),
             REBUILD_VERDICT_NAMES[judge_rebuild(control, s)]);
 }

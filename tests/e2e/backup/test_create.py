@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, Uploads, flavours, limit, need, now, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, Uploads, flavours, limit, need, now, printed, wait_for, wait_until
 from harness.backups import backup_words, create_backup
 from harness.server import Server
 
@@ -133,6 +133,30 @@ def test_only_a_healthy_replica_is_copied(world):
     backup.resume()
     assert backup.wait(120) == 1 and "errant" in backup.output
     shop.check_nothing_left()
+
+
+@flavours(full=[MARIADB])
+def test_a_differing_replica_is_refused_but_a_local_account_is_no_obstacle(world, topology):
+    cluster, replica = topology.cluster, topology.third
+    verify = ["verify", replica.address, "--db-user", "ops"]
+    Uploads(world, cluster).set()
+    [grants] = [line for prompt, line in printed("backups.md", "## Making a backup") if prompt == "mariadb>"]
+    replica.locally(f"CREATE USER backup@localhost IDENTIFIED BY '{PASSWORD}'; {grants}")
+    cluster.holdfast(*verify, check=False)
+    create_backup(world, cluster, replica, "--db-user", "backup")
+    replica.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'drift')")
+    cluster.refused("differ", *verify)
+    cluster.refused("differ", *backup_words(replica))
+
+
+@flavours(full=[MYSQL], soak=["mysql-8.0"])
+def test_clone_works_with_the_documented_privileges(world, topology):
+    Uploads(world, topology.cluster).set()
+    grants = [line for prompt, line in printed("backups.md", "## Making a backup") if prompt == "mysql>"]
+    topology.source.sql(f"CREATE USER backup@localhost IDENTIFIED BY '{PASSWORD}'; {''.join(grants)}")
+    topology.third.catch_up(topology.source)
+    create_backup(world, topology.cluster, topology.third, "--db-user", "backup")
+    assert topology.third.value("SELECT @@super_read_only")
 
 
 @flavours(full=[MARIADB])
