@@ -36,9 +36,9 @@ def crash_before_the_ack(topology):
     topology.world.background(old.sql, "CREATE TABLE hf_load.unacknowledged (id INT PRIMARY KEY)" + " ENGINE=MyISAM" * (not old.is_mariadb))
     wait_until(lambda: b"unacknowledged" in old.binlogs()[-1].read_bytes())
     topology.switch_off(old)
-    topology.cables[old].mend()
     topology.load()
     topology.wait_failover()
+    topology.cables[old].mend()
     return old
 
 
