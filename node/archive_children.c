@@ -19,9 +19,9 @@
 #include <sys/resource.h>
 
 enum {
-    RESTART_S = 2,     /* least time between two starts of a program */
-    NICENESS = 10,     /* the node and the database server get the processor first */
-    VARIABLES_MAX = 32 /* of a child's environment */
+    RESTART_S = 2,      /* least time between two starts of a program */
+    NICENESS = 10,      /* the node and the database server get the processor first */
+    VARIABLES_MAX = 256 /* of a child's environment */
 };
 
 extern char **environ;

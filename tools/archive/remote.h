@@ -15,14 +15,15 @@ struct archive_access {
     /* s3://BUCKET/PREFIX[?endpoint=URL&region=NAME&profile=NAME&timeout=SECONDS], or
      * file:///DIRECTORY */
     const char *url;
-    const char *credentials_file; /* without it, the credentials come from the environment */
+    const char *credentials_file; /* s3_credentials.h lists the other sources */
     const char *ca_file;          /* certificates to trust instead of those of the system */
     const char *key_file;         /* for archive.h: the objects are encrypted */
 };
 
 struct remote;
 
-/* Reads the files, and sends nothing. E_INVALID: the URL or a file is invalid. */
+/* Reads the files and finds the credentials, but sends nothing to the storage. E_INVALID: the URL
+ * or a file is invalid. */
 int remote_open(const struct archive_access *access, struct remote **out, struct errmsg *em);
 void remote_close(struct remote *remote);            /* NULL is allowed */
 const char *remote_url(const struct remote *remote); /* for messages: without its parameters */

@@ -12,7 +12,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
-#include "tools/archive/s3_sign.h"
+#include "tools/archive/s3_credentials.h"
 #include "tools/archive/s3_url.h"
 #include "tools/archive/s3_xml.h"
 #include "tools/client/clock.h"
@@ -322,8 +322,10 @@ static int s3_service_failed(struct s3_request *q, struct errmsg *em)
 static int s3_send(struct s3_request *q, struct errmsg *em)
 {
     struct s3 *s3 = q->remote->s3;
-    if (s3->credentials_file) { /* temporary credentials are replaced while we run */
-        s3_credentials_load(s3->credentials_file, s3->url.profile, &s3->credentials, NULL);
+    /* A file is invalid for a moment while it is rewritten; its previous keys are used then. */
+    if (s3_credentials_load(s3->credentials_file, s3->url.profile, &s3->credentials, em) == E_IO) {
+        q->answer = (struct s3_answer){.may_pass = true};
+        return E_IO;
     }
     LOCAL_BUF(host, REQUEST_MAX);
     LOCAL_BUF(path, REQUEST_MAX);

@@ -1,108 +1,12 @@
-/* s3_sign.c: loads S3 credentials, and signs requests with AWS Signature Version 4.
- *
- * No message contains anything of a credentials file. */
+/* s3_sign.c: signs requests with AWS Signature Version 4. */
 #include "tools/archive/s3_sign.h"
 
-#include "protocol/base/cursor.h"
 #include "tools/archive/digest.h"
-#include "tools/client/input.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
-enum { CREDENTIALS_FILE_MAX = 1 << 20, SIGNED_TEXT_MAX = 1 << 16 }; /* bytes */
-
-/* ---- credentials ---- */
-
-static char *credentials_trim(char *text)
-{
-    size_t n = strlen(text);
-    while (n && isspace((unsigned char)text[n - 1])) {
-        text[--n] = 0;
-    }
-    return text + strspn(text, " \t");
-}
-
-/* The value goes into a header, so it must not contain a line break. */
-static bool credentials_copy(char *to, size_t size, const char *value)
-{
-    size_t n = value ? strlen(value) : 0;
-    struct cur c = cur_of(value ? value : "", n);
-    for (size_t i = 0; i < n; i++) {
-        if (!isgraph((unsigned char)value[i])) {
-            cur_fail(&c);
-        }
-    }
-    cur_text(&c, n, to, size);
-    return cur_ok(&c);
-}
-
-static const char *const CREDENTIAL_NAMES[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
-                                               "AWS_SESSION_TOKEN"};
-enum { CREDENTIAL_PARTS = 3 };
-
-static void credentials_find(char *text, const char *profile, const char *values[CREDENTIAL_PARTS])
-{
-    bool is_wanted = strcmp(profile, "default") == 0; /* for lines before the first section */
-    for (char *line; (line = strsep(&text, "\n"));) {
-        line = credentials_trim(line);
-        if (line[0] == '[') {
-            line[strcspn(line, "]")] = 0;
-            is_wanted = strcmp(credentials_trim(line + 1), profile) == 0;
-            continue;
-        }
-        const char *name = credentials_trim(strsep(&line, "="));
-        for (size_t i = 0; is_wanted && line && i < CREDENTIAL_PARTS; i++) {
-            if (strcasecmp(name, CREDENTIAL_NAMES[i]) == 0) {
-                values[i] = credentials_trim(line);
-            }
-        }
-    }
-}
-
-int s3_credentials_load(const char *path, const char *profile, struct s3_credentials *out,
-                        struct errmsg *em)
-{
-    const char *values[CREDENTIAL_PARTS] = {0};
-    LOCAL_SECRET(text, CREDENTIALS_FILE_MAX);
-    if (path) {
-        int rv = input_read_path(path, &text);
-        if (rv) {
-            return err_set(em, E_INVALID, "cannot read the credentials file %s: %s", path,
-                           rv == E_IO ? strerror(errno) : err_text(rv));
-        }
-        buf_u8(&text, 0);
-        credentials_find(text.err ? NULL : (char *)text.data, profile, values);
-    }
-    for (size_t i = 0; !path && i < CREDENTIAL_PARTS; i++) {
-        values[i] = getenv(CREDENTIAL_NAMES[i]);
-    }
-    if (!values[0] || !values[0][0] || !values[1] || !values[1][0]) {
-        return path ? err_set(em, E_INVALID,
-                              "the credentials file %s lacks aws_access_key_id or "
-                              "aws_secret_access_key in the section [%s]",
-                              path, profile)
-                    : err_set(em, E_INVALID,
-                              "credentials for S3 are missing; give --credentials-file, or set "
-                              "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
-    }
-    struct s3_credentials found;
-    bool ok = credentials_copy(found.id, sizeof found.id, values[0]) &&
-              credentials_copy(found.secret, sizeof found.secret, values[1]) &&
-              credentials_copy(found.token, sizeof found.token, values[2]);
-    if (ok) {
-        *out = found;
-    }
-    explicit_bzero(&found, sizeof found);
-    return ok ? 0
-              : err_set(em, E_INVALID,
-                        "invalid credentials in %s: a value is too long, or contains a blank",
-                        path ? path : "the environment");
-}
-
-/* ---- the signature ---- */
+enum { SIGNED_TEXT_MAX = 1 << 16 }; /* bytes */
 
 void s3_put_encoded(struct buf *out, const char *text)
 {

@@ -1,22 +1,15 @@
-/* s3_sign.h: the credentials for an S3 service, and the signature of a request (AWS Signature
- * Version 4). libcurl can sign too, but its versions differ in how they treat the query and the
- * hash of the body. */
+/* s3_sign.h: the signature of a request (AWS Signature Version 4). libcurl can sign too, but its
+ * versions differ in how they treat the query and the hash of the body. */
 #ifndef HOLDFAST_TOOLS_ARCHIVE_S3_SIGN_H
 #define HOLDFAST_TOOLS_ARCHIVE_S3_SIGN_H
 
 #include "protocol/base/buf.h"
-#include "protocol/base/err.h"
 
 #include <time.h>
 
 struct s3_credentials {
     char id[256], secret[256], token[8192]; /* token: "" unless they are temporary */
 };
-
-/* Reads the section `profile` of a file in the format of ~/.aws/credentials; with `path` NULL, the
- * environment. After a failure (E_INVALID) `out` is unchanged. */
-int s3_credentials_load(const char *path, const char *profile, struct s3_credentials *out,
-                        struct errmsg *em);
 
 struct s3_signed {
     const char *method, *host, *region;

@@ -54,7 +54,7 @@ static int url_set_parameter(struct s3_url *url, const char *name, const char *v
 
 int s3_url_parse(const char *text, struct s3_url *url, struct errmsg *em)
 {
-    *url = (struct s3_url){.region = "us-east-1", .profile = "default", .timeout = TIMEOUT_DEFAULT};
+    *url = (struct s3_url){.region = "us-east-1", .timeout = TIMEOUT_DEFAULT};
     if (strchr(text, '@')) {
         return err_set(em, E_INVALID,
                        "a URL must not contain a user or a password, because others can see it; "

@@ -76,6 +76,11 @@ static bool xml_text(struct cur within, const char *name, char *to, size_t size)
     return found && cur_done(&c);
 }
 
+bool s3_read_element(struct span xml, const char *name, char *to, size_t size)
+{
+    return xml_text(cur_of(xml.data, xml.len), name, to, size);
+}
+
 void s3_read_error(struct span xml, struct s3_error *error)
 {
     char text[sizeof error->message];

@@ -11,6 +11,8 @@ struct s3_error {
     char code[64], message[256]; /* printable; "": the answer has none */
 };
 
+/* Copies the text of the first element of this name. False: there is none, or it is too long. */
+bool s3_read_element(struct span xml, const char *name, char *to, size_t size);
 void s3_read_error(struct span xml, struct s3_error *error);
 
 /* Reads a page of ListObjectsV2. each() gets the keys, and the common prefixes with size 0; it may

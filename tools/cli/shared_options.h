@@ -87,7 +87,7 @@
 #define ARCHIVE_FILES \
     OPTION( \
         "credentials-file", "FILE", \
-        "for S3, in the format of ~/.aws/credentials (AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)", \
+        "for S3, in the format of ~/.aws/credentials (the AWS_* variables, or the role of this host)", \
         TEXT(options.archive.access.credentials_file)), \
         OPTION("key-file", "FILE", "key of an encrypted archive", \
                TEXT(options.archive.access.key_file)), \

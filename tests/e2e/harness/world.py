@@ -33,7 +33,10 @@ class World:
         self.flavour = flavour
         self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e."))  # short, because it holds Unix sockets
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
-        self.env = {**os.environ, "HOLDFAST_DB_PASSWORD": PASSWORD}
+        # No test may find the cloud credentials of the machine that runs it.
+        self.env = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+        self.env.update(AWS_EC2_METADATA_DISABLED="true", AWS_SHARED_CREDENTIALS_FILE=os.devnull,
+                        HOLDFAST_DB_PASSWORD=PASSWORD)
         self.ledger = Ledger()
         self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
         self.hosts = {}
