@@ -180,6 +180,27 @@ void cluster_account_create_user(struct run *r, struct server *s, const char *ve
     }
 }
 
+/* REFERENCES shows the definitions of tables, but no rows. A copy of the account gets it only if
+ * the original has it. */
+static void account_show_columns(struct run *r, struct server *s, const char *user,
+                                 const char *name, bool is_copy)
+{
+    LOCAL_BUF(has, RUN_TEXT_MAX);
+    sql_literal(
+        &has,
+        "SELECT 1 FROM mysql.user WHERE CAST(References_priv AS BINARY) = 'Y' AND User = ", user);
+    if (is_copy && !server_value(r, s, "%s", buf_cstr(&has))[0]) {
+        return;
+    }
+    struct attempt attempt = run_attempt(r);
+    if (!server_change(r, s, "GRANT REFERENCES ON *.* TO %s", name) &&
+        r->failure.number == ER_ACCESS_DENIED) {
+        run_recover(
+            r, attempt,
+            "holdfast log show may lack column names until the cluster's account has REFERENCES");
+    }
+}
+
 /* from: a host for which the account exists; its password is copied. NULL: the account is new. */
 static void account_create_for(struct run *r, struct server *s, const struct cluster_account *a,
                                const char *host, const char *from)
@@ -213,6 +234,7 @@ static void account_create_for(struct run *r, struct server *s, const struct clu
             r, attempt,
             "the gate cannot be installed until the cluster's account has CONNECTION_ADMIN");
     }
+    account_show_columns(r, s, a->user, name, from != NULL);
 }
 
 /* Creates an existing account for the hosts of nodes that joined later. */

@@ -42,6 +42,7 @@ struct show {
     struct buf statement; /* that made the following rows; empty after it was printed */
     uint64_t counts[ROWS_KINDS];
 
+    bool hides_unchanged; /* --changed, and a known key tells the rows of this table apart */
     struct cell *before, *after;
     struct shown value;
 };
@@ -234,7 +235,7 @@ static bool is_changed(const struct show *s, enum rows_kind kind, size_t column)
 static bool is_printed(const struct show *s, const struct table_map *map, enum rows_kind kind,
                        size_t column)
 {
-    return kind != ROWS_UPDATE || !s->options->only_changed || map->columns[column].is_key ||
+    return kind != ROWS_UPDATE || !s->hides_unchanged || map->columns[column].is_key ||
            is_changed(s, kind, column);
 }
 
@@ -410,6 +411,10 @@ static void take_rows(struct show *s, struct log_item *item)
     }
     s->before = mem_grow(s->before, 2 * map->n + 1, sizeof *s->before);
     s->after = s->before + map->n;
+    s->hides_unchanged = false;
+    for (size_t i = 0; i < map->n; i++) {
+        s->hides_unchanged |= s->options->only_changed && map->columns[i].is_key;
+    }
     size_t width = measure_labels(map);
     int rv = 0;
     while (run_ok(s->r) && !s->is_closed &&

@@ -6,6 +6,8 @@ import random
 import re
 import subprocess
 
+import pytest
+
 from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, flavours, rounds, wait_until
 from harness.values import all_columns, selected
 
@@ -318,6 +320,22 @@ def test_an_account_on_the_source_gives_the_names_that_the_node_cannot(world):
     assert "@1  -1 (4294967295 if unsigned)" in result.out and "--db-user" in result.err
     assert log.after(gtid, "--db-user", "ops") == [{"a": "4294967295"}]
     log.node.refused("denied", "log", "show", gtid, "--db-user", "nobody")
+
+
+@flavours(full=BOTH)
+@pytest.mark.parametrize("may_grant", [True, False])
+def test_changed_rows_can_be_told_apart_after_the_standard_setup(world, may_grant):
+    source, cluster = world.server("db1"), world.cluster(1)
+    source.add_admin("ops")
+    if not may_grant:
+        source.sql("REVOKE REFERENCES ON *.* FROM ops")
+    setup = cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
+    assert ("may lack column names" in setup.err) != may_grant
+    source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, a INT, b INT); "
+               "INSERT INTO shop.t VALUES (1, 2, 3); UPDATE shop.t SET b = 4")
+    shown = cluster.holdfast("--format", "json", "log", "show", "--since", "1h", "--changed").out
+    [before] = [line["before"] for line in map(json.loads, shown.splitlines()) if line["type"] == "update"]
+    assert before == ({"id": 1, "b": 3} if may_grant else {"@1": 1, "@2": 2, "@3": 3})
 
 
 # ---- the command
