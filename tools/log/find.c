@@ -356,6 +356,10 @@ static void say_nothing_found(const struct search *s)
                     o->since ? " since " : "", o->since ? from : "", o->until ? " until " : "",
                     o->until ? to : "", o->since || o->until ? " UTC" : "");
     }
+    if (o->tables && s->searched && s->kinds & (1u << ROWS_UPDATE | 1u << ROWS_DELETE)) {
+        report_note(
+            "only MySQL 9.6 and later log the rows that a foreign key's cascade changes; on other servers, search for the parent table");
+    }
     struct span event;
     const struct event_format *format = log_reader_format(s->reader, &event);
     if (o->since && format && format->flavour == FLAVOUR_MARIADB) {

@@ -12,8 +12,6 @@
 
 enum { CATCH_UP_S = 30, STATEMENT_SHOWN = 200 /* bytes */ };
 
-static const char FROM_BACKUP[] = "Restore the rows from a backup (holdfast restore)";
-
 static const char *txn_name(const struct log_txn *txn)
 {
     static char name[LOG_NAME_SIZE];
@@ -65,14 +63,14 @@ static void take_own_query(struct undo *u, const struct log_item *item)
             name);
         break;
     case QUERY_DDL:
-        undo_refuse(u, "ddl", "%s is DDL, and the binlog has no old rows for it: %s\n%s", name,
-                    statement_text(q), FROM_BACKUP);
+        undo_refuse(u, "ddl", "%s is DDL, and the binlog has no old rows for it: %s", name,
+                    statement_text(q));
         break;
     default:
         undo_refuse(u, "statement_format",
-                    "%s is logged as a statement, without the old rows: %s\n%s. "
+                    "%s is logged as a statement, without the old rows: %s\n"
                     "With binlog_format=ROW, later mistakes can be undone",
-                    name, statement_text(q), FROM_BACKUP);
+                    name, statement_text(q));
     }
 }
 
@@ -86,8 +84,8 @@ static void check_keys_stay(struct undo *u, const struct log_item *item)
                 undo_refuse(
                     u, "statement_format",
                     "a statement has changed primary keys of %s since, and the binlog does not show of which rows:\n"
-                    "  %s: %s\n%s, or by hand: holdfast log show prints them",
-                    t->label, txn_name(item->txn), statement_text(&item->query), FROM_BACKUP);
+                    "  %s: %s\nholdfast log show prints the old rows",
+                    t->label, txn_name(item->txn), statement_text(&item->query));
             }
         }
     }
@@ -119,8 +117,8 @@ static void take_later_query(struct undo *u, const struct log_item *item)
             undo_refuse(
                 u, "ddl",
                 "DDL has changed %s since, so old values could land in wrong rows or columns:\n"
-                "  %s: %s\n%s, or by hand: holdfast log show prints them",
-                t->label, txn_name(item->txn), statement_text(q), FROM_BACKUP);
+                "  %s: %s\nholdfast log show prints the old rows",
+                t->label, txn_name(item->txn), statement_text(q));
         }
     }
 }
@@ -146,10 +144,9 @@ static bool check_images(struct undo *u, struct table *t, const struct log_item 
                              : c->role != ROLE_DERIVED || (kind == ROWS_DELETE && c->is_sent);
         if (is_needed && needed->state == CELL_ABSENT) {
             return undo_refuse(u, "row_image",
-                               "%s has no value for the column %s of %s in the binlog.\n%s. "
+                               "%s has no value for the column %s of %s in the binlog.\n"
                                "With binlog_row_image=FULL, later mistakes can be undone",
-                               txn_name(item->txn), t->schema.columns[i].name, t->label,
-                               FROM_BACKUP);
+                               txn_name(item->txn), t->schema.columns[i].name, t->label);
         }
         if (t->after[i].state == CELL_JSON_DIFF && !is_needed) {
             t->after[i].state = CELL_ABSENT;
@@ -259,16 +256,33 @@ static void take_item(struct undo *u, struct log_item *item)
         if (u->n_transactions) {
             undo_refuse(
                 u, "incident",
-                "the source says in %s that changes are missing in its binlog, so it is unknown what became of the rows.\n%s",
-                item->txn->place.file, FROM_BACKUP);
+                "the source says in %s that changes are missing in its binlog, so it is unknown what became of the rows",
+                item->txn->place.file);
         }
         break;
     case LOG_END:
         if (u->in_mistake && item->txn->is_xa_prepare) {
             refuse_xa(u, item->txn);
         }
+        u->in_mistake = false;
         break;
     }
+    if (u->in_mistake) {
+        affected_note(u, item);
+    }
+}
+
+bool collect_rest_of_mistake(struct undo *u)
+{
+    struct log_item item;
+    while ((u->in_mistake || !txn_names_all_found(u->names)) && log_reader_next(u->reader, &item)) {
+        if (item.kind == LOG_BEGIN || item.kind == LOG_END) {
+            u->in_mistake = item.kind == LOG_BEGIN && txn_names_take(u->names, item.txn);
+        } else if (u->in_mistake) {
+            affected_note(u, &item);
+        }
+    }
+    return run_ok(u->r);
 }
 
 static bool node_has_reached(struct undo *u, const char *file, uint64_t position)
@@ -314,8 +328,8 @@ bool collect_catch_up(struct undo *u)
     }
     for (const struct table *t = u->tables; t; t = t->next) {
         if (t->refusal) {
-            undo_refuse(u, t->refusal, "%s.\n%s, or by hand: holdfast log show prints them",
-                        t->refusal_text, FROM_BACKUP);
+            undo_refuse(u, t->refusal, "%s.\nholdfast log show prints the old rows",
+                        t->refusal_text);
         }
     }
     return run_ok(u->r);

@@ -165,7 +165,7 @@ static bool read_indexes(struct undo *u, struct table *t, bool *unlogged)
     return is_updated;
 }
 
-static bool rule_cascades(const char *rule)
+bool constraint_rule_cascades(const char *rule)
 {
     return strcasecmp(rule, "RESTRICT") != 0 && strcasecmp(rule, "NO ACTION") != 0;
 }
@@ -184,17 +184,18 @@ static void check_cascades(struct undo *u, const struct table *t, struct constra
         buf_cstr(&where));
     const char *on_delete = rows_cell(&u->r->rows, 0, "DELETE_RULE"),
                *on_update = rows_cell(&u->r->rows, 0, "UPDATE_RULE");
-    k->cascades_delete = rule_cascades(on_delete);
-    k->cascades_update = rule_cascades(on_update);
+    k->cascades_delete = constraint_rule_cascades(on_delete);
+    k->cascades_update = constraint_rule_cascades(on_update);
     bool by_delete = k->cascades_delete && t->has_unlogged_deletes;
-    if (!u->options->without_cascades &&
-        (by_delete || (k->cascades_update && list_is_updated(t, &k->own, true)))) {
+    bool has_cascaded = by_delete || (k->cascades_update && list_is_updated(t, &k->own, true));
+    u->omits_cascades |= has_cascaded && u->options->without_cascades;
+    if (has_cascaded && !u->options->without_cascades) {
         undo_refuse(
             u, "cascade",
             "the mistake has %s rows of %s, to which the foreign key %s of %s refers with ON %s %s. "
-            "The binlog does not show what that did to %s.\nRestore the rows of both tables from a backup (holdfast restore). --without-cascades restores only the rows that are logged",
+            "The binlog does not show what this or any other cascade has changed.\n--without-cascades restores only the rows that are logged",
             by_delete ? "deleted" : "updated", t->label, name, k->other->label,
-            by_delete ? "DELETE" : "UPDATE", by_delete ? on_delete : on_update, k->other->label);
+            by_delete ? "DELETE" : "UPDATE", by_delete ? on_delete : on_update);
     }
 }
 
@@ -301,7 +302,7 @@ static void read_constraints_of(struct undo *u, struct table *t)
         undo_refuse(
             u, "cascade",
             "%s may have dropped a foreign key since. If it referred to %s, the mistake has run a cascade that the binlog does not show.\n"
-            "If it did not, give --without-cascades. Otherwise restore the rows from a backup (holdfast restore)",
+            "If it did not, give --without-cascades. Otherwise the table that had the key is affected too, and is not listed below",
             u->dropped_by, t->label);
     }
     if (u->source.dialect.replay_skips_checks && t->has[ROWS_UPDATE]) {

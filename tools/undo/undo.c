@@ -233,6 +233,7 @@ static void put_json(const struct undo *u, struct json *j)
     const char *committed = (const char *)u->committed.data;
     json_bool(j, "dry_run", !u->options->apply);
     json_str(j, "refusal", u->refusal);
+    json_str(j, "restore_command", u->restore_command);
     json_u64(j, "transactions", u->n_transactions);
     json_open(j, "tables", '[');
     for (const struct table *t = u->tables; t; t = t->next) {
@@ -469,6 +470,7 @@ void undo_transactions(struct run *r, const struct undo_options *options, struct
     r->says_to_stderr = options->sql;
     u.names = txn_names_read(r, options->names, options->n_names);
     undo_steps(&u);
+    affected_advise(&u);
     if (options->apply && !u.committed.len && !u.is_commit_unknown && u.n_transactions) {
         run_explain(r, "Nothing was changed.");
     }
@@ -480,6 +482,7 @@ void undo_transactions(struct run *r, const struct undo_options *options, struct
     txn_names_free(u.names);
     server_close(&u.source);
     tables_free(&u);
+    affected_free(&u);
     mistake_close(&u);
     mem_free(u.statement);
     mem_free(u.freed);

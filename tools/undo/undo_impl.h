@@ -228,6 +228,12 @@ struct undo {
     size_t n_slots, used_slots;
     struct value scratch;
 
+    /* affected.c */
+    struct affected *affected;
+    bool has_statements;   /* a part of the mistake is logged in statement format */
+    bool omits_cascades;   /* --without-cascades has overridden a refusal */
+    char *restore_command; /* NULL: none is advised */
+
     /* conflicts.c */
     struct conflict *conflicts;
     size_t n_listed;
@@ -326,6 +332,16 @@ bool collect_mistake(struct undo *u);
 /* Reads on, until it has seen everything that the source has committed by now. */
 bool collect_catch_up(struct undo *u);
 
+/* After a refusal: passes the unread part of the mistake to affected_note. */
+bool collect_rest_of_mistake(struct undo *u);
+
+/* ---- affected.c ---- */
+
+void affected_note(struct undo *u, const struct log_item *item); /* each item of the mistake */
+/* Adds the restore command to a refusal, or to a warning about omitted cascades. */
+void affected_advise(struct undo *u);
+void affected_free(struct undo *u);
+
 /* ---- chunk.c ---- */
 
 /* Some rows of one table that are looked up together. */
@@ -374,6 +390,7 @@ bool judge_restored(struct undo *u, struct range range);
 /* Reads the constraints that matter to the mistake, and refuses cascades that were not logged. */
 bool constraints_read(struct undo *u);
 void constraints_free(struct table *t);
+bool constraint_rule_cascades(const char *rule); /* CASCADE, SET NULL or SET DEFAULT */
 /* Does the account have one of these privileges, separated by commas? db NULL: on all databases. */
 bool account_has(struct undo *u, const char *privileges, const char *db);
 /* Makes a conflict of each row of the range whose old values would break a constraint. */
