@@ -10,21 +10,12 @@
 #include "tools/clone/copy.h"
 
 #include "protocol/base/mem.h"
-#include "tools/compare/lossless_read.h"
+#include "tools/clone/inserts.h"
 
-#include <string.h>
+enum { TABLE_WAIT_S = 600 }; /* timeout for a table that another session has locked */
 
-enum {
-    ROW_MAX = 1 << 30,        /* bytes; no server has a larger max_allowed_packet */
-    STATEMENT_SIZE = 1 << 19, /* an INSERT ends with the row that reaches this size */
-    ROW_WAIT_MS = 200,
-    TABLE_WAIT_S = 600 /* timeout for the next row, and for a table that somebody has locked */
-};
-
-/* The engines that are left out keep their rows in other tables, or on other servers. */
 #define TABLES_WITH_ROWS \
-    "FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA" IS_USER_SCHEMA \
-    " AND IFNULL(ENGINE, '') NOT IN ('FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'OQGRAPH', 'S3')"
+    "FROM information_schema.TABLES WHERE " HAS_OWN_ROWS " AND TABLE_SCHEMA" IS_USER_SCHEMA
 
 bool dump_check_history(struct copy *c)
 {
@@ -59,152 +50,50 @@ bool dump_check_history(struct copy *c)
     return run_ok(r);
 }
 
-/* ---- values ---- */
+struct dumped_table {
+    struct copy *c;
+    struct dumping *g;
+    struct buf *held;
+};
 
-static void rows_put_selected(const struct exact_column *column, struct buf *sql)
+static bool dump_on_wait(void *arg)
 {
-    if (column->kind == EXACT_REAL) { /* a DOUBLE is sent with all its digits */
-        buf_printf(sql, "%s * 1e0", column->name);
-    } else if (column->kind == EXACT_NUMBER) {
-        buf_printf(sql, "CAST(%s AS UNSIGNED)", column->name);
+    return dump_watch(((struct dumped_table *)arg)->g);
+}
+
+static void dump_on_statement(void *arg, struct buf *sql)
+{
+    struct dumped_table *d = arg;
+    if (d->held) {
+        buf_lenenc_bytes(d->held, sql->data, sql->len);
     } else {
-        buf_str(sql, column->name);
+        dump_send(d->g, (struct span){sql->data, sql->len});
     }
 }
 
-/* Appends an expression that is 1 if the INSERT will give the same row. */
-static void rows_put_is_exact(const struct exact_table *table, struct buf *sql)
+static bool dump_on_inexact(void *arg)
 {
-    buf_str(sql, "1");
-    for (size_t i = 0; i < table->n; i++) {
-        if (table->columns[i].kind == EXACT_JSON && !table->columns[i].is_computed) {
-            buf_str(sql, " AND ");
-            lossless_put_json_test(&table->columns[i], sql);
-        }
-    }
-}
-
-static void rows_put_literal(enum exact_kind kind, const char *value, size_t n, struct buf *sql)
-{
-    static const char special[] = {'\\', '\'', '\0', '\n', '\r'}, escaped[] = "\\'0nr";
-    if (!value || (kind == EXACT_NUMBER && strspn(value, "0123456789") == n)) {
-        buf_str(sql, value ? value : "NULL");
-        return;
-    }
-    buf_str(sql, kind == EXACT_BYTES ? "_binary'" : "'");
-    size_t written = 0;
-    for (size_t i = 0; i < n; i++) {
-        const char *found = memchr(special, value[i], sizeof special);
-        if (found) {
-            buf_bytes(sql, value + written, i - written);
-            buf_u8(sql, '\\');
-            buf_u8(sql, (uint8_t)escaped[found - special]);
-            written = i + 1;
-        }
-    }
-    buf_bytes(sql, value + written, n - written);
-    buf_u8(sql, '\'');
-}
-
-static void rows_put_row(const struct exact_table *table, const struct result *row, struct buf *sql)
-{
-    buf_u8(sql, '(');
-    for (size_t i = 0, at = 0; i < table->n; i++) {
-        if (!table->columns[i].is_computed) {
-            size_t n = 0;
-            const char *value = result_value(row, 0, at, &n);
-            buf_str(sql, at++ ? "," : "");
-            rows_put_literal(table->columns[i].kind, value, n, sql);
-        }
-    }
-    buf_u8(sql, ')');
-}
-
-/* ---- tables ---- */
-
-/* Returns false at the end of the rows, and after a failure. */
-static bool rows_next(struct run *r, struct dumping *g, struct server *reader, struct result *row)
-{
-    struct errmsg em;
-    int rv = E_TIMEOUT;
-    for (unsigned waited = 0; rv == E_TIMEOUT && waited < TABLE_WAIT_S * 1000 && dump_watch(g);
-         waited += ROW_WAIT_MS) {
-        conn_set_timeout(reader->conn, ROW_WAIT_MS);
-        rv = conn_next_row(reader->conn, row, &em);
-    }
-    if (rv < 0 && run_ok(r)) {
-        run_fail(r, "%s: %s", reader->name, em.text);
-    }
-    return rv > 0;
-}
-
-/* Reads the rows of `select` on the donor, and turns them into INSERT statements that
- * begin with `insert`. The last column of `select` says whether the row can be copied exactly. */
-static void rows_stream(struct copy *c, struct dumping *g, struct server *reader,
-                        const struct exact_table *table, const char *select, const char *insert,
-                        struct buf *held)
-{
-    struct run *r = c->r;
-    struct errmsg em;
-    LOCAL_BUF(sql, ROW_MAX);
-    LOCAL_RESULT(row);
-    result_init(&row, ROW_MAX);
-    if (run_ok(r) && conn_begin(reader->conn, select, strlen(select), &row, &em)) {
-        run_fail(r, "%s: %s", reader->name, em.text);
-    }
-    for (bool more = run_ok(r); more;) {
-        more = rows_next(r, g, reader, &row);
-        if (more && !value_is_yes(result_value(&row, 0, row.ncols - 1, NULL))) {
-            more = run_fail(
-                r,
-                "no dump can copy %s exactly: it has a JSON document with a value that its text does not give, such as a date or a DECIMAL. Build the replica with XtraBackup",
-                c->locked_table);
-        }
-        if (more) {
-            buf_str(&sql, sql.len ? "," : insert);
-            rows_put_row(table, &row, &sql);
-        }
-        if (sql.err) {
-            more = run_fail(r, "%s has a row that is too large for a dump", c->locked_table);
-        } else if (sql.len >= (more ? STATEMENT_SIZE : 1)) {
-            if (held) {
-                buf_lenenc_bytes(held, sql.data, sql.len);
-            } else {
-                dump_send(g, (struct span){sql.data, sql.len});
-            }
-            buf_reset(&sql);
-        }
-    }
+    struct copy *c = ((struct dumped_table *)arg)->c;
+    return run_fail(
+        c->r,
+        "no dump can copy %s exactly: it has a JSON document with a value that its text does not give, such as a date or a DECIMAL. Build the replica with XtraBackup",
+        c->locked_table);
 }
 
 void dump_table(struct copy *c, struct dumping *g, struct server *reader, const char *database,
                 const char *name, struct buf *held)
 {
-    struct run *r = c->r;
+    struct inserts_sink sink = {&(struct dumped_table){c, g, held}, dump_on_wait, dump_on_statement,
+                                dump_on_inexact};
     LOCAL_EXACT_TABLE(table);
     LOCAL_BUF(quoted, RUN_TEXT_MAX);
-    LOCAL_BUF(names, RUN_TEXT_MAX);
-    LOCAL_BUF(values, RUN_TEXT_MAX);
     sql_name(&quoted, "", database);
     sql_name(&quoted, ".", name);
-    server_ask(r, reader, "SELECT NOW() FROM %s LIMIT 0", buf_cstr(&quoted)); /* takes the lock */
-    lossless_describe(r, reader, database, name, &table);
-    for (size_t i = 0; i < table.n; i++) {
-        if (!table.columns[i].is_computed) {
-            buf_printf(&names, "%s%s", names.len ? ", " : "", table.columns[i].name);
-            rows_put_selected(&table.columns[i], &values);
-            buf_str(&values, ", ");
-        }
-    }
-    rows_put_is_exact(&table, &values);
-    LOCAL_STR(select) = mem_printf("SELECT %s FROM %s%s", buf_cstr(&values), buf_cstr(&quoted),
-                                   table.has_history ? " FOR SYSTEM_TIME ALL" : "");
-    LOCAL_STR(insert) = mem_printf(
-        "%sINSERT INTO %s (%s) VALUES ",
-        table.has_history ? "SET STATEMENT system_versioning_insert_history = ON FOR " : "",
-        buf_cstr(&quoted), buf_cstr(&names));
+    server_ask(c->r, reader, "SELECT NOW() FROM %s LIMIT 0",
+               buf_cstr(&quoted)); /* takes the lock */
+    lossless_describe(c->r, reader, database, name, &table);
     c->locked_table = buf_cstr(&quoted);
-    rows_stream(c, g, reader, &table, select, insert, held);
+    inserts_read(c->r, reader, &table, c->locked_table, c->locked_table, &sink);
     c->locked_table = NULL;
 }
 
