@@ -255,8 +255,10 @@ int cmd_restore(struct cli *cli)
     }
     o->from = cli->options.archive.access;
     o->cluster = cli->options.archive.cluster;
-    if (!o->address == !o->into) {
-        run_fail_usage(r, "restore: give either --into DIR or HOST");
+    if (o->tables || o->as || o->output) {
+        restore_tables(r, o);
+    } else if (!o->address == !o->into) {
+        run_fail_usage(r, "restore: give either --into DIR or HOST, or --table");
     } else if (o->into) {
         restore_into(r, o);
     } else {

@@ -17,6 +17,10 @@ struct restore_options {
     unsigned long era;          /* of the archive's histories, use the one with this era */
     const char *cluster;        /* see archive_open */
 
+    /* for restore_tables */
+    const char *tables; /* see protocol/binlog/pattern.h */
+    const char *as, *output;
+
     /* for a restore from a backup in the archive */
     const char *into;        /* the data directory to create */
     const char *scratch_dir; /* where restore_scratch works; default: TMPDIR or /var/tmp */
@@ -26,6 +30,7 @@ struct restore_options {
     bool is_rehearsal;   /* `backup verify --restore` */
 };
 
+void restore_tables(struct run *r, const struct restore_options *options);
 void restore_server(struct run *r, const struct restore_options *options);
 void restore_into(struct run *r, const struct restore_options *options);
 void restore_verify_backup(struct run *r, const struct restore_options *options);

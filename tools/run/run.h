@@ -38,7 +38,7 @@ struct run_options {
     const char *waive; /* names of checks, separated by commas; NULL: not given */
                        /* see consent.h */
     bool yes;
-    char assumed[128];       /* the facts of --assume */
+    char assumed[256];       /* the facts of --assume */
     const char *loss_reason; /* --accept-data-loss; NULL: not given */
     /* the account on the database servers */
     const char *user, *password_file;

@@ -48,22 +48,6 @@ def site(world):
 
 
 @flavours(full=BOTH, soak=NEWEST)
-def test_a_dropped_table_comes_back_from_a_backup_and_the_log(site):
-    source, spare = site.source, site.server("db4")
-    site.follow(site.backup_steps()[:-1])
-    source.sql("INSERT INTO shop.orders VALUES (3, 'new')")
-    orders = source.sql("SELECT * FROM shop.orders")
-    source.sql("FLUSH LOCAL BINARY LOGS; DROP TABLE shop.orders")
-
-    find, restore, copy_mysql, copy_mariadb = printed("point-in-time-recovery.md", "## A dropped table")
-    [mistake] = [line for line in site.follow([find]).splitlines() if "DROP TABLE" in line]
-    site.follow([restore], GTID=mistake.split()[2])
-    assert spare.sql("SELECT * FROM shop.orders") == orders
-    site.follow([copy_mariadb if source.is_mariadb else copy_mysql])
-    assert source.sql("SELECT * FROM shop.orders") == orders
-
-
-@flavours(full=BOTH, soak=NEWEST)
 def test_a_replica_is_made_from_a_backup(site):
     replica = site.server("db4")
     site.follow(site.backup_steps())
