@@ -269,3 +269,19 @@ def test_clone_is_cancelled_before_the_disk_fills(world):
     shop.check_nothing_left()
     shop.cluster.holdfast("setting", "set", "backup_rate=0")
     assert shop.create()["id"]
+
+
+@flavours(full=BOTH)
+def test_the_position_comes_from_the_log_of_a_configured_command(world):
+    """The command imitates XtraBackup's log, or a mariadb-backup that got its lock before gtid_slave_pos was updated."""
+    shop = Shop(world)
+    if not shop.source.is_mariadb:
+        shop.source.sql("SET gtid_next = '3e11fa47-71ca-11e1-9e33-c80aa9429562:1'; BEGIN; COMMIT")
+    shop.replica.catch_up(shop.source)
+    gtids, (file, offset) = shop.source.gtids(), shop.replica.position()
+    logged = f"0-{shop.source.port}-1" if shop.source.is_mariadb else gtids.replace(",", ",\n")
+    log = world.file("tool.log", f"MySQL binlog position: filename '{file}', position '{offset}', GTID of the last change '{logged}'\n"
+                     + f"MySQL slave binlog position: gtid_slave_pos '{logged}'\n" * shop.source.is_mariadb)
+    shop.refused("not reported a GTID position", "--command", "echo")
+    shop.refused("exit status 1", "--command", f"cat {log} >&2; echo data; false")
+    assert shop.create("--command", f"cat {log} >&2; echo")["gtids"] == gtids
