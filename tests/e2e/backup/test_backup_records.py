@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from harness import MARIADB, PASSWORD, Uploads, flavours, wait_for
+from harness import MARIADB, PASSWORD, Uploads, flavours, wait_for, wait_until
 from harness.sql import Session, SqlError
 
 
@@ -13,10 +13,10 @@ def new_id():
 
 
 class Records:
-    def __init__(self, world, size=1):
+    def __init__(self, world, size=1, s3=None):
         self.cluster = world.cluster(size)
         self.source = world.followed_source(self.cluster)
-        self.uploads = Uploads(world, self.cluster).set()
+        self.uploads = Uploads(world, self.cluster, s3).set()
         self.source.sql("CREATE DATABASE early")
         self.position = self.source.value("SELECT @@gtid_binlog_pos")
         wait_for(lambda: self.cluster.leader().value(f"CHECK ARCHIVED GTIDS '{self.position}'"), "yes", 60)
@@ -90,3 +90,21 @@ def test_a_lease_survives_an_election_and_a_silent_host_loses_its_turn(world):
     with pytest.raises(SqlError, match="is due"):
         records.start(7, "IF DUE")
     records.start(8, "IF DUE")
+
+
+@flavours(full=MARIADB)
+def test_a_deletion_that_hangs_does_not_delay_the_binlog(world):
+    s3 = world.s3()
+    records, backup = Records(world, s3=s3), new_id()
+    s3.proxy.stall("DELETE", "/manifests/")
+    records.alter(backup, f"START '{records.position}' SERVER 7")
+    records.alter(backup, "FAIL")
+    records.alter(backup, "DELETE")
+    wait_until(lambda: s3.proxy.seen("DELETE", backup), 60)
+
+    records.source.sql("CREATE DATABASE later")
+    records.cluster[1].wait_files_equal(records.source)
+    records.uploads.wait_caught_up()
+    assert records.states() == {backup: "deleting"} and not records.uploads.show()["members"][0]["last_error"]
+    s3.proxy.mend()
+    wait_for(records.states, {}, 60)

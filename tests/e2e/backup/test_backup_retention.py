@@ -67,7 +67,7 @@ def test_a_backup_is_usable_only_in_an_archive_that_has_it_and_until_a_reset(wor
     node.holdfast("setting", "set", "archive_expire=1")
     history.source.sql("CREATE DATABASE later; FLUSH BINARY LOGS")
     wait_until(lambda: history.uploads.keys("/files/000002/"), 60)
-    holds_for(lambda: history.uploads.keys("/files/000001/") and history.listed("reaches_present") == {old: False}, 4)
+    holds_for(lambda: history.uploads.keys("/files/000001/") and history.listed("reaches_present") == {old: False}, 12)
     new = create_backup(world, history.cluster, history.source, "--if-due")["id"]
     wait_for(lambda: history.listed("state"), {new: "good"}, 60)
     wait_for(lambda: history.uploads.keys("/files/000001/"), [], 60)
