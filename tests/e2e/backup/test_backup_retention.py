@@ -11,6 +11,7 @@ class History:
         self.source = world.followed_source(self.cluster)
         self.uploads = Uploads(world, self.cluster).set()
         self.cluster.holdfast("setting", "set", "backup_from_source=on")
+        self.cluster.holdfast("setting", "set", "replica_grace=0")  # or a new node keeps all files for a minute
 
     def backup(self):
         """Returns its id, and the binlog file that it needs."""
@@ -67,7 +68,7 @@ def test_a_backup_is_usable_only_in_an_archive_that_has_it_and_until_a_reset(wor
     node.holdfast("setting", "set", "archive_expire=1")
     history.source.sql("CREATE DATABASE later; FLUSH BINARY LOGS")
     wait_until(lambda: history.uploads.keys("/files/000002/"), 60)
-    holds_for(lambda: history.uploads.keys("/files/000001/") and history.listed("reaches_present") == {old: False}, 12)
+    holds_for(lambda: history.uploads.keys("/files/000001/") and history.listed("reaches_present") == {old: False}, 8)
     new = create_backup(world, history.cluster, history.source, "--if-due")["id"]
     wait_for(lambda: history.listed("state"), {new: "good"}, 60)
     wait_for(lambda: history.uploads.keys("/files/000001/"), [], 60)
