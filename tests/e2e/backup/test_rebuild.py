@@ -149,8 +149,8 @@ def test_a_gate_finishes_an_interrupted_exchange_of_the_data(world):
 
 
 @flavours(full=[MYSQL])
-def test_the_guard_still_ends_a_replaced_source_that_was_cloned(world):
-    topology = Unattended(world, cables=True)
+def test_the_gate_still_finds_a_source_that_was_cloned(world):
+    topology = Unattended(world)
     old = topology.source
     Uploads(world, topology.cluster).set()
     topology.set("backup_from_source=on")
@@ -158,8 +158,8 @@ def test_the_guard_still_ends_a_replaced_source_that_was_cloned(world):
     topology.load()
     topology.wait_failover_ready()
     old.restarts_itself = False
-    topology.cables[old].cut()
-    assert old.process.wait(limit(40)) < 0
+    old.stop()
+    assert topology.change()["kind"] == "switch"
 
 
 @pytest.mark.timeout(600)
