@@ -6,7 +6,8 @@ import signal
 
 import pytest
 
-from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, Uploads, flavours, need, printed, wait_until
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, Topology, Uploads, flavours, need, printed,
+                     wait_until)
 from harness.backups import create_backup
 from harness.pages import Command, Reader, printed_file
 from harness.values import selected
@@ -205,7 +206,8 @@ def test_an_interrupted_load_leaves_nothing_under_the_final_name(world):
     def load_half():
         held = site.cable.hold(3, matching="^INSERT INTO")
         process = world.start(*site.node.command(*words), log=f"restore{len(world.processes)}.log")
-        wait_until(lambda: held.statement, 300)
+        wait_until(lambda: held.statement or not process.running, 300)
+        assert held.statement
         assert 0 < site.source.value(f"SELECT COUNT(*) FROM copy.{site.tables('copy')[-1]}") < 3000
         return held, process
 
@@ -236,3 +238,27 @@ def test_an_interrupted_load_leaves_nothing_under_the_final_name(world):
     site.node.holdfast(*words)
     assert site.tables("copy") == ["orders", "wide"] and site.sql("SELECT * FROM copy.wide") == site.sql("SELECT * FROM wide")
     site.node.refused("no table matches", *site.words("shop.never", "--output", world.dir / "none.sql", "--from", site.uploads.url))
+
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_a_load_does_not_hinder_a_switchover_and_is_repeated_on_the_new_source(world):
+    topology = Topology(world, cables=True, gates=True)
+    cluster, old = topology.cluster, topology.source
+    topology.prepare()
+    old.sql("CREATE DATABASE crm; CREATE TABLE crm.people (id INT PRIMARY KEY); INSERT INTO crm.people VALUES (1), (2)")
+    for host, in old.sql("SELECT Host FROM mysql.user WHERE User = 'ops'"):
+        old.sql(f"GRANT INSERT, CREATE, ALTER, DROP ON crm.* TO ops@'{host}'")
+    Uploads(world, cluster).set()
+    create_backup(world, cluster, topology.third)
+    words = ["restore", "--table", "crm.people", "--as", "crm.copy", AS_ME, "--db-user", "ops"]
+    held = topology.cables[old].hold(matching="^COMMIT", user="ops")
+    process = world.start(*cluster[1].command(*words), log="restore.log")
+    wait_until(lambda: held.statement or not process.running, 300)
+    assert held.statement
+    topology.switch(topology.heir)
+    held.release()
+    assert process.wait() and not topology.source.sql("SHOW TABLES FROM crm LIKE 'copy'")
+
+    cluster.holdfast(*words)
+    topology.check_all_equal()
+    assert old.sql("SHOW TABLES FROM crm") == [("copy",), ("people",)] and old.value("SELECT COUNT(*) FROM crm.copy") == 2
