@@ -19,6 +19,7 @@
 #include "tools/db/missing_rows.h"
 #include "tools/log/find.h"
 #include "tools/log/names.h"
+#include "tools/run/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,6 +34,7 @@ struct walk {
     struct log_reader *reader;
     struct gtid named; /* FLAVOUR_NONE: the point is a time, or the end of the log */
     bool is_reached;
+    bool follows_change; /* the first transaction after the backup is the first of a new source */
     /* An incident, or a transaction without a GTID; "": none. It does not matter if the backup has
      * a later transaction. */
     char hole[LOG_NAME_SIZE];
@@ -82,7 +84,8 @@ static bool walk_open(struct walk *w)
     if (!run_sql(r, "SHOW BINLOG RESTORE '%s'", buf_cstr(&text))) {
         return false;
     }
-    if (!r->rows.nrows) { x->needs_other_backup = true;
+    if (!r->rows.nrows) {
+        x->needs_other_backup = true;
         return run_fail(
             r,
             "the binlog begins after %s, which has the GTIDs '%.*s': the transactions between them were purged, or have expired.\nLoad a newer backup",
@@ -124,7 +127,7 @@ static bool backup_has(struct restore *x, const struct gtid *gtid)
     }
     gtid_text(&position, text, sizeof text);
     x->needs_other_backup = gtid->server == position.server && gtid->gno > position.gno;
-return !x->needs_other_backup ||
+    return !x->needs_other_backup ||
            run_fail(
                x->r,
                "%s ends with %s, which is not in the binlog: it has transactions that the cluster never held. Load another backup",
@@ -141,6 +144,18 @@ static void walk_check_complete(struct walk *w)
     }
 }
 
+/* Call it for the first transaction that the backup lacks, before that is added to the point. */
+static void walk_note_successor(struct walk *w, const struct log_txn *txn)
+{
+    const struct point *p = &w->x->point;
+    struct gtid same;
+    if (w->x->server->applied && !gtid_set_is_empty(w->x->backup)) {
+        w->follows_change =
+            p->has_last ? p->last.place.era != txn->place.era && p->last.server_id != txn->server_id
+                        : !gtid_set_last(w->x->backup, txn->gtid.domain, txn->gtid.server, &same);
+    }
+}
+
 /* Returns whether the backup lacks the transaction. */
 static bool walk_include(struct walk *w, const struct log_txn *txn)
 {
@@ -153,6 +168,9 @@ static bool walk_include(struct walk *w, const struct log_txn *txn)
         return true;
     }
     bool lacks = !backup_has(x, &txn->gtid);
+    if (lacks && !p->lacking) {
+        walk_note_successor(w, txn);
+    }
     if (lacks) {
         walk_check_complete(w);
     }
@@ -215,8 +233,9 @@ bool point_are_all_empty(struct run *r, const char *gtids)
     LOCAL_STR(word) = mem_str(gtids);
     struct attempt attempt = run_attempt(r);
     struct txn_names *names = txn_names_read(r, &word, 1);
-    struct log_reader *reader =
-        names ? log_reader_open(r, &(struct log_start){.names = names}, false) : NULL;
+    struct log_reader *reader = names
+                                    ? log_reader_open(r, &(struct log_start){.names = names}, false)
+                                    : NULL;
     struct log_item item;
     bool is_named = false, are_empty = false;
     while (reader && !are_empty && log_reader_next(reader, &item)) {
@@ -254,8 +273,10 @@ static bool point_check_backup(struct restore *x)
     (void)gtid_set_subtract(related, x->point.gtids);
     if (!gtid_set_is_empty(related)) {
         gtid_set_print(related, &text);
-        if (!x->server->dialect.has_gtid_sets || !point_are_all_empty(x->r, buf_cstr(&text))) { x->needs_other_backup = true; return run_fail(x->r, "%s is newer than the point: it has %.*s. %s",
-                            x->backup_name, GTIDS_SHOWN, buf_cstr(&text),
+        if (!x->server->dialect.has_gtid_sets || !point_are_all_empty(x->r, buf_cstr(&text))) {
+            x->needs_other_backup = true;
+            return run_fail(x->r, "%s is newer than the point: it has %.*s. %s", x->backup_name,
+                            GTIDS_SHOWN, buf_cstr(&text),
                             gtid_set_subset(x->r->held, x->point.gtids)
                                 ? "The binlog ends there, so it has nothing to add to this backup"
                                 : "Load an older backup");
@@ -269,6 +290,33 @@ static bool point_check_backup(struct restore *x)
                     x->server->name, GTIDS_SHOWN, buf_cstr(&text));
     }
     return true;
+}
+
+/* A promoted MariaDB server keeps its gtid_slave_pos, and so does every later physical backup of
+ * it. That position is credible only if the spare server has logged it itself. */
+static void point_check_not_stale(struct walk *w)
+{
+    struct restore *x = w->x;
+    struct log_item item;
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    if (!x->server->applied || gtid_set_subset(x->backup, x->server->has)) {
+        return;
+    }
+    struct attempt attempt = run_attempt(x->r);
+    if (!x->point.lacking && x->point.has_next) {
+        walk_note_successor(w, &x->point.next);
+    } else if (!x->point.lacking && log_reader_next(w->reader, &item)) {
+        walk_note_successor(w, item.txn);
+    }
+    run_recover(x->r, attempt, NULL); /* a gap may follow the point */
+    if (w->follows_change) {
+        gtid_set_print(x->backup, &text);
+        consent_fact(
+            x->r, FACT_EXACT_POSITION, "Was the backup really made at this position?",
+            "the gtid_slave_pos of %s may be stale: %.*s is exactly where the source changed, and every later physical backup of the new source has that value.\n"
+            "The true position is in the backup's file mariadb_backup_binlog_info or xtrabackup_binlog_info; set it with SET GLOBAL gtid_slave_pos",
+            x->server->name, GTIDS_SHOWN, buf_cstr(&text));
+    }
 }
 
 static void point_check_times_rise(struct walk *w)
@@ -341,7 +389,9 @@ static void walk_note_if_current(struct walk *w)
 {
     struct run *r = w->x->r;
     point_await_second(r, w->x->options->until);
-    w->is_current = w->x->from ? w->x->is_current : run_read_status_and_gtids(r) && run_status_is_yes(r, STATUS_protected);
+    w->is_current = w->x->from
+                        ? w->x->is_current
+                        : run_read_status_and_gtids(r) && run_status_is_yes(r, STATUS_protected);
 }
 
 bool point_find(struct restore *x)
@@ -351,11 +401,11 @@ bool point_find(struct restore *x)
     struct walk w = {.x = x};
     walk_note_if_current(&w);
     if (run_ok(r) && walk_read_named(&w) && walk_open(&w)) {
-        if (w.named.flavour && gtid_set_contains(x->point.gtids, &w.named)) { x->needs_other_backup = true;
-            run_fail(
-                r,
-                "%s is newer than the point, or ends there: it has %s. Load an older backup",
-                x->backup_name, o->until_gtid ? o->until_gtid : o->before_gtid);
+        if (w.named.flavour && gtid_set_contains(x->point.gtids, &w.named)) {
+            x->needs_other_backup = true;
+            run_fail(r,
+                     "%s is newer than the point, or ends there: it has %s. Load an older backup",
+                     x->backup_name, o->until_gtid ? o->until_gtid : o->before_gtid);
         }
         walk_to_point(&w);
         walk_check_complete(&w);
@@ -366,8 +416,11 @@ bool point_find(struct restore *x)
         run_fail(r, "the binlog has no transaction %s",
                  o->until_gtid ? o->until_gtid : o->before_gtid);
     }
+    if (run_ok(r) && point_check_backup(x)) {
+        point_check_not_stale(&w);
+    }
     log_reader_close(w.reader);
-    return run_ok(r) && point_check_backup(x);
+    return run_ok(r);
 }
 
 /* ---- output ---- */
@@ -417,7 +470,9 @@ void point_show(struct restore *x)
     const struct point *p = &x->point;
     LOCAL_BUF(gtids, RUN_TEXT_MAX);
     gtid_set_print_position(p->gtids, &gtids);
-    if (!x->server->is_private) { json_str(&r->json, "server", x->server->name); }
+    if (!x->server->is_private) {
+        json_str(&r->json, "server", x->server->name);
+    }
     json_str(&r->json, "gtids", buf_cstr(&gtids));
     json_u64(&r->json, "transactions", p->lacking);
     point_put_txn(&r->json, "last", p->has_last ? &p->last : NULL);

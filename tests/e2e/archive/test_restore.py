@@ -467,3 +467,22 @@ def test_probes_do_not_shift_the_line_of_the_preview(world):
     above, below = cluster.holdfast("restore", spare.address, "--before-gtid", mistake, "--dry-run",
                                     "--db-user", "ops").out.split("---- the point")
     assert "CREATE TABLE hf_load.t" in above and "DROP TABLE" in below
+
+
+@flavours(full=MARIADB)
+def test_the_position_that_a_promoted_source_has_kept_is_not_trusted(protected):
+    world, cluster, source = protected.world, protected.cluster, protected.heir
+    protected.source.kill()
+    protected.promote(source)
+    stale = source.value("SELECT @@gtid_slave_pos")
+    source.sql("CREATE TABLE hf_load.later (id INT PRIMARY KEY)")
+    true = source.gtids()
+    spare = Spare(world, cluster, copy_of=source)
+    spare.server.sql("RESET MASTER")  # a physical backup has no binlog
+
+    for point in (("--until-gtid", stale), ("--before-gtid", true), ("--until-gtid", true)):
+        spare.refused("may be stale", *point, "--yes")
+    spare.restore("--until-gtid", stale, "--assume", "exact-position")
+    spare.server.sql(f"SET GLOBAL gtid_slave_pos = '{true}'")
+    spare.refused("newer than the point", "--until-gtid", stale)
+    spare.restore("--until-gtid", true)
