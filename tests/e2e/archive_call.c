@@ -6,10 +6,13 @@
  *     archive_call URL frames FILE SIZE FROM N   reads them, and compares them with the right bytes
  *     archive_call URL expire FIRST LAST
  *     archive_call URL close FILE SIZE           writes the file, and deletes all pieces
+ *     archive_call URL forge CLUSTER ID NEW_ID   copies a backup, with the GTIDS, SETTINGS or
+ * METHOD of the environment
  *
  * The environment may have CREDENTIALS_FILE, CA_FILE, KEY_FILE and RATE. */
 #include "protocol/base/mem.h"
 #include "tests/unit/tools/made_archive.h"
+#include "tools/archive/backup.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,6 +41,28 @@ static int delete_pieces(struct archive *a, struct errmsg *em)
     }
     mem_free(pieces);
     return rv;
+}
+
+static int forge_backup(struct archive *a, const char *id, const char *new_id, struct errmsg *em)
+{
+    const char *gtids = getenv("GTIDS"), *settings = getenv("SETTINGS"), *method = getenv("METHOD");
+    LOCAL_MANIFEST(m);
+    int rv = backup_get_manifest(a, id, &m, em);
+    for (uint64_t part = 0; !rv && part * BACKUP_PART < m.stream.size; part++) {
+        uint64_t left = m.stream.size - part * BACKUP_PART, stored = 0;
+        LOCAL_BUF(bytes, SIZE_MAX);
+        rv = backup_get_part(a, id, part, left < BACKUP_PART ? left : BACKUP_PART, &bytes, em);
+        rv = rv ? rv
+                : backup_put_part(a, new_id, part, (struct span){bytes.data, bytes.len}, &stored,
+                                  em);
+    }
+    snprintf(m.id, sizeof m.id, "%s", new_id);
+    if (settings) {
+        snprintf(m.settings, sizeof m.settings, "%s", settings);
+    }
+    m.method = method ? (enum backup_method)strtoul(method, NULL, 10) : m.method;
+    rv = rv || !gtids ? rv : gtid_set_parse(m.gtids, gtids, strlen(gtids), em);
+    return rv ? rv : backup_put_manifest(a, &m, em);
 }
 
 static int run_call(struct archive *a, const char *call, const uint64_t *n, struct errmsg *em)
@@ -74,12 +99,15 @@ int main(int argc, char **argv)
                                     getenv("KEY_FILE")};
     struct archive *a;
     struct errmsg em;
-    int rv = archive_open(&access, "made", &a, &em);
+    bool forges = argc == 6 && !strcmp(argv[2], "forge");
+    int rv = archive_open(&access, forges ? argv[3] : "made", &a, &em);
     if (!rv && getenv("RATE")) {
         remote_limit(archive_remote(a), strtoull(getenv("RATE"), NULL, 10));
     }
     rv = rv ? rv : archive_create(a, &em);
-    rv = rv ? rv : run_call(a, argv[2], numbers, &em);
+    rv = rv       ? rv
+         : forges ? forge_backup(a, argv[4], argv[5], &em)
+                  : run_call(a, argv[2], numbers, &em);
     archive_close(a);
     printf("%s %s\n", rv ? err_name(rv) : "OK", rv ? em.text : "");
     return 0;

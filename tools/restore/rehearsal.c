@@ -15,7 +15,10 @@
 static bool rehearsal_check_tables(struct run *r, struct server *s, void *is_corrupt)
 {
     LOCAL_RESULT(tables);
-    server_query(r, s, "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND " IS_USER_TABLE, &tables);
+    server_query(
+        r, s,
+        "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND " IS_USER_TABLE,
+        &tables);
     for (size_t i = 0; run_ok(r) && i < tables.nrows; i++) {
         LOCAL_BUF(name, RUN_TEXT_MAX);
         sql_name(&name, "", rows_cell(&tables, i, "TABLE_SCHEMA"));
@@ -24,9 +27,12 @@ static bool rehearsal_check_tables(struct run *r, struct server *s, void *is_cor
         server_ask(r, s, "CHECK TABLE %s QUICK", buf_cstr(&name));
         for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
             if (!strcasecmp(rows_cell(&r->rows, row, "Msg_type"), "error")) {
-                /* The first error of a table whose engine is not loaded here says that. */
                 const char *text = rows_cell(&r->rows, row, "Msg_text");
-                *(bool *)is_corrupt = strcasestr(text, "corrupt");
+                /* "Error" is not the engine's verdict: for example, the engine may not be loaded.
+                 */
+                *(bool *)is_corrupt = !strcmp(rows_cell(&r->rows, row, "Msg_type"), "error") &&
+                                      strcasestr(rows_cell(&r->rows, r->rows.nrows - 1, "Msg_text"),
+                                                 "corrupt");
                 run_fail(r, "CHECK TABLE %s: %s", buf_cstr(&name), text);
             }
         }
@@ -35,7 +41,8 @@ static bool rehearsal_check_tables(struct run *r, struct server *s, void *is_cor
 }
 
 /* Returns whether the backup is damaged. */
-static bool rehearsal_read(struct run *r, const struct backup_place *place, const struct backup_manifest *m, bool has_cluster)
+static bool rehearsal_read(struct run *r, const struct backup_place *place,
+                           const struct backup_manifest *m, bool has_cluster)
 {
     json_str(&r->json, "backup", m->id);
     run_hold_signals();
@@ -45,7 +52,8 @@ static bool rehearsal_read(struct run *r, const struct backup_place *place, cons
     LOCAL_TRANSFER(t) = transfer_download(r, &place->access, place->cluster, m, -1);
     while (run_check_interrupt(r) && catalog_renew(r, m->id) && !transfer_poll(r, t, 100)) {
         progress_show(transfer_bytes(t), m->stream.size, "%s of %s verified",
-                      units_size_text(transfer_bytes(t)).text, units_size_text(m->stream.size).text);
+                      units_size_text(transfer_bytes(t)).text,
+                      units_size_text(m->stream.size).text);
     }
     progress_clear();
     if (has_cluster) {
@@ -54,7 +62,8 @@ static bool rehearsal_read(struct run *r, const struct backup_place *place, cons
     return transfer_found_damage(t);
 }
 
-static void rehearsal_run(struct run *r, const struct restore_options *o, const struct backup_place *place, struct archive *archive)
+static void rehearsal_run(struct run *r, const struct restore_options *o,
+                          const struct backup_place *place, struct archive *archive)
 {
     struct errmsg em;
     LOCAL_MANIFEST(m);
@@ -77,7 +86,9 @@ static void rehearsal_run(struct run *r, const struct restore_options *o, const 
     }
     json_bool(&r->json, "restored", o->is_rehearsal);
     run_done(r, "Backup %s is good: %s.", o->backup,
-             o->is_rehearsal ? "it was restored up to the end of the archive, and its tables were checked" : "it is complete, and its checksums match");
+             o->is_rehearsal
+                 ? "it was restored up to the end of the archive, and its tables were checked"
+                 : "it is complete, and its checksums match");
 }
 
 void restore_verify_backup(struct run *r, const struct restore_options *given)
@@ -87,7 +98,8 @@ void restore_verify_backup(struct run *r, const struct restore_options *given)
     struct archive *archive = NULL;
     struct backup_id *ids = NULL;
     struct errmsg em;
-    if (catalog_find_place(r, &o.from, o.cluster, &place) && archive_open(&place.access, place.cluster, &archive, &em)) {
+    if (catalog_find_place(r, &o.from, o.cluster, &place) &&
+        archive_open(&place.access, place.cluster, &archive, &em)) {
         run_fail(r, "%s", em.text);
     }
     size_t n = run_ok(r) ? unpack_list(r, archive, o.backup, &ids) : 0;

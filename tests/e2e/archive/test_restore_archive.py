@@ -2,34 +2,17 @@
 
 HOLDFAST_MOMENTS is the number of random moments, HOLDFAST_TRANSACTIONS the size of the comparison of speed.
 """
-import calendar
 import os
 import random
-import re
 import shlex
 import shutil
 import time
-from collections import namedtuple
 
 import pytest
 
 from harness import BOTH, MARIADB, MYSQL_8_4, NEWEST, Topology, flavours, now, printed_line, wait_for, wait_until
 from harness.ledger import ids_on
-from harness.spare import Held, Shop, Spare, last_gtid, orders, utc
-
-Transaction = namedtuple("Transaction", "gtid server time row")
-
-
-def read_binlog(world, server):
-    """The oracle: the transactions in a server's own binlog, as its mysqlbinlog shows them."""
-    text = world.run(server.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS", *server.binlogs(),
-                     env={"TZ": "UTC"}, quiet=True).out
-    parts = re.split(r"(?m)^#(\d{6} +\d+:\d\d:\d\d) server id (\d+) .*\tGTID[ \t](.*)", text)[1:]
-    for began, origin, head, body in zip(*[iter(parts)] * 4):
-        committed, row = re.search(r"immediate_commit_timestamp=(\d+)", head), re.search(r"`commits`\n### SET\n### +@1=(\d+)", body)
-        yield Transaction(head.split()[0] if server.is_mariadb else re.search(r"GTID_NEXT= '(.*?)'", body)[1], int(origin),
-                          int(committed[1]) // 10**6 if committed else calendar.timegm(time.strptime(began, "%y%m%d %H:%M:%S")),
-                          row and int(row[1]))
+from harness.spare import Held, Shop, Spare, last_gtid, orders, read_binlog, utc
 
 
 def start_archive(cluster, url, *options):

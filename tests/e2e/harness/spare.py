@@ -1,10 +1,26 @@
 """A spare server for `holdfast restore`, the backups from which it is made, and a source for it."""
+import calendar
 import re
 import time
+from collections import namedtuple
 
 from .programs import built, need
 from .server import PASSWORD, Server
 from .timing import wait_until
+
+Transaction = namedtuple("Transaction", "gtid server time row text")
+
+
+def read_binlog(world, server):
+    """The oracle: the transactions in a server's own binlog, as its mysqlbinlog shows them."""
+    text = world.run(server.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS", *server.binlogs(),
+                     env={"TZ": "UTC"}, quiet=True).out
+    parts = re.split(r"(?m)^#(\d{6} +\d+:\d\d:\d\d) server id (\d+) .*\tGTID[ \t](.*)", text)[1:]
+    for began, origin, head, body in zip(*[iter(parts)] * 4):
+        committed, row = re.search(r"immediate_commit_timestamp=(\d+)", head), re.search(r"`commits`\n### SET\n### +@1=(\d+)", body)
+        yield Transaction(head.split()[0] if server.is_mariadb else re.search(r"GTID_NEXT= '(.*?)'", body)[1], int(origin),
+                          int(committed[1]) // 10**6 if committed else calendar.timegm(time.strptime(began, "%y%m%d %H:%M:%S")),
+                          row and int(row[1]), body)
 
 
 def utc(seconds):
