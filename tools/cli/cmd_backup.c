@@ -22,3 +22,14 @@ int cmd_backup_create(struct cli *cli)
     backup_create(r, &cli->options.create);
     return procedure_end(cli, r);
 }
+
+int cmd_backup_verify(struct cli *cli)
+{
+    cli_use_backup_host_to_restore(cli);
+    struct run *r = procedure_begin(cli);
+    cli->options.restore.backup = cli->nwords ? cli->words[0] : NULL;
+    cli->options.restore.from = cli->options.archive.access;
+    cli->options.restore.cluster = cli->options.archive.cluster;
+    restore_verify_backup(r, &cli->options.restore);
+    return procedure_end(cli, r);
+}

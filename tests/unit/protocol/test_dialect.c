@@ -95,6 +95,11 @@ static void versions_are_compared(void)
     UNIT_TRUE(dialect_is_same_version(&a, &a) && !dialect_is_same_version(&a, &b));
     UNIT_TRUE(dialect_is_same_series(&a, &b) && !dialect_is_same_series(&b, &c));
     UNIT_TRUE(dialect_is_older_series(&b, &c) && !dialect_is_older_series(&a, &b));
+    struct dialect old = MYSQL(80033), other = MARIADB(80036);
+    BEGINS(MYSQL, 80034, opens_newer_data);
+    UNIT_TRUE(dialect_can_open_data(&a, &b) && dialect_can_open_data(&a, &old));
+    UNIT_TRUE(!dialect_can_open_data(&old, &a) && !dialect_can_open_data(&c, &a));
+    UNIT_TRUE(!dialect_can_open_data(&other, &a));
 }
 
 static void read_only_has_levels_in_mariadb_12(void)
