@@ -19,6 +19,7 @@
 #include <stdlib.h>
 
 #define RELAY_LOG "holdfast-relay"
+#define HEURISTIC "--tc-heuristic-recover"
 #define VALUE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:;"
 
 enum { NO_TIMEOUT_S = 2147483 }; /* the highest wait_timeout that all servers accept */
@@ -186,6 +187,25 @@ static bool private_connect(struct run *r, struct private_server *p)
            server_identify(r, s) && server_look(r, s);
 }
 
+static bool private_launch(struct run *r, struct private_server *p, const char *path,
+                           const char *lines, const char *last)
+{
+    LOCAL_STR(words) = mem_str(lines);
+    const char **argv = mem_array(strlen(words) + 4, sizeof *argv);
+    size_t n = 0;
+    argv[n++] = path;
+    for (char *rest = words; rest;) {
+        argv[n++] = strsep(&rest, "\n");
+    }
+    argv[n] = last;
+    server_close(&p->server);
+    program_free(&p->process);
+    p->process =
+        program_start(r, &(struct program_options){argv, .owner = p->scratch.owner, .dir = p->dir});
+    mem_free(argv);
+    return private_connect(r, p);
+}
+
 bool private_server_start(struct run *r, struct private_server *p,
                           const struct private_server_options *o, const struct backup_manifest *m,
                           const char *dir)
@@ -204,17 +224,17 @@ bool private_server_start(struct run *r, struct private_server *p,
         return false;
     }
     private_put_options(r, p, o->config, m, &lines);
-    LOCAL_STR(words) = mem_printf("%s--server-id=%" PRIu32, buf_cstr(&lines), server_id);
-    const char **argv = mem_array(strlen(words), sizeof *argv);
-    size_t n = 0;
-    argv[n++] = path;
-    for (char *rest = words; rest;) {
-        argv[n++] = strsep(&rest, "\n");
+    buf_printf(&lines, "--server-id=%" PRIu32, server_id);
+    /* A copy can have transactions that parallel appliers had prepared, but not logged. Without a
+     * binlog, MariaDB must be told to roll them back. Some versions then exit, and ask for a
+     * restart. */
+    struct attempt attempt = run_attempt(r);
+    private_launch(r, p, path, buf_cstr(&lines), NULL);
+    for (int i = 0; i < 2 && !run_ok(r) && program_log_has(p->process, HEURISTIC); i++) {
+        run_recover(r, attempt, NULL);
+        private_launch(r, p, path, buf_cstr(&lines), i ? NULL : HEURISTIC "=ROLLBACK");
     }
-    p->process =
-        program_start(r, &(struct program_options){.argv = argv, .owner = o->owner, .dir = dir});
-    mem_free(argv);
-    return private_connect(r, p);
+    return run_ok(r);
 }
 
 /* ---- the end ---- */

@@ -268,6 +268,17 @@ const char *program_read_line(struct program *p)
     return p->line;
 }
 
+bool program_log_has(const struct program *p, const char *text)
+{
+    struct program reader = {.log = p ? p->log : -1, .has_ended = true};
+    for (const char *line; (line = program_read_line(&reader));) {
+        if (strcasestr(line, text)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The cause of a server's crash is followed by a long report, so the end alone would not show it.
  */
 void program_explain(struct run *r, const struct program *p)

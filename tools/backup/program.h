@@ -42,6 +42,7 @@ pid_t program_pid(const struct program *p); /* also the id of its process group 
 
 /* The next complete line of the log, valid until the next call. NULL: there is none yet. */
 const char *program_read_line(struct program *p);
+bool program_log_has(const struct program *p, const char *text); /* anywhere; ignores case */
 /* Adds the first errors and the end of the log to the failure of the run. */
 void program_explain(struct run *r, const struct program *p);
 

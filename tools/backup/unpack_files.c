@@ -67,14 +67,13 @@ void unpack_judge_failure(const struct run *r, struct unpacked *u, struct progra
         "page corruption",          "Data structure corruption", "checksum mismatch",
         "invalid checksum",         "wrong chunk magic",         "does not look like a tar archive",
         "Unexpected EOF in archive"};
-    bool has_sign = false, is_local = u->manifest.is_encrypted;
-    for (const char *line; !run_ok(r) && (line = program_read_line(p));) {
-        for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
-            has_sign = has_sign || strcasestr(line, signs[i]);
-        }
-        is_local = is_local || strstr(line, strerror(ENOSPC)) || strstr(line, strerror(EIO));
+    if (run_ok(r) || u->manifest.is_encrypted || program_log_has(p, strerror(ENOSPC)) ||
+        program_log_has(p, strerror(EIO))) {
+        return;
     }
-    u->is_damaged = u->is_damaged || (has_sign && !is_local);
+    for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
+        u->is_damaged = u->is_damaged || program_log_has(p, signs[i]);
+    }
 }
 
 /* The function of `visit` returns 0 to continue. Returns its last result, or -1. */
