@@ -241,6 +241,15 @@ void restore_into(struct run *r, const struct restore_options *o)
                 r,
                 "%s was restored to the point in %.1f s. Start a server on it, with a new server_id and without old binlog files.",
                 o->into, clock_seconds() - began);
+            if (b->planned.dialect.has_gtid_domains) { /* only binlog files can store that state */
+                LOCAL_BUF(state, RUN_TEXT_MAX);
+                gtid_set_print_position(b->x.point.gtids, &state);
+                /* A literal, because with @@gtid_slave_pos the statement never returns. */
+                run_say(
+                    r,
+                    "If it is to be a source, run there before any write: SET GLOBAL gtid_binlog_state = '%s'",
+                    buf_cstr(&state));
+            }
         }
     }
     from_backup_end(b);

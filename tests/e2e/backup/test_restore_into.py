@@ -103,7 +103,7 @@ def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world
     values = {"/var/lib/mysql": new.dir / "data", "14:03:10": utc(second), "s3://backups/shop": uploads.url}
     dry_run, real, without_cluster = [[*substitute(line, values).split()[1:], *AS_ME] for _, line in printed("point-in-time-recovery.md", "holdfast restore --into")]
     assert "---- the point" in machine.holdfast("--dir", host, *dry_run).out and not (new.dir / "data").exists()
-    machine.holdfast("--dir", host, *real, env=no_password)
+    advice = machine.holdfast("--dir", host, *real, env=no_password).out.splitlines()[-1]
     machine.refused("is not empty", *without_cluster)
     assert not [path for pattern in ("holdfast*", "*info", "*relay*") for path in new.dir.glob(f"data/{pattern}")]
 
@@ -124,6 +124,8 @@ def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world
     for node in cluster:
         node.start()
     cluster.leader()
+    if new.is_mariadb:
+        new.sql(advice.split(": ")[1])
     cluster.holdfast("source", "protect", new.address, "--db-user", "ops")
     new.sql("INSERT INTO shop.orders VALUES (4, 'new')")
     cluster.holdfast("replica", "rejoin", twin.address, "--db-user", "ops")
