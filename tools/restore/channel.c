@@ -246,8 +246,10 @@ static bool channel_make_account(struct restore *x, const char *password)
         buf_printf(b, " %" PRIu64, last->offset);
     }
     if (x->server->is_private) { /* nothing that lasts is changed, so nothing is printed */
-return run_sql(x->r, "%s", buf_cstr(&sql)) && run_sql(x->r, "GRANT REPLICATION SLAVE ON *.* TO '%s'", x->user); }
-run_change_secret(x->r, buf_cstr(&sql), buf_cstr(&shown));
+        return run_sql(x->r, "%s", buf_cstr(&sql)) &&
+               run_sql(x->r, "GRANT REPLICATION SLAVE ON *.* TO '%s'", x->user);
+    }
+    run_change_secret(x->r, buf_cstr(&sql), buf_cstr(&shown));
     return run_change(x->r, "GRANT REPLICATION SLAVE ON *.* TO '%s'", x->user);
 }
 

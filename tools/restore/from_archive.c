@@ -31,7 +31,7 @@ struct from_archive {
     struct archive_file *files; /* without a gap between them, the newest first */
     size_t n;
     uint64_t first_era, last_era; /* all that can belong to the chosen history */
-struct temporary_node node;
+    struct temporary_node node;
 };
 
 static void forget_files(struct from_archive *f)
@@ -118,8 +118,13 @@ static void choose_history(struct restore *x)
         if (end == f->n_names || follows_reset(x, end)) {
             uint64_t first = f->names[begin].era, last = f->names[end - 1].era;
             buf_printf(&eras, "%s%" PRIu64 " to %" PRIu64, histories++ ? ", " : "", first, last);
-            uint64_t from = begin ? first : 0, to = end < f->n_names ? f->names[end].era - 1 : UINT64_MAX;
-if (wanted ? first <= wanted && wanted <= last : from <= x->usual_era) { f->first_era = from; f->last_era = to; chosen = begin;n = end - begin;
+            uint64_t from = begin ? first : 0,
+                     to = end < f->n_names ? f->names[end].era - 1 : UINT64_MAX;
+            if (wanted ? first <= wanted && wanted <= last : from <= x->usual_era) {
+                f->first_era = from;
+                f->last_era = to;
+                chosen = begin;
+                n = end - begin;
             }
             begin = end;
         }
@@ -168,7 +173,8 @@ bool from_archive_open(struct restore *x)
         return run_fail(r, "the archive has no transaction with a GTID");
     }
     remote_on_tick(archive_remote(f->archive), goes_on, r);
-    gtid_set_free(r->held); r->held = gtid_set_copy(newest->after);
+    gtid_set_free(r->held);
+    r->held = gtid_set_copy(newest->after);
     gtid_set_free(gtid_unlogged_take(r->held));
     return run_ok(r);
 }
@@ -307,8 +313,7 @@ bool from_archive_serve(struct restore *x)
         (download_newest(f, &em) || write_seed(x, &em))) {
         run_fail(x->r, "%s", em.text);
     }
-    return run_ok(x->r) && temporary_node_start(x->r, &f->node, x->server) &&
-           run_read_status(x->r);
+    return run_ok(x->r) && temporary_node_start(x->r, &f->node, x->server) && run_read_status(x->r);
 }
 
 void from_archive_close(struct restore *x)
@@ -320,6 +325,7 @@ void from_archive_close(struct restore *x)
         mem_free(f->files);
         mem_free(f->names);
         archive_close(f->archive);
-        mem_free(f); x->from = NULL;
+        mem_free(f);
+        x->from = NULL;
     }
 }

@@ -29,7 +29,11 @@ static bool restore_check_options(struct run *r, const struct restore_options *o
         run_fail_usage(r, "restore: give one of --until, --until-gtid and --before-gtid");
     } else if (!o->from.url && (o->cluster || o->era || o->from.credentials_file ||
                                 o->from.ca_file || o->from.key_file)) {
-        run_fail_usage(r, "restore: the options of an archive need --from URL"); } else if (o->backup || o->scratch_dir || o->server_user || o->server_program || o->server_config) { run_fail_usage(r, "restore: the options of a private server need --into or --table"); }
+        run_fail_usage(r, "restore: the options of an archive need --from URL");
+    } else if (o->backup || o->scratch_dir || o->server_user || o->server_program ||
+               o->server_config) {
+        run_fail_usage(r, "restore: the options of a private server need --into or --table");
+    }
     return run_ok(r);
 }
 
@@ -194,10 +198,10 @@ static bool restore_open(struct restore *x)
 void restore_server(struct run *r, const struct restore_options *options)
 {
     LOCAL_SERVER(server);
-struct restore x = {.r = r, .options = options, .server = &server};
+    struct restore x = {.r = r, .options = options, .server = &server};
     if (restore_check_options(r, options) && restore_open(&x)) {
         snprintf(x.backup_name, sizeof x.backup_name, "the backup on %s", server.name);
-run_hold_signals();
+        run_hold_signals();
         if (server_claim(r, x.server, false) && channel_close_leftover(&x) && spare_check(&x) &&
             spare_read_backup(&x) && (!x.from || from_archive_serve(&x)) && point_find(&x)) {
             point_show(&x);

@@ -33,7 +33,7 @@ struct restore {
     struct run *r;
     const struct restore_options *options;
     struct server *server;
-char backup_name[SERVER_NAME_SIZE + 16]; /* for messages */
+    char backup_name[SERVER_NAME_SIZE + 16]; /* for messages */
     /* The server's transactions before the restore. MariaDB: a position. */
     struct gtid_set *backup;
     struct point point;
@@ -41,9 +41,10 @@ char backup_name[SERVER_NAME_SIZE + 16]; /* for messages */
 
     bool needs_other_backup; /* point_find has failed, but might not with another backup */
 
-struct from_archive *from; /* NULL: the binlog comes from the cluster's nodes */
-bool is_current; /* the archive has every commit that had returned when --until was over */
-uint64_t usual_era; /* without --era, use the history nearest to this era; 0: there must be only one */
+    struct from_archive *from; /* NULL: the binlog comes from the cluster's nodes */
+    bool is_current;    /* the archive has every commit that had returned when --until was over */
+    uint64_t usual_era; /* without --era, use the history nearest to this era; 0: there must be only
+                           one */
 
     char user[RESTORE_USER_SIZE]; /* the account on the nodes; "": there is none to remove */
     bool has_channel;             /* the server has, or may have, a channel with that account */

@@ -34,7 +34,8 @@ static bool target_list(struct run *r, const char *path, struct buf *names)
         return run_fail(r, "cannot read %s: %s", path, strerror(errno));
     }
     for (const struct dirent *entry; errno = 0, (entry = readdir(dir));) {
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 && strcmp(entry->d_name, "lost+found") != 0) {
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+            strcmp(entry->d_name, "lost+found") != 0) {
             buf_printf(names, "%s/", entry->d_name);
         }
     }
@@ -67,12 +68,14 @@ static bool target_write_marker(struct run *r, struct restore_target *t, const c
     buf_printf(&text, MARKER_TEXT "/" MARKER "/%s", names);
     AS_OWNER(t->owner);
     t->has_marker = true;
-    return (file_replace_as_is(path, &text, 0600) && !renameat(AT_FDCWD, path, t->fd, MARKER) && !fsync(t->fd)) ||
+    return (file_replace_as_is(path, &text, 0600) && !renameat(AT_FDCWD, path, t->fd, MARKER) &&
+            !fsync(t->fd)) ||
            run_fail(r, "cannot write in %s: %s", t->path, strerror(errno));
 }
 
 /* Fails if the directory has anything but the remains of a restore. */
-static bool target_scan(struct run *r, const struct restore_target *t, struct owner owner, bool removes)
+static bool target_scan(struct run *r, const struct restore_target *t, struct owner owner,
+                        bool removes)
 {
     LOCAL_BUF(names, NAMES_MAX);
     LOCAL_BUF(marker, NAMES_MAX);
@@ -88,7 +91,10 @@ static bool target_scan(struct run *r, const struct restore_target *t, struct ow
             continue;
         }
         if (!strstr(buf_cstr(&marker), entry)) {
-            run_fail(r, "%s is not empty: it contains %s. A restore never overwrites data; move it away, or name another directory", t->path, name);
+            run_fail(
+                r,
+                "%s is not empty: it contains %s. A restore never overwrites data; move it away, or name another directory",
+                t->path, name);
         } else if (removes && strcmp(name, MARKER) != 0 && !scratch_remove_tree(path, owner)) {
             run_fail(r, "cannot remove %s: %s", path, strerror(errno));
         }
@@ -96,13 +102,16 @@ static bool target_scan(struct run *r, const struct restore_target *t, struct ow
     return run_ok(r);
 }
 
-static bool target_lock(struct run *r, struct restore_target *t, const char *path, struct owner keeper)
+static bool target_lock(struct run *r, struct restore_target *t, const char *path,
+                        struct owner keeper)
 {
     AS_OWNER(keeper);
-    if (!realpath(path, t->path) || (t->fd = open(t->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
+    if (!realpath(path, t->path) ||
+        (t->fd = open(t->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
         return run_fail(r, "cannot use %s: %s", path, strerror(errno));
     }
-    return !flock(t->fd, LOCK_EX | LOCK_NB) || run_fail(r, "another restore into %s is running", path);
+    return !flock(t->fd, LOCK_EX | LOCK_NB) ||
+           run_fail(r, "another restore into %s is running", path);
 }
 
 bool target_open(struct run *r, struct restore_target *t, const char *path, const char *user)
@@ -118,7 +127,8 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
         return false;
     }
     if (is_new && r->options.dry_run) {
-        return realpath(parent, t->path) || run_fail(r, "cannot use %s: %s", parent, strerror(errno));
+        return realpath(parent, t->path) ||
+               run_fail(r, "cannot use %s: %s", parent, strerror(errno));
     }
     if (is_new && !(file_make_directory(plain, 0750, NULL) && file_sync_directory_of(plain))) {
         return run_fail(r, "cannot create %s: %s", path, strerror(errno));
@@ -129,7 +139,8 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
     if (keeper.uid && keeper.uid != t->owner.uid) {
         return run_fail(r, "%s belongs to another user than that of the server", path);
     }
-    if (!target_lock(r, t, path, keeper) || !target_scan(r, t, keeper, false) || r->options.dry_run) {
+    if (!target_lock(r, t, path, keeper) || !target_scan(r, t, keeper, false) ||
+        r->options.dry_run) {
         return run_ok(r);
     }
     if (keeper.uid != t->owner.uid && fchown(t->fd, t->owner.uid, t->owner.gid)) {
@@ -164,13 +175,16 @@ bool target_complete(struct run *r, struct restore_target *t)
         LOCAL_STR(list) = mem_str(buf_cstr(&names));
         for (char *rest = list; rest[0];) {
             const char *name = strsep(&rest, "/");
-            if (strcmp(name, MARKER) != 0 && late == (!strcmp(name, "mysql") || !strcmp(name, "mysql.ibd"))) {
+            if (strcmp(name, MARKER) != 0 &&
+                late == (!strcmp(name, "mysql") || !strcmp(name, "mysql.ibd"))) {
                 target_move(r, t, name);
             }
         }
     }
     if (run_ok(r) && (fsync(t->fd) ||
-         (access(last, F_OK) ? unlinkat(t->fd, MARKER, 0) : renameat(AT_FDCWD, last, t->fd, MARKER)) || fsync(t->fd))) {
+                      (access(last, F_OK) ? unlinkat(t->fd, MARKER, 0)
+                                          : renameat(AT_FDCWD, last, t->fd, MARKER)) ||
+                      fsync(t->fd))) {
         run_fail(r, "cannot complete %s: %s", t->path, strerror(errno));
     }
     return run_ok(r);

@@ -325,8 +325,10 @@ bool run_check_interrupt(struct run *r)
     if (!r->must_finish && run_is_interrupted()) {
         return run_fail(r, "interrupted");
     }
-    if (r->tick && !r->must_finish) { r->tick(r, r->tick_arg); }
-if (r->change.has_step && clock_seconds() >= r->change.recorded_at + 1) {
+    if (r->tick && !r->must_finish) {
+        r->tick(r, r->tick_arg);
+    }
+    if (r->change.has_step && clock_seconds() >= r->change.recorded_at + 1) {
         return run_send_step(r, r->change.step);
     }
     return run_ok(r);

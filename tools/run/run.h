@@ -98,9 +98,9 @@ struct run {
         double recorded_at; /* when the cluster last heard from this process (clock_seconds) */
     } change;
     /* Called by run_check_interrupt, for work that must continue during every step; may be NULL. */
-void (*tick)(struct run *r, void *arg);
-void *tick_arg;
-bool must_finish; /* signals are ignored: something is being finished or undone */
+    void (*tick)(struct run *r, void *arg);
+    void *tick_arg;
+    bool must_finish; /* signals are ignored: something is being finished or undone */
 };
 
 void run_begin(struct run *r, struct node *node, const struct run_options *options);
