@@ -6,19 +6,10 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 /* An id is the start time in UTC, and eight random hexadecimal digits: 20261229T140310Z-5f3a09c1.
  */
 enum { BACKUP_ID_SIZE = sizeof "20261229T140310Z-5f3a09c1" };
-
-static inline void backup_id_make(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t random)
-{
-    struct tm tm = {.tm_mday = 1};
-    gmtime_r(&(time_t){(time_t)seconds}, &tm);
-    size_t n = strftime(id, BACKUP_ID_SIZE, "%Y%m%dT%H%M%SZ", &tm);
-    snprintf(id + n, BACKUP_ID_SIZE - n, "-%08" PRIx32, random);
-}
 
 static inline bool backup_id_is_valid(const char *id)
 {

@@ -99,11 +99,13 @@ bool catalog_find_place(struct run *r, const struct archive_access *given, const
 static bool catalog_new_id(struct run *r, char id[BACKUP_ID_SIZE])
 {
     LOCAL_RESULT(rows);
-    uint32_t random = catalog_random();
-    if (!catalog_query(r, "SHOW BACKUP CLOCK", &rows) && r->failure.number == 1064) {
+    if (!catalog_query(r, "SHOW NEW BACKUP ID", &rows) && r->failure.number == 1064) {
         run_explain(r, "Backups are possible only after all nodes have been upgraded.");
     }
-    backup_id_make(id, row_number(&(struct row_reader){.rows = &rows}, "Now"), random);
+    snprintf(id, BACKUP_ID_SIZE, "%s", rows_cell(&rows, 0, "Id"));
+    if (!backup_id_is_valid(id)) {
+        run_fail_version(r, "the id of the backup");
+    }
     return run_ok(r);
 }
 

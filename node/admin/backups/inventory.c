@@ -8,6 +8,7 @@
 #include "raft/state/verifications.h"
 
 #include <stdlib.h>
+#include <time.h>
 
 enum { LEASE_S = 600, LEASE_MIN_S = 30 };
 
@@ -177,4 +178,12 @@ void inventory_put_work(const struct control *control, struct table *table)
     }
     table_text(table, to_check);
     table_text(table, to_delete);
+}
+
+void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t random)
+{
+    struct tm tm = {.tm_mday = 1};
+    gmtime_r(&(time_t){(time_t)seconds}, &tm);
+    size_t n = strftime(id, BACKUP_ID_SIZE, "%Y%m%dT%H%M%SZ", &tm);
+    snprintf(id + n, BACKUP_ID_SIZE - n, "-%08" PRIx32, random);
 }

@@ -71,8 +71,8 @@ static bool backup_new_record(struct backup_change *c)
     bool is_taken[BASE_BACKUPS_MAX + 1] = {false};
     char earliest[BACKUP_ID_SIZE], latest[BACKUP_ID_SIZE];
     /* Otherwise a host could have an unrecorded backup deleted, by failing under its id. */
-    backup_id_make(earliest, set->now - ID_AGE_MAX_S, 0);
-    backup_id_make(latest, set->now + ID_AGE_MAX_S, 0);
+    inventory_make_id(earliest, set->now - ID_AGE_MAX_S, 0);
+    inventory_make_id(latest, set->now + ID_AGE_MAX_S, 0);
     if (strcmp(c->step->id, earliest) < 0 || strcmp(c->step->id, latest) > 0) {
         return reply_fail(c->reply, "the id of a new backup must begin with the current time");
     }

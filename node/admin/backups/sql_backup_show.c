@@ -31,10 +31,14 @@ void sql_show_base_backups(struct sql_call *call)
     reply_rows(call->reply, t);
 }
 
-void sql_show_backup_clock(struct sql_call *call)
+void sql_show_backup_id(struct sql_call *call)
 {
-    struct table *t = table_of("#Now");
-    TABLE_ROW(t, env_wall(call->control->loop) / 1000000);
+    struct table *t = table_of("Id");
+    char id[BACKUP_ID_SIZE];
+    uint32_t random;
+    env_random(call->env, &random, sizeof random);
+    inventory_make_id(id, env_wall(call->env) / 1000000, random);
+    TABLE_ROW(t, id);
     reply_rows(call->reply, t);
 }
 
