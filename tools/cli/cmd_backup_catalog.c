@@ -202,7 +202,8 @@ int cmd_backup_delete(struct cli *cli)
     struct attempt attempt = run_attempt(r);
     bool is_last = !run_sql(r, "ALTER BACKUP '%s' DELETE DRY RUN", id) &&
                    r->failure.number == ADMIN_STEP_REFUSED && run_recover(r, attempt, NULL);
-    if (r->failure.outcome == OUTCOME_UNREACHABLE) {
+    if (!run_ok(r) && !r->failure.number &&
+        backup_host_load(cli->dir, &(struct backup_host){.command = NULL})) {
         run_explain(r, "Database hosts cannot delete backups; run this command on a node.");
     } else if (is_last) {
         consent_loss(r, "without backup %s, no backup can be restored up to the present", id);

@@ -63,8 +63,9 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     assert db1.json("backup", "create", "--if-due")["id"] is None
     first = db2.json("backup", "create", "--if-due")["id"]
     assert db2.json("backup", "create", "--if-due")["id"] is None
-    spare.holdfast("backup", "verify", "--restore")
-    spare.holdfast("restore", "--into", world.dir / "restored")
+    owner = ["--server-user", world.dir.owner()]  # this machine may have no user mysql
+    spare.holdfast("backup", "verify", "--restore", *owner)
+    spare.holdfast("restore", "--into", world.dir / "restored", *owner)
     assert (world.dir / "restored/shop").is_dir()
     [listed] = checked(spare, "list")
     assert (listed["id"], listed["state"], listed["in_use"]) == (first, "good", False)
