@@ -208,6 +208,7 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
 @flavours(full=BOTH)
 def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     s3, cluster = world.s3(), topology.cluster
+    topology.set("probe=off")  # trailing probes are not archived
     topology.set("replica_grace=3")
     topology.set("replica_margin=0")
     add_files(topology.source, 1)
