@@ -64,7 +64,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     first = db2.json("backup", "create", "--if-due")["id"]
     assert db2.json("backup", "create", "--if-due")["id"] is None
     owner = ["--server-user", world.dir.owner()]  # this machine may have no user mysql
-    spare.holdfast("backup", "verify", "--restore", *owner)
+    checked(spare, "verify", "--restore", *owner)
     spare.holdfast("restore", "--into", world.dir / "restored", *owner)
     assert (world.dir / "restored/shop").is_dir()
     [listed] = checked(spare, "list")
@@ -75,7 +75,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     assert [backup["id"] for backup in checked(spare, "list", "--from", s3.url)] == [first]
     assert first in spare.holdfast("backup", "list", "--from", s3.url).out
 
-    second = db2.json("backup", "create")["id"]
+    second = checked(db2, "create")["id"]
     db2.refused("on a node", "backup", "delete", first, "--yes")
     Reader(cluster[2], {"20261229T140310Z-5f3a09c1": first}).follow(printed("backups.md", "## Retention"))
     cluster.refused("--accept-data-loss", "backup", "delete", second, "--yes")

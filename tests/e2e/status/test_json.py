@@ -15,7 +15,7 @@ INTERNAL = {"gate leave", "balance"}  # --help does not list them
 GATE = {"gate run", "gate leave", "gate override", "gate install", "gate uninstall"}
 # test_damage.py, test_replica_add.py, test_setup.py and test_many_clusters.py compare these
 ELSEWHERE = GATE | {"member accept-loss", "replica add", "init", "join", "drain", "undrain", "restart", "balance"}
-ELSEWHERE |= {"backup install", "backup list", "backup delete"}  # backup/test_backup_hosts.py
+ELSEWHERE |= {f"backup {verb}" for verb in ("install", "create", "verify", "list", "delete")}  # test_backup_hosts.py
 
 
 def read_page():
