@@ -68,8 +68,7 @@ static void create_advance_to_binlog(struct creation *c, const char *log)
 bool create_with_tool(struct creation *c)
 {
     struct run *r = c->r;
-    bool is_mariadb = c->manifest.method == BACKUP_MARIADB;
-    bool by_applier = is_mariadb && !c->manifest.is_of_source;
+    bool by_applier = c->server.dialect.has_gtid_domains && !c->manifest.is_of_source;
     char path[PATH_MAX] = "";
     LOCAL_SCRATCH(scratch);
     LOCAL_BUF(log, RUN_TEXT_MAX);
