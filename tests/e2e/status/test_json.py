@@ -192,7 +192,9 @@ def check_archive(contract, world):
 def check_restore(contract, world):
     spare = Spare(world, contract.cluster)
     words = [spare.server, "--until", "0s", "--db-user", spare.user]
-    assert contract.check("restore", *words)["transactions"]
+    restored = contract.check("restore", *words)
+    assert restored["transactions"]
+    words[1:3] = ["--until-gtid", restored["last"]["gtid"]]  # a probe may have followed
     assert not contract.check("restore", *words, "--dry-run")["transactions"]
     spare.server.kill()
 
