@@ -5,7 +5,7 @@ import secrets
 
 import pytest
 
-from gate.test_gate_systemd import NODE_UNITS, site  # noqa: F401 (a fixture)
+from gate.test_gate_systemd import NODE_UNITS, site
 from harness import BOTH, Uploads, flavours, wait_for, wait_until
 from harness.backups import host_config, tools_path
 from harness.cli import Cli
@@ -13,6 +13,8 @@ from harness.pages import Reader, printed, printed_file, substitute
 from harness.programs import built
 from harness.s3 import BUCKET, PREFIX
 from status.test_json import differences, promised
+
+__all__ = ["site"]  # a fixture
 
 
 class BackupHost(Cli):

@@ -4,10 +4,12 @@ import os
 
 import pytest
 
-from gate.test_gate_systemd import DB1, NODE_UNITS, install, site  # noqa: F401 (a fixture)
+from gate.test_gate_systemd import DB1, NODE_UNITS, install, site
 from harness import BOTH, MARIADB, MARIADB_11, MYSQL, Unattended, Uploads, flavours, limit, wait_for, wait_until
 from harness.backups import create_backup, host_config
 from harness.programs import built
+
+__all__ = ["site"]  # a fixture
 
 
 def with_backup(world):
