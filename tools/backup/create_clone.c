@@ -12,13 +12,19 @@
 #include "tools/client/progress.h"
 #include "tools/db/backup_sessions.h"
 
+#include <ftw.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
 #define RESERVE_MIN (UINT64_C(256) << 20)
 #define RESERVE_MAX (UINT64_C(10) << 30)
-enum { END_S = 60 }; /* for a CLONE to end after KILL */
+enum {
+    END_S = 60, /* for a CLONE to end after KILL */
+    DEADLOCK_S = 5,
+    ATTEMPTS = 4,
+    OPEN_FOLDERS = 8
+};
 
 static const char *staging_parent(const struct creation *c)
 {
@@ -76,8 +82,41 @@ static bool staging_install_plugin(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-static void staging_run_clone(struct creation *c, const char *dir)
+static int staging_find_recent(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
+    (void)path, (void)ftw;
+    return type == FTW_F && st->st_mtime + DEADLOCK_S > time(NULL);
+}
+
+struct stall {
+    uint64_t gtids; /* a checksum */
+    double since;
+};
+
+/* Parallel appliers can deadlock with CLONE: DDL waits for CLONE, CLONE waits for prepared
+ * transactions, and those wait for the DDL to commit first. MySQL gives up only after five minutes.
+ */
+static bool staging_is_deadlocked(struct creation *c, const char *dir, struct stall *stall)
+{
+    uint64_t gtids = strtoull(
+        server_value(
+            c->r, &c->server,
+            "SELECT CRC32(@@GLOBAL.gtid_executed) + 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for preceding transaction%%' LIMIT 1"),
+        NULL, 10);
+    if (!gtids || gtids != stall->gtids) {
+        *stall = (struct stall){gtids, clock_seconds()};
+    }
+    if (clock_seconds() < stall->since + DEADLOCK_S) {
+        return false;
+    }
+    stall->since = clock_seconds();
+    AS_OWNER(c->local.user);
+    return nftw(dir, staging_find_recent, OPEN_FOLDERS, FTW_PHYS) <= 0;
+}
+
+static void staging_run_clone(struct creation *c, const char *dir, bool *is_deadlocked)
+{
+    struct stall stall = {0};
     struct run *r = c->r;
     LOCAL_SERVER(session);
     LOCAL_RESULT(answer);
@@ -93,6 +132,12 @@ static void staging_run_clone(struct creation *c, const char *dir)
     conn_set_timeout(session.conn, CREATE_POLL_MS);
     int rv = conn_query(session.conn, buf_cstr(&sql), &answer, &em);
     while (rv == E_TIMEOUT && create_watch(c) && staging_check_space(c, 0)) {
+        if ((*is_deadlocked = staging_is_deadlocked(c, dir, &stall))) {
+            run_fail(
+                r,
+                "CLONE was cancelled, because neither it nor the replica's appliers made progress");
+            break;
+        }
         uint64_t now = scratch_free_space(staging_parent(c)),
                  used = before > now ? before - now : 0;
         used = used < c->size ? used : c->size;
@@ -109,7 +154,7 @@ static void staging_run_clone(struct creation *c, const char *dir)
     }
 }
 
-static bool staging_clone(struct creation *c, const char *dir)
+static bool staging_clone_once(struct creation *c, const char *dir, bool *is_deadlocked)
 {
     struct run *r = c->r;
     struct server *s = &c->server;
@@ -119,7 +164,7 @@ static bool staging_clone(struct creation *c, const char *dir)
                        (c->rate + (1 << 20) - 1) >> 20)) {
         return false;
     }
-    staging_run_clone(c, dir);
+    staging_run_clone(c, dir, is_deadlocked);
     bool has_failed = !run_ok(r);
     struct cleanup cleanup = run_cleanup_begin(r);
     struct attempt attempt = run_attempt(r);
@@ -133,6 +178,19 @@ static bool staging_clone(struct creation *c, const char *dir)
     server_change(r, s, "SET GLOBAL clone_max_data_bandwidth = %" PRIu64, old_limit);
     run_cleanup_end(r, &cleanup);
     return run_ok(r);
+}
+
+static bool staging_clone(struct creation *c, const char *dir)
+{
+    for (int left = ATTEMPTS - 1;; left--) {
+        bool is_deadlocked = false;
+        struct attempt attempt = run_attempt(c->r);
+        if (staging_clone_once(c, dir, &is_deadlocked) || !is_deadlocked || !left) {
+            return run_ok(c->r);
+        }
+        run_recover(c->r, attempt, "retrying");
+        scratch_remove_tree(dir, c->local.user);
+    }
 }
 
 static void staging_renew_lease(struct run *r, void *id)

@@ -285,3 +285,18 @@ def test_the_position_comes_from_the_log_of_a_configured_command(world):
     shop.refused("not reported a GTID position", "--command", "echo")
     shop.refused("exit status 1", "--command", f"cat {log} >&2; echo data; false")
     assert shop.create("--command", f"cat {log} >&2; echo")["gtids"] == gtids
+
+
+@flavours(full=["mysql-8.4"], soak=[MYSQL])
+def test_a_clone_that_stalls_with_the_appliers_is_retried(world):
+    """A row lock stands in for the DDL that waits for CLONE."""
+    shop = Shop(world, options=["--replica-parallel-workers=4"])
+    shop.source.sql("INSERT INTO hf_load.commits VALUES (1, 1, '')")
+    shop.replica.catch_up(shop.source)
+    with shop.replica.connect() as session:
+        session.sql("BEGIN; SELECT * FROM hf_load.commits WHERE id = 1 FOR UPDATE")
+        shop.source.sql("DELETE FROM hf_load.commits WHERE id = 1; INSERT INTO hf_load.commits VALUES (2, 2, '')")
+        wait_until(lambda: shop.replica.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for preceding%'"))
+        backup = start_backup(shop.cluster, shop.replica)
+        wait_until(lambda: "retrying" in backup.output, 40)
+    assert backup.wait(120) == 0
