@@ -3,6 +3,7 @@
 
 #include "build.h"
 #include "protocol/base/mem.h"
+#include "tools/backup/host.h"
 #include "tools/backup/program.h"
 #include "tools/client/file.h"
 #include "tools/client/input.h"
@@ -331,6 +332,8 @@ static void systemd_add_rebuild_units(struct run *r, struct installation in)
         HEADING
         "[Unit]\nDescription=Holdfast's rebuild of %s\nDocumentation=man:holdfast(1)\n\n[Service]\n",
         in.unit);
+    LOCAL_STR(environment) = backup_host_path(NULL, "environment");
+    buf_printf(&text, "EnvironmentFile=-%s\n", environment);
     in.credentials[0] = 0; /* root must not obey a file of the server's user */
     systemd_put_command(r, &in, "ExecStart=", "rebuild", &text);
     systemd_write(r, service, &text);
