@@ -255,7 +255,7 @@ static bool local_find_directory(struct run *r, struct local_server *s)
         return local_fail_directory(r, dir);
     }
     LOCAL_STR(innodb) = local_innodb_path(s);
-    if (access(innodb, F_OK) && !swap_finds(s, "ibdata1")) {
+    if (access(innodb, F_OK) && !swap_is_interrupted(s)) {
         return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
     }
     snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);
