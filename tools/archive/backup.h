@@ -45,7 +45,11 @@ struct backup_manifest {
         "innodb_file_per_table", "innodb_strict_mode", "character_set_server", "collation_server", \
         "default_storage_engine", "innodb_ft_min_token_size", "innodb_ft_max_token_size", \
         "innodb_ft_enable_stopword", "ft_min_word_len", "ft_max_word_len", "ngram_token_size", \
-        "partial_revokes"
+        "partial_revokes", "div_precision_increment", "default_week_format", \
+        "group_concat_max_len", "block_encryption_mode", "default_time_zone", "plugin_load_add"
+/* One more setting is the value of TZ. The binlog names the server's default zone only as SYSTEM.
+ */
+#define SYSTEM_ZONE_SETTING "TZ"
 
 void backup_manifest_free(struct backup_manifest *m);
 #define LOCAL_MANIFEST(name) \

@@ -106,29 +106,14 @@ static bool create_check_server(struct creation *c, bool is_copied)
 
 static bool create_describe_server(struct creation *c)
 {
-    static const char *const names[] = {SERVER_DATA_SETTINGS};
-    struct run *r = c->r;
     struct backup_manifest *m = &c->manifest;
-    LOCAL_BUF(list, RUN_TEXT_MAX);
-    LOCAL_BUF(settings, sizeof m->settings - 1);
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        sql_literal(&list, i ? ", " : "", names[i]);
-    }
-    server_ask(r, &c->server, "SHOW GLOBAL VARIABLES WHERE Variable_name IN (%s)", buf_cstr(&list));
-    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        buf_printf(&settings, "%s=%s\n", rows_cell(&r->rows, i, "Variable_name"),
-                   rows_cell(&r->rows, i, "Value"));
-    }
-    snprintf(m->settings, sizeof m->settings, "%s", buf_cstr(&settings));
     snprintf(m->server_version, sizeof m->server_version, "%s",
-             server_value(r, &c->server, "SELECT VERSION()"));
+             server_value(c->r, &c->server, "SELECT VERSION()"));
     m->server_id = c->server.server_id;
-
     m->method = c->server.dialect.has_mariadb_backup ? BACKUP_MARIADB
                 : c->options->command                ? BACKUP_XTRABACKUP
                                                      : BACKUP_CLONE;
-    return settings.err ? run_fail(r, "the server's settings are too long for a manifest")
-                        : run_ok(r);
+    return create_read_settings(c);
 }
 
 /* The checks have shown that errant GTIDs are harmless. The archive will never have them. */
@@ -168,6 +153,7 @@ static bool create_backup(struct creation *c)
     struct backup_manifest *m = &c->manifest;
     if (!catalog_find_place(r, &c->options->access, NULL, &c->place) ||
         !create_describe_server(c) || !create_check_server(c, false) ||
+        !private_server_check_settings(r, m) ||
         !(m->method == BACKUP_CLONE ? create_check_clone(c) : create_check_tool(c))) {
         return false;
     }

@@ -29,6 +29,10 @@ bool create_watch(struct creation *c);
  * that report a position to `positions`, unless that is NULL. */
 bool create_upload(struct creation *c, struct program_options program, struct buf *positions);
 
+/* ---- create_settings.c ---- */
+
+bool create_read_settings(struct creation *c); /* into the manifest */
+
 /* ---- restorable.c ---- */
 
 /* Refuses, by name, whatever the method of the manifest could not bring back. */

@@ -40,6 +40,24 @@ static const char FIXED_OPTIONS[] =
 
 /* ---- checks ---- */
 
+static bool private_is_zone(const char *value)
+{
+    return !value[strspn(value, VALUE_CHARACTERS "+/,<>")] && value[0] != '/' && value[0] != ':' &&
+           !strstr(value, "..");
+}
+
+/* The C library would silently use UTC. A POSIX rule, such as CET-1CEST,M3.5.0, needs no file. */
+static void private_check_zone_file(struct run *r, const char *zone)
+{
+    LOCAL_STR(path) = mem_printf("/usr/share/zoneinfo/%s", zone);
+    bool is_rule = strpbrk(zone, "0123456789") && zone[strcspn(zone, "/,")] != '/';
+    if (!is_rule && access(path, R_OK)) {
+        run_fail(r,
+                 "the server's time zone is %s, which this machine does not know. Install tzdata",
+                 zone);
+    }
+}
+
 /* A manifest is untrusted. Any other option, or a path, could make the server write outside its
  * directory or load a library. */
 static bool private_put_settings(struct run *r, const struct backup_manifest *m, struct buf *lines)
@@ -52,7 +70,12 @@ static bool private_put_settings(struct run *r, const struct backup_manifest *m,
         for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
             is_known = is_known || !strcmp(name, names[i]);
         }
-        if (is_known && value && !value[strspn(value, VALUE_CHARACTERS)]) {
+        if (value && !strcmp(name, SYSTEM_ZONE_SETTING) && private_is_zone(value)) {
+            private_check_zone_file(r, value);
+            buf_printf(lines, "TZ=%s\n", value); /* see private_launch */
+        } else if (is_known && value &&
+                   (strstr(name, "time_zone") ? private_is_zone(value)
+                                              : !value[strspn(value, VALUE_CHARACTERS)])) {
             buf_printf(lines, "--loose-%s=%s\n", name, value);
         } else if (name[0] || value) {
             run_fail(r, "the backup has an unknown or invalid setting: %.64s=%.100s", name,
@@ -60,6 +83,12 @@ static bool private_put_settings(struct run *r, const struct backup_manifest *m,
         }
     }
     return run_ok(r);
+}
+
+bool private_server_check_settings(struct run *r, const struct backup_manifest *m)
+{
+    LOCAL_BUF(lines, RUN_TEXT_MAX);
+    return private_put_settings(r, m, &lines);
 }
 
 static bool private_find_program(struct run *r, const struct private_server_options *o,
@@ -73,8 +102,7 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
 {
     struct dialect data = dialect_of_greeting(m->server_version);
     char path[PATH_MAX];
-    LOCAL_BUF(lines, RUN_TEXT_MAX);
-    if (!private_put_settings(r, m, &lines) || !private_find_program(r, o, &data, path)) {
+    if (!private_server_check_settings(r, m) || !private_find_program(r, o, &data, path)) {
         return false;
     }
     if (o->config) {
@@ -193,15 +221,21 @@ static bool private_launch(struct run *r, struct private_server *p, const char *
     LOCAL_STR(words) = mem_str(lines);
     const char **argv = mem_array(strlen(words) + 4, sizeof *argv);
     size_t n = 0;
+    const char *env[2] = {NULL};
     argv[n++] = path;
     for (char *rest = words; rest;) {
-        argv[n++] = strsep(&rest, "\n");
+        const char *line = strsep(&rest, "\n");
+        if (strncmp(line, "TZ=", 3) == 0) {
+            env[0] = line;
+        } else {
+            argv[n++] = line;
+        }
     }
     argv[n] = last;
     server_close(&p->server);
     program_free(&p->process);
-    p->process =
-        program_start(r, &(struct program_options){argv, .owner = p->scratch.owner, .dir = p->dir});
+    p->process = program_start(
+        r, &(struct program_options){argv, env, .owner = p->scratch.owner, .dir = p->dir});
     mem_free(argv);
     return private_connect(r, p);
 }

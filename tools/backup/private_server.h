@@ -28,6 +28,7 @@ struct private_server {
 
 /* Of the manifest, these functions use only server_version, settings and restored_size. */
 
+bool private_server_check_settings(struct run *r, const struct backup_manifest *m);
 /* Fails unless the settings are valid, and the server program can open such data. */
 bool private_server_check(struct run *r, const struct private_server_options *options,
                           const struct backup_manifest *m);

@@ -209,7 +209,7 @@ static void from_backup_name_settings(struct run *r, const struct backup_manifes
 {
     static const char *const defaults[] = {"lower_case_table_names=0", "innodb_page_size=16384",
                                            "innodb_data_file_path=ibdata1:12M:autoextend",
-                                           "aria_block_size=8192"};
+                                           "aria_block_size=8192", "default_time_zone=SYSTEM"};
     LOCAL_STR(all) = mem_str(m->settings);
     for (char *rest = all, *line; (line = strsep(&rest, "\n"));) {
         for (size_t i = 0; i < sizeof defaults / sizeof *defaults; i++) {

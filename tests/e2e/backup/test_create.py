@@ -1,8 +1,6 @@
 """holdfast backup create: its position, its refusals, its locks, and what an interruption leaves."""
-import getpass
 import itertools
 import os
-import shutil
 import signal
 import time
 from pathlib import Path
@@ -11,7 +9,7 @@ import pytest
 
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, Uploads, flavours, limit, need, now, printed, wait_for, wait_until
 from harness.backups import backup_words, create_backup
-from harness.server import Server
+from harness.restores import empty_server, into
 
 
 class Shop:
@@ -38,10 +36,9 @@ class Shop:
         wait_for(lambda: programs_in(self.world.dir / "staging") + list(self.world.dir.glob("staging/*")), [])
 
 
-def restore(shop, backup, name):
-    server = Server(shop.world, name, shop.world.flavour)
-    shutil.rmtree(server.dir / "data")
-    shop.cluster.holdfast("restore", "--into", server.dir / "data", "--backup", backup, "--server-user", getpass.getuser())
+def restore(shop, backup, name, **options):
+    server = empty_server(shop.world, name, **options)
+    shop.cluster.holdfast(*into(server, "--backup", backup))
     server.start()
     return server
 
@@ -300,3 +297,20 @@ def test_a_clone_that_stalls_with_the_appliers_is_retried(world):
         backup = start_backup(shop.cluster, shop.replica)
         wait_until(lambda: "retrying" in backup.output, 40)
     assert backup.wait(120) == 0
+
+
+@flavours(full=["mariadb-11.8", "mysql-8.4"], soak=BOTH)
+def test_the_binlog_is_replayed_with_the_time_zones_and_plugins_of_the_server(world):
+    options = ["--default-time-zone=+09:00", "--loose-mysql-native-password=ON"]
+    world.env["TZ"] = "EST5"
+    shop = Shop(world, options=options)
+    del world.env["TZ"]
+    shop.source.sql("CREATE TABLE hf_load.a (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED);"
+                    "CREATE TABLE hf_load.b (at DATETIME PRIMARY KEY); INSERT INTO hf_load.b VALUES ('2026-05-02 03:00')")
+    backup = shop.create()["id"]
+    shop.source.sql("INSERT INTO hf_load.a (id, at) VALUES (1, '2026-05-02 03:00');"
+                    "SET time_zone = 'SYSTEM'; ALTER TABLE hf_load.b MODIFY at TIMESTAMP NOT NULL")
+    if world.flavour == "mysql-8.4":
+        shop.source.sql("CREATE USER old IDENTIFIED WITH mysql_native_password BY 'x'")
+    shop.replica.catch_up(shop.source)
+    assert restore(shop, backup, "restored", options=options).content() == shop.source.content()
