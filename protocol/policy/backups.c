@@ -25,7 +25,7 @@ bool backup_is_in_use(const struct backup_facts *b)
 
 bool backup_is_usable(const struct backup_facts *b)
 {
-    return b->record->state == BACKUP_GOOD && b->has_binlog;
+    return b->record->state == BACKUP_GOOD && b->has_binlog && !b->may_differ;
 }
 
 /* A damaged backup counts too: the report may be false, and a later test can withdraw it. */
@@ -187,7 +187,9 @@ void decide_backup_retention(const struct backup_set *set, struct backup_plan *p
                             : !has_anchor                       ? KEEP_WINDOW
                             : b->rehearsed && !has_rehearsed    ? KEEP_REHEARSED
                                                                 : KEEP_NOT;
-            plan->checks = plan->keeping && b->epoch != set->epoch;
+            plan->checks = plan->keeping &&
+                           (b->epoch != set->epoch ||
+                            (facts->may_differ && b->failed_test != BACKUP_TEST_COMPARISON));
         }
         plan->deletes = !plan->keeping || (state == BACKUP_FAILED && !b->is_swept);
         if (i && !has_anchor && backup_is_usable(facts) && set->expire &&

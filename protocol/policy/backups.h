@@ -27,7 +27,12 @@ enum backup_state {
 extern const char *const BACKUP_STATE_NAMES[BACKUP_STATES];
 
 /* In ascending order of thoroughness. */
-enum backup_test { BACKUP_TEST_OBJECTS, BACKUP_TEST_CHECKSUMS, BACKUP_TEST_RESTORE };
+enum backup_test {
+    BACKUP_TEST_OBJECTS,
+    BACKUP_TEST_CHECKSUMS,
+    BACKUP_TEST_RESTORE,
+    BACKUP_TEST_COMPARISON
+};
 
 enum { BACKUP_SEVERAL_READERS = 1 };
 
@@ -56,6 +61,7 @@ struct backup_facts {
     const struct base_backup *record;
     bool has_lease;  /* its writer or a reader has reported recently */
     bool has_binlog; /* without a gap, up to the present */
+    bool may_differ; /* its server has since been found to differ from the source */
 };
 
 struct backup_set {

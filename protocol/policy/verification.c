@@ -22,7 +22,7 @@ enum { RECHECK_S = 60 };
     TALLY(i, found[0]), TALLY(i, found[1]), TALLY(i, found[2]), TALLY(i, found[3])
 const struct field verification_fields[] = {
     F(u32, server_id), F(u64, clock), F(u64, covered_at), F(u64, finished_at), F(u64, recheck_at), F(text, gap),
-    F(flag, was_equal), PASS(0), PASS(1), PASS(2), PASS(3), F(u8, objects.n),
+    F(flag, was_equal), F(u64, equal_at), PASS(0), PASS(1), PASS(2), PASS(3), F(u8, objects.n),
     OBJECT(0), OBJECT(1), OBJECT(2), OBJECT(3), OBJECT(4), OBJECT(5), OBJECT(6), OBJECT(7),
     OBJECT(8), OBJECT(9), OBJECT(10), OBJECT(11), OBJECT(12), OBJECT(13), OBJECT(14), OBJECT(15)};
 /* clang-format on */
@@ -82,6 +82,16 @@ enum server_match verification_match(const struct verification *v)
         worst = match > worst ? match : worst;
     }
     return v->gap[0] && worst <= MATCH_SOURCE_ODD ? MATCH_UNVERIFIED : worst;
+}
+
+bool verification_casts_doubt(const struct verification *v, uint64_t copied_at)
+{
+    bool may_be_wrong = false;
+    for (const struct differing_object *o = v->objects.all; o < v->objects.all + v->objects.n;
+         o++) {
+        may_be_wrong |= differing_match(o) >= MATCH_WAIVED && !o->known.is_harmless;
+    }
+    return may_be_wrong && copied_at >= v->equal_at;
 }
 
 uint64_t verification_time(const struct verification *v)
@@ -234,6 +244,9 @@ void verification_finish(struct verification *v, enum pass_kind kind, uint32_t i
     if (pass->is_conclusive && !pass->gap[0] && pass->began_at > v->covered_at) {
         v->covered_at = pass->began_at;
         v->was_equal = v->was_equal || verification_match(v) != MATCH_DIFFERS;
+    }
+    if (pass->is_conclusive && pass->began_at > v->equal_at && !verification_casts_doubt(v, now)) {
+        v->equal_at = pass->began_at;
     }
     if (kind != OPERATOR_PARTIAL) { /* rechecks leave at least half of the time to full passes */
         v->recheck_at = now + RECHECK_S +

@@ -77,11 +77,12 @@ struct verification {
     /* A pass has found it equal, or it has been the source. So it does not share a fault with
      * another replica merely because both were loaded from one dump. */
     bool was_equal;
+    uint64_t equal_at; /* the start of the last conclusive pass that found nothing against it */
     struct stored_pass passes[PASS_KINDS];
     struct differing_objects objects;
 };
 
-enum { VERIFICATION_FIELDS = 8 + 10 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
+enum { VERIFICATION_FIELDS = 9 + 10 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
 extern const struct field verification_fields[VERIFICATION_FIELDS];
 /* The form in which nodes and commands exchange the record. False: the text is invalid. */
 void verification_put_hex(const struct verification *v, struct buf *out);
@@ -91,6 +92,8 @@ enum server_match verification_match(const struct verification *v);
 /* Does the server differ at most by such things as an account that only it has? */
 bool verification_is_harmless(const struct verification *v);
 enum server_match differing_match(const struct differing_object *o);
+/* May a copy of the server from that time have one of its present faults? */
+bool verification_casts_doubt(const struct verification *v, uint64_t copied_at);
 /* When did the last pass begin that found the replica fit? 0: never, or it differs now. */
 uint64_t verification_time(const struct verification *v);
 /* Is there a conclusive pass, finished or not, that a new doubt would have to invalidate? */

@@ -247,6 +247,19 @@ void catalog_fail(struct run *r, uint32_t server_id, const char *id)
 
 /* ---- reading a backup ---- */
 
+bool catalog_check_undamaged(struct run *r, const char *id)
+{
+    LOCAL_RESULT(rows);
+    catalog_query(r, "SHOW BACKUPS", &rows);
+    for (size_t i = 0; i < rows.nrows; i++) {
+        if (!strcmp(rows_cell(&rows, i, "Id"), id) &&
+            !strcmp(rows_cell(&rows, i, "State"), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
+            run_fail(r, "backup %s is recorded as damaged: %s", id, rows_cell(&rows, i, "Error"));
+        }
+    }
+    return run_ok(r);
+}
+
 bool catalog_use(struct run *r, const char *id)
 {
     if (!lease.reader) {

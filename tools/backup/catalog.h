@@ -39,6 +39,7 @@ void catalog_fail(struct run *r, uint32_t server_id, const char *id);
 
 /* ---- reading a backup; only with a cluster ---- */
 
+bool catalog_check_undamaged(struct run *r, const char *id);
 /* Keeps the backup and the binlog after it. Fails if it is being deleted. A backup of which the
  * cluster has no record needs no lease. A process uses one backup at a time. */
 bool catalog_use(struct run *r, const char *id);

@@ -60,6 +60,20 @@ static bool unpack_take_lease(struct run *r, struct unpack_lease *l, const char 
     return run_ok(r);
 }
 
+/* Some damage shows only in a rehearsal or a comparison, so the restore itself would succeed. */
+static bool unpack_check_record(struct run *r, struct unpack_lease *l, const char *id,
+                                bool is_named)
+{
+    struct attempt attempt = run_attempt(&l->cluster);
+    if (!catalog_check_undamaged(&l->cluster, id) && !is_named) {
+        r->failure = l->cluster.failure;
+        run_explain(r, "To use it anyway: holdfast restore --backup %s", id);
+    }
+    run_recover(&l->cluster, attempt,
+                is_named ? "as requested, this backup is used" : "skipping a backup");
+    return run_ok(r);
+}
+
 static void unpack_discard(struct unpacked *u)
 {
     private_server_free(&u->private);
@@ -210,7 +224,8 @@ static bool unpack_try(struct run *r, const struct unpack_options *o, struct arc
         run_fail(r, "%s", em.text);
         return u->is_damaged || rv == E_NOTFOUND || rv == E_VERSION;
     }
-    if ((o->has_cluster && !r->options.dry_run && !unpack_take_lease(r, u->lease, id)) ||
+    if ((o->has_cluster && !unpack_check_record(r, u->lease, id, o->id)) ||
+        (o->has_cluster && !r->options.dry_run && !unpack_take_lease(r, u->lease, id)) ||
         (o->accept && !o->accept(r, m, o->arg))) {
         return r->failure.outcome == OUTCOME_FAILED;
     }

@@ -106,7 +106,10 @@ struct inventory inventory_take(const struct control *control)
         const struct base_backup *b = &state->records.all[i].base_backup;
         if (state->records.all[i].kind == RECORD_BASE_BACKUP && b->state != BACKUP_FREE) {
             set->all[set->n++] = (struct backup_facts){
-                .record = b, .has_lease = inventory_has_lease(control, b, set->interval)};
+                .record = b,
+                .has_lease = inventory_has_lease(control, b, set->interval),
+                .may_differ = verification_casts_doubt(verifications_get(state, b->server_id),
+                                                       b->ended)};
         }
     }
     if (set->n) {

@@ -245,6 +245,11 @@ static bool backup_apply_rehearsed(struct backup_change *c)
 static bool backup_store_check(struct backup_change *c, const char *damage)
 {
     backup_note_test(c->b, BACKUP_TEST_OBJECTS, damage);
+    if (c->old && c->old->may_differ) { /* this must outlast the repair of the server */
+        backup_note_test(
+            c->b, BACKUP_TEST_COMPARISON,
+            "its server was found to differ from the source, and may have differed already");
+    }
     c->b->epoch = c->set->epoch;
     c->b->checked = c->step->time < c->set->now ? c->step->time : c->set->now;
     return c->plan.checks;

@@ -9,7 +9,7 @@ import pytest
 
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, Uploads, flavours, limit, need, now, printed, wait_for, wait_until
 from harness.backups import backup_words, create_backup
-from harness.restores import empty_server, into
+from harness.restores import AS_ME, empty_server, into
 
 
 class Shop:
@@ -41,6 +41,10 @@ def restore(shop, backup, name, **options):
     shop.cluster.holdfast(*into(server, "--backup", backup))
     server.start()
     return server
+
+
+def states(cluster):
+    return {backup["id"]: backup["state"] for backup in cluster.json("backup", "list")}
 
 
 def programs_in(folder):
@@ -133,17 +137,24 @@ def test_only_a_healthy_replica_is_copied(world):
 
 
 @flavours(full=[MARIADB])
-def test_a_differing_replica_is_refused_but_a_local_account_is_no_obstacle(world, topology):
+def test_a_difference_rules_out_a_replica_and_its_recent_backups_but_a_local_account_does_not(world, topology):
     cluster, replica = topology.cluster, topology.third
     verify = ["verify", replica.address, "--db-user", "ops"]
     Uploads(world, cluster).set()
     [grants] = [line for prompt, line in printed("backups.md", "## Making a backup") if prompt == "mariadb>"]
     replica.locally(f"CREATE USER backup@localhost IDENTIFIED BY '{PASSWORD}'; {grants}")
     cluster.holdfast(*verify, check=False)
-    create_backup(world, cluster, replica, "--db-user", "backup")
+    good = create_backup(world, cluster, replica, "--db-user", "backup")["id"]
+    time.sleep(1.1)  # the cluster stores whole seconds
+    cluster.holdfast(*verify, check=False)
     replica.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'drift')")
+    bad = create_backup(world, cluster, replica)["id"]
     cluster.refused("differ", *verify)
     cluster.refused("differ", *backup_words(replica))
+    wait_for(lambda: states(cluster), {good: "good", bad: "damaged"})
+    replica.locally("DELETE FROM hf_load.commits WHERE id = 1")
+    cluster.holdfast(*verify, check=False)
+    assert cluster.json(*into(empty_server(world, "new")))["backup"] == good
 
 
 @flavours(full=[MYSQL], soak=["mysql-8.0"])
@@ -314,3 +325,15 @@ def test_the_binlog_is_replayed_with_the_time_zones_and_plugins_of_the_server(wo
         shop.source.sql("CREATE USER old IDENTIFIED WITH mysql_native_password BY 'x'")
     shop.replica.catch_up(shop.source)
     assert restore(shop, backup, "restored", options=options).content() == shop.source.content()
+
+
+@flavours(full=[MARIADB])
+def test_a_rehearsal_records_that_the_binlog_cannot_be_replayed(world):
+    shop = Shop(world)
+    shop.replica.locally("CREATE DATABASE twice")
+    backup = shop.create()["id"]
+    shop.source.sql("CREATE DATABASE twice")
+    shop.cluster[1].wait_files_equal(shop.source)
+    shop.uploads.wait_caught_up()
+    shop.cluster.refused("twice", "backup", "verify", "--restore", *AS_ME)
+    assert states(shop.cluster) == {backup: "damaged"}
