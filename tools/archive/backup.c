@@ -191,11 +191,11 @@ int backup_get_part(struct archive *a, const char *id, uint64_t number, size_t s
 static void backup_collect_part(void *numbers, const char *key, uint64_t size)
 {
     const char *slash = strrchr(key, '/');
-    (void)size;
     buf_u64(numbers, strtoull(slash ? slash + 1 : key, NULL, 10));
+    buf_u64(numbers, size);
 }
 
-/* Appends the number of each part, as 8 bytes. */
+/* Appends the number and the size of each part, as 8 bytes each. */
 static int backup_list_parts(struct archive *a, const char *id, struct buf *numbers,
                              struct errmsg *em)
 {
@@ -207,11 +207,18 @@ static int backup_list_parts(struct archive *a, const char *id, struct buf *numb
 int backup_check_parts(struct archive *a, const struct backup_manifest *m, struct errmsg *em)
 {
     LOCAL_BUF(numbers, OBJECT_MAX);
-    uint64_t parts = (m->stream.size + BACKUP_PART - 1) / BACKUP_PART, found = 0;
+    uint64_t parts = (m->stream.size + BACKUP_PART - 1) / BACKUP_PART, found = 0, stored = 0;
     int rv = backup_list_parts(a, m->id, &numbers, em);
     struct cur c = cur_of(numbers.data, numbers.len);
-    for (size_t i = 0; i < numbers.len / 8; i++) {
-        found += cur_u64(&c) < parts;
+    for (size_t i = 0; i < numbers.len / 16; i++) {
+        bool belongs = cur_u64(&c) < parts;
+        uint64_t size = cur_u64(&c);
+        found += belongs;
+        stored += belongs ? size : 0;
+    }
+    if (!rv && found >= parts && stored != m->stream.stored) {
+        return err_set(em, E_CORRUPT, "its parts have %" PRIu64 " bytes instead of %" PRIu64,
+                       stored, m->stream.stored);
     }
     return rv || found >= parts
                ? rv
@@ -226,8 +233,9 @@ int backup_delete(struct archive *a, const char *id, struct errmsg *em)
     int rv = remote_delete(a->remote, manifest, em);
     rv = rv ? rv : backup_list_parts(a, id, &numbers, em);
     struct cur c = cur_of(numbers.data, numbers.len);
-    for (size_t i = 0; !rv && i < numbers.len / 8; i++) {
+    for (size_t i = 0; !rv && i < numbers.len / 16; i++) {
         LOCAL_STR(key) = backup_part_key(a, id, cur_u64(&c));
+        cur_skip(&c, 8);
         rv = remote_delete(a->remote, key, em);
     }
     return rv;

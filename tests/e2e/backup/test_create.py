@@ -337,3 +337,12 @@ def test_a_rehearsal_records_that_the_binlog_cannot_be_replayed(world):
     shop.uploads.wait_caught_up()
     shop.cluster.refused("twice", "backup", "verify", "--restore", *AS_ME)
     assert states(shop.cluster) == {backup: "damaged"}
+
+
+@flavours(full=[MARIADB])
+def test_a_truncated_backup_displaces_nothing(world):
+    shop = Shop(world)
+    old, new = shop.create()["id"], shop.create()["id"]
+    os.truncate(next(shop.uploads.dir.glob(f"*/backups/{new}/*")), 100)
+    shop.cluster.holdfast("setting", "set", "archive_expire=1")
+    wait_for(lambda: states(shop.cluster), {old: "good", new: "damaged"})
