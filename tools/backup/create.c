@@ -19,6 +19,7 @@
 
 #include <inttypes.h>
 #include <pwd.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -206,6 +207,9 @@ static bool create_begin(struct creation *c)
     struct run *r = c->r;
     struct server *s = &c->server;
     if (!backup_sessions_claim(r, s)) {
+        if (!run_ok(r)) {
+            catalog_fail(r, s->server_id, "");
+        }
         return c->options->if_due ? run_ok(r)
                                   : run_fail(r, "another backup of this server is running");
     }
@@ -216,14 +220,18 @@ static bool create_begin(struct creation *c)
     c->manifest.is_of_source = server_is_source(r, s);
     LOCAL_GTIDS(has) = create_present_position(c);
     run_hold_signals();
+    signal(SIGTSTP, SIG_IGN); /* Ctrl-Z would leave the locks of the tool unsupervised */
     return catalog_start(r, s->server_id, has, c->options->if_due, c->manifest.id);
 }
 
 void backup_create(struct run *r, const struct create_options *options)
 {
     struct creation *c = MEM_NEW(struct creation, .r = r, .options = options);
-    if (run_connect(r) && run_read_cluster(r) && create_open_server(c) && create_begin(c) &&
-        c->manifest.id[0] && !create_backup(c) && !r->options.dry_run) {
+    if (run_connect(r) && run_read_cluster(r) && !create_open_server(c) && options->if_due) {
+        catalog_fail(r, c->local.server_id, ""); /* nobody reads the output of a timer */
+    }
+    if (run_ok(r) && create_begin(c) && c->manifest.id[0] && !create_backup(c) &&
+        !r->options.dry_run) {
         catalog_fail(r, c->server.server_id, c->manifest.id);
     }
     if (run_ok(r)) {

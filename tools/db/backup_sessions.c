@@ -1,5 +1,6 @@
 /* backup_sessions.c: marks, finds and ends the sessions of a backup. A client that imitates a mark
- * affects only the sessions of its own account. */
+ * gets only the sessions of its own account killed. It can also make a backup fail, by taking its
+ * mark first. */
 #include "tools/db/backup_sessions.h"
 
 #include <stdlib.h>
@@ -10,7 +11,8 @@
 static bool backup_sessions_take(struct run *r, struct server *s, const char *mark)
 {
     return value_is_yes(server_value(r, s, "SELECT GET_LOCK(%s, 0)", mark)) ||
-           run_fail(r, "another client of %s holds the named lock of the backup", s->name);
+           run_fail(r, "session %s of %s holds the named lock of the backup",
+                    server_value(r, s, "SELECT IS_USED_LOCK(%s)", mark), s->name);
 }
 
 bool backup_sessions_claim(struct run *r, struct server *s)
