@@ -330,12 +330,13 @@ def test_the_binlog_is_replayed_with_the_time_zones_and_plugins_of_the_server(wo
 @flavours(full=[MARIADB])
 def test_a_rehearsal_records_that_the_binlog_cannot_be_replayed(world):
     shop = Shop(world)
-    shop.replica.locally("CREATE DATABASE twice")
+    shop.replica.catch_up(shop.source)
+    shop.replica.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'twice')")
     backup = shop.create()["id"]
-    shop.source.sql("CREATE DATABASE twice")
+    shop.source.sql("INSERT INTO hf_load.commits VALUES (1, 1, 'twice')")
     shop.cluster[1].wait_files_equal(shop.source)
     shop.uploads.wait_caught_up()
-    shop.cluster.refused("twice", "backup", "verify", "--restore", *AS_ME)
+    shop.cluster.refused("Duplicate", "backup", "verify", "--restore", *AS_ME)
     assert states(shop.cluster) == {backup: "damaged"}
 
 
