@@ -19,8 +19,8 @@
 
 enum { INDEX_MAX = 64 << 20 }; /* bytes */
 
-static const char *const STAYING[] = {".*",          "lost+found", "*.pem", "mysqld-auto.cnf",
-                                      GATE_NAME "*", NULL};
+static const char *const STAYING[] = {
+    ".*", SWAP_PARENT, "lost+found", "*.pem", "mysqld-auto.cnf", GATE_NAME "*", NULL};
 /* These files belong to the old data, even if the new data has none of that name. */
 static const char *const DATA_FILES[] = {
     "ibdata*",   "ib_*",          "ibtmp*", "#*",     "undo*",   "*.ibd",    "*.ibu",
@@ -97,7 +97,8 @@ static void swap_check_entry(struct run *r, const struct local_server *s, const 
 {
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
     struct stat dir, entry;
-    if (swap_is_data(s, name) && !stat(s->dir, &dir) && !lstat(path, &entry) &&
+    if ((swap_is_data(s, name) || !strcmp(name, SWAP_PARENT)) && !stat(s->dir, &dir) &&
+        !lstat(path, &entry) &&
         (S_ISLNK(entry.st_mode) || (S_ISDIR(entry.st_mode) && entry.st_dev != dir.st_dev))) {
         run_fail(r, "%s is a symbolic link or a mount point", path);
     }
@@ -130,6 +131,25 @@ static void swap_move_in(struct run *r, const struct local_server *s, const char
     LOCAL_STR(from) = mem_printf(MOVING "/%s", name);
     LOCAL_STR(unused) = mem_printf(ASIDE "/.unused-%s", name);
     swap_rename(r, s, from, swap_has(s, name) || swap_matches(STAYING, name) ? unused : name);
+}
+
+/* SWAP_PARENT itself cannot move, so its entries do. */
+static void swap_move_system_out(struct run *r, const struct local_server *s, const char *name)
+{
+    LOCAL_STR(from) = mem_printf(SWAP_PARENT "/%s", name);
+    LOCAL_STR(to) = mem_printf(ASIDE "/%s", from);
+    if (strcmp(from, SWAP_DIR) != 0) {
+        swap_rename(r, s, from, to);
+    }
+}
+
+static void swap_move_system_in(struct run *r, const struct local_server *s, const char *name)
+{
+    LOCAL_STR(to) = mem_printf(SWAP_PARENT "/%s", name);
+    LOCAL_STR(from) = mem_printf(MOVING "/%s", to);
+    if (strcmp(to, SWAP_DIR) != 0) {
+        swap_rename(r, s, from, to);
+    }
 }
 
 /* On another file system, the file only gets a prefix that hides it from the server. */
@@ -184,6 +204,7 @@ bool swap_resume(struct run *r, const struct local_server *s)
 {
     LOCAL_STR(aside) = server_config_path(s->dir, ASIDE, "");
     LOCAL_STR(moving) = server_config_path(s->dir, MOVING, "");
+    LOCAL_STR(system) = server_config_path(aside, SWAP_PARENT, "");
     char old[64];
     time_t now = time(NULL);
     struct tm tm;
@@ -198,16 +219,20 @@ bool swap_resume(struct run *r, const struct local_server *s)
             s->dir);
     }
     AS_OWNER(s->user);
-    if (mkdir(aside, 0700) && errno != EEXIST) {
+    if ((mkdir(aside, 0700) && errno != EEXIST) || (mkdir(system, 0700) && errno != EEXIST)) {
         return run_fail(r, "cannot create %s: %s", aside, strerror(errno));
     }
     if (swap_has(s, READY)) {
         if (local_server_is_remembered(s)) {
             local_news_keep(r, s, &(struct start_news){.rebuilt = true});
         }
+        swap_each(r, s, SWAP_PARENT, swap_move_system_out);
         swap_each(r, s, ".", swap_move_out);
-        swap_move_binlog(r, s, strchr(old, '/') + 1);
+        swap_move_binlog(r, s, strrchr(old, '/') + 1);
         swap_rename(r, s, READY, MOVING);
+    }
+    if (swap_has(s, MOVING "/" SWAP_PARENT)) {
+        swap_each(r, s, MOVING "/" SWAP_PARENT, swap_move_system_in);
     }
     if (swap_has(s, MOVING) && swap_each(r, s, MOVING, swap_move_in) && rmdir(moving)) {
         run_fail(r, "cannot remove %s: %s", moving, strerror(errno));

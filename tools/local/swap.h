@@ -15,7 +15,10 @@
 
 #include "tools/local/local_server.h"
 
-#define SWAP_DIR ".holdfast"
+/* MariaDB would take a directory at the top level for a database, and MySQL looks for tablespaces
+ * in all that are not hidden. */
+#define SWAP_PARENT "mysql"
+#define SWAP_DIR SWAP_PARENT "/.holdfast"
 #define SWAP_NEW SWAP_DIR "/new"
 
 /* Fails if the server keeps data files outside of its data directory. */

@@ -8,6 +8,7 @@ from gate.test_gate_systemd import DB1, NODE_UNITS, install, site
 from harness import BOTH, MARIADB, MARIADB_11, MYSQL, Unattended, Uploads, flavours, limit, wait_for, wait_until
 from harness.backups import create_backup, host_config
 from harness.programs import built
+from harness.restores import AS_ME
 
 __all__ = ["site"]  # a fixture
 
@@ -51,7 +52,7 @@ def row_of(topology, server):
 def check_rebuilt(topology, old):
     wait_for(lambda: [row_of(topology, old)[name] for name in ("state", "data", "verification")],
              ["replica", "trusted", "verified"], limit(90))
-    [kept] = old.dir.glob("data/.holdfast/*")
+    [kept] = old.dir.glob("data/mysql/.holdfast/*")
     assert (kept / "hf_load/commits.ibd").exists() and list(kept.glob("mysql-bin.0*"))
     topology.wait_whole()
     topology.switch(old)
@@ -69,8 +70,10 @@ def test_a_source_with_unacknowledged_ddl_becomes_a_verified_replica(world):
     check_rebuilt(topology, old)
     topology.switch(topology.heir)
     topology.wait_whole()
-    sizes = [create_backup(world, topology.cluster, server)["size"] for server in (topology.heir, topology.third)]
+    assert old.sql("SHOW DATABASES") == topology.source.sql("SHOW DATABASES")
+    sizes = [create_backup(world, topology.cluster, server)["size"] for server in (topology.heir, old)]
     assert max(sizes) < 1.5 * min(sizes), "a backup includes the old data"
+    topology.cluster.holdfast("backup", "verify", "--restore", *AS_ME)
 
 
 @pytest.mark.timeout(600)
@@ -94,7 +97,7 @@ def check_blocked(topology, old, reason):
     old.start(wait=False)
     assert old.process.wait(120) == 1
     assert reason in row_of(topology, old)["refusal"]
-    assert list(old.dir.glob("data/hf_load/unacknowledged*")) and not list(old.dir.glob("data/.holdfast/old-*"))
+    assert list(old.dir.glob("data/hf_load/unacknowledged*")) and not list(old.dir.glob("data/mysql/.holdfast/old-*"))
 
 
 @pytest.mark.timeout(600)
@@ -139,7 +142,7 @@ def test_a_server_that_was_used_without_its_gate_is_not_rebuilt(world):
 def test_a_gate_finishes_an_interrupted_exchange_of_the_data(world):
     topology = with_backup(world)
     old = crash_before_the_ack(topology)
-    swap = old.dir / "data/.holdfast"
+    swap = old.dir / "data/mysql/.holdfast"
     for stage in "ready", "moving":
         old.start(wait=False)
         while not (swap / stage).exists() and not list(swap.glob("old-*")):
@@ -179,9 +182,9 @@ def test_replica_add_uses_the_newest_backup_on_the_new_servers_machine(world, to
         add = ["replica", "add", server.address, "--db-user", "ops", "--replace", "--yes"]
         assert "is not used" in cluster.holdfast(*add, "--dry-run").err
         add += ["--server-config", host_config(server)]
-        assert cluster.json(*add, "--dry-run")["method"] == "backup" and not (server.dir / "data/.holdfast").exists()
+        assert cluster.json(*add, "--dry-run")["method"] == "backup" and not (server.dir / "data/mysql/.holdfast").exists()
         adding = world.background(cluster.json, *add, timeout=200)
-        wait_until(lambda: list(server.dir.glob("data/.holdfast/old-*")) or adding.done(), 150)
+        wait_until(lambda: list(server.dir.glob("data/mysql/.holdfast/old-*")) or adding.done(), 150)
         assert not adding.done(), adding.result()
         server.start()
         assert adding.result(200)["method"] == "backup"
@@ -217,9 +220,13 @@ def test_debians_mariadb_is_rebuilt_under_systemd(world, site):
                 f"kill -9 {machine.property('mariadb', 'MainPID')}")
     wait_until(lambda: site.variable("source") != DB1)
     site.wait_replica()
-    assert len(list(machine.path("/var/lib/mysql/.holdfast").glob("old-*"))) == 1
+    assert len(list(machine.path("/var/lib/mysql/mysql/.holdfast").glob("old-*"))) == 1
 
     site.holdfast("replica", "add", DB1, "--replace", "--yes", "--db-user", "ops", timeout=400)
-    assert len(list(machine.path("/var/lib/mysql/.holdfast").glob("old-*"))) == 2
-    assert not machine.run("find", "/var/lib/mysql/.holdfast", "-maxdepth", "1", "!", "-user", "mysql").out
+    assert len(list(machine.path("/var/lib/mysql/mysql/.holdfast").glob("old-*"))) == 2
+    assert not machine.run("find", "/var/lib/mysql/mysql/.holdfast", "-maxdepth", "1", "!", "-user", "mysql").out
     site.make_source()
+    machine.run("mkdir", "-m", "700", "/var/lib/mysql/lost+found")
+    machine.run("holdfast", "backup", "create")
+    machine.run("holdfast", "backup", "verify", "--restore")
+    machine.run("sh", "-ec", "rmdir /var/lib/mysql/lost+found; mariadb-dump --all-databases >/dev/null; mariadb-upgrade --force", quiet=True)
