@@ -24,7 +24,7 @@ enum { POLL_US = 5000, LOG_LINE_MAX = 64 << 10, LINES_SHOWN = 4, LINE_SHOWN_MAX 
 struct program {
     char name[64];
     pid_t pid, watchdog;
-    bool has_ended;
+    bool has_ended, has_exited;
     int lifeline, log;
     off_t read_at;
     char line[LOG_LINE_MAX];
@@ -199,6 +199,7 @@ bool program_poll(struct run *r, struct program *p, int ms)
         }
     }
     p->has_ended = true;
+    p->has_exited = info.si_code == CLD_EXITED && info.si_status < 126;
     if (run_ok(r) && (info.si_code != CLD_EXITED || info.si_status)) {
         run_fail(r, "%s %s %d:", p->name,
                  info.si_code == CLD_EXITED ? "failed with exit status" : "was ended by signal",
@@ -219,6 +220,11 @@ bool program_run(struct run *r, const struct program_options *options)
 {
     LOCAL_PROGRAM(p) = program_start(r, options);
     return program_wait(r, p);
+}
+
+bool program_has_exited(const struct program *p)
+{
+    return p && p->has_exited;
 }
 
 void program_signal(const struct program *p, int signal)

@@ -27,6 +27,7 @@ struct unpack_options {
 struct unpacked {
     struct backup_manifest manifest;
     struct private_server private;
+    bool must_succeed; /* set by the caller: an unexplained error of a program counts as damage */
     bool is_damaged; /* after a failure: the cause is the backup, not this machine or the storage */
     bool has_bad_object; /* that damage can be found without a restore */
     struct unpack_lease *lease;

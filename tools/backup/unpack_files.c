@@ -59,18 +59,20 @@ bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct o
 }
 
 /* The programs tell only in words whether the data or this machine is at fault. In doubt it is the
- * machine, since a wrong option must not condemn one backup after the other. A missing key looks
- * like corruption. */
+ * machine, since a wrong option must not condemn one backup after the other. A rehearsal tests only
+ * one backup, so there it is the data. A missing key looks like corruption. */
 void unpack_judge_failure(const struct run *r, struct unpacked *u, struct program *p)
 {
     static const char *const signs[] = {
-        "page corruption",          "Data structure corruption", "checksum mismatch",
-        "invalid checksum",         "wrong chunk magic",         "does not look like a tar archive",
-        "Unexpected EOF in archive"};
+        "page corruption",           "Data structure corruption",
+        "checksum mismatch",         "invalid checksum",
+        "wrong chunk magic",         "does not look like a tar archive",
+        "Unexpected EOF in archive", "invalid filename"};
     if (run_ok(r) || u->manifest.is_encrypted || program_log_has(p, strerror(ENOSPC)) ||
         program_log_has(p, strerror(EIO))) {
         return;
     }
+    u->is_damaged = u->is_damaged || (u->must_succeed && program_has_exited(p));
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
         u->is_damaged = u->is_damaged || program_log_has(p, signs[i]);
     }
@@ -112,8 +114,9 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, const 
                                      .owner = o->server.owner, .dir = dir, .in = dup(ends[0])});
     LOCAL_TRANSFER(t) = transfer_download(r, o->access, o->cluster, m, dup(ends[1]));
     while (run_check_interrupt(r) && !transfer_poll(r, t, POLL_MS)) {
-        if (program_poll(r, p, 0)) {
+        if (program_poll(r, p, 0) && run_ok(r)) {
             run_fail(r, "%s has not read the whole backup", path);
+            program_explain(r, p);
         }
         progress_show(transfer_bytes(t), m->stream.size, "%s of %s unpacked",
                       units_size_text(transfer_bytes(t)).text,

@@ -14,6 +14,7 @@
 #include "protocol/base/mem.h"
 #include "tools/backup/catalog.h"
 #include "tools/client/progress.h"
+#include "tools/db/scheduled_events.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -172,6 +173,7 @@ static bool from_backup_run(struct backup_restore *b, const char *dir, struct ow
     if (b->has_cluster && !o->is_rehearsal && !o->era && !from_backup_await_archive(b)) {
         return false;
     }
+    b->unpacked.must_succeed = o->is_rehearsal && !o->server_config && !o->server_program;
     if (!unpack_backup(r, &unpack, dir, &b->unpacked)) {
         r->failure = b->hopeless.outcome ? b->hopeless : r->failure;
         return false;

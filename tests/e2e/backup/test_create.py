@@ -2,6 +2,7 @@
 import itertools
 import os
 import signal
+import subprocess
 import time
 from pathlib import Path
 
@@ -347,3 +348,12 @@ def test_a_truncated_backup_displaces_nothing(world):
     os.truncate(next(shop.uploads.dir.glob(f"*/backups/{new}/*")), 100)
     shop.cluster.holdfast("setting", "set", "archive_expire=1")
     wait_for(lambda: states(shop.cluster), {old: "good", new: "damaged"})
+
+
+@flavours(full=[MARIADB], soak=["mariadb-11.8"])
+def test_a_hidden_directory_is_not_backed_up(world):
+    shop = Shop(world)
+    (shop.replica.dir / "data/.cache").mkdir()
+    backup = shop.create()["id"]
+    assert b".cache/" not in subprocess.check_output(["zstd", "-dc", *sorted(shop.uploads.dir.glob("*/backups/*/*"))])
+    assert restore(shop, backup, "restored").content() == shop.source.content()
