@@ -239,6 +239,9 @@ void restore_into(struct run *r, const struct restore_options *o)
         from_backup_run(b, r->options.dry_run ? t.path : t.scratch.path, t.owner) &&
         !r->options.dry_run) {
         snprintf(b->x.server->name, sizeof b->x.server->name, "the restored server");
+        struct attempt attempt = run_attempt(r);
+        events_disable_on_replica(r, b->x.server); /* a backup of the source has them enabled */
+        run_recover(r, attempt, "start the server with event_scheduler = OFF");
         if (!o->is_replacement) {
             restore_warn_of_leftovers(&b->x);
         }

@@ -127,7 +127,7 @@ void restore_warn_of_leftovers(struct restore *x)
             "SELECT 1 FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED' LIMIT 1")
             [0]) {
         report_warn(
-            "scheduled events that came by replication are disabled on %s. If it is to become a source, find them in information_schema.EVENTS, and run ALTER EVENT ... ENABLE",
+            "scheduled events are disabled on %s. If it is to become a source, find them in information_schema.EVENTS, and run ALTER EVENT ... ENABLE",
             s->name);
     }
     run_recover(r, attempt, "cannot look for scheduled events");

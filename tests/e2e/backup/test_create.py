@@ -68,6 +68,7 @@ def test_the_position_is_exact_with_parallel_appliers_and_ddl(world):
     shop = Shop(world, options=["--slave-parallel-threads=4"] if world.flavour.startswith("mariadb") else [])
     shop.cluster.holdfast("setting", "set", "backup_from_source=on")
     shop.source.sql("CREATE USER u0; CREATE TABLE hf_load.t0 (id INT PRIMARY KEY)")
+    shop.source.sql("CREATE EVENT hf_load.e ON SCHEDULE EVERY 1 DAY DO DO 0")
     shop.replica.sql("FLUSH PRIVILEGES")  # a harmless errant transaction
 
     def churn():
@@ -82,6 +83,7 @@ def test_the_position_is_exact_with_parallel_appliers_and_ddl(world):
     for n, backup in enumerate(backups):
         restored = restore(shop, backup["id"], f"restored{n}")
         assert restored.content() == shop.source.content()
+        assert restored.value("SELECT STATUS FROM information_schema.EVENTS").endswith("SIDE_DISABLED")
         restored.kill()
 
 
