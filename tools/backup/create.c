@@ -175,7 +175,6 @@ static bool create_backup(struct creation *c)
         return false;
     }
     create_remove_errant(c);
-    server_close(&c->server);
     return create_publish(c);
 }
 

@@ -66,7 +66,7 @@ static bool donor_objects(struct copy *c)
     } else if (c->from_source && c->has_unsafe_tables) {
         run_fail(
             r,
-            "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or make a backup with holdfast backup create, and run this command on the new server",
+            "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or use a backup: set backup_from_source=on, run holdfast backup create on the source, and then this command on the new server, with -h NODE -u ADMINISTRATOR",
             d->name);
     }
     if (!c->from_source) {
