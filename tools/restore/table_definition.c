@@ -108,6 +108,9 @@ static void definition_read_triggers(struct table_restore *x, struct recovered_t
         sql_name(&sql, "SHOW CREATE TRIGGER ", t->db);
         sql_name(&sql, ".", rows_cell(&triggers, i, "TRIGGER_NAME"));
         server_ask(x->r, x->restored, "%s", buf_cstr(&sql));
+        sql_literal(&t->omitted,
+                    "SET NAMES utf8mb4, sql_mode = ", rows_cell(&x->r->rows, 0, "sql_mode"));
+        buf_u8(&t->omitted, 0);
         buf_str_nul(&t->omitted, rows_cell(&x->r->rows, 0, "SQL Original Statement"));
     }
     server_ask(x->r, x->restored, "SET character_set_results = binary");

@@ -279,15 +279,30 @@ static bool tables_copy(struct run *r, struct server *restored, void *arg)
 
 /* ---- the command ---- */
 
+/* Prints a statement for the command-line client. Its further lines are not indented, because they
+ * may be inside a string. */
 static void tables_say_statement(const struct run *r, const char *sql)
 {
-    for (size_t n; *sql; sql += n + (sql[n] != 0)) {
+    LOCAL_BUF(delimiter, RUN_TEXT_MAX);
+    bool is_compound = strchr(sql, ';');
+    do {
+        buf_str(&delimiter, is_compound ? "$$" : ";");
+    } while (strstr(sql, buf_cstr(&delimiter)) && !delimiter.err);
+    if (is_compound) {
+        run_say(r, "    DELIMITER %s", buf_cstr(&delimiter));
+    }
+    const char *indent = "    ";
+    for (size_t n; *sql; sql += n + (sql[n] != 0), indent = "") {
         n = strcspn(sql, "\n");
         LOCAL_STR(line) = mem_printf("%.*s", (int)n - (n && sql[n - 1] == '\r'), sql);
         for (char *tab = line; (tab = strchr(tab, '\t'));) {
             *tab = ' ';
         }
-        run_say(r, "    %s%s", line, sql[n] ? "" : ";");
+        run_say(r, "%s%s%s", indent, line, sql[n] || is_compound ? "" : ";");
+    }
+    if (is_compound) {
+        run_say(r, "    %s", buf_cstr(&delimiter));
+        run_say(r, "    DELIMITER ;");
     }
 }
 

@@ -262,3 +262,18 @@ def test_a_load_does_not_hinder_a_switchover_and_is_repeated_on_the_new_source(w
     cluster.holdfast(*words)
     topology.check_all_equal()
     assert old.sql("SHOW TABLES FROM crm") == [("copy",), ("people",)] and old.value("SELECT COUNT(*) FROM crm.copy") == 2
+
+
+@flavours(full=BOTH)
+def test_a_printed_trigger_runs_in_the_command_line_client(world):
+    site = Site(world)
+    triggers = "SELECT ACTION_STATEMENT, SQL_MODE FROM information_schema.TRIGGERS WHERE TRIGGER_NAME = 'stamp'"
+    site.sql("CREATE TABLE notes (a TEXT); SET sql_mode = 'PIPES_AS_CONCAT'; "
+             "CREATE TRIGGER stamp BEFORE INSERT ON notes FOR EACH ROW BEGIN\n SET NEW.a = NEW.a || '$$\n;'; DO 0; END")
+    original = site.source.sql(triggers)
+    site.backup()
+    said = site.node.holdfast(*site.words("shop.notes", "--as", "shop.copy")).out
+    site.sql("DROP TRIGGER stamp")
+    script = said[said.index("    SET NAMES"):said.index("DELIMITER ;") + len("DELIMITER ;")]
+    world.run(site.source.bin / "mysql", "--no-defaults", "-uroot", "-S", site.source.socket, "shop", input=script)
+    assert site.source.sql(triggers) == original
