@@ -4,7 +4,6 @@
 
 #include "protocol/base/mem.h"
 
-#include <dirent.h>
 #include <stdlib.h>
 
 #define MARIADB_BACKUP "mariadb-backup mariabackup"
@@ -66,28 +65,6 @@ static void create_advance_to_binlog(struct creation *c, const char *log)
     create_parse_position(r, buf_cstr(&text), c->manifest.gtids);
 }
 
-/* The tool takes each directory for a database. It fails on lost+found, and writes a hidden name
- * that mbstream then refuses to extract. */
-static void create_put_exclusions(struct creation *c, struct buf *option)
-{
-    AS_OWNER(c->local.user);
-    DIR *dir = opendir(c->local.dir);
-    buf_str(option, "--databases-exclude=lost+found");
-    for (const struct dirent *entry; dir && (entry = readdir(dir));) {
-        const char *name = entry->d_name;
-        if (name[0] == '.' && name[strspn(name, ".")] && entry->d_type != DT_REG) {
-            if (strpbrk(name, " \t")) {
-                run_fail(c->r, "the backup tool would take %s/%s for a database; move it elsewhere",
-                         c->local.dir, name);
-            }
-            buf_printf(option, " %s", name);
-        }
-    }
-    if (dir) {
-        closedir(dir);
-    }
-}
-
 bool create_with_tool(struct creation *c)
 {
     struct run *r = c->r;
@@ -96,8 +73,7 @@ bool create_with_tool(struct creation *c)
     LOCAL_SCRATCH(scratch);
     LOCAL_BUF(log, RUN_TEXT_MAX);
     LOCAL_SECRET(password, RUN_TEXT_MAX);
-    LOCAL_BUF(exclusions, RUN_TEXT_MAX);
-    create_put_exclusions(c, &exclusions);
+
     (void)program_find(MARIADB_BACKUP, path);
     scratch_make(r, &scratch, c->options->staging_dir, c->local.user);
     buf_printf(&password, "MYSQL_PWD=%s", r->password);
@@ -123,7 +99,8 @@ bool create_with_tool(struct creation *c)
                           target,
                           tmpdir,
                           "--log-copy-interval=50",
-                          c->manifest.method == BACKUP_MARIADB ? buf_cstr(&exclusions) : NULL,
+                          c->manifest.method == BACKUP_MARIADB ? "--databases-exclude=lost+found"
+                                                               : NULL,
                           by_applier ? "--slave-info" : NULL,
                           NULL};
     const char *env[] = {r->password[0] ? buf_cstr(&password) : NULL, NULL};

@@ -5,6 +5,8 @@
 #include "tools/db/privileges.h"
 #include "tools/run/consent.h"
 
+#include <dirent.h>
+
 enum { NAMED = 10 };
 
 /* Returns the first values of the column Name in the rows of a query that meet the condition, or
@@ -55,6 +57,37 @@ static void restorable_check_paths(struct creation *c)
     }
 }
 
+static bool restorable_is_folder_without_files(const char *path)
+{
+    DIR *dir = opendir(path);
+    bool has_file = false;
+    for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+        has_file |= entry->d_type == DT_REG;
+    }
+    return dir && !closedir(dir) && !has_file;
+}
+
+/* mariadb-backup invents a db.opt for each directory without files, and mbstream stops at a hidden
+ * one. No option excludes such a name. */
+static void restorable_check_hidden_folders(struct creation *c)
+{
+    AS_OWNER(c->local.user);
+    DIR *dir = c->manifest.method == BACKUP_MARIADB ? opendir(c->local.dir) : NULL;
+    for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+        LOCAL_STR(path) = server_config_path(c->local.dir, entry->d_name, "");
+        if (entry->d_name[0] == '.' && strcmp(entry->d_name, "..") != 0 &&
+            restorable_is_folder_without_files(path)) {
+            run_fail(
+                c->r,
+                "a backup could not be restored, because mariadb-backup takes %s for a database. Remove that directory, or create an empty file in it",
+                path);
+        }
+    }
+    if (dir) {
+        closedir(dir);
+    }
+}
+
 static void restorable_check_encryption(struct creation *c)
 {
     LOCAL_STR(encrypted) = restorable_find(c, c->server.dialect.encrypted_tablespaces_query,
@@ -88,6 +121,7 @@ bool restorable_check(struct creation *c)
     privileges_need_to_see(c->r, &c->server, false);
     restorable_check_engines(c);
     restorable_check_paths(c);
+    restorable_check_hidden_folders(c);
     restorable_check_encryption(c);
     if (server_value(
             c->r, &c->server,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, PASSWORD, Uploads, flavours, limit, need, now, printed, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, Uploads, flavours, limit, need, need_program, now, printed, wait_for, wait_until
 from harness.backups import backup_words, create_backup
 from harness.restores import AS_ME, empty_server, into
 
@@ -354,9 +354,12 @@ def test_a_truncated_backup_displaces_nothing(world):
 
 
 @flavours(full=[MARIADB], soak=["mariadb-11.8"])
-def test_a_hidden_directory_is_not_backed_up(world):
+def test_a_hidden_directory_does_not_spoil_a_backup(world):
+    need_program("zstd")
     shop = Shop(world)
-    (shop.replica.dir / "data/.cache").mkdir()
+    (shop.replica.dir / "data/.cache/motd").mkdir(parents=True)
+    shop.refused("cache for a database")
+    (shop.replica.dir / "data/.cache/file").touch()
     backup = shop.create()["id"]
     assert b".cache/" not in subprocess.check_output(["zstd", "-dc", *sorted(shop.uploads.dir.glob("*/backups/*/*"))])
     assert restore(shop, backup, "restored").content() == shop.source.content()
