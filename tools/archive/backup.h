@@ -42,11 +42,13 @@ struct backup_manifest {
 #define SERVER_DATA_SETTINGS \
     "lower_case_table_names", "innodb_page_size", "innodb_data_file_path", \
         "innodb_undo_tablespaces", "aria_block_size", "innodb_default_row_format", \
-        "innodb_file_per_table", "innodb_strict_mode", "character_set_server", "collation_server", \
+        "innodb_file_per_table", "character_set_server", "collation_server", \
         "default_storage_engine", "innodb_ft_min_token_size", "innodb_ft_max_token_size", \
         "innodb_ft_enable_stopword", "ft_min_word_len", "ft_max_word_len", "ngram_token_size", \
         "partial_revokes", "div_precision_increment", "default_week_format", \
-        "group_concat_max_len", "block_encryption_mode", "default_time_zone", "plugin_load_add"
+        "group_concat_max_len", "block_encryption_mode", "default_time_zone", "plugin_load_add", \
+        "old_mode", "max_recursive_iterations", "cte_max_recursion_depth", "ft_stopword_file", \
+        "max_sort_length", "innodb_compression_algorithm"
 /* One more setting is the value of TZ. The binlog names the server's default zone only as SYSTEM.
  */
 #define SYSTEM_ZONE_SETTING "TZ"

@@ -14,7 +14,11 @@ static void settings_put_variables(struct run *r, struct server *s, struct buf *
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         sql_literal(&list, i ? ", " : "", names[i]);
     }
-    server_ask(r, s, "SHOW GLOBAL VARIABLES WHERE Variable_name IN (%s)", buf_cstr(&list));
+    /* A stopword file is not a part of the backup, so only "none" can be recorded. */
+    server_ask(
+        r, s,
+        "SHOW GLOBAL VARIABLES WHERE Variable_name IN (%s) AND (Variable_name <> 'ft_stopword_file' OR Value = '')",
+        buf_cstr(&list));
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
         buf_printf(settings, "%s=%s\n", rows_cell(&r->rows, i, "Variable_name"),
                    rows_cell(&r->rows, i, "Value"));

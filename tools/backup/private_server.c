@@ -20,7 +20,7 @@
 
 #define RELAY_LOG "holdfast-relay"
 #define HEURISTIC "--tc-heuristic-recover"
-#define VALUE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:;"
+#define VALUE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:;,"
 
 enum { NO_TIMEOUT_S = 2147483 }; /* the highest wait_timeout that all servers accept */
 
@@ -36,13 +36,15 @@ static const char FIXED_OPTIONS[] =
     /* Only the clean shutdown has to be durable. */
     "--innodb-flush-log-at-trx-commit=0\n--innodb-fast-shutdown=1\n--skip-innodb-doublewrite\n"
     "--innodb-buffer-pool-load-at-startup=OFF\n--innodb-buffer-pool-dump-at-shutdown=OFF\n"
-    "--max-allowed-packet=1G\n";
+    /* The source has already accepted each statement. */
+    "--max-allowed-packet=1G\n--innodb-strict-mode=OFF\n--loose-strict-password-validation=OFF\n"
+    "--loose-simple-password-check=OFF\n--loose-cracklib-password-check=OFF\n--loose-password-reuse-check=OFF\n";
 
 /* ---- checks ---- */
 
 static bool private_is_zone(const char *value)
 {
-    return !value[strspn(value, VALUE_CHARACTERS "+/,<>")] && value[0] != '/' && value[0] != ':' &&
+    return !value[strspn(value, VALUE_CHARACTERS "+/<>")] && value[0] != '/' && value[0] != ':' &&
            !strstr(value, "..");
 }
 

@@ -363,3 +363,16 @@ def test_a_hidden_directory_does_not_spoil_a_backup(world):
     backup = shop.create()["id"]
     assert b".cache/" not in subprocess.check_output(["zstd", "-dc", *sorted(shop.uploads.dir.glob("*/backups/*/*"))])
     assert restore(shop, backup, "restored").content() == shop.source.content()
+
+
+@flavours(full=[MARIADB])
+def test_the_replay_accepts_and_computes_what_the_source_did(world):
+    shop = Shop(world, options=["--old-mode=", "--max-recursive-iterations=5000"])
+    backup = shop.create()["id"]
+    shop.source.sql(
+        "USE hf_load; SET NAMES utf8mb4; CREATE TABLE a (t VARCHAR(9)) CHARSET utf8; INSERT INTO a VALUES ('😀');"
+        "SET binlog_format = STATEMENT, sql_mode = '', innodb_strict_mode = OFF;"
+        "INSERT INTO a WITH RECURSIVE c AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM c WHERE n < 3000) SELECT n FROM c;"
+        f"CREATE TABLE wide ({', '.join(f'c{n} CHAR(250)' for n in range(40))}) CHARSET latin1")
+    shop.cluster[1].wait_files_equal(shop.source)
+    assert restore(shop, backup, "restored").content() == shop.source.content()
