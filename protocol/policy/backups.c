@@ -119,7 +119,8 @@ bool decide_backup_due(const struct backup_set *set)
 {
     for (size_t i = 0; i < set->n; i++) {
         const struct backup_facts *b = &set->all[i];
-        bool counts = backup_is_usable(b) || b->record->state == BACKUP_UPLOADED;
+        bool counts = (backup_is_usable(b) && !set->is_outdated) ||
+                      b->record->state == BACKUP_UPLOADED;
         if (backup_state_of(b) == BACKUP_RUNNING ||
             (counts && backup_is_recent(set, b->record->started, set->interval))) {
             return false;

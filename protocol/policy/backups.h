@@ -69,6 +69,8 @@ struct backup_set {
     size_t n;
     uint64_t now, epoch;
     uint64_t interval, expire; /* backup_interval and archive_expire */
+    bool
+        is_outdated; /* the server of the newest backup now has another version or other settings */
 };
 
 /* The stored state, except that a running backup without a lease has failed. */

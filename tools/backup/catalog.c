@@ -122,10 +122,13 @@ static void catalog_supersede(struct run *r, uint32_t server_id)
 }
 
 bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has, bool if_due,
-                   char id[BACKUP_ID_SIZE])
+                   bool is_outdated, char id[BACKUP_ID_SIZE])
 {
     LOCAL_BUF(gtids, RUN_TEXT_MAX);
-    LOCAL_STR(options) = mem_printf("SERVER %" PRIu32 "%s", server_id, if_due ? " IF DUE" : "");
+    LOCAL_STR(options) = mem_printf("SERVER %" PRIu32 "%s", server_id,
+                                    !if_due       ? ""
+                                    : is_outdated ? " IF DUE OUTDATED"
+                                                  : " IF DUE");
     if (catalog_new_id(r, id)) {
         gtid_set_print_position(has, &gtids);
         catalog_supersede(r, server_id);

@@ -23,9 +23,9 @@ bool catalog_find_place(struct run *r, const struct archive_access *given, const
 
 /* Takes a lease, and keeps the binlog after `has`. An earlier running backup of this server is
  * given up. id "": with `if_due`, no backup is due, or it is another server's turn. A dry run only
- * checks, and gives an id too. */
+ * checks, and gives an id too. `is_outdated`: see struct backup_set. */
 bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has, bool if_due,
-                   char id[BACKUP_ID_SIZE]);
+                   bool is_outdated, char id[BACKUP_ID_SIZE]);
 /* Renews the lease of catalog_start or catalog_use; without one it does nothing. Call it at any
  * frequency. It blocks for at most half a second, and tolerates a missing leader. Fails if the
  * backup was given up, or its server may no longer be copied. */

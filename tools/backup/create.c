@@ -200,6 +200,31 @@ static void create_report(struct creation *c)
     }
 }
 
+/* After an upgrade or a change of settings, the newest backup may not replay the new binlog
+ * correctly. Only its own server judges that, because servers need not be configured alike. */
+static bool create_is_outdated(struct creation *c)
+{
+    struct run *r = c->r;
+    struct attempt attempt = run_attempt(r);
+    struct archive *archive = NULL;
+    struct backup_id *ids = NULL;
+    struct errmsg em;
+    size_t n = 0;
+    LOCAL_MANIFEST(newest);
+    bool is_own = catalog_find_place(r, &c->options->access, NULL, &c->place) &&
+                  create_describe_server(c) &&
+                  !archive_open(&c->place.access, c->place.cluster, &archive, &em) &&
+                  !backup_list(archive, &ids, &n, &em) && n &&
+                  !backup_get_manifest(archive, ids[n - 1].text, &newest, &em) &&
+                  newest.server_id == c->server.server_id;
+    struct dialect then = dialect_of_greeting(newest.server_version);
+    archive_close(archive);
+    mem_free(ids);
+    run_recover(r, attempt, NULL); /* a backup that is due reports the same error */
+    return is_own && (!dialect_is_same_series(&then, &c->server.dialect) ||
+                      strcmp(newest.settings, c->manifest.settings) != 0);
+}
+
 /* Sets c->manifest.id, unless no backup is due. */
 static bool create_begin(struct creation *c)
 {
@@ -220,7 +245,8 @@ static bool create_begin(struct creation *c)
     LOCAL_GTIDS(has) = create_present_position(c);
     run_hold_signals();
     signal(SIGTSTP, SIG_IGN); /* Ctrl-Z would leave the locks of the tool unsupervised */
-    return catalog_start(r, s->server_id, has, c->options->if_due, c->manifest.id);
+    return catalog_start(r, s->server_id, has, c->options->if_due,
+                         c->options->if_due && create_is_outdated(c), c->manifest.id);
 }
 
 void backup_create(struct run *r, const struct create_options *options)

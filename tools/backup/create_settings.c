@@ -33,7 +33,7 @@ static void settings_put_plugins(struct run *r, struct server *s, struct buf *se
         r, s,
         "SELECT DISTINCT PLUGIN_LIBRARY FROM information_schema.PLUGINS WHERE PLUGIN_STATUS = 'ACTIVE' "
         "AND (PLUGIN_TYPE IN ('AUTHENTICATION', 'FTPARSER', 'DATA TYPE') OR PLUGIN_NAME IN ('ARCHIVE', 'BLACKHOLE') OR PLUGIN_NAME LIKE 'provider%%') "
-        "AND PLUGIN_LIBRARY IS NOT NULL AND CAST(PLUGIN_LIBRARY AS BINARY) NOT IN (SELECT CAST(dl AS BINARY) FROM mysql.plugin)");
+        "AND PLUGIN_LIBRARY IS NOT NULL AND CAST(PLUGIN_LIBRARY AS BINARY) NOT IN (SELECT CAST(dl AS BINARY) FROM mysql.plugin) ORDER BY 1");
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
         buf_printf(settings, "plugin_load_add=%s\n", rows_cell(&r->rows, i, "PLUGIN_LIBRARY"));
     }

@@ -184,6 +184,17 @@ bool from_archive_has_era(const struct restore *x, uint64_t era)
     return x->from->first_era <= era && era <= x->from->last_era;
 }
 
+const char *from_archive_version_at_point(const struct restore *x)
+{
+    const struct log_place *place = &x->point.last.place;
+    for (const struct archive_file *f = x->from->files; f < x->from->files + x->from->n; f++) {
+        if (f->name.era == place->era && !strcmp(f->name.file, place->file)) {
+            return f->server_version;
+        }
+    }
+    return "";
+}
+
 bool from_archive_check_server(struct restore *x)
 {
     return x->server->server_id != x->from->files->server_id ||

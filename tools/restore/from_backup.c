@@ -15,6 +15,7 @@
 #include "tools/backup/catalog.h"
 #include "tools/client/progress.h"
 #include "tools/db/scheduled_events.h"
+#include "tools/run/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -129,6 +130,14 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
     }
     if (!(run_ok(r) && from_archive_serve(x) && point_find(x)) && !x->needs_other_backup) {
         b->hopeless = r->failure;
+    }
+    const char *version = run_ok(r) && x->point.lacking ? from_archive_version_at_point(x) : "";
+    struct dialect writer = dialect_of_greeting(version);
+    if (version[0] && dialect_is_older_series(&b->planned.dialect, &writer)) {
+        consent_fact(
+            r, FACT_INEXACT_OK, "Is an inexact result sufficient?",
+            "backup %s is of version %s, but the source had been upgraded to %s at the point. The older server may apply that binlog differently, for example with other default collations",
+            m->id, m->server_version, version);
     }
     return run_ok(r);
 }

@@ -124,6 +124,8 @@ bool from_archive_open(struct restore *x);
 bool from_archive_has_era(const struct restore *x, uint64_t era); /* in the chosen history */
 /* Refuses the server that wrote the newest file. */
 bool from_archive_check_server(struct restore *x);
+/* The version of the server that wrote the last transaction before the point; "": unknown. */
+const char *from_archive_version_at_point(const struct restore *x);
 /* Starts a node that serves the archive from x->backup on. It becomes the node of the run. */
 bool from_archive_serve(struct restore *x);
 void from_archive_close(struct restore *x);

@@ -17,7 +17,7 @@ struct backup_step {
     const struct backup_verb *verb;
     const char *id, *text;
     uint64_t epoch, server_id, reader, time, method, size, stored;
-    bool if_due, force, dry_run;
+    bool if_due, is_outdated, force, dry_run;
     bool is_admin;
     uint32_t own_server_id;
 };
@@ -342,6 +342,7 @@ static bool build_backup_step(struct control *control, const void *what, struct 
 {
     const struct backup_step *step = what;
     LOCAL_INVENTORY(inventory, control);
+    inventory.set.is_outdated = step->is_outdated;
     struct record record = {.kind = RECORD_BASE_BACKUP,
                             .base_backup.server_id = (uint32_t)step->server_id};
     struct backup_change c = {control, cluster_state(control->cluster), step, &inventory.set,
@@ -402,6 +403,7 @@ void sql_alter_backup(struct sql_call *call)
     step.epoch = backup_read_option(call, "EPOCH", UINT64_MAX);
     step.time = backup_read_option(call, "TIME", UINT32_MAX);
     step.if_due = sql_match(call, "IF DUE");
+    step.is_outdated = sql_take_word(call, "OUTDATED");
     step.force = sql_take_word(call, "FORCE");
     step.dry_run = sql_match(call, "DRY RUN");
     if (!sql_expect_end(call) ||

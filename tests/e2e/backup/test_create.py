@@ -10,6 +10,7 @@ import pytest
 
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, Uploads, flavours, limit, need, need_program, now, printed, wait_for, wait_until
 from harness.backups import backup_words, create_backup
+from harness.programs import E2E
 from harness.restores import AS_ME, empty_server, into
 
 
@@ -376,3 +377,21 @@ def test_the_replay_accepts_and_computes_what_the_source_did(world):
         f"CREATE TABLE wide ({', '.join(f'c{n} CHAR(250)' for n in range(40))}) CHARSET latin1")
     shop.cluster[1].wait_files_equal(shop.source)
     assert restore(shop, backup, "restored").content() == shop.source.content()
+
+
+@flavours(full=[MARIADB])
+def test_an_upgrade_or_a_new_setting_makes_a_backup_due(world):
+    shop = Shop(world)
+    shop.create()
+    time.sleep(1)  # ids have whole seconds
+    shop.replica.sql("SET GLOBAL time_zone = '+02:00'")
+    assert [bool(shop.create("--if-due")["id"]) for _ in range(2)] == [True, False]
+    for server in shop.replica, shop.source:
+        server.stop()
+        server.flavour, server.bin = "mariadb-11.8", need("mariadb-11.8") / "bin"
+        server.command = world.run(E2E / "servers/server", server.flavour, server.dir, server.port, quiet=True).out.splitlines()
+        server.start("--default-time-zone=+02:00")
+    shop.source.sql("CREATE TABLE hf_load.later (t VARCHAR(9)) CHARSET utf8mb4")
+    shop.replica.catch_up(shop.source)
+    shop.cluster.refused("inexact-ok", *into(empty_server(world, "new")))
+    assert shop.create("--if-due")["id"]
