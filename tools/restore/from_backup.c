@@ -121,6 +121,7 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
     r->node = &b->temporary;
     snprintf(x->backup_name, sizeof x->backup_name, "backup %s", m->id);
     x->backup = gtid_set_copy(m->gtids);
+    x->backup_time = m->finished;
     x->usual_era = b->options.backup ? m->era : b->has_cluster ? UINT64_MAX : 0;
     if (from_archive_open(x) && !from_archive_has_era(x, m->era)) {
         return run_fail(

@@ -350,7 +350,10 @@ static void point_check_time(struct walk *w)
     const struct point *p = &w->x->point;
     struct run *r = w->x->r;
     char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE];
-    if (!p->has_last && p->has_next) {
+    bool is_after_backup = w->x->backup_time && w->x->options->until >= w->x->backup_time;
+    if (!p->has_last && p->has_next && is_after_backup) {
+        point_check_times_rise(w);
+    } else if (!p->has_last && p->has_next) {
         log_time_text(p->next.time, time);
         if (point_check_backup(w->x)) {
             run_fail(

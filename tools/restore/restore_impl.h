@@ -36,6 +36,7 @@ struct restore {
     char backup_name[SERVER_NAME_SIZE + 16]; /* for messages */
     /* The server's transactions before the restore. MariaDB: a position. */
     struct gtid_set *backup;
+    uint64_t backup_time; /* when its copy ended; 0: unknown */
     struct point point;
     char gap[LOG_NAME_SIZE]; /* the first file after the backup that is lost; "": none */
 

@@ -395,3 +395,23 @@ def test_an_upgrade_or_a_new_setting_makes_a_backup_due(world):
     shop.replica.catch_up(shop.source)
     shop.cluster.refused("inexact-ok", *into(empty_server(world, "new")))
     assert shop.create("--if-due")["id"]
+
+
+@flavours(full=BOTH)
+def test_the_time_between_a_backup_and_the_first_archived_transaction_is_restorable(world):
+    cluster = world.cluster(1)
+    source = world.followed_source(cluster)
+    world.ledger.prepare(source)
+    source.sql("FLUSH BINARY LOGS")
+    cluster[1].wait_files_equal(source)
+    cluster.holdfast("log", "purge", "--to", source.position()[0], "--force", "--yes")
+    Uploads(world, cluster).set()
+    cluster.holdfast("setting", "set", "backup_from_source=on")
+    create_backup(world, cluster, source)
+    until = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
+    time.sleep(1.1)
+    source.sql("DROP DATABASE hf_load")
+    wait_for(lambda: cluster.json("gtid", "show")["gtid_executed"], source.gtids())
+    new = empty_server(world, "new")
+    cluster.holdfast(*into(new, "--until", until))
+    assert (new.dir / "data/hf_load").exists()
