@@ -85,6 +85,11 @@ static bool load_connect(struct table_restore *x)
     s->stops_at_signal = true;
     server_ask(r, s, DUMP_SETTINGS "%s", s->dialect.skip_check_constraints);
     server_ask(r, s, EXPLICIT_TIMESTAMPS);
+    struct attempt attempt = run_attempt(r);
+    if (s->dialect.has_invisible_primary_keys) { /* the copy must not gain a column */
+        server_ask(r, s, "SET SESSION sql_generate_invisible_primary_key = OFF");
+        run_recover(r, attempt, NULL); /* this needs a privilege */
+    }
     LOCAL_STR(purpose) = mem_printf("load%s", strchr(x->staging + 1, '_'));
     return value_is_yes(server_value(r, s, "SELECT GET_LOCK(%s, %d)",
                                      server_lock_name(r, purpose).sql, LOCK_S)) ||
