@@ -152,6 +152,9 @@ void rebuild_serve_request(struct run *r, const struct local_server *s, const ch
     if (!backup_host_use_account(host_dir, r->node)) {
         run_fail(r, "this host has no backup configuration; see holdfast backup install");
     }
+    if (run_read_settings(r) && strcmp(run_setting(r, "auto_rebuild"), "on") != 0) {
+        run_fail(r, "auto_rebuild is off");
+    }
     replacement_restore(r, s, host_dir);
     AS_OWNER(s->user);
     (void)dprintf(record, "%s", run_ok(r) ? RESTORED : r->failure.text);

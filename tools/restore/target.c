@@ -105,9 +105,13 @@ static bool target_scan(struct run *r, const struct restore_target *t, struct ow
 static bool target_lock(struct run *r, struct restore_target *t, const char *path,
                         struct owner keeper)
 {
+    struct owner
+        again; /* the keeper may have replaced a part of the path by a link, for a moment */
+    errno = EPERM;
+    bool is_resolved = realpath(path, t->path) && !owner_find(t->path, &again, NULL) &&
+                       again.uid == keeper.uid;
     AS_OWNER(keeper);
-    if (!realpath(path, t->path) ||
-        (t->fd = open(t->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
+    if (!is_resolved || (t->fd = open(t->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
         return run_fail(r, "cannot use %s: %s", path, strerror(errno));
     }
     return !flock(t->fd, LOCK_EX | LOCK_NB) ||
