@@ -89,7 +89,8 @@ bool verification_casts_doubt(const struct verification *v, uint64_t copied_at)
     bool may_be_wrong = false;
     for (const struct differing_object *o = v->objects.all; o < v->objects.all + v->objects.n;
          o++) {
-        may_be_wrong |= differing_match(o) >= MATCH_WAIVED && !o->known.is_harmless;
+        may_be_wrong |= differing_match(o) >= MATCH_WAIVED && !o->known.is_harmless &&
+                        !o->by_rejoin; /* a later crash has caused that one */
     }
     return may_be_wrong && copied_at >= v->equal_at;
 }

@@ -179,6 +179,8 @@ static bool gate_ask_cluster(struct gate *g)
         /* this may read whole files, and matters only for a rewind */
         .ends_with_own = state.role == SERVER_REPLACED && g->crashed && gate_ends_with_own(g),
         .has_channel = gate_has_channel(g)});
+    bool may_rebuild = g->start.rewinds && g->may_rebuild && state.rebuild != REBUILD_OFF;
+    bool was_in_ddl = may_rebuild && rebuild_finds_unfinished_ddl(g->s);
     struct attempt attempt = run_attempt(g->r);
     if (g->start.waits || (g->start.rewinds && !gate_try_rewind(g))) {
         snprintf(g->asker->error, sizeof g->asker->error, "%s",
@@ -186,8 +188,7 @@ static bool gate_ask_cluster(struct gate *g)
                                 : "the cluster stopped answering during the rewind");
         return false;
     }
-    if (g->start.rewinds && g->may_rebuild && state.rebuild != REBUILD_OFF &&
-        (!run_ok(g->r) || rebuild_finds_unfinished_ddl(g->s))) {
+    if (may_rebuild && (!run_ok(g->r) || was_in_ddl)) {
         run_recover(g->r, attempt, NULL);
         gate_try_rebuild(g, state);
         return !run_ok(g->r);

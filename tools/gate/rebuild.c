@@ -15,21 +15,24 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 
 #define RESTORED "restored"
 
 enum {
+    UNLOGGED_S = 1,
     SOURCE_S = 600,
     /* for the new source to be healthy */ TAKEN_S = 30 /* for a request to be taken */
 };
 
 /* The log consists of blocks. Each statement under way has one that begins with EXECUTE. */
-bool rebuild_finds_unfinished_ddl(const struct local_server *s)
+static bool rebuild_has_open_ddl_log(const struct local_server *s)
 {
     enum { BLOCK = 4096, EXECUTE = 1 };
     LOCAL_STR(path) = server_config_path(s->dir, "ddl_recovery.log", "");
@@ -39,6 +42,39 @@ bool rebuild_finds_unfinished_ddl(const struct local_server *s)
          at += BLOCK) {
     }
     return fd >= 0 && !close(fd) && type == EXECUTE;
+}
+
+static double rebuild_modified_at(const char *path)
+{
+    struct stat st;
+    return path && !stat(path, &st) ? (double)st.st_mtim.tv_sec + (double)st.st_mtim.tv_nsec / 1e9
+                                    : 0;
+}
+
+/* TRUNCATE, and DDL on partitions and databases, take effect before they are logged, and leave
+ * nothing in the DDL log. But each changes a database's directory or its db.opt. Other sessions may
+ * still have written to the binlog for a moment after that. */
+static bool rebuild_has_late_file_change(const struct local_server *s)
+{
+    LOCAL_STR(binlog) = local_binlog_file_after(s, "");
+    LOCAL_STR(pattern) = mem_printf("%s/*/db.opt", s->dir);
+    double since = rebuild_modified_at(binlog) - UNLOGGED_S;
+    bool found = false;
+    glob_t files = {0};
+    (void)glob(pattern, 0, NULL, &files);
+    for (size_t i = 0; binlog && i < files.gl_pathc; i++) {
+        found |= rebuild_modified_at(files.gl_pathv[i]) > since;
+        *strrchr(files.gl_pathv[i], '/') = 0;
+        found |= rebuild_modified_at(files.gl_pathv[i]) > since;
+    }
+    globfree(&files);
+    return found;
+}
+
+bool rebuild_finds_unfinished_ddl(const struct local_server *s)
+{
+    return !s->dialect.has_atomic_ddl &&
+           (rebuild_has_open_ddl_log(s) || rebuild_has_late_file_change(s));
 }
 
 /* ---- the gate ---- */
@@ -107,7 +143,7 @@ bool rebuild_server(struct run *r, const struct local_server *s, struct asker *a
     run_say(r, "Rebuild the server from the newest backup.");
     (void)ask_alter(
         asker,
-        "REFUSED TO START 'its gate is rebuilding it from the newest backup; no action is needed yet'");
+        "REFUSED TO START 'its gate has begun to rebuild it from the newest backup; act only if that is no longer running on its host'");
     LOCAL_STR(result) = rebuild_read_record(s, state.replaced_by);
     if (!result && rebuild_request(r, s, state.replaced_by)) {
         result = rebuild_read_record(s, state.replaced_by);

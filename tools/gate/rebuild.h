@@ -13,8 +13,7 @@
 #define REBUILD_REQUEST GATE_NAME ".request"
 #define REBUILD_RECORD GATE_NAME ".rebuild"
 
-/* Did MariaDB crash during DDL? Its recovery may then complete the statement, and log it as an
- * errant transaction, which no rewind can prevent. */
+/* May the server have crashed during DDL that no rewind takes back? Call it before the rewind. */
 bool rebuild_finds_unfinished_ddl(const struct local_server *s);
 /* The gate's side. Fails, with the reason, unless the server now has new data. */
 bool rebuild_server(struct run *r, const struct local_server *s, struct asker *asker,

@@ -1,6 +1,7 @@
 """Replicas from the newest backup: with `replica add`, and automatically for an old source that cannot be rewound."""
 import json
 import os
+import time
 
 import pytest
 
@@ -91,6 +92,31 @@ def test_a_source_that_is_killed_in_the_middle_of_ddl_becomes_a_verified_replica
     topology.wait_failover()
     topology.switch_on(old)
     check_rebuilt(topology, old)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("statement", ["TRUNCATE d.t", "ALTER TABLE d.t DROP PARTITION a", "ALTER DATABASE d CHARACTER SET ascii", "DO 0"])
+@flavours(full=[MARIADB])
+def test_ddl_that_took_effect_but_was_not_logged_causes_a_rebuild(world, statement):
+    topology = with_backup(world)
+    old = topology.source
+    old.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY) PARTITION BY RANGE (id) "
+            "(PARTITION a VALUES LESS THAN (5), PARTITION b VALUES LESS THAN MAXVALUE); INSERT INTO d.t VALUES (1), (9)")
+    time.sleep(1.5)
+    world.ledger.wait_commits()
+    topology.cables[old].cut()
+    for sql in [f"INSERT INTO hf_load.commits VALUES ({n}, 0, '')" for n in (1, 2)] + [statement]:  # each queues behind the last
+        world.background(old.sql, sql)
+        time.sleep(0.5)
+    topology.switch_off(old)
+    topology.wait_failover()
+    topology.cables[old].mend()
+    topology.switch_on(old)
+    if statement == "DO 0":
+        topology.wait_whole()
+        assert not (old.dir / "data/mysql/.holdfast").exists()
+    else:
+        check_rebuilt(topology, old)
 
 
 def check_blocked(topology, old, reason):
