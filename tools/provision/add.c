@@ -12,6 +12,7 @@
  * goes on with the proof if the copy was complete. A copy that differs from the source is made
  * again. */
 #include "tools/provision/add.h"
+#include "tools/backup/scratch.h"
 #include "tools/compare/compare.h"
 #include "tools/db/errant.h"
 #include "tools/provision/from_backup.h"
@@ -370,18 +371,30 @@ static void add_copy_backup(struct copy *c, const struct add_options *options,
     struct run *r = c->r;
     struct server *s = c->recipient;
     uint64_t started = server_start_time(r, s);
+    LOCAL_GTIDS(before) = gtid_set_copy(s->has);
+    LOCAL_STR(restored) = server_config_path(local->dir, SWAP_NEW, "");
     run_say(r, "Restore the newest backup for %s:", s->name);
     if (!replacement_restore(r, local, options->host_dir)) {
         run_explain(r, "%s was not changed. To copy a running server instead, name it with --from.",
                     s->name);
         return;
     }
-    if (run_read_cluster(r) && server_look(r, s)) { /* the restore may have taken hours */
+    if (server_look(r, s) && run_read_cluster(r)) { /* the restore may have taken hours */
+        LOCAL_GTIDS(errant) = inspect_errant(r, s);
         add_check_recipient(r, s, k);
+        if (!gtid_set_subset(errant, before)) {
+            run_fail(
+                r,
+                "a client has written on %s during the restore, so its data was not replaced; see holdfast check %s",
+                s->name, s->name);
+        }
     }
     if (add_prepare(r, s, k, has_data) && provision_swap(r, s, local) && !r->options.dry_run) {
         clone_await_restart(c, started);
         server_claim(r, s, false);
+    }
+    if (!run_ok(r) && !r->options.dry_run) {
+        scratch_remove_tree(restored, local->user);
     }
 }
 
