@@ -78,19 +78,42 @@ static bool swap_each(struct run *r, const struct local_server *s, const char *d
     return run_ok(r);
 }
 
-/* A directory that holds the binlog is not a database, and the server would not create it again. */
+static bool swap_folder_has(const struct local_server *s, const char *folder,
+                            const char *const *patterns)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, folder, "");
+    DIR *dir = opendir(path);
+    bool found = false;
+    for (const struct dirent *entry; dir && !found && (entry = readdir(dir));) {
+        found = swap_matches(patterns, entry->d_name);
+    }
+    return dir && !closedir(dir) && found;
+}
+
+/* A directory for logs, keys or temporary files stays, because the server would not create it
+ * again. */
 static bool swap_is_data(const struct local_server *s, const char *name)
 {
+    static const char *const database_files[] = {"db.opt", "*.frm", "*.ib[du]", "*.sdi", NULL};
+    static const char *const any[] = {"[!.]*", NULL};
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
     LOCAL_STR(replacement) = mem_printf(READY "/%s", name);
+    LOCAL_STR(tmpdir) = server_config_path(s->dir, s->config.tmpdir, "");
     LOCAL_STR(binlog_dir) = server_config_path(s->dir, s->config.log_bin, "");
     struct stat st;
     *strrchr(binlog_dir, '/') = 0;
-    if (swap_matches(STAYING, name) || swap_is_same_file(path, binlog_dir)) {
+    if (swap_matches(STAYING, name)) {
         return false;
     }
-    return swap_matches(DATA_FILES, name) || swap_has(s, replacement) ||
-           (!stat(path, &st) && S_ISDIR(st.st_mode));
+    if (stat(path, &st) || !S_ISDIR(st.st_mode) || name[0] == '#') {
+        return swap_matches(DATA_FILES, name) || swap_has(s, replacement);
+    }
+    if (swap_folder_has(s, replacement,
+                        database_files + 1)) { /* the tool may have invented a db.opt */
+        return true;
+    }
+    return !swap_is_same_file(path, tmpdir) && !swap_is_same_file(path, binlog_dir) &&
+           (swap_folder_has(s, name, database_files) || !swap_folder_has(s, name, any));
 }
 
 static void swap_check_entry(struct run *r, const struct local_server *s, const char *name)

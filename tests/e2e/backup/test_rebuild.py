@@ -204,6 +204,14 @@ def test_replica_add_uses_the_newest_backup_on_the_new_servers_machine(world, to
     topology.switch(topology.heir)
     new = world.server("db4", config="read_only = ON")
     new.add_admin()
+    local = ["replica", "add", new.address, "--db-user", "ops", "--server-config", host_config(new)]
+    adding = world.background(cluster.refused, "has written", *local)
+    wait_until((new.dir / "data/mysql/.holdfast").exists)
+    new.sql("CREATE USER late")
+    adding.result(120)
+    assert not list(new.dir.glob("data/mysql/.holdfast/*"))
+    (new.dir / "data/keys").mkdir()
+    (new.dir / "data/keys/key").touch()
     for server in new, topology.third:  # the second is the old source
         add = ["replica", "add", server.address, "--db-user", "ops", "--replace", "--yes"]
         assert "is not used" in cluster.holdfast(*add, "--dry-run").err
@@ -212,6 +220,9 @@ def test_replica_add_uses_the_newest_backup_on_the_new_servers_machine(world, to
         adding = world.background(cluster.json, *add, timeout=200)
         wait_until(lambda: list(server.dir.glob("data/mysql/.holdfast/old-*")) or adding.done(), 150)
         assert not adding.done(), adding.result()
+        if server is new:
+            (new.dir / "data/keys/key").unlink()  # it has stayed in place
+            (new.dir / "data/keys").rmdir()
         server.start()
         assert adding.result(200)["method"] == "backup"
     topology.switch(topology.third)
