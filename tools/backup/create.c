@@ -237,7 +237,7 @@ static bool create_begin(struct creation *c)
         return c->options->if_due ? run_ok(r)
                                   : run_fail(r, "another backup of this server is running");
     }
-    backup_sessions_end(r, s); /* a CLONE that a killed command has left */
+    backup_sessions_await_end(r, s); /* a CLONE that a killed command has left */
     if (!run_read_status_and_gtids(r)) {
         return false;
     }

@@ -20,7 +20,7 @@
 #define RESERVE_MIN (UINT64_C(256) << 20)
 #define RESERVE_MAX (UINT64_C(10) << 30)
 enum {
-    END_S = 60, /* for a CLONE to end after KILL */
+
     DEADLOCK_S = 5,
     ATTEMPTS = 4,
     OPEN_FOLDERS = 8
@@ -171,9 +171,8 @@ static bool staging_clone_once(struct creation *c, const char *dir, bool *is_dea
     if (!server_ask(r, s, "DO 0") && run_recover(r, attempt, NULL)) {
         server_reconnect(r, s);
     }
-    for (double end = clock_seconds() + END_S;
-         has_failed && backup_sessions_end(r, s) && clock_seconds() < end;) {
-        clock_nap();
+    if (has_failed) {
+        backup_sessions_await_end(r, s);
     }
     server_change(r, s, "SET GLOBAL clone_max_data_bandwidth = %" PRIu64, old_limit);
     run_cleanup_end(r, &cleanup);

@@ -53,3 +53,11 @@ bool backup_sessions_end(struct run *r, struct server *s)
     }
     return sessions.nrows;
 }
+
+void backup_sessions_await_end(struct run *r, struct server *s)
+{
+    for (double end = clock_seconds() + 60;
+         backup_sessions_end(r, s) && !r->options.dry_run && clock_seconds() < end;) {
+        sleep(1);
+    }
+}

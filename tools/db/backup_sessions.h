@@ -15,5 +15,7 @@ bool backup_sessions_mark_clone(struct run *r, struct server *s);
 /* Kills the sessions of any backup but the caller's own, and each CLONE. Returns true if there were
  * any. A failure is only a warning. */
 bool backup_sessions_end(struct run *r, struct server *s);
+/* Also waits until they are gone, for up to a minute. */
+void backup_sessions_await_end(struct run *r, struct server *s);
 
 #endif
