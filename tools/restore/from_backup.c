@@ -206,7 +206,8 @@ static bool from_backup_run(struct backup_restore *b, const char *dir, struct ow
     from_archive_close(x);
     r->node = b->cluster;
     /* Otherwise status would still call the present restorable, and no new backup would be due. */
-    if (o->is_rehearsal && b->has_cluster && !run_ok(r) && x->server->apply_failed) {
+    if (o->is_rehearsal && b->has_cluster && !run_ok(r) && x->server->apply_failed &&
+        !b->unpacked.manifest.is_encrypted) {
         LOCAL_STR(damage) = mem_printf("the binlog cannot be replayed on it: %s",
                                        x->server->stop_error);
         catalog_verified(r, b->unpacked.manifest.id, true, damage);
