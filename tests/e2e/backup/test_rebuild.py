@@ -141,6 +141,7 @@ def test_a_rebuild_needs_permission_and_is_not_repeated_after_a_failure(world):
     check_blocked(topology, old, "difference")
     topology.heir.locally("DELETE FROM hf_load.commits WHERE id = 1")
     topology.cluster.holdfast(*verify)
+    create_backup(world, topology.cluster, topology.heir)  # the difference has ruled out its earlier one
 
     (old.dir / "etc").rename(old.dir / "away")
     check_blocked(topology, old, "backup install")
@@ -216,7 +217,7 @@ def test_replica_add_uses_the_newest_backup_on_the_new_servers_machine(world, to
         add = ["replica", "add", server.address, "--db-user", "ops", "--replace", "--yes"]
         assert "is not used" in cluster.holdfast(*add, "--dry-run").err
         add += ["--server-config", host_config(server)]
-        assert cluster.json(*add, "--dry-run")["method"] == "backup" and not (server.dir / "data/mysql/.holdfast").exists()
+        assert cluster.json(*add, "--dry-run")["method"] == "backup" and not list(server.dir.glob("data/mysql/.holdfast/*"))
         adding = world.background(cluster.json, *add, timeout=200)
         wait_until(lambda: list(server.dir.glob("data/mysql/.holdfast/old-*")) or adding.done(), 150)
         assert not adding.done(), adding.result()

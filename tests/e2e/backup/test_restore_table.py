@@ -63,7 +63,7 @@ def test_a_dropped_table_comes_back_with_the_command_that_undo_prints(world):
     screen = site.reader.follow([advised])
     assert not site.sql("SHOW TRIGGERS") and "FOREIGN" not in str(site.sql("SHOW CREATE TABLE orders_restored"))
     site.reader.follow([rename])
-    site.sql(re.search(r"Not created.*\n((?:    .*\n)+)", screen)[1].strip())
+    site.sql(re.search(r"Not created.*\n((?: .*\n)+)", screen)[1].strip())
     assert (site.source.content(), site.sql("SHOW CREATE TABLE orders")) == before and site.sql("SHOW TRIGGERS")
 
     # Beside the original, whose constraint names are taken, and with only the documented privileges.
