@@ -4,7 +4,7 @@
  * clone only after its recovery, so a private server starts on it once. Then tar streams it.
  *
  * Failure modes: the statement is killed before the disk fills. If this command is killed instead,
- * the directory is removed, so that the statement fails at its next file. */
+ * the server would continue, so a watchdog process then kills the statement. */
 #include "tools/backup/create_impl.h"
 
 #include "protocol/base/mem.h"
@@ -12,10 +12,15 @@
 #include "tools/client/progress.h"
 #include "tools/db/backup_sessions.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <inttypes.h>
+#include <libgen.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
 
 #define RESERVE_MIN (UINT64_C(256) << 20)
 #define RESERVE_MAX (UINT64_C(10) << 30)
@@ -114,6 +119,59 @@ static bool staging_is_deadlocked(struct creation *c, const char *dir, struct st
     return nftw(dir, staging_find_recent, OPEN_FOLDERS, FTW_PHYS) <= 0;
 }
 
+struct watchdog {
+    pid_t pid;
+    int lifeline;
+};
+
+/* CLONE creates missing directories, so the removal of the scratch directory has to be repeated. */
+static _Noreturn void staging_watch(struct creation *c, const char *session_id, const char *dir,
+                                    int lifeline)
+{
+    struct run *r = c->r;
+    LOCAL_SERVER(s);
+    LOCAL_STR(path) = mem_str(dir);
+    sigset_t all;
+    char byte;
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, NULL);
+    (void)setsid();
+    (void)dup2(lifeline, STDIN_FILENO);
+    closefrom(STDERR_FILENO + 1);
+    while (read(STDIN_FILENO, &byte, 1) > 0) {
+    }
+    server_connect(r, &s, c->server.name);
+    while (server_ask(r, &s, "KILL %s", session_id)) { /* fails when the session is gone */
+        clock_nap();
+    }
+    scratch_remove_tree(dirname(path), c->local.user);
+    _exit(0);
+}
+
+static struct watchdog staging_start_watchdog(struct creation *c, struct server *session,
+                                              const char *dir)
+{
+    LOCAL_STR(id) = mem_str(server_value(c->r, session, "SELECT CONNECTION_ID()"));
+    int ends[2] = {-1, -1};
+    pid_t pid = !run_ok(c->r) || pipe2(ends, O_CLOEXEC) ? -1 : fork();
+    if (pid < 0) {
+        run_fail(c->r, "cannot start a process: %s", strerror(errno));
+    } else if (!pid) {
+        staging_watch(c, id, dir, ends[0]);
+    }
+    close(ends[0]);
+    return (struct watchdog){pid, ends[1]};
+}
+
+static void staging_stop_watchdog(const struct watchdog *w)
+{
+    if (w->pid > 0) {
+        kill(w->pid, SIGKILL);
+        (void)waitpid(w->pid, NULL, 0);
+    }
+    close(w->lifeline);
+}
+
 static void staging_run_clone(struct creation *c, const char *dir, bool *is_deadlocked)
 {
     struct stall stall = {0};
@@ -124,8 +182,10 @@ static void staging_run_clone(struct creation *c, const char *dir, bool *is_dead
     uint64_t before = scratch_free_space(staging_parent(c));
     struct errmsg em;
     sql_literal(&sql, "CLONE LOCAL DATA DIRECTORY ", dir);
-    if (!server_connect(r, &session, c->server.name) || !backup_sessions_mark_clone(r, &session) ||
-        !create_watch(c)) {
+    server_connect(r, &session, c->server.name);
+    __attribute__((cleanup(staging_stop_watchdog), unused)) struct watchdog watchdog =
+        staging_start_watchdog(c, &session, dir);
+    if (!backup_sessions_mark_clone(r, &session) || !create_watch(c)) {
         return;
     }
     run_show(r, c->server.name, "%s", buf_cstr(&sql));

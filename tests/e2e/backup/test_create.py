@@ -415,3 +415,14 @@ def test_the_time_between_a_backup_and_the_first_archived_transaction_is_restora
     new = empty_server(world, "new")
     cluster.holdfast(*into(new, "--until", until))
     assert (new.dir / "data/hf_load").exists()
+
+
+@flavours(full=[MYSQL])
+def test_clone_does_not_outlive_a_killed_command(world):
+    shop = Shop(world)
+    shop.cluster.holdfast("setting", "set", f"backup_rate={1 << 20}")
+    backup = start_backup(shop.cluster, shop.replica)
+    wait_until(lambda: list(world.dir.glob("staging/*/data/ibdata1")))
+    backup.kill()
+    wait_for(lambda: shop.replica.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('holdfast_staging_', ID))"), [], 30)
+    shop.check_nothing_left()
