@@ -125,7 +125,8 @@ bool restorable_check(struct creation *c)
     restorable_check_encryption(c);
     if (server_value(
             c->r, &c->server,
-            "SHOW GLOBAL STATUS WHERE Variable_name LIKE '%%open_temp_tables' AND Value > 0")[0]) {
+            "SHOW GLOBAL STATUS WHERE Variable_name LIKE '%%open_temp_tables' AND Value > 0 AND @@GLOBAL.binlog_format <> 'ROW'")
+            [0]) {
         run_fail(
             c->r,
             "the applier has temporary tables, which later statements of the binlog may need, and no backup includes. Use binlog_format = ROW on the source");
