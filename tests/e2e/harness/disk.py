@@ -9,13 +9,24 @@ from .programs import built
 
 
 class SickDisk:
-    """A preloaded library delays the writes of a node or a server, from its next start on."""
+    """A preloaded library delays the writes of a node or a server, from its next start on.
 
-    def __init__(self, world, node):
-        self.world, self.node = world, node
-        self.control = world.file(f"{node}-disk", "\0" * 4)
-        node.wrapper = ["env", f"LD_PRELOAD={built('tests/e2e/sick_disk.so')}", f"SICK_DISK={self.control}",
-                        f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
+    Without `node`, it applies to every process that the world starts from now on. So SickDisk(world).slow(0.001)
+    simulates cloud disks.
+    """
+
+    def __init__(self, world, node=None):
+        self.world, self.node = world, node or "every process"
+        self.control = world.file(f"{node or 'every'}-disk", "\0" * 8)
+        env = {"LD_PRELOAD": str(built("tests/e2e/sick_disk.so")), "SICK_DISK": str(self.control),
+               "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+        if node:
+            node.wrapper = ["env", *(f"{name}={value}" for name, value in env.items())]
+        else:
+            world.env.update(env)
+
+    def delayed_syncs(self):
+        return struct.unpack("ii", self.control.read_bytes())[1]
 
     def set(self, milliseconds, words):
         self.world.note(f"the disk of {self.node} {words}")

@@ -5,7 +5,7 @@ import ssl
 
 import pytest
 
-from harness import MARIADB, MYSQL, PASSWORD, SqlError, flavours, holds_for, now, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, SqlError, flavours, holds_for, now, wait_for, wait_until
 from harness.binlog import check_copy
 from harness.sql import Session
 
@@ -140,3 +140,13 @@ def test_network(world):
         world.ledger.wait_commits()
         network.heal()
     old.wait_files_equal(source)
+
+
+@flavours(full=BOTH)
+def test_slow_disks_delay_the_syncs_of_servers_and_nodes(world):
+    disks = SickDisk(world)
+    source = world.protected_source(world.cluster())
+    source.sql("CREATE TABLE hf_load.t (id INT PRIMARY KEY)")
+    disks.slow(0.001)
+    source.sql("; ".join(f"INSERT INTO hf_load.t VALUES ({n})" for n in range(200)))
+    assert disks.delayed_syncs() >= 200 * 4, "the redo log, the binlog, and a majority of the nodes"

@@ -1,10 +1,15 @@
 /* sick_disk: a library for LD_PRELOAD that makes the disk of a process slow, or lets it hang.
  *
- * The file $SICK_DISK holds one 32-bit number, which a test may change at any time. Each
+ * The file $SICK_DISK begins with a 32-bit number, which a test may change at any time. Each
  * synchronous write and each sync takes that many milliseconds longer. While the number is
- * -1, no write and no sync returns. While it is -2, writes to binlog files fail with ENOSPC. */
+ * -1, no write and no sync returns. While it is -2, writes to binlog files fail with ENOSPC. A
+ * second number counts the delayed calls.
+ *
+ * Asynchronous I/O is not delayed. With their default flush methods, MySQL and MariaDB follow it
+ * with a sync, which is delayed. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,16 +20,18 @@
 
 enum { HANGS = -1, BINLOG_IS_FULL = -2 };
 
-static const volatile int32_t *delay_ms;
+static const volatile int32_t *delay_ms = &(int32_t){0}; /* other constructors may run first */
+static _Atomic int32_t *delayed_calls;
 
 __attribute__((constructor)) static void map_control_file(void)
 {
     const char *path = getenv("SICK_DISK");
-    int fd = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    void *map = mmap(NULL, sizeof *delay_ms, PROT_READ, MAP_SHARED, fd, 0);
+    int fd = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
+    void *map = mmap(NULL, 2 * sizeof *delay_ms, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (map == MAP_FAILED) {
         abort();
     }
+    delayed_calls = (_Atomic int32_t *)map + 1;
     delay_ms = map;
     close(fd);
 }
@@ -36,19 +43,37 @@ static void wait_for_disk(int synchronous)
     }
     int32_t ms = *delay_ms;
     if (synchronous && ms > 0) {
+        atomic_fetch_add(delayed_calls, 1);
         usleep((useconds_t)ms * 1000);
     }
 }
 
+/* O_SYNC includes the bit of O_DSYNC. */
+static int writes_through(int fd)
+{
+    int flags = fcntl(fd, F_GETFL);
+    return flags >= 0 && (flags & O_DSYNC);
+}
+
 ssize_t pwrite(int fd, const void *data, size_t n, off_t at)
 {
-    wait_for_disk(*delay_ms && (fcntl(fd, F_GETFL) & O_DSYNC));
+    wait_for_disk(*delay_ms && writes_through(fd));
+    return syscall(SYS_pwrite64, fd, data, n, at);
+}
+
+ssize_t pwrite64(int fd, const void *data, size_t n, off64_t at)
+{
+    if (*delay_ms > 0 && writes_through(fd)) {
+        wait_for_disk(1);
+    }
     return syscall(SYS_pwrite64, fd, data, n, at);
 }
 
 ssize_t write(int fd, const void *data, size_t n)
 {
-    if (delay_ms && *delay_ms == BINLOG_IS_FULL) {
+    if (*delay_ms > 0 && writes_through(fd)) {
+        wait_for_disk(1);
+    } else if (*delay_ms == BINLOG_IS_FULL) {
         char link[64], path[512] = "";
         snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
         if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/binlog/")) {
