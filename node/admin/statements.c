@@ -324,7 +324,7 @@ static const struct sql_row rows[] = {
      "CHECK SERVER 7 HAS LOCK '5c1e07a2'"},
     {"ALTER SERVER",
      "server_id {STARTS|STARTED [AFTER CRASH] [WITH NEW DATA] [MAX_USER_CONNECTIONS n] | LEAVES | GATE ON|OFF | REFUSED [TO START] 'why' | CUT 'gtids' TABLES 'tables' | WROTE 'gtid' 'what' | CLOSES MAX_USER_CONNECTIONS n | "
-     "SET name = value, ... | CHECKED started AFTER starts | REJOINED | CLEAR MARKS|CUTS | READS FILTERED | CONDITION 'name' 'text'}",
+     "DURABILITY DURABLE|RELAXED|LOST 'note' | SET name = value, ... | CHECKED started AFTER starts | REJOINED | CLEAR MARKS|CUTS | READS FILTERED | CONDITION 'name' 'text'}",
      SQL_ADMIN | ROLE_GATE, ON_LEADER, sql_alter_server,
      "record a fact about a database server; only for holdfast's own commands. The account gate_N may use the forms before SET, for server N",
      "ALTER SERVER 7 GATE OFF"},

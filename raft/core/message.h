@@ -36,8 +36,9 @@ enum {
 }; /* has ALARM_LOSS_ACCEPTED, ALARM_KEY_CHANGED, SOURCE_CHANGE_CLEAR_CUTS and RECORD_PIN */
 enum { LEVEL_MODES = 2 }; /* has ENTRY_SERVER, ALARM_LOCAL_WRITE, and the settings mode and waive */
 enum { LEVEL_PROBE = 2 }; /* has RECORD_PROOF */
-enum { LEVEL_VERIFY = 2 };  /* has RECORD_VERIFICATION */
-enum { LEVEL_BACKUPS = 2 }; /* has RECORD_BASE_BACKUP, ROLE_BACKUP and TOKEN_FOR_BACKUP */
+enum { LEVEL_VERIFY = 2 };     /* has RECORD_VERIFICATION */
+enum { LEVEL_DURABILITY = 2 }; /* has RECORD_DURABILITY */
+enum { LEVEL_BACKUPS = 2 };    /* has RECORD_BASE_BACKUP, ROLE_BACKUP and TOKEN_FOR_BACKUP */
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot

@@ -19,6 +19,9 @@ static const struct field record_fence_fields[] = {
     F(u64, era), F(text, cluster), F(u64, seen), F(u64, timeout), F(text, no_failover), F(text, no_rewind),
     F(text, rewind_risk)};
 #undef F
+#define F(type, name) FIELD(type, struct record_durability, name)
+static const struct field record_durability_fields[] = {F(u32, server_id), F(u8, state), F(text, note)};
+#undef F
 #define F(type, name) FIELD(type, struct record_proof, name)
 static const struct field record_proof_fields[] = {F(u32, early_server_id)};
 #undef F
@@ -169,6 +172,9 @@ static bool record_get(struct cur *c, struct record *record)
     const struct base_backup *b = &record->base_backup;
     if (kind == RECORD_BASE_BACKUP &&
         (b->slot >= BASE_BACKUPS_MAX || b->state >= BACKUP_STATES || b->method >= BACKUP_METHODS)) {
+        cur_fail(c);
+    }
+    if (kind == RECORD_DURABILITY && record->durability.state >= SYNC_STATES) {
         cur_fail(c);
     }
     if (kind == RECORD_VERIFICATION && record->verification.objects.n > VERIFY_OBJECTS_MAX) {

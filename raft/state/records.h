@@ -14,6 +14,7 @@
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/policy/backups.h"
+#include "protocol/policy/durability.h"
 #include "protocol/policy/server_state.h"
 #include "protocol/policy/verification.h"
 #include "protocol/wire/seal.h"
@@ -214,6 +215,13 @@ struct record_proof {
     uint32_t early_server_id; /* the source whose commits return before our ACK; 0: none */
 };
 
+/* Whether a server syncs its commits, as its gate has reported. */
+struct record_durability {
+    uint32_t server_id;
+    uint8_t state;  /* enum sync_state */
+    char note[400]; /* why the gate cannot take the next step; "": nothing prevents that */
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -236,7 +244,8 @@ struct record_proof {
     X(CUT_ROWS, cut_rows, record_cut_rows, 2) \
     X(PROOF, proof, record_proof, 0) \
     X(VERIFICATION, verification, verification, 1) \
-    X(BASE_BACKUP, base_backup, base_backup, 1)
+    X(BASE_BACKUP, base_backup, base_backup, 1) \
+    X(DURABILITY, durability, record_durability, 1)
 
 /* clang-format off */
 enum record_kind {

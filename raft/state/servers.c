@@ -95,11 +95,25 @@ enum server_role servers_role(const struct state *s, uint32_t server_id)
     return decide_role(state_mode(s), servers_status(s, server_id), servers_account(s));
 }
 
+struct record_durability servers_durability(const struct state *s, uint32_t server_id)
+{
+    struct record key = {.kind = RECORD_DURABILITY, .durability.server_id = server_id};
+    const struct record *found = records_find(&s->records, &key);
+    return found ? found->durability : key.durability;
+}
+
+bool servers_source_is_lost(const struct state *s)
+{
+    return state_mode(s) == MODE_MANAGED && !source_change_owns_source(s) &&
+           servers_durability(s, servers_source_id(s)).state == SYNC_LOST;
+}
+
 enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server)
 {
-    return server->address[0] ? decide_rejoin(state_mode(s), servers_status(s, server->server_id),
-                                              server->candidate, servers_account(s))
-                              : REJOIN_BY_NOBODY;
+    return server->address[0] && servers_durability(s, server->server_id).state != SYNC_LOST
+               ? decide_rejoin(state_mode(s), servers_status(s, server->server_id),
+                               server->candidate, servers_account(s))
+               : REJOIN_BY_NOBODY;
 }
 
 bool servers_is_guarded(const struct state *s, const struct record_server *server)

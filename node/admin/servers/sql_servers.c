@@ -8,6 +8,7 @@
  * Failure modes: a statement that got no answer is sent again, so each may run twice. Reading fails
  * without a majority: a stale role could let an old source start as the source. */
 #include "node/admin/handler.h"
+#include "node/admin/servers/durability.h"
 #include "node/failover/failover.h"
 #include "node/monitor/monitor.h"
 #include "protocol/base/fields.h"
@@ -124,6 +125,9 @@ static void put_server(struct table *table, const struct control *control,
     TABLE_4(table, buf_cstr(&objects), yes_no(verification_is_harmless(v)),
             yes_no(verification_has_conclusive_pass(v)),
             REBUILD_VERDICT_NAMES[judge_rebuild(control, s)]);
+    struct record_durability durability = servers_durability(state, s->server_id);
+    TABLE_3(table, SYNC_STATE_NAMES[durability.state], durability.note,
+            yes_no(durability_may_relax(control, s->server_id)));
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -145,7 +149,7 @@ void sql_show_servers(struct sql_call *call)
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
         "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
-        " Differences Harmless Has_conclusive_pass Rebuild");
+        " Differences Harmless Has_conclusive_pass Rebuild Durability Durability_note May_relax");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -238,6 +242,7 @@ enum server_verb {
     VERB_CUT,
     VERB_WROTE,
     VERB_CLOSES,
+    VERB_DURABILITY,
     VERB_SET,
     VERB_READS_FILTERED,
     VERB_CHECKED,
@@ -265,6 +270,7 @@ struct server_change {
     bool new_data; /* a start: no gate of this server has seen its data directory before */
     bool by_admin;
     struct record_check check;
+    struct record_durability durability;
     struct entry_source_change cut;
     char gtid[GTID_TEXT_SIZE], written[300]; /* VERB_WROTE */
 };
@@ -322,7 +328,8 @@ static bool admit_start(struct control *control, const struct server_change *cha
     }
     /* The wait is not extended. Otherwise a source that crashes at each start would never be
      * replaced. */
-    if (role == SERVER_SOURCE && env_wall(control->loop) >= s->recovery_until) {
+    if (role == SERVER_SOURCE && !servers_source_is_lost(state) &&
+        env_wall(control->loop) >= s->recovery_until) {
         s->recovery_until = env_wall(control->loop) +
                             setting_number(state, SETTING_ID_recovery_wait) * 1000000;
     }
@@ -384,6 +391,23 @@ static bool build_write_alarm(const struct control *control, const struct server
     return true;
 }
 
+/* The commit of this entry is the majority's permission for the gate to relax its server. */
+static bool build_durability(const struct control *control, const struct record_durability *next,
+                             struct reply *reply, struct buf *entry)
+{
+    enum sync_state now =
+        servers_durability(cluster_state(control->cluster), next->server_id).state;
+    if (!sync_state_may_follow(now, next->state) ||
+        (now == SYNC_DURABLE && next->state == SYNC_RELAXED &&
+         !durability_may_relax(control, next->server_id))) {
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED,
+                             "this server is %s, and cannot become %s now", SYNC_STATE_NAMES[now],
+                             SYNC_STATE_NAMES[next->state]);
+    }
+    entry_put_record(entry, &(struct record){.kind = RECORD_DURABILITY, .durability = *next});
+    return true;
+}
+
 static bool has_room(const struct state *state, const struct record *record)
 {
     size_t n = 0;
@@ -424,6 +448,7 @@ static bool build_server(struct control *control, const void *what, struct reply
         }
         break;
     case VERB_GATE: break;
+    case VERB_DURABILITY: return build_durability(control, &change->durability, reply, entry);
     case VERB_WROTE: return build_write_alarm(control, change, reply, entry);
     case VERB_CLOSES: s->max_user_connections = change->with.max_user_connections; break;
     case VERB_REFUSED: memcpy(s->refusal, change->with.refusal, sizeof s->refusal); break;
@@ -516,6 +541,20 @@ static void read_check(struct sql_call *call, struct server_change *change)
     }
 }
 
+static void read_durability(struct sql_call *call, struct server_change *change)
+{
+    struct record_durability *d = &change->durability;
+    d->server_id = change->with.server_id;
+    while (d->state < SYNC_STATES && !sql_take_word(call, SYNC_STATE_NAMES[d->state])) {
+        d->state++;
+    }
+    if (d->state == SYNC_STATES) {
+        sql_syntax(call);
+    }
+    sql_read_text(call, "DURABILITY", d->note, sizeof d->note);
+    sql_require_level(call, LEVEL_DURABILITY);
+}
+
 static void read_server_change(struct sql_call *call, struct server_change *change)
 {
     struct record_server *with = &change->with;
@@ -551,6 +590,9 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
     } else if (sql_match(call, "CLOSES MAX_USER_CONNECTIONS")) {
         change->verb = VERB_CLOSES;
         read_u32(call, &with->max_user_connections);
+    } else if (sql_take_word(call, "DURABILITY")) {
+        change->verb = VERB_DURABILITY;
+        read_durability(call, change);
     } else if (sql_take_word(call, "SET")) {
         change->verb = VERB_SET;
         do {
