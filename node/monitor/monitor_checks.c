@@ -51,11 +51,20 @@ static void finish_check(struct monitor *m)
                             &(struct monitor_answer){.checks = &m->last});
 }
 
+/* Called before a statement and after its answer, because the record may change in between. */
+static void note_relaxed_source(struct monitor *m)
+{
+    const struct state *state = cluster_state(m->cluster);
+    m->running.is_relaxed |= servers_durability(state, servers_source_id(state)).state !=
+                             SYNC_DURABLE;
+}
+
 static void check_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     m->answering = false;
     m->answered_at = env_now(m->loop);
+    note_relaxed_source(m);
     setting_checks_answer(&m->running, status, r);
     monitor_send_next_check(m);
 }
@@ -65,6 +74,7 @@ void monitor_send_next_check(struct monitor *m)
     const char *sql = setting_checks_query(&m->running);
     if (sql) {
         m->answering = true;
+        note_relaxed_source(m);
         monitor_query(m, sql, check_answered);
     } else {
         finish_check(m);

@@ -26,6 +26,7 @@ struct setting_row {
     const char *variable[NAME_SETS]; /* queried with SELECT @@GLOBAL; NULL: this server has none */
     const char *query[NAME_SETS];    /* a statement instead of a variable */
     const char *wanted;
+    const char *relaxed;              /* the value that is also right on a relaxed server */
     bool (*right)(const char *value); /* NULL: the value has to be `wanted` */
     const char *set;                  /* the value for the SET statement; NULL: `wanted` */
     /* Instead of `right` and `set`: judges the answer and completes the result. out->value already
@@ -108,6 +109,10 @@ static void judge_variable(struct setting_checks *c, const struct setting_row *r
 {
     (void)r;
     bool right = row->right ? row->right(out->value) : !strcasecmp(out->value, row->wanted);
+    if (c->is_relaxed && row->relaxed && !strcmp(out->value, row->relaxed)) {
+        out->wanted = row->relaxed;
+        right = true;
+    }
     judge_value(c, row, right, row->set ? row->set : row->wanted, out);
 }
 
@@ -369,10 +374,11 @@ static const struct setting_row setting_rows[] = {
      .judge = judge_clients,
      .wanted = "0, or acks_wanted is higher",
      .semi_sync = true},
-    {.id = CHECK_sync_binlog, .variable = ALL_NAMES("sync_binlog"), .wanted = "1"},
+    {.id = CHECK_sync_binlog, .variable = ALL_NAMES("sync_binlog"), .wanted = "1", .relaxed = "0"},
     {.id = CHECK_innodb_flush_log_at_trx_commit,
      .variable = ALL_NAMES("innodb_flush_log_at_trx_commit"),
-     .wanted = "1"},
+     .wanted = "1",
+     .relaxed = "2"},
     {.id = CHECK_binlog_error_action,
      .variable = {"binlog_error_action", "binlog_error_action", NULL},
      .wanted = "ABORT_SERVER",

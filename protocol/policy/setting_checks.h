@@ -69,7 +69,8 @@ struct setting_checks {
     bool settling;
     unsigned only; /* run the checks for these servers: OF_SOURCE unless the caller sets it */
     struct check_set waived;
-    bool has_gate; /* the server starts through the gate */
+    bool has_gate;   /* the server starts through the gate */
+    bool is_relaxed; /* the cluster has recorded that only the nodes sync its commits */
 
     struct check_result results[SETTING_CHECKS_MAX];
     size_t n;

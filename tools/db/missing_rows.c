@@ -37,7 +37,7 @@ bool missing_rows_may_lack_rows(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     return s->dialect.gtids_can_outlive_rows && missing_rows_may_have_crashed(r, s) &&
-           (k.relaxed || server_is_relaxed(r, s));
+           (k.relaxed || known_server_skips_syncs(r, s));
 }
 
 bool missing_rows_has_cause(struct run *r, struct server *s)
@@ -229,7 +229,7 @@ void missing_rows_note_start(struct run *r, struct server *s)
     }
     if (!missing_rows_may_have_crashed(r, s)) {
         known_server_checked(r, s);
-    } else if (!k.relaxed && server_is_relaxed(r, s)) {
+    } else if (!k.relaxed && known_server_skips_syncs(r, s)) {
         known_server_alter(r, s->server_id, "SET relaxed = 1");
     }
 }

@@ -285,7 +285,7 @@ static void ask_harmless_errant(struct question *q)
 /* A MariaDB replica repairs such a loss by replication: see gtid_difference.c. */
 static void ask_durability(struct question *q)
 {
-    if (q->s->dialect.gtids_can_outlive_rows && server_is_relaxed(q->r, q->s)) {
+    if (q->s->dialect.gtids_can_outlive_rows && known_server_skips_syncs(q->r, q->s)) {
         found(q, FOUND_RELAXED, "");
     }
 }
@@ -296,7 +296,7 @@ static void ask_restart(struct question *q)
     if (missing_rows_may_lack_rows(q->r, q->s)) {
         found(q, FOUND_RELAXED_RESTART, "");
     } else if (q->in->urgent && is_unwatched && q->s->dialect.gtids_can_outlive_rows &&
-               server_is_relaxed(q->r, q->s)) {
+               known_server_skips_syncs(q->r, q->s)) {
         found(q, FOUND_RELAXED_UNWATCHED, "");
     } else if (q->known.status.data == DATA_CRASHED && compare_has_unsafe_tables(q->r, q->s)) {
         found(q, FOUND_UNSAFE_RESTART, "");

@@ -57,6 +57,10 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     snprintf(k->differences, sizeof k->differences, "%s", rows_cell(&r->rows, row, "Differences"));
     k->differs_harmlessly = value_is_yes(rows_cell(&r->rows, row, "Harmless"));
     k->has_conclusive_pass = value_is_yes(rows_cell(&r->rows, row, "Has_conclusive_pass"));
+    if (rows_cell(&r->rows, row, "Durability")[0]) {
+        k->durability = (enum sync_state)row_state(&in, "Durability", SYNC_STATE_NAMES,
+                                                   SYNC_STATES);
+    }
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }
 
@@ -181,11 +185,21 @@ void known_server_check_gate(struct run *r, struct server *s)
     }
 }
 
+bool known_server_skips_syncs(struct run *r, struct server *s)
+{
+    static const char sql[] = "SELECT @@innodb_flush_log_at_trx_commit IN (%s)";
+    struct known_server k;
+    /* The second query is needed because the gate may have restored the syncs since the first. */
+    return value_is_yes(server_value(r, s, sql, "0, 2")) &&
+           known_server_read(r, s->server_id, &k) &&
+           value_is_yes(server_value(r, s, sql, k.durability == SYNC_DURABLE ? "0, 2" : "0"));
+}
+
 bool known_server_checked(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     uint64_t started = server_start_time(r, s);
-    bool relaxed = server_is_relaxed(r, s);
+    bool relaxed = known_server_skips_syncs(r, s);
     if (!k.address[0]) {
         known_server_alter_text(r, s->server_id, "SET address =", s->name);
     }

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_RUN_KNOWN_SERVERS_H
 #define HOLDFAST_TOOLS_RUN_KNOWN_SERVERS_H
 
+#include "protocol/policy/durability.h"
 #include "tools/run/server.h"
 
 struct known_server {
@@ -11,6 +12,7 @@ struct known_server {
     enum server_role role;
     struct server_status status;
     bool candidate, relaxed;
+    enum sync_state durability;
     bool hook_is_pending; /* the failover hook has not announced the present source yet */
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
@@ -51,6 +53,9 @@ bool known_server_is_source(struct run *r, const struct known_server *k);
 bool known_server_alter(struct run *r, uint32_t server_id, const char *fmt, ...) PRINTF_LIKE(3);
 bool known_server_alter_text(struct run *r, uint32_t server_id, const char *words,
                              const char *text);
+/* May a crash cost the server commits, because its own configuration stops InnoDB from syncing each
+ * one? durability=cluster does not count: the gate recovers from such a crash. */
+bool known_server_skips_syncs(struct run *r, struct server *s);
 /* Stores that the server may lack rows, or that a comparison has found all of them. */
 bool known_server_suspect(struct run *r, uint32_t server_id);
 bool known_server_compared(struct run *r, uint32_t server_id);

@@ -389,11 +389,6 @@ uint64_t server_start_time(struct run *r, struct server *s)
     return now - uptime;
 }
 
-bool server_is_relaxed(struct run *r, struct server *s)
-{
-    return value_is_yes(server_value(r, s, "SELECT @@innodb_flush_log_at_trx_commit IN (0, 2)"));
-}
-
 bool server_has_passed_gate(struct run *r, struct server *s)
 {
     return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.init_file LIKE '%%holdfast-gate%%'"));

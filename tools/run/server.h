@@ -183,8 +183,6 @@ bool server_identify(struct run *r, struct server *s); /* sets s->server_id */
 struct gtid_set *server_own_gtids(const struct server *s);
 /* When did the server start? In seconds since 1970, by its own clock. */
 uint64_t server_start_time(struct run *r, struct server *s);
-/* May a crash cost the server commits, because InnoDB does not sync each one? */
-bool server_is_relaxed(struct run *r, struct server *s);
 /* Has its present process been started through the gate? */
 bool server_has_passed_gate(struct run *r, struct server *s);
 /* Does the cluster count this server as its source? Needs s->server_id. */

@@ -62,6 +62,7 @@ struct protection {
     struct cluster_account account;
     struct result variables; /* SHOW GLOBAL VARIABLES, before semi-sync is switched on */
     bool durable;            /* set the variables of DURABILITY to 1 */
+    bool is_relaxed;         /* leave them to the gate, because of durability=cluster */
     bool follows;            /* the cluster follows this server already, */
     bool cluster_protects;   /* and is not in copy mode */
     bool was_replica;        /* the cluster knows this server, and not as its source */
@@ -223,7 +224,9 @@ static void protect_ask_durable(struct protection *p)
 {
     LOCAL_BUF(relaxed, RUN_TEXT_MAX);
     const char *them = "it";
-    for (size_t i = 0; i < N_DURABILITY; i++) {
+    struct known_server k;
+    p->is_relaxed = known_server_read(p->r, p->s->server_id, &k) && k.durability == SYNC_RELAXED;
+    for (size_t i = 0; !p->is_relaxed && i < N_DURABILITY; i++) {
         const char *value = protect_variable(p, DURABILITY[i]);
         if (value[0] && strcmp(value, "1") != 0 && !protect_is_waived(p, i)) {
             them = relaxed.len ? "both" : "it";
@@ -502,7 +505,7 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
     run_say(r, "%s", "");
     run_say(r, "[mysqld]");
     for (size_t i = 0; i < N_DURABILITY; i++) {
-        if (protect_is_durable(p, i)) {
+        if (p->is_relaxed || protect_is_durable(p, i)) {
             protect_say_option(r, DURABILITY[i], "1");
         } else {
             run_say(r, "# Commits are not protected without this: %s = 1", DURABILITY[i]);

@@ -300,6 +300,24 @@ static void an_old_plugin_has_other_names(void)
                  "SET PERSIST rpl_semi_sync_master_wait_no_slave = ON");
 }
 
+static void a_relaxed_source_has_to_write_its_redo_log(void)
+{
+    struct canned_answer answers[] = {{"SELECT @@GLOBAL.sync_binlog", "0"}, {NULL, NULL}};
+    static const char *const values[] = {"0", "1", "2"};
+    for (size_t i = 0; i < 3; i++) {
+        answers[1] = (struct canned_answer){"SELECT @@GLOBAL.innodb_flush_log_at_trx_commit",
+                                            values[i]};
+        struct canned_source source = CANNED_SOURCE(answers);
+        struct setting_checks c;
+        setting_checks_begin(&c, dialect_of_greeting("9.7.4"), false, false);
+        c.is_relaxed = true;
+        ask_all(&c, &source);
+        expect_check(&c, "sync_binlog", GRADE_OK, "");
+        UNIT_UINT(find_check(&c, "innodb_flush_log_at_trx_commit")->state,
+                  i ? GRADE_OK : GRADE_CRITICAL);
+    }
+}
+
 static void no_plugin_has_to_be_installed(void)
 {
     static const struct canned_answer answers[] = {{"SELECT @@GLOBAL.sync_binlog", "1"}};
@@ -1062,6 +1080,7 @@ static void a_replica_can_be_days_behind(void)
 UNIT_MAIN("monitor", UNIT_TEST(a_replica_can_be_days_behind), UNIT_TEST(a_good_mysql_is_ok),
           UNIT_TEST(everything_wrong_is_seen), UNIT_TEST(two_clusters_are_fine_with_two_acks),
           UNIT_TEST(own_connections_are_nobody_else), UNIT_TEST(an_old_plugin_has_other_names),
+          UNIT_TEST(a_relaxed_source_has_to_write_its_redo_log),
           UNIT_TEST(no_plugin_has_to_be_installed), UNIT_TEST(mariadb_is_asked_in_its_own_words),
           UNIT_TEST(what_describes_the_binlog_is_kept), UNIT_TEST(windows_begin_and_end),
           UNIT_TEST(status_off_is_a_window_too),
