@@ -145,6 +145,8 @@ bool sql_require_level(struct sql_call *call, uint32_t level);
 /* sql_verification.c: appends the cells for these columns. */
 #define VERIFICATION_COLUMNS "Verification #Verified_seconds_ago #Verify_percent"
 void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id);
+/* Adds a cell: why a server that has lost writes may have commits that the cluster lacks. */
+void sql_put_doubt(struct table *table, const struct control *control, uint32_t server_id);
 /* Reads a string with the HOST or HOST:PORT of a database server. */
 bool sql_read_server_address(struct sql_call *call, struct env_addr *addr);
 /* Changes the replicated state, and replies when the change is committed: see control_change. */

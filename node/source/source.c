@@ -16,6 +16,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "raft/state/servers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -189,7 +190,8 @@ void source_next_connection(struct source *s)
 static bool source_is_wanted(const struct source *s)
 {
     const struct state *state = cluster_state(s->cluster);
-    return s->leading && state->has_source && state->source.running && state->source.host[0];
+    return s->leading && state->has_source && state->source.running && state->source.host[0] &&
+           !servers_source_is_lost(state);
 }
 
 struct pending_noop {

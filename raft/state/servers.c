@@ -120,6 +120,7 @@ bool servers_is_guarded(const struct state *s, const struct record_server *serve
 {
     struct policy policy = state_policy(s);
     return s->members.level >= LEVEL_MODES &&
+           servers_durability(s, server->server_id).state != SYNC_LOST &&
            decide_guarding(
                &policy, &(struct guard_facts){
                             .state = servers_status(s, server->server_id).state,

@@ -125,6 +125,13 @@ static bool reopen_restarted(struct run *r, struct server *s)
                                    ? REOPEN_WRITES
                                    : decide_reopening(run_mode(r), startup, may_open,
                                                       s->dialect.starts_without_semi_sync);
+    if (k.durability == SYNC_LOST ||
+        (k.durability == SYNC_RELAXED && server_start_time(r, s) != k.checked_start)) {
+        return run_fail(
+            r,
+            "%s did not sync its commits before its restart, and its gate has not confirmed that it has them all",
+            s->name);
+    }
     known_server_check_gate(r, s);
     if (reopening == REOPEN_WRITES) {
         run_read_status_and_gtids(r);
@@ -134,7 +141,10 @@ static bool reopen_restarted(struct run *r, struct server *s)
     } else if (reopening == REOPEN_SEMI_SYNC) {
         reopen_switch_semi_sync_on(r, s);
     }
-    if (gate && may_open) {
+    if (gate && may_open && k.uuid[0] && strcmp(k.uuid, s->uuid) != 0) {
+        events_restore(
+            r, s, NULL); /* it was recovered, and a replay disables the events that it alters */
+    } else if (gate && may_open) {
         events_start_scheduler(r, s);
     }
     if (may_open ||

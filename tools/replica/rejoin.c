@@ -169,6 +169,12 @@ static void rejoin_check_cluster(struct run *r, const struct server *s)
         run_fail(r, "%s is the source%s", s->name, s->channels ? ", or has its server_id" : "");
     }
     run_check_no_change(r);
+    if (known_server_find(r, s->server_id).durability == SYNC_LOST) {
+        run_fail(
+            r,
+            "%s has lost writes in a crash of its machine, and its gate has not recovered it yet",
+            s->name);
+    }
     known_server_check_uuid(r, s);
     if (s->has_named_channel) {
         run_fail(

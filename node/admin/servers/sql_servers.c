@@ -125,6 +125,7 @@ static void put_server(struct table *table, const struct control *control,
     TABLE_4(table, buf_cstr(&objects), yes_no(verification_is_harmless(v)),
             yes_no(verification_has_conclusive_pass(v)),
             REBUILD_VERDICT_NAMES[judge_rebuild(control, s)]);
+    sql_put_doubt(table, control, s->server_id);
     struct record_durability durability = servers_durability(state, s->server_id);
     TABLE_3(table, SYNC_STATE_NAMES[durability.state], durability.note,
             yes_no(durability_may_relax(control, s->server_id)));
@@ -149,7 +150,7 @@ void sql_show_servers(struct sql_call *call)
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
         "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
-        " Differences Harmless Has_conclusive_pass Rebuild Durability Durability_note May_relax");
+        " Differences Harmless Has_conclusive_pass Rebuild Doubt Durability Durability_note May_relax");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {

@@ -35,6 +35,23 @@ static const char *doubt_about_end(const struct cluster *cluster, const struct e
     return end->doubt;
 }
 
+void sql_put_doubt(struct table *table, const struct control *control, uint32_t server_id)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct source_change *change =
+        source_change_find(state, servers_status(state, server_id).replaced_by);
+    struct era_end end = {.doubt = "the cluster does not know how its time as the source ended"};
+    if (servers_durability(state, server_id).state != SYNC_LOST) {
+        end.doubt[0] = 0;
+    } else if (change) {
+        end = change->end;
+    } else if (server_id == servers_source_id(state)) {
+        failover_judge_end(control->failover, &end);
+        end.era = state_era(state)->id;
+    }
+    TABLE_1(table, doubt_about_end(control->cluster, &end));
+}
+
 void sql_show_source_changes(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
