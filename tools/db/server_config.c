@@ -50,6 +50,8 @@ static const struct config_option {
     {"innodb_log_group_home_dir", NEEDS_VALUE, MEMBER(redo_dir)},
     {"innodb_undo_directory", NEEDS_VALUE, MEMBER(undo_dir)},
     {"aria_log_dir_path", NEEDS_VALUE, MEMBER(aria_dir)},
+    {"relay_log", NEEDS_VALUE, MEMBER(relay_log)},
+    {"relay_log_index", NEEDS_VALUE, MEMBER(relay_log_index)},
     {"tmpdir", NEEDS_VALUE, MEMBER(tmpdir)},
     {"init_file", NEEDS_VALUE, MEMBER(init_file)},
     {"socket", NEEDS_VALUE, MEMBER(socket)},

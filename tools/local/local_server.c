@@ -57,7 +57,7 @@ bool local_server_write(struct run *r, const struct local_server *s, const char 
                          run_fail(r, "cannot write %s: %s", path, strerror(errno)));
 }
 
-static bool local_remove(struct run *r, const struct local_server *s, const char *name)
+bool local_server_remove(struct run *r, const struct local_server *s, const char *name)
 {
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
     if (run_ok(r) && (unlink(path) ? errno != ENOENT : !file_sync_directory_of(path))) {
@@ -91,7 +91,7 @@ bool local_marker_set(struct run *r, const struct local_server *s, enum marker m
     LOCAL_STR(text) = local_marker_text(s, marker);
     LOCAL_BUF(content, TEXT_MAX);
     buf_str(&content, text);
-    return marker == MARKER_NONE ? local_remove(r, s, GATE_MARKER_FILE)
+    return marker == MARKER_NONE ? local_server_remove(r, s, GATE_MARKER_FILE)
                                  : local_server_write(r, s, GATE_MARKER_FILE, &content);
 }
 
@@ -109,7 +109,7 @@ bool local_strict_set(struct run *r, const struct local_server *s, bool is_stric
         return run_ok(r);
     }
     return is_strict ? local_server_write(r, s, GATE_STRICT_FILE, &content)
-                     : local_remove(r, s, GATE_STRICT_FILE);
+                     : local_server_remove(r, s, GATE_STRICT_FILE);
 }
 
 #define CRASHED " AFTER CRASH"
@@ -144,7 +144,7 @@ bool local_news_keep(struct run *r, const struct local_server *s, const struct s
 {
     LOCAL_BUF(content, TEXT_MAX);
     if (!news) {
-        return local_remove(r, s, GATE_NEWS_FILE);
+        return local_server_remove(r, s, GATE_NEWS_FILE);
     }
     buf_str(&content, "STARTED");
     local_news_put(*news, &content);
@@ -285,6 +285,10 @@ bool local_server_read(struct run *r, struct local_server *s, bool after_gate)
         s->credentials[0] = 0;
     }
     s->server_id = (uint32_t)strtoul(s->config.server_id, NULL, 10);
+    if (!s->server_id) { /* during a recovery, the binlog may have a temporary one */
+        LOCAL_BUF(mark, TEXT_MAX);
+        s->server_id = (uint32_t)strtoul(local_read(s, GATE_UNSYNCED_FILE, &mark), NULL, 10);
+    }
     s->server_id = s->server_id ? s->server_id : local_binlog_server_id(s);
     return s->server_id ||
            run_fail(r, "the server in %s has no server_id. Set one in its configuration", s->dir);

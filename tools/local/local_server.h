@@ -8,6 +8,7 @@
  *     holdfast-gate.open   the marker of `holdfast gate override`
  *     holdfast-gate.strict exists while the gate has to set gtid_strict_mode
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
+ *     holdfast-gate.unsynced exists while the disk may lack commits (unsynced.h)
  *
  * Errors are those of the run. The caller owns the struct, which needs no freeing. */
 #ifndef HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
@@ -23,6 +24,7 @@
 #define GATE_LAST_FILE GATE_NAME ".last"
 #define GATE_MARKER_FILE GATE_NAME ".open"
 #define GATE_NEWS_FILE GATE_NAME ".news"
+#define GATE_UNSYNCED_FILE GATE_NAME ".unsynced"
 #define GATE_STRICT_FILE GATE_NAME ".strict"
 
 /* NULL: not given. */
@@ -102,6 +104,9 @@ bool local_file_write(struct run *r, const char *path, struct buf *content, uid_
  * directory. */
 bool local_server_write(struct run *r, const struct local_server *s, const char *name,
                         struct buf *content);
+
+bool local_server_remove(struct run *r, const struct local_server *s,
+                         const char *name); /* if it exists */
 
 /* Does the server profile require gtid_strict_mode here? The answer of the cluster is kept for
  * starts without a majority. */

@@ -252,6 +252,7 @@ bool swap_resume(struct run *r, const struct local_server *s)
         swap_each(r, s, SWAP_PARENT, swap_move_system_out);
         swap_each(r, s, ".", swap_move_out);
         swap_move_binlog(r, s, strrchr(old, '/') + 1);
+        local_server_remove(r, s, GATE_UNSYNCED_FILE);
         swap_rename(r, s, READY, MOVING);
     }
     if (swap_has(s, MOVING "/" SWAP_PARENT)) {
