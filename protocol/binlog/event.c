@@ -449,3 +449,20 @@ int event_build_format(struct buf *out, const uint8_t *fde, size_t n, unsigned h
     event_crc_set(out->data + start, n);
     return 0;
 }
+
+void event_build_crashed_file(struct buf *out, const uint8_t *fde, const struct event_format *f,
+                              uint32_t server_id)
+{
+    enum { EMPTY_SET_SIZE = 8 };
+    size_t file = out->len;
+    buf_bytes(out, EVENT_MAGIC, EVENT_MAGIC_SIZE);
+    (void)event_build_format(out, fde, event_size(fde), EVENT_FDE_CREATED_0, NULL);
+    size_t end = out->len - file + EVENT_HEADER_SIZE + EMPTY_SET_SIZE +
+                 event_crc_size(f, EVENT_PREVIOUS_GTIDS);
+    size_t start = build_begin(out, EVENT_PREVIOUS_GTIDS, server_id, end, EVENT_FLAG_IGNORABLE);
+    buf_zero(out, EMPTY_SET_SIZE);
+    build_finish(out, start, f->checksum);
+    if (!out->err) { /* the checksum does not cover this flag */
+        out->data[file + EVENT_MAGIC_SIZE + FLAGS_OFFSET] |= EVENT_FLAG_IN_USE;
+    }
+}

@@ -295,6 +295,11 @@ void event_build_heartbeat(struct buf *out, uint32_t server_id, enum event_check
 void event_build_gtid_list(struct buf *out, uint32_t server_id, enum event_checksum checksum,
                            const struct gtid_set *state, uint8_t flags, uint64_t pos);
 
+/* Appends a whole MySQL binlog file that is still in use, and has neither transactions nor previous
+ * GTIDs. `fde` is a valid format description, and `f` its content. */
+void event_build_crashed_file(struct buf *out, const uint8_t *fde, const struct event_format *f,
+                              uint32_t server_id);
+
 /* Changes that event_build_format makes in a format description event (FDE). CREATED_0 sets
  * `created` to 0; otherwise a replica drops its temporary tables. LOG_POS_0 sets log_pos to 0, for
  * a dump that begins in the middle of a file. */

@@ -190,6 +190,20 @@ struct start decide_start(const struct start_facts *f)
     }
 }
 
+enum recovery_action decide_recovery(const struct recovery_facts *f)
+{
+    bool replays = f->can_replay && !f->may_have_only_copy;
+    switch (f->role) {
+    case SERVER_CHANGING: return RECOVERY_WAITS;
+    case SERVER_SOURCE: return replays && f->has_waited_long ? RECOVERY_REPLAYS : RECOVERY_WAITS;
+    case SERVER_REPLACED:
+        return replays                 ? RECOVERY_REPLAYS
+               : f->may_have_only_copy ? RECOVERY_BLOCKS
+                                       : RECOVERY_REBUILDS;
+    default: return RECOVERY_BLOCKS;
+    }
+}
+
 enum reopening decide_reopening(enum mode mode, enum server_startup startup, bool has_account,
                                 bool starts_without_semi_sync)
 {

@@ -129,9 +129,22 @@ struct start {
     bool fenced;
     bool waits; /* the server must not start yet */
     bool rewinds;
+    bool recovers; /* see decide_recovery */
 };
 
 struct start decide_start(const struct start_facts *facts);
+
+/* What does the gate do with a relaxed server after a crash of its machine? */
+enum recovery_action { RECOVERY_WAITS, RECOVERY_REPLAYS, RECOVERY_REBUILDS, RECOVERY_BLOCKS };
+
+struct recovery_facts {
+    enum server_role role;
+    bool can_replay;
+    bool may_have_only_copy; /* of a commit that has returned to a client */
+    bool has_waited_long;    /* for a candidate to take over */
+};
+
+enum recovery_action decide_recovery(const struct recovery_facts *facts);
 
 /* May the gate replace the data of an old source that it cannot rewind? */
 enum rebuild_verdict {

@@ -127,6 +127,12 @@ bool ask_state(struct asker *a, struct standing *state)
     int rebuild = state_name_find(REBUILD_VERDICT_NAMES, REBUILD_VERDICTS,
                                   rows_cell(&answer, 0, "Rebuild"));
     state->rebuild = rebuild < 0 ? REBUILD_OFF : (enum rebuild_verdict)rebuild;
+    int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
+                                     rows_cell(&answer, 0, "Durability"));
+    state->durability = durability < 0 ? SYNC_DURABLE : (enum sync_state)durability;
+    state->may_relax = value_is_yes(rows_cell(&answer, 0, "May_relax"));
+    snprintf(state->note, sizeof state->note, "%s", rows_cell(&answer, 0, "Durability_note"));
+    snprintf(state->doubt, sizeof state->doubt, "%s", rows_cell(&answer, 0, "Doubt"));
     state->replaced_by = strtoull(rows_cell(&answer, 0, "Replaced_by"), NULL, 10);
     snprintf(state->acked_file, sizeof state->acked_file, "%s",
              rows_cell(&answer, 0, "Acked_file"));
@@ -154,6 +160,17 @@ bool ask_tell_start(struct asker *a, const char *verb, const struct local_server
         buf_printf(&words, " MAX_USER_CONNECTIONS %lu", start_user_limit(s));
     }
     return ask_alter(a, "%s%s", verb, buf_cstr(&words));
+}
+
+bool ask_tell_durability(struct asker *a, const struct standing *known, enum sync_state state,
+                         const char *note)
+{
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    char line[sizeof known->note];
+    snprintf(line, sizeof line, "%.*s", (int)strcspn(note, "\n"), note);
+    sql_literal(&literal, "", line);
+    return (known && known->durability == state && !strcmp(known->note, line)) ||
+           ask_alter(a, "DURABILITY %s %s", SYNC_STATE_NAMES[state], buf_cstr(&literal));
 }
 
 void ask_renew_nodes(struct asker *a, const struct local_server *s)

@@ -9,6 +9,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_ASK_H
 #define HOLDFAST_TOOLS_GATE_ASK_H
 
+#include "protocol/policy/durability.h"
 #include "tools/local/local_server.h"
 
 /* The answer of a majority about the server: its row of SHOW SERVERS. */
@@ -27,6 +28,11 @@ struct standing {
      * that is not known. */
     char acked_file[NAME_MAX + 1];
     uint64_t acked_position;
+    enum sync_state durability;
+    char note[400]; /* the last one of ask_tell_durability */
+    bool may_relax;
+    char
+        doubt[256]; /* why a lost server may have commits that the cluster lacks; "": it has none */
 };
 
 struct asker {
@@ -54,6 +60,10 @@ bool ask_state_of_any(struct asker *a, struct standing *state);
 /* Sends ALTER SERVER with the verb STARTS or STARTED. */
 bool ask_tell_start(struct asker *a, const char *verb, const struct local_server *s,
                     struct start_news news);
+/* `note`: why the gate cannot take the next step, or "". Nothing is sent if `known`, which may be
+ * NULL, has both values already. */
+bool ask_tell_durability(struct asker *a, const struct standing *known, enum sync_state state,
+                         const char *note);
 /* Renews the list of nodes (node_list.h), if the gate has one. Call it only after a majority has
  * answered: a node that is cut off may not know the present members. */
 void ask_renew_nodes(struct asker *a, const struct local_server *s);

@@ -9,7 +9,8 @@
  *     a replaced source        closed; after a crash it is rewound first
  *     unmanaged                as the user has configured it
  *
- * The cluster then opens the server in its role.
+ * The cluster then opens the server in its role. A server that was relaxed when its machine crashed
+ * is recovered (recovery.h) or rebuilt first, and never starts without a majority.
  *
  * Failure modes:
  * - The rewind is refused. The server does not start, because a start would commit its tail. With
@@ -22,6 +23,8 @@
 #include "protocol/base/mem.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/rebuild.h"
+#include "tools/gate/recovery.h"
+#include "tools/gate/relax.h"
 #include "tools/gate/rewind.h"
 #include "tools/gate/start.h"
 #include "tools/local/swap.h"
@@ -54,6 +57,8 @@ struct gate {
     bool rewound, may_rebuild;
     char not_rebuilt[1024]; /* why */
     struct start start;
+    struct unsynced mark; /* unless it is UNSYNCED_NONE, the server has lost writes */
+    double lost_at;       /* when the cluster had recorded that; 0: not yet */
 };
 
 /* Reads the binlog only if the answer is needed, and only once. */
@@ -114,7 +119,13 @@ static bool gate_try_rewind(struct gate *g)
 
 static void gate_read_start(struct gate *g)
 {
-    g->crashed = local_binlog_has_crashed(g->s);
+    relax_end_after_exit(g->r, g->s, 0);
+    g->mark = unsynced_read(g->s);
+    if (g->mark.stage != UNSYNCED_DIVERGED && recovery_was_bypassed(&g->mark)) {
+        unsynced_give_up(g->r, g->s, UNSYNCED_DIVERGED, RECOVERY_BYPASSED);
+        g->mark = unsynced_read(g->s);
+    }
+    g->crashed = g->mark.stage || local_binlog_has_crashed(g->s);
     g->own_is_known = false;
     g->news = local_news_read(g->s);
     g->news.crashed = g->news.crashed || g->crashed;
@@ -158,8 +169,108 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
     r->failure = refusal;
     run_explain(
         r,
-        "The server is not started, because a start would commit these transactions. To start it once anyway, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
+        "The server is not started, because %s. To start it once anyway, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
+        g->mark.stage ? "its data may be incomplete" : "a start would commit these transactions",
         g->s->dir);
+}
+
+/* ---- a server that has lost writes ---- */
+
+#define LOST "its machine crashed while it did not sync its commits"
+
+/* Returns why the server cannot be recovered from the log; "": it can. */
+static char *gate_judge_loss(const struct gate *g, const struct standing *state,
+                             struct recovery_facts *facts)
+{
+    const char *doubt = state->durability == SYNC_LOST ? state->doubt
+                                                       : "the cluster has no record of that";
+    *facts = (struct recovery_facts){
+        .role = state->role,
+        .can_replay = g->mark.is_recoverable && g->mark.stage < UNSYNCED_FAILED,
+        .may_have_only_copy = doubt[0] || g->mark.stage == UNSYNCED_DIVERGED,
+        .has_waited_long = clock_seconds() >= g->lost_at + SOURCE_WAIT_S};
+    if (doubt[0]) {
+        return mem_printf("it may have commits that the cluster lacks: %s", doubt);
+    }
+    return mem_str(g->mark.stage >= UNSYNCED_FAILED ? g->mark.reason
+                   : facts->can_replay              ? ""
+                                       : "this server version cannot be recovered from the log");
+}
+
+/* Obeys `gate override`. A source stays lost unless the operator has accepted a loss of data. Any
+ * other server only becomes suspect. Returns true if that decides the start. */
+static bool gate_override_loss(struct gate *g, bool may_be_source)
+{
+    if (may_be_source && local_marker_read(g->s) != MARKER_WRITABLE) {
+        unsynced_give_up(g->r, g->s, UNSYNCED_DIVERGED,
+                         "it was started with holdfast gate override");
+        g->start = (struct start){.mode = START_READABLE, .fenced = true};
+        return true;
+    }
+    g->news.rebuilt = true;
+    local_news_keep(g->r, g->s, &g->news);
+    local_server_remove(g->r, g->s, GATE_UNSYNCED_FILE);
+    g->mark.stage = UNSYNCED_NONE;
+    g->may_rebuild = false;
+    return !run_ok(g->r);
+}
+
+static bool gate_wait_after_loss(struct gate *g, const char *awaited, const char *reason)
+{
+    if (local_marker_read(g->s) != MARKER_NONE && reason[0] &&
+        clock_seconds() >= g->began + REPLICA_WAIT_S) {
+        return gate_override_loss(g, true);
+    }
+    if (clock_seconds() >= g->next_line_at) {
+        g->next_line_at = clock_seconds() + PROGRESS_S;
+        run_say(g->r, "The server cannot start yet, because " LOST ". Waiting for %s%s%s", awaited,
+                reason[0] ? ": " : ".", reason);
+    }
+    return false;
+}
+
+static bool gate_report_loss(struct gate *g, struct standing *state)
+{
+    return ask_state(g->asker, state) &&
+           (state->durability != SYNC_RELAXED ||
+            (ask_tell_durability(g->asker, NULL, SYNC_LOST, "") && ask_state(g->asker, state)));
+}
+
+/* Returns false if there is no decision yet. */
+static bool gate_decide_after_loss(struct gate *g)
+{
+    struct standing state;
+    struct recovery_facts facts;
+    if (!gate_report_loss(g, &state)) {
+        return gate_wait_after_loss(g, "a majority of the nodes", g->asker->error);
+    }
+    g->lost_at = g->lost_at > 0 ? g->lost_at : clock_seconds();
+    LOCAL_STR(obstacle) = gate_judge_loss(g, &state, &facts);
+    enum recovery_action action = decide_recovery(&facts);
+    ask_tell_durability(g->asker, &state, state.durability, obstacle);
+    if (action == RECOVERY_WAITS) {
+        return gate_wait_after_loss(g, "a candidate to take over", obstacle);
+    }
+    if (action != RECOVERY_REPLAYS && local_marker_read(g->s) != MARKER_NONE) {
+        return gate_override_loss(g, state.role == SERVER_UNMANAGED);
+    }
+    if (!ask_tell_start(g->asker, "STARTS", g->s, g->news) || !ask_state(g->asker, &state) ||
+        state.role != facts.role) {
+        return false;
+    }
+    if (action == RECOVERY_REBUILDS && g->may_rebuild && state.rebuild != REBUILD_OFF) {
+        gate_try_rebuild(g, state);
+        return !run_ok(g->r);
+    }
+    struct attempt attempt = run_attempt(g->r);
+    local_marker_set(g->r, g->s, MARKER_NONE);
+    if (!(action == RECOVERY_REPLAYS ? recovery_prepare(g->r, g->s)
+                                     : run_fail(g->r, LOST ", and %s", obstacle))) {
+        gate_report_refusal(g, attempt);
+    }
+    g->start = (struct start){.mode = START_CLOSED, .recovers = true};
+    g->role = SERVER_ROLE_NAMES[state.role];
+    return true;
 }
 
 /* ---- the decision; both functions return false if there is none yet ---- */
@@ -167,7 +278,8 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
 static bool gate_ask_cluster(struct gate *g)
 {
     struct standing state;
-    if (!ask_tell_start(g->asker, "STARTS", g->s, g->news) || !ask_state(g->asker, &state)) {
+    if (!ask_tell_start(g->asker, "STARTS", g->s, g->news) || !ask_state(g->asker, &state) ||
+        !ask_tell_durability(g->asker, &state, SYNC_DURABLE, "")) {
         return false;
     }
     g->start = decide_start(&(struct start_facts){
@@ -252,7 +364,8 @@ void gate_pass(struct run *r, struct local_server *s)
     g.began = clock_seconds();
     g.may_rebuild = local_marker_read(s) == MARKER_NONE;
     gate_read_start(&g);
-    while (!gate_ask_cluster(&g) && !gate_decide_alone(&g)) {
+    while (run_ok(r) && !(g.mark.stage ? gate_decide_after_loss(&g)
+                                       : gate_ask_cluster(&g) || gate_decide_alone(&g))) {
         usleep(clock_seconds() < g.began + EAGER_S && !asker.denied ? EAGER_US : PATIENT_US);
     }
     if (password_make(s->password)) {

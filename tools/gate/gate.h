@@ -3,7 +3,9 @@
  *
  *     gate.c       before the start: asks the cluster, rewinds, decides
  *     rebuild.c    replaces the data of a server that cannot be rewound
- *     start.c      turns that decision into the server's options and its init file
+ *     relax.c      switches the source's syncs off and on, for durability=cluster
+ *     recovery*.c  recover such a source after a crash of its machine
+ *     start.c      turns the gate's decision into the server's options and its init file
  *     guard.c      while it runs: ends a replaced source, and closes a replica that takes a write
  *     leave.c      before an orderly stop
  *     wrapper.c    does all three around the server's command

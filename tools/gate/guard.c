@@ -10,9 +10,10 @@
  * On any other server that is not the source, the guard answers a local data change
  * (local_writes.h): it reports the transaction, closes the server, and ends its client sessions.
  *
- * The guard also keeps the gate's list of nodes current (node_list.h).
+ * The guard also keeps the gate's list of nodes current (node_list.h), and carries out
+ * durability=cluster (relax.h).
  *
- * Failure mode: no majority answers. Nothing happens then. */
+ * Failure mode: no majority answers. The guard then only restores the syncs. */
 #include "tools/gate/gate.h"
 
 #include "protocol/admin/errors.h"
@@ -21,6 +22,8 @@
 #include "tools/db/semi_sync.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/local_writes.h"
+#include "tools/gate/recovery.h"
+#include "tools/gate/relax.h"
 
 #include <poll.h>
 
@@ -28,6 +31,8 @@ enum {
     ASK_MS = 500,     /* between two questions */
     DENIED_MS = 5000, /* the same after a refused login, which the node logs */
     REPORTS_MAX = 20, /* of one write, while the server cannot be closed */
+    SILENCE_S = 2,    /* without a majority, before the syncs are restored */
+    EXPIRE_S = 60,    /* between two looks for expired files */
     NODES_S = 10,     /* between two renewals of the list of nodes */
     LOOK_MS = 100     /* between two looks for a server, or at its binlog */
 };
@@ -152,7 +157,8 @@ static void guard_watch(struct asker *a, const struct local_server *s,
                         const struct local_process *p)
 {
     size_t failures = 0; /* in a row */
-    double renew_at = 0;
+    double renew_at = 0, heard_at = clock_seconds(), expire_at = heard_at + EXPIRE_S;
+    struct relax_worker worker = {0};
     struct write_watch writes = {.cursor = local_writes_end(s)};
     struct standing state = {.is_guarded = false};
     do {
@@ -180,13 +186,24 @@ static void guard_watch(struct asker *a, const struct local_server *s,
                 renew_at = clock_seconds() + NODES_S;
             }
             failures = 0;
+            heard_at = clock_seconds();
         } else if (failures++ == a->n) {
             report_warn("the guard reaches no majority of the nodes: %s", a->error);
         }
         run_recover(a->r, attempt, "the guard continues");
+        if (!failures || (failures > 1 && clock_seconds() >= heard_at + SILENCE_S)) {
+            relax_follow(&worker, a, s, p, failures ? NULL : &state);
+        }
+        if (clock_seconds() >= expire_at) {
+            recovery_expire_files(a->r, s);
+            run_recover(a->r, attempt, NULL);
+            expire_at = clock_seconds() + EXPIRE_S;
+        }
     } while (guard_pause(s, p, state.is_guarded && !failures ? &writes : NULL,
                          a->denied ? DENIED_MS : ASK_MS));
     gtid_set_free(writes.seen);
+    relax_stop_worker(&worker);
+    relax_end_after_exit(a->r, s, p->pid);
 }
 
 void gate_guard(struct run *r, const struct local_server *s, int until)
@@ -194,8 +211,9 @@ void gate_guard(struct run *r, const struct local_server *s, int until)
     LOCAL_ASKER(asker, r, s->server_id);
     do {
         LOCAL_PROCESS(p) = local_server_process(r, s);
-        if (p.fd >= 0) {
-            guard_watch(&asker, s, &p);
+        struct local_server current = *s; /* each start has a new password */
+        if (p.fd >= 0 && local_server_read(r, &current, true)) {
+            guard_watch(&asker, &current, &p);
         }
     } while (run_ok(r) && guard_sleep(until, LOOK_MS));
 }

@@ -272,6 +272,14 @@ static void uninstall_remove(struct run *r, const struct installation *in)
 {
     static const char *const files[] = {GATE_INIT_FILE, GATE_LAST_FILE, GATE_MARKER_FILE,
                                         GATE_NEWS_FILE, GATE_STRICT_FILE};
+    LOCAL_STR(mark) = server_config_path(in->data_dir, GATE_UNSYNCED_FILE, "");
+    if (!access(mark, F_OK)) {
+        run_fail(
+            r,
+            "the disk of %s may lack commits, which only its gate can restore. Start the server if it is down, and first run: holdfast setting set durability=server",
+            in->unit);
+        return;
+    }
     run_say(r, "Take the gate out of %s:", in->unit);
     systemd_remove_options(r, in);
     systemd_remove_units(r, in);

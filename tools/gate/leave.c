@@ -11,6 +11,7 @@
 #include "tools/db/read_only.h"
 #include "tools/db/semi_sync.h"
 #include "tools/gate/ask.h"
+#include "tools/gate/relax.h"
 
 enum {
     SILENCE_S = 2,    /* give up on the cluster if it has not answered for this time */
@@ -105,6 +106,9 @@ void gate_leave(struct run *r, const struct local_server *s)
 {
     struct standing state;
     LOCAL_PROCESS(p) = local_server_process(r, s);
+    if (p.fd >= 0) {
+        relax_end_now(r, s, p.pid);
+    }
     bool known = p.fd >= 0 && leave_tell_cluster(r, s, &state), killed = false;
     struct attempt attempt = run_attempt(r);
     if (p.fd < 0) {

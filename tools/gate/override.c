@@ -9,7 +9,9 @@
 
 #include "tools/db/semi_sync.h"
 #include "tools/gate/ask.h"
+#include "tools/gate/relax.h"
 #include "tools/gate/start.h"
+#include "tools/local/unsynced.h"
 #include "tools/run/consent.h"
 
 #include <inttypes.h>
@@ -59,6 +61,12 @@ static void override_running(struct run *r, const struct local_server *s, bool w
 
 void gate_override(struct run *r, const struct local_server *s, bool writable)
 {
+    if (local_server_locker(s) && unsynced_read(s).stage > UNSYNCED_RELAXED) {
+        run_fail(
+            r,
+            "the server has lost writes in a crash of its machine. Wait for its recovery, or stop it and repeat this command");
+        return;
+    }
     if (writable && !override_confirm_writable(r, s)) {
         return;
     }
@@ -67,6 +75,9 @@ void gate_override(struct run *r, const struct local_server *s, bool writable)
     /* A writable marker stays: it also records that commits have returned without an ACK. */
     if (local_marker_read(s) != MARKER_WRITABLE) {
         local_marker_set(r, s, writable ? MARKER_WRITABLE : MARKER_READABLE);
+    }
+    if (running && writable) {
+        relax_end_now(r, s, local_server_locker(s));
     }
     if (running) {
         override_running(r, s, writable);

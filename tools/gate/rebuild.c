@@ -11,6 +11,7 @@
 #include "tools/backup/host.h"
 #include "tools/client/input.h"
 #include "tools/gate/rewind.h"
+#include "tools/local/unsynced.h"
 #include "tools/restore/replacement.h"
 
 #include <errno.h>
@@ -23,12 +24,13 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#define INTERRUPTED "it was interrupted"
 #define RESTORED "restored"
 
 enum {
     UNLOGGED_S = 1,
-    SOURCE_S = 600,
-    /* for the new source to be healthy */ TAKEN_S = 30 /* for a request to be taken */
+    SOURCE_S = 600, /* for the new source to be healthy */
+    TAKEN_S = 30    /* for a request to be taken */
 };
 
 /* The log consists of blocks. Each statement under way has one that begins with EXECUTE. */
@@ -134,9 +136,11 @@ bool rebuild_server(struct run *r, const struct local_server *s, struct asker *a
     if (!rebuild_await_permission(r, asker) || !swap_check(r, s)) {
         return false;
     }
-    rewind_server(r, &(struct rewind_options){.data_dir = s->dir,
-                                              .gate_config = &s->config,
-                                              .only_proves_unacknowledged = true});
+    if (unsynced_read(s).stage == UNSYNCED_NONE) { /* otherwise decide_recovery has judged it */
+        rewind_server(r, &(struct rewind_options){.data_dir = s->dir,
+                                                  .gate_config = &s->config,
+                                                  .only_proves_unacknowledged = true});
+    }
     if (!run_ok(r)) {
         return false;
     }
@@ -145,13 +149,20 @@ bool rebuild_server(struct run *r, const struct local_server *s, struct asker *a
         asker,
         "REFUSED TO START 'its gate has begun to rebuild it from the newest backup; act only if that is no longer running on its host'");
     LOCAL_STR(result) = rebuild_read_record(s, state.replaced_by);
-    if (!result && rebuild_request(r, s, state.replaced_by)) {
+    if ((!result || !result[0]) && rebuild_request(r, s, state.replaced_by)) {
+        mem_free(result);
         result = rebuild_read_record(s, state.replaced_by);
+    }
+    /* An attempt that ended with its gate, as in a power cut, is repeated. This one died alone. */
+    if (result && !result[0]) {
+        LOCAL_BUF(text, RUN_TEXT_MAX);
+        buf_printf(&text, "%" PRIu64 "\n" INTERRUPTED, state.replaced_by);
+        local_server_write(r, s, REBUILD_RECORD, &text);
     }
     if (!result || strcmp(result, RESTORED) != 0) {
         return run_fail(
             r, "the attempt has failed: %s\nTo allow another attempt, delete %s/" REBUILD_RECORD,
-            result && result[0] ? result : "it was interrupted", s->dir);
+            result && result[0] ? result : INTERRUPTED, s->dir);
     }
     /* The restore may have taken hours. */
     return rebuild_await_permission(r, asker) && swap_commit(r, s);

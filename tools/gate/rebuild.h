@@ -4,7 +4,7 @@
  * creates REBUILD_REQUEST in the data directory, and a privileged process restores the backup: the
  * wrapper, or `holdfast gate rebuild`, which a path unit of systemd starts. That process locks the
  * file, renames it to REBUILD_RECORD, and appends its result. The record names the source change,
- * and stays, so that each change causes at most one attempt. */
+ * and stays, so that each change causes at most one failed attempt. */
 #ifndef HOLDFAST_TOOLS_GATE_REBUILD_H
 #define HOLDFAST_TOOLS_GATE_REBUILD_H
 

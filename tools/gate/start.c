@@ -163,6 +163,11 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
         start_put_switch(&sql, "gtid_strict_mode", true);
     }
     start_put_local_account(s, &sql);
+    if (start.recovers) {
+        buf_str(&sql,
+                "GRANT SELECT, REPLICATION_SLAVE_ADMIN, BINLOG_ADMIN ON *.* TO " GATE_LOCAL_ACCOUNT
+                ";\n");
+    }
     start_put_users_file(r, s, &sql);
     start_put_access(s, start.mode, &sql); /* the user's statements may have changed it */
     if (s->dialect.has_super_read_only) {

@@ -17,6 +17,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/parent.h"
 #include "tools/gate/rebuild.h"
+#include "tools/gate/relax.h"
 #include "tools/gate/start.h"
 
 #include <errno.h>
@@ -120,11 +121,27 @@ static void wrapper_end_like(const struct wrapper *w, int status)
     _exit(WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status));
 }
 
+/* The machine may be rebooted next. */
+static void wrapper_sync_files(struct wrapper *w)
+{
+    pid_t pid = fork();
+    if (!pid) {
+        if (local_server_enter(w->r, w->s, true)) {
+            relax_end_after_exit(w->r, w->s, w->server.pid);
+        }
+        _exit(0);
+    }
+    if (pid > 0) {
+        waitpid(pid, NULL, 0);
+    }
+}
+
 static void wrapper_reap(struct wrapper *w)
 {
     int status;
     for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
         if (pid == w->server.pid) {
+            wrapper_sync_files(w);
             wrapper_end_like(w, status);
         } else if (pid == w->guard) {
             wrapper_start_guard(w, GUARD_PAUSE_S);

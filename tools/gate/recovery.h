@@ -1,0 +1,31 @@
+/* recovery.h: recovers a relaxed MySQL server from the cluster's log after a crash of its machine.
+ *
+ * InnoDB then holds a prefix of the commits, and stores most of their GTIDs. The server's binlog
+ * may be ahead of that, behind it, or torn, and its headers may claim commits that InnoDB lacks.
+ *
+ *     recovery_files.c     the gate replaces the binlog with an empty one, so that the server rolls
+ *                          back all prepared transactions, and believes only InnoDB
+ *     recovery_schemas.c   the guard makes the schema directories match the data dictionary,
+ *     recovery.c           completes the GTIDs of the prefix, and replays the rest from a node
+ *
+ * The server stays closed throughout. After any interruption the recovery begins again. */
+#ifndef HOLDFAST_TOOLS_GATE_RECOVERY_H
+#define HOLDFAST_TOOLS_GATE_RECOVERY_H
+
+#include "tools/local/unsynced.h"
+
+#define RECOVERY_CHANNEL "holdfast_recovery"
+
+#define RECOVERY_BYPASSED "the server was started without its gate after the crash of its machine"
+
+/* Has the server started more often than its gate knows? It may then have taken writes. */
+bool recovery_was_bypassed(const struct unsynced *mark);
+bool recovery_prepare(struct run *r, const struct local_server *s);
+/* After a failure that a retry cannot fix, the mark says so. */
+bool recovery_replay(struct run *r, const struct local_server *s);
+bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct server *session);
+/* Deletes the binlog files that a recovery has set aside, when the server would have purged them.
+ */
+void recovery_expire_files(struct run *r, const struct local_server *s);
+
+#endif
