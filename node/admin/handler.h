@@ -209,7 +209,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_archive) X(show_archive_files) X(show_archive_members) X(report_archive) X(report_trial) \
     X(alter_archive) X(alter_trial) X(show_backups) X(keep_backup) X(forget_backup) \
     X(show_base_backups) X(show_backup_id) X(check_archived) X(alter_backup) \
-    X(show_nodes) X(show_topology) X(report_replica) X(show_purged) X(show_start) \
+    X(show_nodes) X(show_topology) X(report_replica) X(report_progress) X(show_purged) X(show_start) \
     X(show_holds) X(release_hold) X(note_release) X(drain_node) X(show_readiness) X(accept_loss)
 /* clang-format on */
 

@@ -55,7 +55,8 @@ static const char *setting_conflict(const struct cluster *cluster, const struct 
     const struct state *state = cluster_state(cluster);
     bool is_managed = state_mode(state) == MODE_MANAGED;
     if ((setting_is(s, "mode", NULL) || setting_is(s, "probe", NULL) ||
-         setting_is(s, "failover_stall", NULL) || setting_is(s, "waive", NULL)) &&
+         setting_is(s, "failover_stall", NULL) || setting_is(s, "max_candidate_lag", NULL) ||
+         setting_is(s, "waive", NULL)) &&
         cluster_level(cluster) < LEVEL_MODES) {
         return "this is possible only after all nodes have been upgraded";
     }

@@ -119,6 +119,17 @@ extern const char *const SOURCE_STAGES[STAGES]; /* the names of the stages */
 const struct latency *source_latency(const struct source *source, enum source_stage stage);
 void source_latency_reset(struct source *source);
 
+/* ---- source_pace.c: flow control ---- */
+
+/* Limits the source to this many transactions per second, for FLOW_VALID_S. 0: no limit. */
+void source_limit_rate(struct source *source, double rate);
+
+struct source_pacing {
+    uint64_t rate;    /* the limit, if it has recently delayed an ACK; otherwise 0 */
+    uint64_t delayed; /* the sum of all delays since this process started, ns */
+};
+struct source_pacing source_get_pacing(const struct source *source);
+
 /* ---- source_probe.c: the ACK of a probe ---- */
 
 enum probe_progress {

@@ -89,7 +89,10 @@ static void source_send_ack(struct source *s, const struct inflight_entry *f)
     }
     const struct state_file *committed = state_file(cluster_state(s->cluster));
     CHECK(committed && (strcmp(committed->name, f->file) != 0 || f->ack <= committed->size));
-    if (!source_probe_delay_ack(s, f->probe, f->file, f->ack)) {
+    if (source_probe_delay_ack(s, f->probe, f->file, f->ack)) {
+        /* The probe must know when its ACK is sent, so that one is never paced. */
+        source_pace_flush(s);
+    } else if (!source_pace_delay_ack(s, f->file, f->ack)) {
         source_stream_ack(s, f->file, f->ack);
         record_ack_latency(s, f);
     }

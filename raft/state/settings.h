@@ -88,6 +88,8 @@ enum setting_kind {
       "seconds for which the probe must show that the source's disk is hung or full before a failover; 0: never") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
       "for this many seconds after a failover, the next one needs six times as long a silence") \
+    X(max_candidate_lag, SETTING_SECONDS, 0, 3600, NULL, "0", \
+      "seconds of lag within which the leader keeps the best candidate, by delaying each ACK for up to 100 ms; 0: off") \
     X(verify_rate, SETTING_NUMBER, 0, 100, NULL, "5", \
       "percentage of the time in which the leader queries the source to verify the replicas, in managed mode; 0: off") \
     X(verify_interval, SETTING_SECONDS, 1, 31536000, NULL, "600", \

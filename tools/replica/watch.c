@@ -13,6 +13,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
+#include "protocol/policy/flow.h"
 #include "tools/client/parent.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
@@ -52,6 +53,7 @@ struct watched {
     bool had_filters;     /* at that time */
     double missed_checked_at;
     double source_lost_at; /* 0: the source answers */
+    bool reports_progress; /* the node has asked for that, for flow control */
     struct auto_move move;
     double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
@@ -142,7 +144,27 @@ static void watched_report(struct watched *w, struct attempt attempt, enum repli
                                                              : s->stop_error);
     }
     run_recover(r, attempt, NULL);
-    run_try(r, buf_cstr(&sql));
+    w->reports_progress = run_try(r, buf_cstr(&sql)) && r->rows.nrows;
+}
+
+/* Replaces the pause between two looks. */
+static void watched_report_progress(struct watched *w)
+{
+    struct run *r = w->r;
+    struct server *s = &w->server;
+    struct attempt attempt = run_attempt(r);
+    for (double end = clock_seconds() + LOOK_MS / 1000.0; clock_seconds() < end;) {
+        usleep(1000 * FLOW_SAMPLE_MS);
+        if (s->conn && server_look_at_gtids(r, s)) {
+            LOCAL_BUF(sql, RUN_TEXT_MAX);
+            buf_printf(&sql, "REPORT PROGRESS %" PRIu32 " '", w->known->server_id);
+            gtid_set_print(s->applied ? s->applied : s->has, &sql);
+            buf_str(&sql, "'");
+            run_try(r, buf_cstr(&sql));
+        }
+    }
+    run_recover(r, attempt, NULL);
+    w->reports_progress = false;
 }
 
 static void watched_move(struct watched *w)
@@ -220,7 +242,11 @@ static void watch_one_server(struct run *r, const struct known_server *known)
         }
         run_recover(r, attempt, NULL);
         buf_reset(&r->statements);
-        usleep(1000 * (state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
+        if (w.reports_progress) {
+            watched_report_progress(&w);
+        } else {
+            usleep(1000 * (state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
+        }
     }
     applied_lag_free(&w.lag);
     server_close(&w.server);

@@ -33,6 +33,8 @@ void inventory_free(struct inventory *inventory);
 
 void inventory_note_term(struct control *control); /* starts the leases of a new leader */
 void inventory_renew(struct control *control, uint32_t slot);
+/* Is a backup of this server under way? */
+bool inventory_is_copying(const struct control *control, uint32_t server_id);
 /* Returns why the records forbid a backup of this server; NULL: they do not. */
 const char *inventory_refusal(const struct control *control, uint32_t server_id);
 /* The server whose backups an account with this name may make; 0: none. */

@@ -209,7 +209,15 @@ void sql_report_replica(struct sql_call *call)
     size_t i = roster_sighting_at(roster, s.server_id);
     if (i == roster->n_sightings) {
         roster->sightings = mem_grow(roster->sightings, ++roster->n_sightings, sizeof s);
+    } else {
+        s.flow = roster->sightings[i].flow;
     }
     roster->sightings[i] = s;
-    reply_ok(call->reply);
+    if (flow_control_note_sighting(call->control, &roster->sightings[i])) {
+        struct table *request = table_of("Wants_progress");
+        TABLE_ROW(request, "yes");
+        reply_rows(call->reply, request);
+    } else {
+        reply_ok(call->reply);
+    }
 }

@@ -15,6 +15,7 @@
 #include "node/sql/table.h"
 #include "protocol/admin/states.h"
 #include "protocol/base/env.h"
+#include "protocol/policy/flow.h"
 #include "raft/state/servers.h"
 
 struct control;
@@ -29,6 +30,7 @@ struct sighting {
     uint64_t version;    /* 80023 is 8.0.23; 0: unknown */
     char upstream[MEMBER_ADDRESS_SIZE]; /* the address from which it replicates */
     char error[300];
+    struct flow_candidate flow; /* carried over from one sighting to the next */
 };
 
 /* A known replica that has its own account on the nodes, but is connected to none of them. */
@@ -83,6 +85,9 @@ void connection_host(const struct table *connections, size_t row, char host[MEMB
 
 /* sql_replicas.c: asks all members, and replaces roster.connections. */
 void replicas_renew(struct control *control);
+
+/* flow_control.c: takes a new sighting. True: this node wants REPORT PROGRESS for that server. */
+bool flow_control_note_sighting(struct control *control, struct sighting *sighting);
 
 /* ---- sql_nodes.c: the addresses at which replicas reach the nodes ---- */
 
