@@ -21,8 +21,8 @@ static int relax_lock(struct run *r, const struct local_server *s, double second
     for (double end = clock_seconds() + seconds; fd < 0 || flock(fd, LOCK_EX | LOCK_NB);
          clock_nap()) {
         if (errno != EWOULDBLOCK || clock_seconds() >= end) {
-            run_fail(r, "cannot lock %s: %s", s->dir,
-                     errno == EWOULDBLOCK ? "another gate command is running" : strerror(errno));
+            run_fail_as(r, OUTCOME_FAILED, (unsigned)errno, "cannot lock %s: %s", s->dir,
+                        errno == EWOULDBLOCK ? "another gate command is running" : strerror(errno));
             if (fd >= 0) {
                 close(fd);
             }
@@ -120,7 +120,11 @@ static void relax_take_step(struct asker *a, const struct local_server *s,
                             const struct local_process *server, bool may_relax)
 {
     struct run *r = a->r;
+    struct attempt attempt = run_attempt(r);
     if (relax_lock(r, s, 0) < 0) {
+        if (r->failure.number == EWOULDBLOCK) { /* `gate leave` is restoring the syncs */
+            run_recover(r, attempt, NULL);
+        }
         return;
     }
     struct unsynced mark = unsynced_read(s);

@@ -226,7 +226,9 @@ def test_only_a_crash_of_the_machine_needs_a_recovery(world):
         topology.power.cut(old)
         assert not mark_of(old).exists()
         topology.power.restore(old)
-        assert topology.check() == 0 and topology.source is old and not was_recovered(old)
+        topology.work(ddl=False)
+        topology.check_data(*topology.servers)
+        assert not old.read_only and not was_recovered(old)
 
 
 @flavours(full=MYSQL)
@@ -245,7 +247,8 @@ def test_an_installed_gate_reads_the_log_only_during_a_recovery_and_its_old_file
     topology.work(ddl=False)
     topology.power.cut(old)
     recover(topology, old)
-    assert "role replica" in world.run(built("holdfast"), "--defaults-file", old.gate_file, "log", "find", "--since", "1h", check=False).err
+    assert "role replica" in world.run(*old.place.enter, built("holdfast"), "--defaults-file", old.gate_file,
+                                       "log", "find", "--since", "1h", check=False).err
     first, *rest = sorted(old.dir.glob("binlog/unsynced-*"))
     os.utime(first, (0, 0))
     wait_for(lambda: sorted(old.dir.glob("binlog/unsynced-*")), rest, 90)
