@@ -16,6 +16,7 @@
  * hook once more. */
 #include "node/jobs.h"
 
+#include "node/admin/servers/durability.h"
 #include "node/admin/servers/verifier.h"
 #include "node/archive_children.h"
 #include "node/child.h"
@@ -212,6 +213,7 @@ static void jobs_timer_fired(struct env_timer *timer)
 {
     struct failover *failover = daemon_failover(jobs.daemon);
     notice_new_account();
+    durability_tend(daemon_control(jobs.daemon));
     for (int lane = 0; lane < JOB_LANES; lane++) {
         tend_runner(failover, (enum job_lane)lane);
     }

@@ -10,6 +10,7 @@
 #include "node/admin/backups/inventory.h"
 #include "node/admin/config.h"
 #include "node/admin/replicas/roster.h"
+#include "node/admin/servers/durability.h"
 #include "node/admin/servers/verifier.h"
 #include "node/admin/sql.h"
 #include "node/serve/serve.h"
@@ -75,6 +76,7 @@ struct control {
     unsigned redeeming;      /* redeem.c: holders of tokens that wait for their answer */
     struct roster roster;
     struct verifier verifier;
+    struct durability_watch durability;
     struct uploaders uploaders;
     struct backup_leases backup_leases;
 };

@@ -203,7 +203,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(show_cut_rows) X(alter_cut_rows) X(show_tokens) X(create_token) X(use_token) X(drop_token) X(expect_member) \
     X(change_member) X(show_source_changes) X(show_source) X(alter_source_change) X(check_login) X(start_drill) \
     X(show_verification) X(alter_verification) \
-    X(show_servers) X(show_checks) X(alter_server) X(show_source_events) X(alter_source_events) \
+    X(show_servers) X(show_durability) X(alter_durability) X(show_checks) X(alter_server) X(show_source_events) X(alter_source_events) \
     X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \
     X(show_login_policy) X(report_login) X(trust_server) X(check_filtered) X(show_certificates) X(show_restore) \
     X(show_archive) X(show_archive_files) X(show_archive_members) X(report_archive) X(report_trial) \
@@ -216,5 +216,9 @@ struct table *sql_status_table(struct sql_call *call);
 #define SQL_HANDLER(name) void sql_##name(struct sql_call *call);
 SQL_HANDLERS(SQL_HANDLER)
 #undef SQL_HANDLER
+
+/* sql_servers.c: may the gate rebuild this server, if it is in that state? */
+enum rebuild_verdict sql_judge_rebuild(const struct control *control, const struct record_server *s,
+                                       enum server_state server_state);
 
 #endif

@@ -50,13 +50,14 @@ static bool setting_is(const struct entry_setting *s, const char *name, const ch
 }
 
 /* Returns why the new value contradicts the mode; NULL: it does not. */
-static const char *setting_conflict(const struct cluster *cluster, const struct entry_setting *s)
+static const char *setting_conflict(struct control *control, const struct entry_setting *s)
 {
+    const struct cluster *cluster = control->cluster;
     const struct state *state = cluster_state(cluster);
     bool is_managed = state_mode(state) == MODE_MANAGED;
     if ((setting_is(s, "mode", NULL) || setting_is(s, "probe", NULL) ||
          setting_is(s, "failover_stall", NULL) || setting_is(s, "max_candidate_lag", NULL) ||
-         setting_is(s, "waive", NULL)) &&
+         setting_is(s, "durability", "cluster") || setting_is(s, "waive", NULL)) &&
         cluster_level(cluster) < LEVEL_MODES) {
         return "this is possible only after all nodes have been upgraded";
     }
@@ -71,14 +72,14 @@ static const char *setting_conflict(const struct cluster *cluster, const struct 
         is_managed) {
         return "managed mode allows no semi-sync timeout; first run holdfast source unmanage";
     }
-    return NULL;
+    return setting_is(s, "durability", "cluster") ? durability_refusal(control) : NULL;
 }
 
 static bool build_setting(struct control *control, const void *what, struct reply *reply,
                           struct buf *entry)
 {
     const struct entry_setting *s = what;
-    const char *conflict = setting_conflict(control->cluster, s), *value = s->value;
+    const char *conflict = setting_conflict(control, s), *value = s->value;
     struct policy policy = {.mode = MODE_COPY};
     struct errmsg em;
     LOCAL_BUF(waivers, 2 * sizeof s->value);

@@ -105,6 +105,10 @@ bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
 /* `result`: the error or the final message of the job, which is only shown. */
 void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
 
+/* When the last successful JOB_CHECK began, by the loop's clock; 0: never. */
+uint64_t failover_checked_at(const struct failover *f);
+void failover_ask_check(struct failover *f); /* the next one starts without a pause */
+
 /* Why do the jobs of this lane keep failing? NULL: they do not. */
 const char *failover_job_error(const struct failover *f, enum job_lane lane);
 #define FAILOVER_JOB_ACTION \

@@ -56,7 +56,9 @@ struct failover {
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
     uint64_t checked_change; /* the newest source change when JOB_CHECK was last started */
-    uint32_t rejoined_last;  /* the server of the last JOB_REJOIN */
+    uint64_t checked_at;     /* see failover_checked_at */
+    bool wants_check;
+    uint32_t rejoined_last; /* the server of the last JOB_REJOIN */
     enum failover_job wanted_switch;
     enum drill_state drill_state;
     char drill_result[512];

@@ -110,9 +110,9 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     struct lane *lane = &f->lanes[which];
     struct source_status link;
     uint64_t change = state->n_source_changes ? source_change_newest(state)->number : 0;
-    bool roles_are_new = which == LANE_CHECK && change != f->checked_change;
+    bool is_urgent = which == LANE_CHECK && (change != f->checked_change || f->wants_check);
     if (lane->running || !cluster_leading(f->cluster) ||
-        (env_now(f->loop) < lane->next_at && !roles_are_new)) {
+        (env_now(f->loop) < lane->next_at && !is_urgent)) {
         return JOB_NONE;
     }
     source_get_status(f->source, &link);
@@ -125,6 +125,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
         lane->failures = lane->running ? lane->failures : 0;
     } else if (calm) {
         f->checked_change = change;
+        f->wants_check = false;
         lane->running = JOB_CHECK;
     }
     lane->began_at = env_now(f->loop);
@@ -166,6 +167,7 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
     if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
         switch_ended(f, ok, result);
     } else if (ok) {
+        f->checked_at = job == JOB_CHECK ? lane->began_at : f->checked_at;
         lane->failures = 0;
     } else if (job == JOB_CHECK) {
         (void)lane_failed(lane, "check the database servers", result, 0, 0);
@@ -182,6 +184,16 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
     if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
         f->lanes[LANE_CHECK].next_at = 0;
     }
+}
+
+uint64_t failover_checked_at(const struct failover *f)
+{
+    return f->checked_at;
+}
+
+void failover_ask_check(struct failover *f)
+{
+    f->wants_check = true;
 }
 
 /* One failure is normal: a source change may begin during a check. */

@@ -45,6 +45,16 @@ static const struct rule {
     enum relation relation;
     enum inheritance inherits;
 } RULES[] = {
+    /* a server has lost unsynced writes, and may be recovering under another server_id */
+    {KIND(source_unreachable),  KIND(source_lost_writes),  ANY_SUBJECT,        NOTHING},
+    {KIND(source_disconnected), KIND(source_lost_writes),  ANY_SUBJECT,        NOTHING},
+    {KIND(source_rejected),     KIND(source_lost_writes),  ANY_SUBJECT,        NOTHING},
+    {KIND(server_condition),    KIND(source_lost_writes),  SAME_SERVER,        NOTHING},
+    {NO_FAILOVER,               KIND(source_lost_writes),  ANY_SUBJECT,        TEXT},
+    {KIND(server_condition),    KIND(server_lost_writes),  SAME_SERVER,        NOTHING},
+    {KIND(replica_stopped),     KIND(server_lost_writes),  SAME_SERVER,        NOTHING},
+    {NO_FAILOVER,               KIND(server_lost_writes),  MENTIONS_CAUSE,     HEADLINE},
+
     /* the source is down or not followed */
     {FAILED(reachable),         KIND(source_unreachable),  SAME_SERVER,        NOTHING},
     {FAILED(reachable),         KIND(source_disconnected), SAME_SERVER,        NOTHING},

@@ -57,6 +57,7 @@ enum problem_scope {
     K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster reads the binlog") \
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can go on") \
+    K(source_lost_writes, URGENT, CLUSTER, 10, "the machine of a relaxed source has crashed, and no other server has taken over yet") \
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers") \
     K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; stays until it is acknowledged") \
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
@@ -83,6 +84,8 @@ enum problem_scope {
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
     K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
+    K(source_stays_relaxed, OTHER, SOURCE, 0, "the source has had to sync its commits for ten seconds, but its guard has not confirmed that it does") \
+    K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \
     K(server_detached, OTHER, CLUSTER, 0, "a source change has left a server behind, and an operator has to make it a replica") \
     K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
     K(procedure_fails, OTHER, CLUSTER, 15, "the leader keeps failing to check the database servers, to open the source, or to rejoin a server") \

@@ -79,6 +79,11 @@
     V(waivers, "", false, "the checks that are waived, separated by commas") \
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \
     V(failover_reason, "", true, "why a failover is not possible, or what it waits for") \
+    V(durability, "", false, "the setting durability: server or cluster") \
+    V(source_durability, "", false, "durable: the source syncs its commits; relaxed: only the nodes do; lost: its machine has crashed while it was relaxed") \
+    V(source_relaxed, "holdfast_source_relaxed", true, "does the source leave the syncs to the nodes?") \
+    V(durability_reason, "", true, "why the source has to sync despite durability=cluster") \
+    V(durability_way_back, "", false, "how a relaxed source returns after a crash of its machine: recovery or rebuild") \
     V(gate, "", true, "how many of the known database servers have the gate, and what is weaker without it") \
     V(failover_user, "", false, "the name of the failover account on the database servers") \
     V(failover_account, "", false, "does the cluster have an account with which it can change the source?") \

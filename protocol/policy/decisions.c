@@ -45,6 +45,9 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
     p.may_differ = status.match == MATCH_WAIVED;
     p.is_verified = status.match == MATCH_VERIFIED || status.match == MATCH_SOURCE_ODD;
     all.has[CHECK_gtid_strict_mode] = false; /* the promotion sets it */
+    if (status.is_unsynced && p.by_state > FIT_WITH_LOSS) {
+        p.by_state = FIT_WITH_LOSS;
+    }
     p.fitness = p.by_state;
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         p.by_check[id] = all.has[id] ? fitness_after_failing(policy, id) : FIT_NOW;

@@ -7,3 +7,66 @@ bool sync_state_may_follow(enum sync_state state, enum sync_state next)
 {
     return next == state || next == SYNC_DURABLE || next == state + 1;
 }
+
+/* Where a recovery is possible, a backup is no substitute: a rebuild takes far longer. */
+enum sync_reason decide_way_back(const struct way_back_facts *f)
+{
+    if (f->recovers_from_log) {
+        return f->fails_requirement ? SYNCS_NO_RECOVERY : SYNCS_NOT_NEEDED;
+    }
+    return !f->has_auto_rebuild    ? SYNCS_NO_AUTO_REBUILD
+           : !f->has_backup        ? SYNCS_NO_BACKUP
+           : !f->has_backup_host   ? SYNCS_NO_BACKUP_HOST
+           : f->rebuild_is_blocked ? SYNCS_REBUILD_BLOCKED
+                                   : SYNCS_NOT_NEEDED;
+}
+
+enum standby decide_standby(const struct policy *policy, struct server_status status,
+                            const struct check_set *failed)
+{
+    if (status.state != STATE_REPLICA || status.data != DATA_TRUSTED || failed->has[CHECK_syncs] ||
+        decide_promotion(policy, status, failed).fitness < promotion_needs(SOURCE_CHANGE_AUTO)) {
+        return STANDBY_NONE;
+    }
+    return failed->has[CHECK_replicates] ? STANDBY_INTERRUPTED : STANDBY_READY;
+}
+
+enum sync_reason decide_durability(const struct durability_facts *f)
+{
+    enum {
+        TAKEOVER_S = 5, /* for a new leader to connect to the source and reach a verdict */
+        MOVE_S = 20,    /* for the candidates of a dead node to move to another one */
+        GUARD_SILENT_S = 10,
+        CHECKS_VALID_S = 120,
+        CALM_S = 3,
+    };
+    bool is_relaxed = f->state == SYNC_RELAXED;
+    if (!f->is_enabled || f->mode != MODE_MANAGED) {
+        return f->is_enabled ? SYNCS_NOT_MANAGED : SYNCS_BY_SETTING;
+    }
+    if (f->is_changing) {
+        return SYNCS_CHANGING;
+    }
+    if (!f->is_open || f->state == SYNC_LOST) {
+        return SYNCS_NOT_OPEN;
+    }
+    if (!f->is_protected && !(is_relaxed && f->leading_s < TAKEOVER_S)) {
+        return SYNCS_UNPROTECTED;
+    }
+    if (!f->holds_all_commits) {
+        return SYNCS_NOT_FENCED;
+    }
+    if (decide_way_back(&f->way_back)) {
+        return decide_way_back(&f->way_back);
+    }
+    if (f->standby < (is_relaxed && f->unready_s < MOVE_S ? STANDBY_INTERRUPTED : STANDBY_READY)) {
+        return SYNCS_NO_CANDIDATE;
+    }
+    if (f->unguarded_s >= GUARD_SILENT_S) {
+        return SYNCS_NO_GUARD;
+    }
+    if (f->has_unknown_checks || f->unchecked_s >= CHECKS_VALID_S) {
+        return SYNCS_UNCHECKED;
+    }
+    return f->calm_s < CALM_S || !f->is_rechecked ? SYNCS_SETTLING : SYNCS_NOT_NEEDED;
+}

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_DURABILITY_H
 #define HOLDFAST_PROTOCOL_POLICY_DURABILITY_H
 
-#include <stdbool.h>
+#include "protocol/policy/decisions.h"
 
 /* What a server's disk is known to hold. Only its gate reports a change.
  *
@@ -15,5 +15,59 @@ enum sync_state { SYNC_DURABLE, SYNC_RELAXED, SYNC_LOST, SYNC_STATES };
 extern const char *const SYNC_STATE_NAMES[SYNC_STATES];
 
 bool sync_state_may_follow(enum sync_state state, enum sync_state next);
+
+/* Why the source has to sync its commits, in the order in which the reasons are tested. */
+enum sync_reason {
+    SYNCS_NOT_NEEDED,
+    SYNCS_BY_SETTING,
+    SYNCS_NOT_MANAGED,
+    SYNCS_CHANGING,
+    SYNCS_NOT_OPEN,
+    SYNCS_UNPROTECTED,
+    SYNCS_NOT_FENCED,
+    SYNCS_NO_RECOVERY,
+    SYNCS_NO_AUTO_REBUILD,
+    SYNCS_NO_BACKUP,
+    SYNCS_NO_BACKUP_HOST,
+    SYNCS_REBUILD_BLOCKED,
+    SYNCS_NO_CANDIDATE,
+    SYNCS_NO_GUARD,
+    SYNCS_UNCHECKED,
+    SYNCS_SETTLING, /* one of the other reasons has only just ended */
+    SYNC_REASONS,
+};
+
+/* How the source would return after a crash of its machine. */
+struct way_back_facts {
+    bool recovers_from_log, fails_requirement;
+    bool has_auto_rebuild, has_backup, has_backup_host, rebuild_is_blocked;
+};
+
+enum sync_reason decide_way_back(const struct way_back_facts *facts);
+
+/* In ascending order. A failover restarts a candidate whose replication is merely interrupted. */
+enum standby { STANDBY_NONE, STANDBY_INTERRUPTED, STANDBY_READY };
+
+/* Can a relaxed source rely on this candidate? Lag does not count against it. */
+enum standby decide_standby(const struct policy *policy, struct server_status status,
+                            const struct check_set *failed);
+
+struct durability_facts {
+    bool is_enabled;
+    enum mode mode;
+    enum sync_state state;
+    bool is_changing; /* the source is about to be replaced, stopped or released */
+    bool is_open;     /* writable, and checked since its start */
+    bool is_protected, holds_all_commits;
+    struct way_back_facts way_back;
+    enum standby standby; /* of the best candidate */
+    bool has_unknown_checks;
+    bool is_rechecked; /* all servers were checked within calm_s */
+    /* Seconds since: this node began to lead, a candidate was ready, the guard asked, the servers
+     * were checked, and a reason other than SYNCS_SETTLING applied. */
+    uint64_t leading_s, unready_s, unguarded_s, unchecked_s, calm_s;
+};
+
+enum sync_reason decide_durability(const struct durability_facts *facts);
 
 #endif

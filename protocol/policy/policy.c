@@ -23,6 +23,11 @@ bool check_doubts_data(enum check_id id)
            id == CHECK_errant || id == CHECK_imported;
 }
 
+bool check_is_for_relaxing(enum check_id id)
+{
+    return id == CHECK_syncs || id == CHECK_recovery || id == CHECK_innodb_only;
+}
+
 bool check_may_be_waived(enum check_id id)
 {
     switch (id) {
@@ -47,7 +52,7 @@ bool check_may_be_waived(enum check_id id)
     case CHECK_plugin:
     case CHECK_one_ack:
     case CHECK_cluster_account: return false;
-    default: return true;
+    default: return !check_is_for_relaxing(id);
     }
 }
 
@@ -100,6 +105,9 @@ enum check_effect policy_effect(const struct policy *policy, enum check_id id)
     CHECK(policy->mode < MODES && id < CHECK_COUNT);
     if (policy->waived.has[id]) {
         CHECK(check_may_be_waived(id));
+        return CHECK_IGNORED;
+    }
+    if (check_is_for_relaxing(id) && !(policy->relaxes_source && policy->mode == MODE_MANAGED)) {
         return CHECK_IGNORED;
     }
     /* Only `source manage` insists on it: one GRANT must not end the automatic failover. */

@@ -42,6 +42,7 @@ extern const char *const MODE_NAMES[MODES];
 
 struct policy {
     enum mode mode;
+    bool relaxes_source; /* durability=cluster */
     struct check_set waived;
     bool is_upgrading; /* a member still runs version 0.2, whose candidates need no gate */
 };
@@ -50,6 +51,7 @@ bool check_is_in_profile(enum check_id id);
 /* May a server that fails this check have other rows than the source? */
 bool check_doubts_data(enum check_id id);
 bool check_may_be_waived(enum check_id id);
+bool check_is_for_relaxing(enum check_id id); /* it is made only with durability=cluster */
 
 /* Adds the checks of a comma-separated list, or of "none". Returns E_INVALID if a name is unknown
  * or cannot be waived; the other names are still added. */

@@ -60,7 +60,11 @@ struct server_status {
     enum server_startup startup;
     uint64_t replaced_by;    /* the source change that replaced it; 0: none, or it has rejoined */
     enum server_match match; /* derived from its struct verification; no event changes it */
+    bool is_unsynced;        /* derived likewise: its enum sync_state is not SYNC_DURABLE */
 };
+
+#define SERVER_IS_UNSYNCED \
+    "it has run without syncs, and its gate has not confirmed that its data is complete"
 
 /* Log entries have a bit for each event, so new events go to the end. */
 enum server_event {

@@ -17,7 +17,9 @@ enum mode state_mode(const struct state *s)
 
 struct policy state_policy(const struct state *s)
 {
-    struct policy policy = {.mode = state_mode(s)};
+    struct policy policy = {
+        .mode = state_mode(s),
+        .relaxes_source = !strcmp(setting_text(s, SETTING_ID_durability), "cluster")};
     /* A waiver may name a check that a later version has removed. */
     (void)policy_waive(&policy, setting_text(s, SETTING_ID_waive), NULL);
     return policy;

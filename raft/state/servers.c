@@ -73,6 +73,7 @@ struct server_status servers_status(const struct state *s, uint32_t server_id)
     struct server_status status = server_status_decode(&server.flags, server.refusal[0]);
     const struct source_change *replaced = source_change_find(s, status.replaced_by);
     status.match = verification_match(verifications_get(s, server_id));
+    status.is_unsynced = servers_durability(s, server_id).state != SYNC_DURABLE;
     if (server_id && server_id == servers_source_id(s)) {
         status.state = source_change_owns_source(s) ? STATE_DEMOTING : STATE_SOURCE;
         status.replaced_by = 0;
@@ -183,7 +184,9 @@ enum fitness servers_fitness(const struct state *s, uint32_t server_id, const ch
         }
     }
     struct promotion p = decide_promotion(&policy, status, &set);
-    *reason = p.by_state < FIT_NOW ? SERVER_STATE_MEANINGS[status.state] : NULL;
+    *reason = status.is_unsynced     ? SERVER_IS_UNSYNCED
+              : p.by_state < FIT_NOW ? SERVER_STATE_MEANINGS[status.state]
+                                     : NULL;
     for (enum check_id id = 0; id < CHECK_COUNT && !*reason; id++) {
         *reason = p.by_check[id] < FIT_NOW ? texts[id] : NULL;
     }

@@ -17,6 +17,7 @@ static void server_list_put_json(struct cli *cli, const struct result *r)
         json_str(&j, "role", rows_cell(r, i, "Role"));
         json_str(&j, "state", result_get(r, i, "State"));
         json_str(&j, "data", result_get(r, i, "Data"));
+        json_str(&j, "durability", result_get(r, i, "Durability"));
         json_bool(&j, "candidate", value_is_yes(rows_cell(r, i, "Candidate")));
         json_number(&j, "priority", rows_cell(r, i, "Priority"));
         json_bool(&j, "gate", value_is_yes(rows_cell(r, i, "Gate")));
@@ -55,6 +56,13 @@ int cmd_server_list(struct cli *cli)
             buf_printf(&cli->out, "Server %s: %s%s", rows_cell(&r, i, "Server_id"),
                        differences[0] ? "" : "fully verified ", verified);
             out_text(&cli->out, differences[0] ? " in " : "", differences, ".\n");
+        }
+        int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
+                                         rows_cell(&r, i, "Durability"));
+        if (durability > SYNC_DURABLE) {
+            buf_printf(&cli->out, "Server %s %s.\n", rows_cell(&r, i, "Server_id"),
+                       durability == SYNC_RELAXED ? "is relaxed: only the nodes sync its commits"
+                                                  : "has lost its unsynced writes");
         }
         if (value_is_yes(rows_cell(&r, i, "Filtered"))) {
             buf_printf(&cli->out,

@@ -1,11 +1,56 @@
 /* cmd_setting.c: `holdfast setting …`: the settings of the cluster. */
 #include "tools/cli/cli.h"
+#include "protocol/base/mem.h"
+#include "tools/db/durability.h"
 
 #include <string.h>
+#include <strings.h>
 
 int cmd_setting_list(struct cli *cli)
 {
     return cli_list(cli, "SHOW SETTINGS", "This node has no settings.");
+}
+
+/* The leader checks the requirements of a recovery only while the setting is on. It does not relax
+ * the source before that, so the setting can still be withdrawn. */
+static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
+{
+    enum { CHECK_S = 20 };
+    LOCAL_RESULT(r);
+    bool was_off = !node_try(&cli->node, "SHOW DURABILITY", &r) &&
+                   !strcmp(rows_cell(&r, 0, "Setting"), "server");
+    int rv = cli_change(cli, sql);
+    double end = clock_seconds() + CHECK_S;
+    bool is_known = false;
+    while (!rv && (is_known = !node_try(&cli->node, "SHOW DURABILITY", &r)) &&
+           value_is_yes(rows_cell(&r, 0, "Checking")) && clock_seconds() < end) {
+        clock_nap();
+    }
+    if (!is_known) {
+        return cli_done(cli, rv, "The setting is changed.");
+    }
+    if (was_off && rows_cell(&r, 0, "Recovery_fault")[0]) {
+        rv = cli_change(cli, "SET GLOBAL holdfast_durability = 'server'");
+        return rv ? rv
+                  : report_numbered(
+                        OUTCOME_FAILED, 0,
+                        "the source has to keep syncing, because %s. Correct that, and repeat this command",
+                        rows_cell(&r, 0, "Recovery_fault"));
+    }
+    LOCAL_STR(text) = mem_printf(
+        "The setting is changed; holdfast status shows when the source has stopped syncing.\nAfter a crash of its machine a candidate takes over, and the old source is %s.",
+        !strcmp(rows_cell(&r, 0, "Way_back"), "recovery") ? "recovered from the cluster's binlog"
+                                                          : "rebuilt from the newest backup");
+    return cli_done(cli, rv, text);
+}
+
+/* Setting the mode is the last resort of an emergency release, so it is never refused. */
+static void setting_prepare_leaving_managed(struct cli *cli)
+{
+    struct run r;
+    run_begin(&r, &cli->node, &(struct run_options){.json = false});
+    durability_try_restoring_syncs(&r);
+    (void)run_end(&r, &cli->out);
 }
 
 int cmd_setting_set(struct cli *cli)
@@ -26,6 +71,13 @@ int cmd_setting_set(struct cli *cli)
     }
     if (sql.err) {
         return report_usage("setting set: the value is too long");
+    }
+    if (!strcasecmp(text, "durability=cluster")) {
+        return setting_enable_cluster_durability(cli, buf_cstr(&sql));
+    }
+    if (!strncasecmp(text, "mode=", n + 1) &&
+        strcasecmp(value + 1, MODE_NAMES[MODE_MANAGED]) != 0) {
+        setting_prepare_leaving_managed(cli);
     }
     return cli_done(cli, cli_change(cli, buf_cstr(&sql)), "The setting is changed.");
 }

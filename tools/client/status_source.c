@@ -92,6 +92,7 @@ static void source_put_changes(const struct lines *l)
     source_line_with_reason(l, "rewindable", VALUE(source_rewindable),
                             VALUE(source_rewindable_reason));
     source_line_with_reason(l, "failover", VALUE(failover), VALUE(failover_reason));
+    source_line_with_reason(l, "durability", VALUE(source_durability), VALUE(durability_reason));
     source_line(l, "gate", VALUE(gate));
     snprintf(text, sizeof text, "%s, %s from %s to %s at %s: %s", VALUE(change_number),
              VALUE(change_kind), VALUE(change_from), VALUE(change_to), VALUE(change_since),
@@ -172,6 +173,9 @@ static void source_json_changes(struct json *j, const struct result *status)
     STRING("rewindable_reason", source_rewindable_reason);
     STRING("failover", failover);
     STRING("failover_reason", failover_reason);
+    STRING("durability", source_durability);
+    STRING("durability_reason", durability_reason);
+    STRING("way_back", durability_way_back);
     if (!status_shown(status, STATUS_change_number)[0]) {
         json_str(j, "change", NULL);
         return;

@@ -6,6 +6,7 @@
 
 #include "protocol/admin/states.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/durability.h"
 #include "tools/client/topology.h"
 
 #include <stdarg.h>
@@ -84,6 +85,20 @@ void status_put_problems(struct buf *b, const struct result *problems, size_t wi
 
 #define VALUE(name) status_shown(status, STATUS_##name)
 
+static void put_durability_line(struct buf *b, const struct result *status)
+{
+    const char *reason = VALUE(durability_reason);
+    int state = state_name_find(SYNC_STATE_NAMES, SYNC_STATES, VALUE(source_durability));
+    if (state == SYNC_LOST) {
+        put_line(b, "durability: the source has lost its unsynced writes");
+    } else if (state == SYNC_RELAXED) {
+        put_line(b, "durability: only the nodes sync%s%s", reason[0] ? ", although " : "", reason);
+    } else if (!strcmp(VALUE(durability), "cluster")) {
+        put_line(b, "durability: the source still syncs%s%s", reason[0] ? ", because " : "",
+                 reason);
+    }
+}
+
 /* A node of version 0.2 reports neither a mode nor waivers. */
 static void put_mode_and_failover(struct buf *b, const struct result *status)
 {
@@ -108,6 +123,7 @@ static void put_mode_and_failover(struct buf *b, const struct result *status)
         put_line(b, "flow control: limiting the source to %s commits/s (max_candidate_lag)",
                  VALUE(flow_control_rate));
     }
+    put_durability_line(b, status);
     if (waivers && waivers[0]) {
         put_line(b, "waived checks: %s", waivers);
     }

@@ -5,6 +5,7 @@
  * during it, so whatever could fail or take long there is refused here. */
 #include "tools/failover/procedures.h"
 
+#include "tools/db/durability.h"
 #include "tools/db/errant.h"
 #include "tools/db/replication.h"
 #include "tools/db/scheduled_events.h"
@@ -177,6 +178,8 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     switchover_check_disk(r, &c.new);
     switchover_fill_harmless(r, &c);
     events_remember(r, &c.old);
+    durability_restore_syncs(r); /* first, because that helps the candidate to catch up */
     switchover_await_caught_up(r, &c.new);
+    durability_restore_syncs(r); /* the source may have relaxed again during a long wait */
     change_runner_run(&c, SOURCE_CHANGE_SWITCHOVER, false);
 }

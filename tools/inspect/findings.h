@@ -35,6 +35,9 @@
     F(RELAXED_RESTART, "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast replica rejoin $H compares it)") \
     F(RELAXED_UNWATCHED, "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may lack rows if it has crashed") \
     F(UNSAFE_RESTART, "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast replica rejoin $H compares them)") \
+    F(SKIPS_SYNCS, "it does not count as a durable candidate: $1") \
+    F(UNRECOVERABLE, "it could not be recovered after a power cut: $1") \
+    F(NOT_INNODB, "$1") \
     F(NO_LOG_UPDATES, "log_bin and $1 must be ON") \
     F(OTHER_DOMAIN, "its gtid_domain_id is $1, which is not the source's (run there: SET GLOBAL gtid_domain_id = $2)") \
     F(GTIDS_WENT_BACK, MISSING_ROWS_GTIDS_WENT_BACK " (the highest was $1). If the source is lost, wait until this server has applied all that it can read") \

@@ -15,6 +15,7 @@
 #include "tools/compare/compare.h"
 #include "tools/db/channel_repair.h"
 #include "tools/db/demotion.h"
+#include "tools/db/durability.h"
 #include "tools/db/errant.h"
 #include "tools/db/gtid_difference.h"
 #include "tools/db/missing_rows.h"
@@ -309,6 +310,57 @@ static void ask_non_innodb_restart(struct question *q)
     if (!has_failed(q, CHECK_restart) && missing_rows_may_have_crashed(q->r, q->s) &&
         compare_has_unsafe_tables(q->r, q->s)) {
         found(q, FOUND_UNSAFE_RESTART, "");
+    }
+}
+
+/* ---- durability=cluster ---- */
+
+/* A question that the server refuses counts as a fault. */
+static void ask_for_faults(struct question *q, enum finding_code code,
+                           void (*put_faults)(struct run *, struct server *, struct buf *))
+{
+    LOCAL_BUF(faults, RUN_TEXT_MAX);
+    put_faults(q->r, q->s, &faults);
+    if (!run_ok(q->r) || faults.len) {
+        found(q, code, run_ok(q->r) ? buf_cstr(&faults) : q->r->failure.text);
+    }
+}
+
+static void ask_syncs(struct question *q)
+{
+    ask_for_faults(q, FOUND_SKIPS_SYNCS, durability_put_skipped_syncs);
+}
+
+static void ask_recovery(struct question *q)
+{
+    if (q->s->dialect.recovers_from_log) {
+        ask_for_faults(q, FOUND_UNRECOVERABLE, durability_put_recovery_faults);
+    }
+}
+
+/* With many tables the scan is expensive, so the leader says when it is due. */
+static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
+{
+    struct check_report stored;
+    if (r->options.unattended && run_sql(r, "SHOW DURABILITY") &&
+        !value_is_yes(rows_cell(&r->rows, 0, "Scan_is_due"))) {
+        check_report_load(r, s->server_id, &stored);
+        buf_str(fault, stored.text[CHECK_innodb_only]);
+        return;
+    }
+    double began = clock_seconds();
+    durability_put_other_engine(r, s, fault);
+    double took = clock_seconds() - began;
+    if (r->options.unattended && check_report_load(r, s->server_id, &stored) &&
+        !strcmp(stored.text[CHECK_innodb_only], buf_cstr(fault))) {
+        run_sql(r, "ALTER DURABILITY SCANNED %.0f", took * 1000);
+    }
+}
+
+static void ask_innodb_only(struct question *q)
+{
+    if (q->s->dialect.recovers_from_log) {
+        ask_for_faults(q, FOUND_NOT_INNODB, put_other_engine);
     }
 }
 
@@ -854,7 +906,10 @@ bool inspect_settings(struct run *r, struct server *s, struct inspection *in)
 static bool inspect_includes(const struct question *q, const struct check_row *row)
 {
     const struct inspection *in = q->in;
-    enum check_effect effect = policy_effect(&(struct policy){.mode = in->policy.mode}, row->id);
+    struct policy unwaived = {.mode = in->policy.mode,
+                              .relaxes_source = in->policy.relaxes_source && !in->urgent &&
+                                                !in->planned};
+    enum check_effect effect = policy_effect(&unwaived, row->id);
     /* This advice is cheap, so the leader keeps it current. */
     bool advises = in->advises || (row->id == CHECK_guard && q->r->options.unattended &&
                                    !in->urgent && !in->planned);
@@ -942,6 +997,9 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
     struct check_report report;
     if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
         run_fail(r, "%s: %s", s->name, SERVER_STATE_MEANINGS[k.status.state]);
+    }
+    if (k.durability == SYNC_LOST) {
+        run_fail(r, "%s: " SERVER_IS_UNSYNCED, s->name);
     }
     if (k.differences[0] && !k.differs_harmlessly) {
         run_fail(r, "%s differs from the source in %s", s->name, k.differences);

@@ -19,6 +19,8 @@ void promotion_put_reasons(const struct run *r, const struct server *s, const st
     findings_describe(&in->found, s->name, &report);
     if (p.by_state < needed && k.refusal[0]) {
         buf_printf(reasons, "it was refused: %s", k.refusal);
+    } else if (p.by_state < needed && k.status.is_unsynced) {
+        buf_str(reasons, SERVER_IS_UNSYNCED);
     } else if (p.by_state < needed) {
         buf_printf(reasons, "%s (holdfast replica rejoin %s)",
                    SERVER_STATE_MEANINGS[k.status.state], s->name);

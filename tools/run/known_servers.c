@@ -60,6 +60,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     if (rows_cell(&r->rows, row, "Durability")[0]) {
         k->durability = (enum sync_state)row_state(&in, "Durability", SYNC_STATE_NAMES,
                                                    SYNC_STATES);
+        k->status.is_unsynced = k->durability != SYNC_DURABLE;
     }
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }

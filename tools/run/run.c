@@ -511,6 +511,8 @@ struct policy run_policy(struct run *r)
     if (r->options.waive && policy_waive(&policy, r->options.waive, &em)) {
         run_fail_usage(r, "--waive: %s", em.text);
     }
+    const char *durability = rows_find(&r->settings, "", "durability");
+    policy.relaxes_source = durability && !strcmp(durability, "cluster");
     return policy;
 }
 

@@ -11,6 +11,7 @@
 #include "protocol/base/mem.h"
 #include "tools/account/failover_account.h"
 #include "tools/client/redeem.h"
+#include "tools/db/durability.h"
 #include "tools/db/read_only.h"
 #include "tools/db/semi_sync.h"
 #include "tools/db/strict_gtids.h"
@@ -231,6 +232,7 @@ void unmanage_source(struct run *r)
     if (run_mode(r) == MODE_MANAGED && !run_is_upgraded(r)) {
         run_fail(r, "managed mode can be left only after all nodes have been upgraded");
     }
+    durability_restore_syncs(r);
     run_set(r, "failover", "off");
     if (run_mode(r) == MODE_MANAGED) {
         run_set(r, "mode", MODE_NAMES[MODE_PROTECTED]);

@@ -14,6 +14,7 @@
 #include "tools/source/procedures.h"
 
 #include "tools/account/failover_account.h"
+#include "tools/db/durability.h"
 #include "tools/db/read_only.h"
 #include "tools/db/semi_sync.h"
 #include "tools/inspect/release_mark.h"
@@ -201,6 +202,7 @@ static void release_with_majority(struct run *r, struct server *s)
 {
     uint64_t last_change = r->changes.n ? changes_newest(&r->changes)->number : 0;
     enum mode before = run_read_settings(r) ? run_mode(r) : MODE_COPY;
+    durability_try_restoring_syncs(r);
     if (!run_set_mode(r, MODE_COPY)) {
         return;
     }
@@ -245,7 +247,9 @@ static void release_on_server(struct run *r, char *address)
 static void release_by_cluster(struct run *r)
 {
     run_connect(r);
-    release_check_no_other_source(r);
+    if (release_check_no_other_source(r)) {
+        durability_try_restoring_syncs(r);
+    }
     /* Without --dry-run, the node refuses that by itself. */
     if (r->options.dry_run && run_read_own_status(r) && !run_status(r, STATUS_source)[0]) {
         run_fail(r, "no source is set");

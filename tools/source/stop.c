@@ -2,6 +2,7 @@
  * there. If semi-sync is on, commits wait from then on, so the command asks first. */
 #include "tools/source/procedures.h"
 
+#include "tools/db/durability.h"
 #include "tools/run/consent.h"
 
 void stop_following(struct run *r)
@@ -12,6 +13,7 @@ void stop_following(struct run *r)
             "commits on %s would wait until the cluster follows it again, or until its semi-sync timeout. holdfast source release switches semi-sync off first",
             run_status(r, STATUS_source));
     }
+    durability_restore_syncs(r);
     if (run_change(r, "STOP REPLICA") && r->rows.warnings && run_try(r, "SHOW WARNINGS")) {
         for (size_t i = 0; i < r->rows.nrows; i++) {
             report_warn("%s", rows_cell(&r->rows, i, "Message"));

@@ -147,6 +147,9 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id)
     struct record_server server = servers_get(state, server_id);
     struct server_status status = servers_status(state, server_id);
     struct failed_check failed;
+    if (servers_durability(state, server_id).state == SYNC_LOST) {
+        return SERVER_IS_UNSYNCED;
+    }
     if (status.match == MATCH_WAIVED &&
         verification_is_harmless(verifications_get(state, server_id))) {
         status.match = MATCH_UNVERIFIED;

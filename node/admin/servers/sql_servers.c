@@ -53,14 +53,14 @@ static bool read_u32(struct sql_call *call, uint32_t *value)
 
 /* ---- reading ---- */
 
-static enum rebuild_verdict judge_rebuild(const struct control *control,
-                                          const struct record_server *s)
+enum rebuild_verdict sql_judge_rebuild(const struct control *control, const struct record_server *s,
+                                       enum server_state server_state)
 {
     const struct state *state = cluster_state(control->cluster);
     struct rebuild_facts f = {
         .mode = state_policy(state).mode,
         .is_enabled = !strcmp(setting_text(state, SETTING_ID_auto_rebuild), "on"),
-        .state = servers_status(state, s->server_id).state};
+        .state = server_state};
     const struct record_server *other;
     struct failed_check failed;
     char reason[80];
@@ -124,7 +124,7 @@ static void put_server(struct table *table, const struct control *control,
     sql_put_verification(table, control, s->server_id);
     TABLE_4(table, buf_cstr(&objects), yes_no(verification_is_harmless(v)),
             yes_no(verification_has_conclusive_pass(v)),
-            REBUILD_VERDICT_NAMES[judge_rebuild(control, s)]);
+            REBUILD_VERDICT_NAMES[sql_judge_rebuild(control, s, status.state)]);
     sql_put_doubt(table, control, s->server_id);
     struct record_durability durability = servers_durability(state, s->server_id);
     TABLE_3(table, SYNC_STATE_NAMES[durability.state], durability.note,
@@ -144,6 +144,7 @@ void sql_show_servers(struct sql_call *call)
     }
     if (one && server_id == servers_source_id(state) && is_gate_of(call, server_id)) {
         failover_hear_guard(call->control->failover);
+        call->control->durability.guarded_at = env_now(call->control->loop);
     }
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "

@@ -34,6 +34,7 @@ void problems_find_of_replicas(const struct control *control, struct problem_lis
 void problems_find_of_archive(const struct control *control, struct problem_list *list);
 /* problems_backups.c: the same for base backups. */
 void problems_find_of_backups(const struct control *control, struct problem_list *list);
+void problems_find_of_durability(const struct control *control, struct problem_list *list);
 /* problems_node.c: adds the problems with SCOPE_NODE. */
 void problems_find_of_node(const struct control *control, struct problem_list *list);
 

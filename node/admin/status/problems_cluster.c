@@ -532,6 +532,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_failover_problems(control, list);
     find_change_problems(control, list);
     find_server_problems(state, list);
+    problems_find_of_durability(control, list);
     find_read_only_source(control, &link, list);
     problems_find_of_replicas(control, list);
     verifier_find_problems(control, list);

@@ -220,6 +220,16 @@ static void put_newest_source_change(const struct status_facts *f, struct table 
     put_time(t, NAME(change_since), h ? h->since : 0);
 }
 
+static void put_durability(const struct status_facts *f, struct table *t)
+{
+    struct durability_report report = durability_get_report(f->control);
+    TABLE_ROW(t, NAME(durability), setting_text(f->state, SETTING_ID_durability));
+    TABLE_ROW(t, NAME(source_durability), SYNC_STATE_NAMES[report.state]);
+    TABLE_ROW(t, NAME(source_relaxed), report.state == SYNC_RELAXED ? "yes" : "no");
+    TABLE_ROW(t, NAME(durability_reason), report.reason);
+    TABLE_ROW(t, NAME(durability_way_back), report.way_back);
+}
+
 static void put_gates(const struct status_facts *f, struct table *t)
 {
     const struct record_server *s;
@@ -264,6 +274,7 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(waivers), setting_text(f->state, SETTING_ID_waive));
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
     TABLE_ROW(t, NAME(failover_reason), failover.reason);
+    put_durability(f, t);
     put_gates(f, t);
     const struct record_failover_account *account =
         servers_account(cluster_state(control->cluster));

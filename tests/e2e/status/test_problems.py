@@ -8,6 +8,7 @@ import secrets
 
 import pytest
 
+from durability.test_setting import frozen_guard
 from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
                      flavours, holds_for, wait_for, wait_until)
 from harness.backups import backup_words, create_backup
@@ -126,6 +127,24 @@ def manage(world, cluster):
     ops(cluster, "manage", candidate.address)
     cluster.wait_variable("failover", "^ready$")
     return candidate
+
+
+@flavours(full=MYSQL)
+@raises("source_stays_relaxed", "source_lost_writes", "server_lost_writes")
+def test_a_relaxed_source_loses_its_guard_and_then_its_writes(world, outputs):
+    cluster = outputs.new_cluster()
+    manage(world, cluster)
+    source = next(server for server in world.servers if server.address == cluster.variable("source"))
+    cluster.holdfast("setting", "set", "failover=off")
+    cluster.holdfast("setting", "set", "durability=cluster")
+    cluster.wait_variable("source_durability", "relaxed")
+    with frozen_guard(source):
+        outputs.expect("source_stays_relaxed", source.address)
+        cluster.any().sql(f"ALTER SERVER {source.port} DURABILITY LOST 'its binlog is encrypted'")
+        problem = outputs.expect("source_lost_writes", source.address, "holdfast failover")
+        assert [p["kind"] for p in cluster.json("status")["problems"]] == ["source_lost_writes"]
+        obey(cluster, problem)
+        outputs.expect("server_lost_writes", source.address, "holdfast replica add", seconds=120)
 
 
 @flavours(full=MYSQL)

@@ -1,0 +1,177 @@
+"""When the cluster lets its source commit without syncs, and what it says about that."""
+import contextlib
+from pathlib import Path
+
+import pytest
+
+from harness import MARIADB, MYSQL, Unattended, Uploads, flavours, holds_for, limit, wait_for, wait_until
+from harness.backups import create_backup, host_config
+from harness.process import Child
+from harness.programs import built
+from harness.relaxed import DURABLE, RELAXED, syncs
+
+ENABLE = "setting", "set", "durability=cluster"
+
+
+def shown(topology):
+    return topology.cluster.json("status")["source"]
+
+
+def wait_relaxed(topology):
+    __tracebackhide__ = True
+    wait_for(lambda: shown(topology)["durability_reason"] or syncs(topology.source), RELAXED, limit(40))
+
+
+def wait_durable(topology, reason):
+    __tracebackhide__ = True
+    topology.cluster.wait_variable("durability_reason", reason)
+    wait_for(lambda: shown(topology)["durability"], "durable")
+    assert syncs(topology.source) == DURABLE
+
+
+def relaxed(world):
+    topology = Unattended(world)
+    assert "recovered from the cluster's binlog" in topology.cluster.holdfast(*ENABLE).unwrapped
+    wait_relaxed(topology)
+    return topology
+
+
+@contextlib.contextmanager
+def frozen_guard(server):
+    pid = server.process.pid
+    children = map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
+    [guard] = [Child(child) for child in children if child != server.database().pid]
+    guard.pause()
+    try:
+        yield
+    finally:
+        guard.resume()
+
+
+@flavours(full=[MYSQL])
+def test_a_relaxed_source_is_protected_and_stays_relaxed_under_a_new_leader(world):
+    topology = relaxed(world)
+    cluster, source = topology.cluster, topology.source
+    topology.load()
+    topology.set("durability=server")
+    wait_durable(topology, "^$")
+    assert "durability" not in cluster.holdfast("status").out
+    topology.set("durability=cluster")
+    wait_relaxed(topology)
+
+    topology.ops("check")
+    topology.ops("protect", source, "--yes")
+    topology.ops("manage", topology.heir, topology.third, "--yes")
+    wait_relaxed(topology)
+    wait_for(lambda: cluster.json("status")["problems"], [])
+    text = cluster.holdfast("status").out
+    assert "durability: only the nodes sync\n" in text and len(text.splitlines()) <= 24
+    assert shown(topology)["rewindable"] and shown(topology)["way_back"] == "recovery"
+    assert "\nholdfast_source_relaxed 1" in cluster.leader().get("/metrics").text
+    assert [row["address"] for row in cluster.json("server", "list") if row["durability"] != "durable"] == [source.address]
+    assert {row["Relaxed"] for row in cluster.any().rows("SHOW SERVERS")} == {"no"}
+    assert not source.sql("SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_VALUE <> '1' AND "
+                          "VARIABLE_NAME IN ('sync_binlog', 'innodb_flush_log_at_trx_commit')")
+
+    successor = cluster.followers()[0]
+    seen = len(successor.log.read_text())
+    cluster.holdfast("member", "lead", successor.id)
+    holds_for(lambda: "has to sync" not in successor.log.read_text()[seen:], 8)
+    assert "check=sync_binlog" not in cluster.log_text() and "check=innodb_flush" not in cluster.log_text()
+
+    source.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
+    wait_until(lambda: "has to sync: commits are not protected" in successor.log.read_text()[seen:])
+
+
+@pytest.mark.timeout(600)
+@flavours(full=[MYSQL])
+def test_the_syncs_return_while_a_requirement_fails(world):
+    topology = relaxed(world)
+    source, candidates = topology.source, [topology.heir, topology.third]
+    for servers, fault, repair, reason in [
+        ([source], "CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=MyISAM", "DROP TABLE hf_load.old", "hf_load.old uses MyISAM"),
+        ([source], "SET GLOBAL binlog_order_commits = OFF", "SET GLOBAL binlog_order_commits = ON", "binlog_order_commits"),
+        ([source], "SET GLOBAL read_only = ON", "SET GLOBAL read_only = OFF", "not open"),
+        (candidates, "SET GLOBAL sync_binlog = 0", "SET GLOBAL sync_binlog = 1", "no candidate"),
+    ]:
+        for server in servers:
+            server.sql(fault)
+        wait_durable(topology, reason)
+        servers[0].sql(repair)
+        wait_relaxed(topology)
+    assert "syncs" in topology.conditions(topology.third)
+    topology.switch_off(topology.heir)
+    wait_durable(topology, "no candidate")
+
+
+@flavours(full=[MYSQL])
+def test_the_setting_is_refused_without_a_recovery(world):
+    topology = Unattended(world)
+    cluster, source = topology.cluster, topology.source
+    source.sql("CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=MyISAM; SET GLOBAL replica_exec_mode = IDEMPOTENT")
+    assert "durability" not in topology.ops("check").out
+    cluster.refused("IDEMPOTENT", *ENABLE)
+    source.sql("SET GLOBAL replica_exec_mode = STRICT")
+    cluster.refused("hf_load.old", *ENABLE)
+    assert cluster.variable("durability") == "server" and "may stop syncing" not in cluster.log_text()
+    source.sql("DROP TABLE hf_load.old")
+    cluster.holdfast(*ENABLE)
+
+
+@flavours(full=[MARIADB])
+def test_the_setting_is_refused_without_a_rebuild(world):
+    topology = Unattended(world)
+    cluster, source = topology.cluster, topology.source
+    cluster.refused("auto_rebuild=on", *ENABLE)
+    topology.set("auto_rebuild=on")
+    cluster.refused("backup create", *ENABLE)
+    Uploads(world, cluster).set()
+    create_backup(world, cluster, topology.third)
+    cluster.refused("backup install", *ENABLE)
+    world.run(built("holdfast"), "--dir", source.dir / "etc", "backup", "install", "--server-config", host_config(source),
+              cluster.json("token", "create", "--for", "backup")["token"])
+    assert "rebuilt from the newest backup" in cluster.holdfast(*ENABLE).unwrapped
+    wait_relaxed(topology)
+    topology.switch(topology.heir)
+    wait_durable(topology, "backup install")
+
+
+@pytest.mark.timeout(600)
+@flavours(full=[MYSQL])
+def test_the_syncs_return_before_the_source_loses_its_role(world):
+    topology = relaxed(world)
+    cluster, old = topology.cluster, topology.source
+    with frozen_guard(old):
+        topology.refused("does not sync its commits yet", "switchover", topology.heir, "--wait", "2s")
+        assert not topology.change_number() and not old.read_only
+    topology.switch(topology.heir)
+    assert syncs(old) == DURABLE
+
+    for words in ["source", "stop", "--yes"], ["source", "unmanage"]:
+        wait_relaxed(topology)
+        with frozen_guard(topology.source):
+            command = world.background(cluster.holdfast, *words)
+            cluster.wait_variable("durability_reason", "about to be")
+            assert cluster.variable("mode") == "managed" and cluster.variable("source_phase") == "streaming"
+        command.result(60)
+        assert syncs(topology.source) == DURABLE
+        cluster.holdfast("source", "start")
+    cluster.refused("source manage", *ENABLE)
+
+    topology.ops("manage", topology.heir, topology.third, "--yes")
+    wait_relaxed(topology)
+    with frozen_guard(topology.source):
+        assert "does not sync its commits yet" in topology.ops("release").err
+    wait_durable(topology, "managed mode")
+
+
+@flavours(full=[MYSQL])
+def test_a_server_that_is_not_known_to_be_durable_is_not_promoted(world):
+    topology = relaxed(world)
+    old = topology.source
+    topology.set("failover=off")
+    with frozen_guard(old):
+        topology.cluster.any().sql(f"ALTER SERVER {old.port} DURABILITY LOST ''")
+        topology.promote(topology.heir)
+        topology.cluster.any().sql(f"ALTER SERVER {old.port} REJOINED")
+        topology.refused("has run without syncs", "switchover", old)
