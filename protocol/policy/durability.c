@@ -1,6 +1,8 @@
 /* durability.c: decides when a source may commit without its own syncs. */
 #include "protocol/policy/durability.h"
 
+#include <string.h>
+
 const char *const SYNC_STATE_NAMES[SYNC_STATES] = {"durable", "relaxed", "lost"};
 
 bool sync_state_may_follow(enum sync_state state, enum sync_state next)
@@ -69,4 +71,19 @@ enum sync_reason decide_durability(const struct durability_facts *f)
         return SYNCS_UNCHECKED;
     }
     return f->calm_s < CALM_S || !f->is_rechecked ? SYNCS_SETTLING : SYNCS_NOT_NEEDED;
+}
+
+bool decide_damage_watch(const struct policy *policy, struct server_status status,
+                         bool has_atomic_ddl)
+{
+    /* DATA_SUSPECT hides a crash. */
+    return policy->relaxes_source && policy->mode == MODE_MANAGED && !has_atomic_ddl &&
+           status.data != DATA_TRUSTED && !status.replaced_by &&
+           (status.state == STATE_REPLICA || status.state == STATE_INTERRUPTED ||
+            status.state == STATE_REFUSED);
+}
+
+bool refusal_is_for_damage(const char *refusal)
+{
+    return !strncmp(refusal, REFUSAL_DAMAGED, strlen(REFUSAL_DAMAGED));
 }

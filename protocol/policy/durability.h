@@ -70,4 +70,14 @@ struct durability_facts {
 
 enum sync_reason decide_durability(const struct durability_facts *facts);
 
+/* A server without atomic DDL can be damaged by a power cut even if it syncs every commit: a
+ * statement has taken effect, but its position does not say so. Its applier then fails at that
+ * statement. Is this candidate still to prove that it has passed the point of its crash? */
+bool decide_damage_watch(const struct policy *policy, struct server_status status,
+                         bool has_atomic_ddl);
+
+/* The refusal of such a server begins with this text. It stays offline until it is rebuilt. */
+#define REFUSAL_DAMAGED "its replication has failed, and a crash may have damaged its data"
+bool refusal_is_for_damage(const char *refusal);
+
 #endif

@@ -32,10 +32,15 @@ static bool binlog_ends_with_errant(const struct run *r, const struct server *s)
     return false;
 }
 
+bool strict_gtids_stopped_by_errant(const struct run *r, const struct server *s)
+{
+    return strict_gtids_have_stopped(s) && binlog_ends_with_errant(r, s);
+}
+
 bool strict_gtids_pass_errant(struct run *r, struct server *s)
 {
     struct waiting w = run_begin_wait(r, PASS_S);
-    if (!run_ok(r) || !strict_gtids_have_stopped(s) || !binlog_ends_with_errant(r, s)) {
+    if (!run_ok(r) || !strict_gtids_stopped_by_errant(r, s)) {
         return run_ok(r);
     }
     server_change(r, s, "SET GLOBAL gtid_strict_mode = OFF");

@@ -9,6 +9,7 @@
  * something. Nothing is stored while the source is being changed. */
 #include "tools/inspect/procedures.h"
 
+#include "tools/db/crash_damage.h"
 #include "tools/db/demotion.h"
 #include "tools/db/errant.h"
 #include "tools/db/read_only.h"
@@ -136,7 +137,8 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
     if (k.status.replaced_by || k.status.state == STATE_REFUSED || failed[CHECK_rejoined]) {
         return; /* it has not been inspected in full */
     }
-    if (!failed[CHECK_restart] && !failed[CHECK_non_innodb_restart]) {
+    if (!failed[CHECK_restart] && !failed[CHECK_non_innodb_restart] &&
+        !crash_damage_is_possible(r, s)) {
         known_server_checked(r, s);
     }
     if (r->options.unattended && policy_guards_writes(&in->policy) && s->running &&

@@ -33,11 +33,27 @@
 #include "tools/run/consent.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { NAMED_MAX = 300 }; /* max bytes of names, or of GTIDs, in a question */
 
 /* ---- before anything is changed ---- */
+
+/* Has a relaxed source lost its data, or its whole machine? A backup and the cluster's binlog are
+ * then the only reference, and the recipient may have to become the source. */
+static bool add_source_is_lost(struct run *r)
+{
+    LOCAL_SERVER(source);
+    uint32_t id = (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+    enum sync_state state = known_server_find(r, id).durability;
+    if (state != SYNC_RELAXED || run_source_phase(r) == SOURCE_STREAMING) {
+        return state == SYNC_LOST;
+    }
+    struct attempt attempt = run_attempt(r);
+    server_open(r, &source, run_status(r, STATUS_source));
+    return run_recover(r, attempt, NULL);
+}
 
 static void add_check_not_source(struct run *r, struct server *s)
 {
@@ -45,7 +61,8 @@ static void add_check_not_source(struct run *r, struct server *s)
     if (server_is_source(r, s)) {
         run_fail(r, "%s is the source, or has its server_id. The source is never replaced",
                  s->name);
-    } else if (run_check_no_change(r) && server_open(r, &source, run_status(r, STATUS_source)) &&
+    } else if (run_check_no_change(r) && !add_source_is_lost(r) &&
+               server_open(r, &source, run_status(r, STATUS_source)) &&
                server_is_same(r, s, &source)) {
         run_fail(r, "%s is the source %s. The source is never replaced", s->name, source.name);
     }
@@ -130,7 +147,8 @@ static bool add_is_our_copy(struct run *r, const struct server *s, uint32_t unfi
 
 /* Returns true if the server has data. `is_ours`: it seems to come from an interrupted copy. That
  * still needs the question, because a write without the binlog leaves no trace. */
-static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool is_ours)
+static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool is_ours,
+                             bool keeps_old_data)
 {
     LOCAL_BUF(loss, RUN_TEXT_MAX);
     LOCAL_BUF(databases, RUN_TEXT_MAX);
@@ -173,7 +191,9 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
     } else {
         consent_continue(r, "%.*s", (int)loss.len - 1, buf_cstr(&loss));
     }
-    if (!r->options.dry_run && !is_ours && !gtid_set_is_empty(own)) {
+    /* MariaDB's crash recovery logs an interrupted statement under the server's own id. */
+    bool is_explained = is_ours || (keeps_old_data && refusal_is_for_damage(k.refusal));
+    if (!r->options.dry_run && !is_explained && !gtid_set_is_empty(own)) {
         buf_reset(&loss);
         errant_put_gtids(s, own, NAMED_MAX, &loss);
         consent_loss(r, "the rebuild of %s may destroy the only copy of the transactions %s",
@@ -436,6 +456,10 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     if (!run_ok(r)) {
         return;
     }
+    if (run_read_cluster(r) && add_source_is_lost(r)) {
+        run_say(r, "The source is lost, so %s cannot be compared with it.", s->name);
+        rejoin.no_checksum = true;
+    }
     bool is_final = !own_id_check_may_replicate(r, s) || rejoin_open_server(r, s, &rejoin);
     struct cleanup cleanup = run_cleanup_begin(r);
     /* A copy whose replication has failed must be made again. If it still replicates, the
@@ -461,7 +485,8 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
 static bool add_can_clone(struct run *r, const struct server *s)
 {
     LOCAL_SERVER(source);
-    return s->dialect.has_clone && server_open(r, &source, run_status(r, STATUS_source)) &&
+    return s->dialect.has_clone && !add_source_is_lost(r) &&
+           server_open(r, &source, run_status(r, STATUS_source)) &&
            !compare_has_unsafe_tables(r, &source);
 }
 
@@ -496,7 +521,7 @@ void add_replica(struct run *r, const struct add_options *options)
         } else if (donor_choose(&c, options->donor)) {
             (void)(c.clones ? clone_check(&c) : dump_check(&c));
         }
-        bool has_data = add_confirm_loss(r, &s, options->replace, is_ours);
+        bool has_data = add_confirm_loss(r, &s, options->replace, is_ours, uses_backup);
         run_hold_signals();
         if (run_ok(r) && uses_backup) {
             add_copy_backup(&c, options, &local, &k, has_data);

@@ -15,6 +15,7 @@
 #include "protocol/binlog/applied_lag.h"
 #include "protocol/policy/flow.h"
 #include "tools/client/parent.h"
+#include "tools/db/crash_damage.h"
 #include "tools/db/missing_rows.h"
 #include "tools/db/read_only.h"
 #include "tools/replica/auto_move.h"
@@ -239,6 +240,10 @@ static void watch_one_server(struct run *r, const struct known_server *known)
             watched_move(&w);
             run_recover(r, attempt, NULL);
             watched_check_missed(&w);
+            run_recover(r, attempt, NULL);
+            if (r->options.unattended && w.server.conn) {
+                crash_damage_contain(r, &w.server);
+            }
         }
         run_recover(r, attempt, NULL);
         buf_reset(&r->statements);

@@ -22,17 +22,45 @@ static void find_source_staying_relaxed(const struct control *control, const cha
     }
 }
 
+/* Returns a candidate that is damaged or half restored; NULL: there is none, or another one may
+ * still be promoted. */
+static const struct record_server *find_candidate_to_restore(const struct state *state,
+                                                             bool failover_has_failed)
+{
+    const struct record_server *s, *found = NULL;
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        if (!s->candidate || s->server_id == servers_source_id(state)) {
+            continue;
+        }
+        if (s->unfinished & UNFINISHED_BUILD || refusal_is_for_damage(s->refusal)) {
+            found = !found || s->unfinished & UNFINISHED_BUILD ? s : found;
+        } else if (!failover_has_failed) {
+            return NULL;
+        }
+    }
+    return found;
+}
+
 static void advise_on_lost_source(const struct control *control, const char *note,
                                   struct problem *p)
 {
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
-    if (durability_recovers_from_log(control) && !note[0]) {
+    const struct record_server *damaged = find_candidate_to_restore(
+        cluster_state(control->cluster), failover.state == FAILOVER_NOT_POSSIBLE);
+    if (damaged && !durability_recovers_from_log(control)) {
+        problem_advise(
+            p,
+            "The nodes hold every commit, but no candidate can take over. Restore one from the newest backup, so that it can be promoted. Run as root on its host",
+            "holdfast replica add %s --replace --db-user USER", damaged->address);
+    } else if (durability_recovers_from_log(control) && !note[0]) {
         p->action =
             "Wait: a candidate takes over, or the gate recovers the source from the cluster's binlog";
     } else if (failover.state == FAILOVER_OFF || failover.state == FAILOVER_NOT_POSSIBLE) {
-        problem_advise(p, "The nodes hold every commit. Promote a candidate",
-                       "holdfast failover --db-user USER");
+        problem_advise(
+            p,
+            "The nodes hold every commit. If no candidate is intact, first restore one with holdfast replica add --replace on its host. Promote a candidate",
+            "holdfast failover --db-user USER");
     } else {
         p->action = "Wait: a candidate takes over";
     }

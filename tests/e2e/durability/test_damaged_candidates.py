@@ -1,0 +1,100 @@
+"""All MariaDB servers lose power during DDL. HOLDFAST_CUTS sets the length of the series."""
+import os
+import random
+import time
+
+import pytest
+
+from harness import MARIADB, MARIADB_11, flavours, limit, wait_until
+from harness.backups import host_config
+from harness.relaxed import Relaxed
+
+CUTS = int(os.environ.get("HOLDFAST_CUTS", 10))
+
+
+def cut_all(topology):
+    topology.power.cut(*topology.servers, *topology.cluster)
+    topology.rest()
+    topology.power.restore(*topology.cluster, *topology.servers)
+
+
+def damaged(topology):
+    return [server for server, why in topology.refusals().items() if "damaged" in why]
+
+
+def follow_status(topology, old):
+    """Runs each restore that status prints, until all is well. Returns the kinds of those problems."""
+    def next_step():
+        problems = topology.cluster.json("status")["problems"]
+        for server in damaged(topology):
+            assert server.closed
+            for problem in problems:
+                if f"replica add {server.address} " in (problem["command"] or ""):
+                    return server, problem
+        assert not topology.what_is_missing(but=()) and topology.source is not old, problems
+        return None, None
+
+    kinds = []
+    while True:
+        server, problem = wait_until(next_step, limit(60))
+        if not server:
+            topology.cluster.wait_protected()
+            return kinds
+        kinds.append(problem["kind"])
+        server.restarts_itself = False
+        adding = topology.world.background(topology.cluster.holdfast, *problem["command"].replace("USER", "ops").split()[1:],
+                                           "--yes", "--server-config", host_config(server), timeout=300)
+        wait_until(lambda: list(server.dir.glob("data/mysql/.holdfast/old-*")) or adding.done(), limit(100))
+        topology.switch_on(server)  # with systemd, the command does that
+        adding.result(300)
+        wait_until(lambda: topology.cluster.variable("source") != old.address and topology.change()["step"] == "done", limit(30))
+
+
+def tear(server, how):
+    """Leaves what a power cut can leave of the next statement of the source."""
+    domain, source_id, number = server.value("SELECT @@gtid_slave_pos").split("-")
+    server.sql({"unlogged": "SET sql_log_bin = 0;",
+                "logged": f"SET server_id = {source_id}, gtid_domain_id = {domain}, gtid_seq_no = {int(number) + 1};"}[how]
+               + "ALTER TABLE hf_load.a ADD torn INT")
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("tears", [("logged", "unlogged"), ("logged",)], ids=["both", "one"])
+@flavours(full=[MARIADB], soak=[MARIADB_11])
+def test_damaged_candidates_stay_offline_until_the_printed_restore(world, tears):
+    topology = Relaxed(world)
+    old, victims = topology.source, dict(zip([topology.heir, topology.third], tears))
+    topology.set("probe=off")
+    topology.work(ddl=False)
+    topology.rest()
+    for server, how in victims.items():
+        server.catch_up(old)
+        tear(server, how)
+        server.pause()
+    old.sql("ALTER TABLE hf_load.a ADD torn INT; INSERT INTO hf_load.a VALUES (1, 1)")
+    cut_all(topology)
+    wait_until(lambda: set(damaged(topology)) == set(victims), limit(60))
+    if len(victims) == 2:
+        topology.cluster.wait_variable("source_durability", "lost")
+        assert topology.record(topology.heir)["Stays_offline"] == "yes"
+    else:
+        topology.cluster.wait_variable("source", topology.third.address)
+    assert follow_status(topology, old) == ["source_lost_writes", "server_refused"][-len(victims):]
+    topology.check()
+
+
+@pytest.mark.timeout(CUTS * 200 + 300)
+@flavours(soak=[MARIADB, MARIADB_11])
+def test_a_series_of_cuts_during_ddl(world):
+    topology = Relaxed(world)
+    for n in range(CUTS):
+        topology.wait_relaxed()
+        old = topology.source
+        topology.work()
+        topology.loads[-1].pause = 0
+        time.sleep(random.uniform(0.5, 2))
+        cut_all(topology)
+        wait_until(lambda: topology.cluster.variable("source") != old.address or len(damaged(topology)) == 2, limit(60))
+        print(world.flavour, "cut", n + 1, "restores:", follow_status(topology, old), flush=True)
+        topology.check()
+        wait_until(lambda: {row["data"] for row in topology.cluster.json("server", "list")} == {"trusted"}, limit(60))

@@ -1,0 +1,61 @@
+/* crash_damage.c: takes a candidate offline whose applier fails after a crash.
+ *
+ * The statement is neither skipped nor repeated. Even if the server's binlog has it, its changes to
+ * files and to the account tables may not have reached the disk. */
+#include "tools/db/crash_damage.h"
+
+#include "protocol/base/mem.h"
+#include "tools/db/channel_repair.h"
+#include "tools/db/errant.h"
+#include "tools/db/read_only.h"
+#include "tools/db/strict_gtids.h"
+#include "tools/run/known_servers.h"
+
+static bool crash_damage_is_watched(struct run *r, const struct server *s)
+{
+    struct known_server k = known_server_find(r, s->server_id);
+    struct policy policy = run_policy(r);
+    return k.candidate && !(k.unfinished & UNFINISHED_BUILD) &&
+           decide_damage_watch(&policy, k.status, s->dialect.has_atomic_ddl);
+}
+
+bool crash_damage_is_possible(struct run *r, const struct server *s)
+{
+    return known_server_find(r, s->server_id).status.data == DATA_CRASHED &&
+           crash_damage_is_watched(r, s);
+}
+
+/* The leader repairs a relay log, and passes a local statement such as FLUSH. */
+static bool crash_damage_has_stopped(struct run *r, struct server *s)
+{
+    if (!s->apply_failed || channel_is_unreadable(s)) {
+        return false;
+    }
+    if (!strict_gtids_stopped_by_errant(r, s)) {
+        return true;
+    }
+    LOCAL_GTIDS(own) = gtid_lacking(s->has, r->held, NULL);
+    return errant_classify(r, s, own, NULL, NULL) != ERRANT_HARMLESS;
+}
+
+void crash_damage_contain(struct run *r, struct server *s)
+{
+    if (!s->apply_failed || s->dialect.has_atomic_ddl || !run_read_cluster(r) ||
+        !crash_damage_is_watched(r, s)) {
+        return;
+    }
+    bool is_refused = refusal_is_for_damage(known_server_find(r, s->server_id).refusal);
+    if ((is_refused && read_only_is_closed(r, s)) || !crash_damage_has_stopped(r, s) ||
+        !server_claim(r, s, false)) {
+        return;
+    }
+    /* The cluster rejects the refusal of a server that is being promoted. */
+    if (server_look(r, s) && s->apply_failed) {
+        LOCAL_STR(refusal) = mem_printf(REFUSAL_DAMAGED ": %.250s", s->stop_error);
+        known_server_alter_text(r, s->server_id, "REFUSED", refusal);
+        run_say(r, "Take %s offline, because %s", s->name, refusal);
+        read_only_close(r, s);
+        read_only_end_clients(r, s);
+    }
+    server_close(s); /* ends the claim, also after a failure */
+}
