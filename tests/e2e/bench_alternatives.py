@@ -1,18 +1,29 @@
-"""Three database servers with Holdfast, with plain replication, as Group Replication and as Galera.
+"""Compares Holdfast with a single server, semi-sync, Group Replication and Galera.
 
-The set-ups of a flavour run at the same time, and take turns under load. In each, clients write on one server, and
-the other two apply with four threads. All sync their binlog and their redo log, and all timeouts are the defaults.
+Each setup is one test, so it has the machine to itself, and a failure costs only its own row. It stores its medians
+in the build directory, and speed_report.py turns them into tables and a chart. docs/speed.md describes the method.
 """
+import contextlib
+import json
+import os
 import shutil
+import time
 import uuid
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from harness import BOTH, PASSWORD, Unattended, flavours, now, wait_for
-from harness.bench import Results, Sysbench, room_for_load, turns
-from harness.ledger import Ledger, Load
+import speed_report
+from harness import BOTH, PASSWORD, SickDisk, Topology, Uploads, flavours, now, wait_for, wait_until
+from harness.backups import create_backup, host_config
+from harness.bench import ROUNDS, ProcessorTime, Results, Sysbench, room_for_load
+from harness.ledger import Load
+from harness.programs import built
 
+SECONDS = int(os.environ.get("HOLDFAST_BENCH_SECONDS", 2))  # of one measurement; half of it without the delay
+APPLIERS = 16
+RELAXED = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2"]
 GALERA = Path("/usr/lib/galera/libgalera_smm.so")
 
 # Galera's script for copying a server. The servers begin with equal data, so it only passes on the position.
@@ -23,20 +34,22 @@ case "$*" in
 esac
 """
 
-pytestmark = [pytest.mark.alone, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(120 + 30 * ROUNDS * SECONDS)]
 
 
 def server_options(world):
-    return [*room_for_load(world.flavour), "--loose-slave-parallel-threads=4", "--loose-replica-parallel-workers=4"]
+    appliers = "slave-parallel-threads" if world.flavour.startswith("mariadb") else "replica-parallel-workers"
+    return [*room_for_load(world.flavour), f"--{appliers}={APPLIERS}"]
 
 
-class SetUp:
-    """`kill` ends the source, if the set-up replaces it by itself."""
+class Setup:
+    """Clients write on the first server. A commit of a single client needs at least `syncs` syncs."""
 
-    def __init__(self, world, title, servers, ledger=None, kill=None):
-        self.title, self.source, self.others, self.kill = title, servers[0], servers[1:], kill
-        self.ledger = ledger or Ledger()
-        if not ledger:
+    def __init__(self, world, servers, syncs, fails_over=False):
+        self.source, self.others, self.syncs, self.fails_over = servers[0], servers[1:], syncs, fails_over
+        self.ledger = world.ledger
+        self.settings = durability_of(self.source)
+        if not world.nodes:  # a Topology has done it
             self.ledger.prepare(self.source)
         self.sysbench = Sysbench(world, self.source)
         self.source.sql("CREATE TABLE bench.marks (id INT AUTO_INCREMENT PRIMARY KEY); "
@@ -49,12 +62,23 @@ class SetUp:
         began = now()
         mark = self.source.value("INSERT INTO bench.marks VALUES (); SELECT LAST_INSERT_ID()")
         for server in self.others:
-            wait_for(lambda: server.value("SELECT MAX(id) FROM bench.marks"), mark, 600)
+            wait_for(lambda: server.value("SELECT MAX(id) FROM bench.marks"), mark, 120)
         return now() - began
 
+    def measure(self, clients, seconds, disks, hold_appliers=False):
+        wait_for(lambda: durability_of(self.source), self.settings)
+        with contextlib.ExitStack() as sessions:
+            for server in self.others if hold_appliers else []:
+                sessions.enter_context(server.connect()).sql("LOCK TABLES bench.sbtest1 READ")
+            syncs, processors = disks.delayed_syncs(), ProcessorTime()
+            commits, p99 = self.sysbench.run(clients, seconds)
+            busy, stolen = processors.percentages()
+        assert durability_of(self.source) == self.settings, "the source's durability changed under load"
+        lag = {"lag": self.lag()} if self.others else {}
+        return {"commits": commits, "p99": p99, "busy": busy, "stolen": stolen, **lag,
+                "syncs": (disks.delayed_syncs() - syncs) / (commits * seconds)}
+
     def commit_50_mb(self):
-        self.source.sql("TRUNCATE bench.large")
-        self.lag()
         began = now()
         self.source.sql("INSERT INTO bench.large (bytes) SELECT RANDOM_BYTES(1000) FROM bench.numbers a, bench.numbers b")
         return now() - began
@@ -64,7 +88,7 @@ class SetUp:
         with Load(self.ledger, [self.source, *self.others], 4, 0.01, 60):
             self.ledger.wait_commits()
             began = now()
-            self.kill(self.source)
+            self.source.kill()
             self.ledger.wait_commits(seconds=120)
         return self.ledger.longest_pause(began), len(self.ledger.lost(self.ledger.commits()[-1].target))
 
@@ -76,32 +100,49 @@ def three_servers(world, name, *options):
     return servers
 
 
-def holdfast(world):
-    topology = Unattended(world, options=server_options(world), http=False)
-    return SetUp(world, "**Holdfast**", topology.servers, world.ledger, topology.switch_off)
+def durability_of(server):
+    return tuple(server.sql("SELECT @@sync_binlog, @@innodb_flush_log_at_trx_commit")[0])
 
 
-def asynchronous(world):
-    source, *replicas = servers = three_servers(world, "async")
-    source.add_user("repl")
-    for replica in replicas:
-        replica.replicate_from(source)
-    return SetUp(world, "asynchronous replication", servers)
+def single_server(world):
+    return Setup(world, [world.server("single", options=server_options(world))], syncs=2)
 
 
-def semi_sync(world, title, sync_relay_log):
-    source, *replicas = servers = three_servers(world, f"semi{sync_relay_log}-", f"--sync-relay-log={sync_relay_log}")
+def semi_sync(world):
+    source, *replicas = servers = three_servers(world, "semi")
     source.add_user("repl")
     source.enable_semi_sync()
     for replica in replicas:
         replica.enable_semi_sync_replica()
         replica.replicate_from(source)
     wait_for(lambda: source.semi_sync()["clients"], 2)
-    return SetUp(world, title, servers)
+    return Setup(world, servers, syncs=2)
 
 
-def group_replication(world):
-    servers = three_servers(world, "group", "--performance-schema=ON", "--plugin-load-add=group_replication.so",
+def enable_rebuilds(world, topology):
+    cluster = topology.cluster
+    cluster.holdfast("archive", "set", Uploads(world, cluster).url)
+    create_backup(world, cluster, topology.third)
+    for server in topology.servers:
+        world.run(built("holdfast"), "--dir", server.dir / "etc", "backup", "install", "--server-config",
+                  host_config(server), cluster.json("token", "create", "--for", "backup")["token"])
+    topology.set("auto_rebuild=on")
+
+
+def holdfast(world, relaxed=False):
+    topology = Topology(world, gates=True, options=server_options(world), http=False)
+    topology.enable_failover()
+    if relaxed:
+        if topology.source.is_mariadb:
+            enable_rebuilds(world, topology)
+        wait_until(lambda: topology.cluster.holdfast("setting", "set", "durability=cluster"), 20)
+        wait_for(lambda: durability_of(topology.source), (0, 2))
+    return Setup(world, topology.servers, syncs=2 if relaxed else 4, fails_over=True)
+
+
+def group_replication(world, options=()):
+    servers = three_servers(world, "group", *options,
+                            "--performance-schema=ON", "--plugin-load-add=group_replication.so",
                             "--report-host=127.0.0.1", "--group-replication-start-on-boot=OFF",
                             f"--group-replication-group-name={uuid.uuid4()}",
                             "--group-replication-communication-stack=XCOM",
@@ -116,21 +157,21 @@ def group_replication(world):
                    f"START GROUP_REPLICATION USER = 'repl', PASSWORD = '{PASSWORD}'")
     wait_for(lambda: servers[0].value("SELECT COUNT(*) FROM performance_schema.replication_group_members "
                                       "WHERE MEMBER_STATE = 'ONLINE'"), 3, 120)
-    return SetUp(world, "Group Replication", servers, kill=lambda server: server.kill())
+    return Setup(world, servers, syncs=0 if options else 2, fails_over=not options)
 
 
-def galera(world):
+def galera(world, options=()):
     if not GALERA.exists():
         pytest.skip("Galera is not installed: tools/dev/deps install bench")
     world.file("wsrep_sst_equal", NO_COPY, 0o755)
     world.env["PATH"] += f":{world.dir}"
-    first, *others = servers = three_servers(world, "galera")
+    first, *others = servers = three_servers(world, "galera", *options)
     addresses = [f"127.0.0.1:{world.port()}" for _ in servers]
     for server, address in zip(servers, addresses):
         server.stop()
         server.options += [
-            "--wsrep-on=ON", f"--wsrep-provider={GALERA}", "--wsrep-slave-threads=4", "--wsrep-sst-method=equal",
-            "--innodb-autoinc-lock-mode=2", f"--wsrep-node-address={address}",
+            "--wsrep-on=ON", f"--wsrep-provider={GALERA}", f"--wsrep-slave-threads={APPLIERS}",
+            "--wsrep-sst-method=equal", "--innodb-autoinc-lock-mode=2", f"--wsrep-node-address={address}",
             f"--wsrep-cluster-address=gcomm://{'' if server is first else addresses[0]}",
             f"--wsrep-provider-options=gmcast.listen_addr=tcp://{address};ist.recv_addr=127.0.0.1:{world.port()}"]
     first.start()
@@ -141,32 +182,51 @@ def galera(world):
     for server in servers:
         server.start()
         wait_for(lambda: server.sql("SHOW STATUS LIKE 'wsrep_local_state_comment'")[0][1], "Synced")
-    return SetUp(world, "Galera", servers, kill=lambda server: server.kill())
+    return Setup(world, servers, syncs=0 if options else 2, fails_over=not options)
 
 
+def group(world, options=()):
+    return (galera if world.flavour.startswith("mariadb") else group_replication)(world, options)
+
+
+# Setups that are compared with each other run close together, because the speed of a virtual machine drifts.
+SETUPS = {"holdfast_server": holdfast, "holdfast_cluster": partial(holdfast, relaxed=True), "single": single_server,
+          "group_durable": group, "group_relaxed": partial(group, options=RELAXED), "semi_sync": semi_sync}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def report():
+    speed_report.RESULTS.mkdir(exist_ok=True)
+    yield
+    print("\n" + speed_report.Report().details())
+
+
+@pytest.mark.parametrize("name", SETUPS)
 @flavours(soak=BOTH)
-def test_holdfast_and_its_alternatives(world):
-    rival = galera if world.flavour.startswith("mariadb") else group_replication
-    set_ups = [holdfast(world), rival(world), semi_sync(world, "semi-sync, relay log synced", 1),
-               semi_sync(world, "semi-sync, as usual", 10000), asynchronous(world)]
-    results = Results("commits/s: 1 client", "16", "64")
-    for clients in (1, 16, 64):
-        for set_up in turns(set_ups):
-            commits, p99 = set_up.sysbench.run(clients)
-            lag = set_up.lag()
-            results.add(set_up.title, "commits/s: 1 client" if clients == 1 else str(clients), commits)
-            if clients != 16:
-                results.add(set_up.title, f"99th percentile with {clients}, ms", p99)
-            if clients == 64:
-                results.add(set_up.title, "lag after that, s", lag)
-    for set_up in turns(set_ups):
-        results.add(set_up.title, "50 MB in one commit, s", set_up.commit_50_mb())
-        set_up.lag()
-    for set_up in set_ups:
-        assert not set_up.source.semi_sync().get("no_tx"), f"{set_up.title}: the source gave up waiting"
-        if set_up.kill:
-            pause, lost = set_up.pause_after_kill()
-            results.add(set_up.title, "pause after SIGKILL, s", pause)
-            results.add(set_up.title, "lost commits", lost)
-    results.print()
-    assert results.median(set_ups[0].title, "lost commits") == 0
+def test_setup(world, name):
+    path = speed_report.path_of(world.flavour, name)
+    path.unlink(missing_ok=True)
+    disks, results = SickDisk(world), Results()
+    setup = SETUPS[name](world)
+    setup.sysbench.run(4, 1)  # warms the caches
+    setup.lag()
+    os.sync()
+    seconds = {"held": SECONDS, "slow": SECONDS, "real": max(SECONDS // 2, 1)}
+    loads = [("held", 1)] if world.nodes or not setup.others else []
+    loads += [(disk, clients) for disk in speed_report.DISKS for clients in speed_report.CLIENTS]
+    for kind, clients in loads * ROUNDS:
+        disks.slow(0 if kind == "real" else 0.001)
+        for what, value in setup.measure(clients, seconds[kind], disks, hold_appliers=kind == "held").items():
+            results.add(name, f"{kind} {clients} {what}", value)
+    figures = {column: results.median(name, column) for column in results.rows[name]}
+    assert figures["slow 1 syncs"] > 0.95 * setup.syncs, "some syncs were not delayed"
+    assert not setup.source.semi_sync().get("no_tx"), "the source gave up waiting for ACKs"
+    figures.update(rounds=ROUNDS, seconds=seconds, cores=os.cpu_count(), time=time.time(), samples=results.rows[name])
+    try:
+        figures["large"] = setup.commit_50_mb()
+        if setup.fails_over:
+            setup.lag()
+            figures["pause"], figures["lost"] = setup.pause_after_kill()
+            assert not (world.nodes and figures["lost"])
+    finally:
+        path.write_text(json.dumps(figures))

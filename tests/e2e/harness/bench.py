@@ -43,6 +43,33 @@ class Sysbench:
                 float(re.search(r"99th percentile: +([\d.]+)", out)[1]))
 
 
+class ProcessorTime:
+    """The use of all processors since this object was made."""
+
+    def __init__(self):
+        self.began = self.ticks()
+
+    @staticmethod
+    def ticks():
+        with open("/proc/stat") as file:
+            return [int(word) for word in file.readline().split()[1:9]]
+
+    def percentages(self):
+        """Returns the time that was not idle, and the part of all time that a hypervisor withheld."""
+        ticks = [after - before for before, after in zip(self.began, self.ticks())]
+        idle, iowait, steal = ticks[3], ticks[4], ticks[7]
+        return 100 - 100 * (idle + iowait) / sum(ticks), 100 * steal / sum(ticks)
+
+
+def rounded(value):
+    return f"{value:,.0f}" if value >= 10 or value == int(value) else f"{value:.2g}"
+
+
+def markdown_table(head, rows):
+    lines = [f"| {' | '.join(cells)} |" for cells in [head, *rows]]
+    return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
+
+
 class Results:
     """A table of medians."""
 
@@ -57,14 +84,10 @@ class Results:
         return statistics.median(self.rows[row][column])
 
     def cell(self, row, column):
-        if not self.rows[row].get(column):
-            return ""
-        value = self.median(row, column)
-        return f"{value:,.0f}" if value >= 100 or value == int(value) else f"{value:.2g}" if value < 10 else f"{value:.0f}"
+        return rounded(self.median(row, column)) if self.rows[row].get(column) else ""
 
     def print(self):
         """As Markdown, for docs/speed.md."""
         columns = list(dict.fromkeys([*self.first_columns, *(column for row in self.rows.values() for column in row)]))
-        lines = [["", *columns], *([row, *(self.cell(row, column) for column in columns)] for row in self.rows)]
-        lines = [f"| {' | '.join(cells)} |" for cells in lines]
-        print("", lines[0], "|---" * (len(columns) + 1) + "|", *lines[1:], sep="\n")
+        rows = [[row, *(self.cell(row, column) for column in columns)] for row in self.rows]
+        print("\n" + markdown_table(["", *columns], rows))
