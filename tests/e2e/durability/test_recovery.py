@@ -1,15 +1,20 @@
 """What the gate does with a relaxed source after a crash. Each trap of the recovery is set up deliberately."""
+import fcntl
 import os
 import shutil
+import signal
 import time
 import uuid
 
 import pytest
 
+from gate.test_gate_systemd import DB1, site
 from harness import BOTH, MARIADB, MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, holds_for, wait_for, wait_until
 from harness.backups import host_config
 from harness.programs import built
-from harness.relaxed import DURABLE, Relaxed, syncs
+from harness.relaxed import DURABLE, RELAXED, Relaxed, syncs
+
+__all__ = ["site"]  # a fixture
 
 pytestmark = pytest.mark.timeout(600)
 on_mysql = flavours(full=MYSQL_8_4, soak=[MYSQL, MYSQL_8_0])
@@ -266,3 +271,77 @@ def test_a_mariadb_source_waits_for_its_replacement(world):
     topology.promote(topology.heir)
     topology.set("failover=auto")
     assert topology.check() == 1
+
+
+@on_mysql
+def test_the_relay_log_of_an_interrupted_replay_is_not_applied_at_the_next_start(world):
+    topology = Relaxed(world)
+    old = topology.source
+    stop_background_syncs(old)
+    topology.work(ddl=False)
+    topology.rest()
+    topology.power.cut(old)
+    topology.power.restore(old)
+    wait_until(lambda: was_recovered(old))
+    for node in topology.cluster:
+        node.pause()
+    old.wait_up()
+    with old.connect() as session:
+        session.sql("LOCK TABLES hf_load.commits READ")
+        for node in topology.cluster:
+            node.resume()
+        wait_until(lambda: old.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'"))
+        topology.power.sync()
+        topology.power.cut(old)
+    recover(topology, old)
+
+
+@flavours(full=BOTH)
+def test_a_server_is_left_alone_after_a_loss_window(world):
+    topology = Relaxed(world)
+    old = topology.source
+    directory = os.open(old.dir / "data", os.O_RDONLY)
+    fcntl.flock(directory, fcntl.LOCK_EX)  # the guard cannot restore the syncs
+    old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; INSERT INTO hf_load.a VALUES (1)")
+    topology.cluster.wait_variable("source_rewindable", "^no$")
+    topology.power.signal_all(old, signal.SIGSTOP)
+    os.close(directory)
+    topology.power.cut(old)
+    topology.power.restore(old)
+    wait_until(lambda: "may have commits" in topology.record(old)["Durability_note"])
+    topology.promote(topology.heir, "--accept-data-loss", "a test")
+    check_blocked(topology, old, "may have commits that the cluster lacks")
+    assert not was_recovered(old)
+
+
+@pytest.mark.timeout(1200)
+@flavours(full=MYSQL_8_4)
+def test_under_systemd(world, site):
+    """The machine is a container, so the test changes the boot in the mark instead of cutting the power."""
+    machine = site.machine
+    mark = machine.path("/var/lib/db/data/holdfast-gate.unsynced")
+    world.ledger.prepare(site)
+    site.add_user("ops", "ALL ON *.*")
+    wait_until(lambda: site.ops("protect", DB1))
+    site.ops("account")
+    machine.run("holdfast", "gate", "install", site.gate_token())
+    site.ops("manage", site.add_replica("db2").address, "--auto", "--yes")
+    wait_until(lambda: site.holdfast("setting", "set", "durability=cluster"))
+
+    def crash():
+        machine.run("kill", "-9", machine.property("mysqld", "MainPID"))
+
+    def crash_the_machine():
+        mark.write_text(mark.read_text().replace("-", "+", 1))
+        crash()
+
+    for end in lambda: machine.run("systemctl", "restart", "mysqld"), crash_the_machine, crash:
+        wait_for(lambda: syncs(site), RELAXED)
+        assert "durability=server" in machine.run("holdfast", "gate", "uninstall", check=False).err
+        site.write()
+        identity = site.value("SELECT @@server_uuid")
+        end()
+        site.wait_replica()
+        assert syncs(site) == DURABLE and not mark.exists()
+        assert end is crash or (site.value("SELECT @@server_uuid") != identity) == (end is crash_the_machine)
+        site.make_source()

@@ -94,7 +94,7 @@ class Site(SqlEndpoint):
         self.sql(f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT {grants} TO {name} WITH GRANT OPTION")
 
     def add_replica(self, name):
-        replica = self.world.server(name, MARIADB, place=self.machine.place, config="read_only = ON")
+        replica = self.world.server(name, self.world.flavour or MARIADB, place=self.machine.place, config="read_only = ON")
         self.holdfast("user", "add", f"gate_{replica.port}", "--role", "gate", input=PASSWORD)
         replica.gate_file = self.world.file(f"{name}-gate.cnf", (
             f"[client]\nhost = {','.join(NODES)}\nuser = gate_{replica.port}\npassword = {PASSWORD}\n"))
@@ -110,7 +110,7 @@ class Site(SqlEndpoint):
         return json.loads(wait_until(lambda: self.holdfast(*create)).out)["token"]
 
     def gtids(self):
-        return self.value("SELECT @@gtid_binlog_pos")
+        return self.value("SELECT @@gtid_executed" if self.world.flavour else "SELECT @@gtid_binlog_pos")
 
     def rows_of_node(self, statement):
         return json.loads(self.holdfast("--format", "json", "sql", statement, quiet=True).out)["rows"]

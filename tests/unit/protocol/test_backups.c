@@ -197,8 +197,27 @@ static void a_rebuild_needs_every_condition(void)
     }
 }
 
-UNIT_MAIN("backups", UNIT_TEST(a_rebuild_needs_every_condition),
-          UNIT_TEST(the_whole_window_stays_recoverable),
+static void a_lost_server_is_changed_only_if_the_cluster_has_all_its_commits(void)
+{
+    for (unsigned bits = 0; bits < 8; bits++) {
+        for (int role = 0; role < SERVER_ROLES; role++) {
+            struct recovery_facts f = {(enum server_role)role, bits & 1, bits & 2, bits & 4};
+            enum recovery_action action = decide_recovery(&f);
+            bool may_begin = role == SERVER_REPLACED ||
+                             (role == SERVER_SOURCE && f.has_waited_long);
+            UNIT_INT(action == RECOVERY_REPLAYS,
+                     may_begin && f.can_replay && !f.may_have_only_copy);
+            UNIT_INT(action == RECOVERY_REBUILDS,
+                     role == SERVER_REPLACED && !f.can_replay && !f.may_have_only_copy);
+            UNIT_INT(action == RECOVERY_BLOCKS &&
+                         (role == SERVER_SOURCE || role == SERVER_CHANGING),
+                     false);
+        }
+    }
+}
+
+UNIT_MAIN("backups", UNIT_TEST(a_lost_server_is_changed_only_if_the_cluster_has_all_its_commits),
+          UNIT_TEST(a_rebuild_needs_every_condition), UNIT_TEST(the_whole_window_stays_recoverable),
           UNIT_TEST(only_a_confirmed_and_usable_backup_displaces_others),
           UNIT_TEST(a_rehearsed_backup_and_one_in_use_stay),
           UNIT_TEST(one_wrong_clock_neither_deletes_nor_stops_backups),
