@@ -502,6 +502,7 @@ void add_replica(struct run *r, const struct add_options *options)
     provision_resume_swap(r, options);
     server_prepare_login(r, (struct server_list){named, options->donor ? 2 : 1});
     run_read_cluster(r);
+    provision_restore_stopped(r, options);
     server_open(r, &s, options->address);
     json_str(&r->json, "server", s.name);
     server_claim(r, &s, false);

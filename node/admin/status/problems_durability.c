@@ -24,8 +24,7 @@ static void find_source_staying_relaxed(const struct control *control, const cha
 
 /* Returns a candidate that is damaged or half restored; NULL: there is none, or another one may
  * still be promoted. */
-static const struct record_server *find_candidate_to_restore(const struct state *state,
-                                                             bool failover_has_failed)
+static const struct record_server *find_candidate_to_restore(const struct state *state)
 {
     const struct record_server *s, *found = NULL;
     for (size_t at = 0; (s = servers_next(state, &at));) {
@@ -34,7 +33,7 @@ static const struct record_server *find_candidate_to_restore(const struct state 
         }
         if (s->unfinished & UNFINISHED_BUILD || refusal_is_for_damage(s->refusal)) {
             found = !found || s->unfinished & UNFINISHED_BUILD ? s : found;
-        } else if (!failover_has_failed) {
+        } else {
             return NULL;
         }
     }
@@ -46,8 +45,8 @@ static void advise_on_lost_source(const struct control *control, const char *not
 {
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
-    const struct record_server *damaged = find_candidate_to_restore(
-        cluster_state(control->cluster), failover.state == FAILOVER_NOT_POSSIBLE);
+    const struct record_server *damaged =
+        find_candidate_to_restore(cluster_state(control->cluster));
     if (damaged && !durability_recovers_from_log(control)) {
         problem_advise(
             p,

@@ -12,14 +12,18 @@ from harness.relaxed import Relaxed
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 10))
 
 
-def cut_all(topology):
+def cut_all(topology, unstartable=()):
     topology.power.cut(*topology.servers, *topology.cluster)
     topology.rest()
+    for server in unstartable:
+        (server.dir / "data/ib_logfile0").write_bytes(b"x" * 100000)
     topology.power.restore(*topology.cluster, *topology.servers)
 
 
 def damaged(topology):
-    return [server for server, why in topology.refusals().items() if "damaged" in why]
+    refusals = topology.refusals()
+    return [server for server in topology.servers if "damaged" in refusals.get(server, "")
+            or not server.process.running and topology.record(server)["Role"] == "replica"]
 
 
 def follow_status(topology, old):
@@ -27,7 +31,7 @@ def follow_status(topology, old):
     def next_step():
         problems = topology.cluster.json("status")["problems"]
         for server in damaged(topology):
-            assert server.closed
+            assert not server.process.running or server.closed
             for problem in problems:
                 if f"replica add {server.address} " in (problem["command"] or ""):
                     return server, problem
@@ -80,6 +84,17 @@ def test_damaged_candidates_stay_offline_until_the_printed_restore(world, tears)
     else:
         topology.cluster.wait_variable("source", topology.third.address)
     assert follow_status(topology, old) == ["source_lost_writes", "server_refused"][-len(victims):]
+    topology.check()
+
+
+@pytest.mark.timeout(900)
+@flavours(full=[MARIADB], soak=[MARIADB_11])
+def test_candidates_whose_crash_recovery_fails_are_restored_too(world):
+    topology = Relaxed(world)
+    topology.work()
+    cut_all(topology, unstartable=[topology.heir, topology.third])
+    wait_until(lambda: len(damaged(topology)) == 2, limit(60))
+    assert follow_status(topology, topology.source) == ["replica_stopped"] * 2
     topology.check()
 
 
