@@ -131,6 +131,7 @@ static const struct env_ops env_uv_ops = {
     .post = loop_post,
     .post_lazily = loop_post_lazily,
     .background = loop_background,
+    .urgent = loop_urgent,
     .timer_open = timer_open,
     .timer_start = timer_start,
     .timer_stop = timer_stop,

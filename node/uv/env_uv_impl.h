@@ -106,6 +106,7 @@ void loop_join(struct env *child);
 void loop_post(struct env *to, struct env_msg *msg);
 void loop_post_lazily(struct env *to, struct env_msg *msg);
 void loop_background(struct env *child);
+void loop_urgent(struct env *env);
 /* Returns 0 or an errno. */
 int loop_init(struct loop *l, const struct env_ops *ops, const char *name, enum env_level level);
 /* Makes the calling thread the owner of this loop (see loop_check). */

@@ -29,6 +29,7 @@
 #include <stdio.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum {
@@ -396,6 +397,33 @@ void loop_background(struct env *child)
 {
     struct env_msg *msg = MEM_NEW(struct env_msg, .run = lower_priority);
     loop_post(child, msg);
+}
+
+/* Since Linux 6.12, a waking thread can preempt one with a longer time slice. Its share of the
+ * processor stays the same, so no privilege is needed. Older kernels ignore the slice.
+ *
+ * RESET_ON_FORK keeps the slice from new threads and processes. It would also take a negative nice
+ * value from them, so a thread whose scheduling the operator has changed is left alone. */
+static void shorten_time_slice(struct env_msg *msg)
+{
+    enum { SLICE_NS = 300000, RESET_ON_FORK = 1 };
+    struct { /* struct sched_attr, which glibc declares only since 2.41 */
+        uint32_t size, policy;
+        uint64_t flags;
+        int32_t nice;
+        uint32_t priority;
+        uint64_t runtime, deadline, period;
+    } attr = {
+        .size = sizeof attr, .policy = SCHED_OTHER, .flags = RESET_ON_FORK, .runtime = SLICE_NS};
+    if (sched_getscheduler(0) == SCHED_OTHER && getpriority(PRIO_PROCESS, 0) == 0) {
+        (void)syscall(SYS_sched_setattr, 0, &attr, 0);
+    }
+    mem_free(msg);
+}
+
+void loop_urgent(struct env *env)
+{
+    loop_post(env, MEM_NEW(struct env_msg, .run = shorten_time_slice));
 }
 
 void loop_join(struct env *child)

@@ -143,6 +143,8 @@ struct env_ops {
     void (*post_lazily)(struct env *to, struct env_msg *msg);
     /* Called by the parent. Gives the child's thread a lower priority. May be NULL. */
     void (*background)(struct env *child);
+    /* Asks for a processor soon after each wake-up of the env's thread. May be NULL. */
+    void (*urgent)(struct env *env);
 
     void (*timer_open)(struct env_timer *timer);
     /* The timer fires once, after the delay. If it is running, it starts anew. */
@@ -242,6 +244,12 @@ static inline void env_background(struct env *child)
 {
     if (child->ops->background) {
         child->ops->background(child);
+    }
+}
+static inline void env_urgent(struct env *env)
+{
+    if (env->ops->urgent) {
+        env->ops->urgent(env);
     }
 }
 static inline void env_join(struct env *child)

@@ -639,6 +639,8 @@ int rio_open(struct env *loop, const char *dir, const struct rio_handler *handle
         rio_free(rio);
         return rv;
     }
+    env_urgent(loop); /* every commit waits for these two threads */
+    env_urgent(rio->wal_env);
     *out = rio;
     return 0;
 }

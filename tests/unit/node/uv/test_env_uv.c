@@ -248,6 +248,22 @@ static void what_is_in_the_background_gives_way(void)
     end();
 }
 
+static void urgency_keeps_the_nice_value(void)
+{
+    struct env_msg msg = {.run = nice_seen};
+    struct env *child;
+    int own = getpriority(PRIO_PROCESS, 0);
+    begin();
+    UNIT_INT(env_spawn(env, "urgent", &child), 0);
+    env_background(child);
+    env_urgent(child);
+    env_post(child, &msg);
+    run();
+    UNIT_INT(child_nice, own + 10 < 19 ? own + 10 : 19);
+    env_join(child);
+    end();
+}
+
 /* ---- timers ---- */
 
 struct alarm {
@@ -860,7 +876,7 @@ UNIT_MAIN("env_uv", UNIT_TEST(level_reaches_all_loops), UNIT_TEST(posts_keep_ord
           UNIT_TEST(posts_go_to_and_fro), UNIT_TEST(post_to_oneself_waits),
           UNIT_TEST(posts_to_oneself_go_on_and_let_timers_run),
           UNIT_TEST(lazy_posts_wake_nobody_and_keep_their_place),
-          UNIT_TEST(what_is_in_the_background_gives_way),
+          UNIT_TEST(what_is_in_the_background_gives_way), UNIT_TEST(urgency_keeps_the_nice_value),
           UNIT_TEST(timers_fire_in_order_and_never_early),
           UNIT_TEST(timers_are_not_early_within_a_millisecond),
           UNIT_TEST(timers_stop_restart_and_close), UNIT_TEST(long_messages_let_the_rest_go_on),
