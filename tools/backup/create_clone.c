@@ -10,6 +10,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/client/progress.h"
+#include "tools/db/appliers.h"
 #include "tools/db/backup_sessions.h"
 
 #include <errno.h>
@@ -24,12 +25,7 @@
 
 #define RESERVE_MIN (UINT64_C(256) << 20)
 #define RESERVE_MAX (UINT64_C(10) << 30)
-enum {
-
-    DEADLOCK_S = 5,
-    ATTEMPTS = 4,
-    OPEN_FOLDERS = 8
-};
+enum { OPEN_FOLDERS = 8 };
 
 static const char *staging_parent(const struct creation *c)
 {
@@ -90,31 +86,14 @@ static bool staging_install_plugin(struct run *r, struct server *s)
 static int staging_find_recent(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
     (void)path, (void)ftw;
-    return type == FTW_F && st->st_mtime + DEADLOCK_S > time(NULL);
+    return type == FTW_F && st->st_mtime + APPLIER_STALL_S > time(NULL);
 }
 
-struct stall {
-    uint64_t gtids; /* a checksum */
-    double since;
-};
-
-/* Parallel appliers can deadlock with CLONE: DDL waits for CLONE, CLONE waits for prepared
- * transactions, and those wait for the DDL to commit first. MySQL gives up only after five minutes.
- */
-static bool staging_is_deadlocked(struct creation *c, const char *dir, struct stall *stall)
+static bool staging_is_deadlocked(struct creation *c, const char *dir, struct applier_stall *stall)
 {
-    uint64_t gtids = strtoull(
-        server_value(
-            c->r, &c->server,
-            "SELECT CRC32(@@GLOBAL.gtid_executed) + 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for preceding transaction%%' LIMIT 1"),
-        NULL, 10);
-    if (!gtids || gtids != stall->gtids) {
-        *stall = (struct stall){gtids, clock_seconds()};
-    }
-    if (clock_seconds() < stall->since + DEADLOCK_S) {
+    if (!appliers_are_stalled(c->r, &c->server, stall)) {
         return false;
     }
-    stall->since = clock_seconds();
     AS_OWNER(c->local.user);
     return nftw(dir, staging_find_recent, OPEN_FOLDERS, FTW_PHYS) <= 0;
 }
@@ -174,7 +153,7 @@ static void staging_stop_watchdog(const struct watchdog *w)
 
 static void staging_run_clone(struct creation *c, const char *dir, bool *is_deadlocked)
 {
-    struct stall stall = {0};
+    struct applier_stall stall = {0};
     struct run *r = c->r;
     LOCAL_SERVER(session);
     LOCAL_RESULT(answer);
@@ -241,7 +220,7 @@ static bool staging_clone_once(struct creation *c, const char *dir, bool *is_dea
 
 static bool staging_clone(struct creation *c, const char *dir)
 {
-    for (int left = ATTEMPTS - 1;; left--) {
+    for (int left = CLONE_ATTEMPTS - 1;; left--) {
         bool is_deadlocked = false;
         struct attempt attempt = run_attempt(c->r);
         if (staging_clone_once(c, dir, &is_deadlocked) || !is_deadlocked || !left) {

@@ -208,15 +208,6 @@ static bool channel_check_reset(struct run *r, const struct server *s, uint32_t 
 
 /* ---- changes ---- */
 
-static bool channel_set(struct run *r, struct server *s, const char *options, const char *shown)
-{
-    const char *change = s->dialect.change_source;
-    LOCAL_SECRET(sql, RUN_TEXT_MAX);
-    LOCAL_STR(sql_shown) = mem_printf("%s %s", change, shown);
-    buf_printf(&sql, "%s %s", change, options);
-    return server_change_secret(r, s, buf_cstr(&sql), sql_shown);
-}
-
 bool channel_reset_if_damaged(struct run *r, struct server *s)
 {
     struct known_server k = channel_record(r, s);
@@ -244,18 +235,20 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
         s->received = NULL;
     }
     if (s->delay && (is_damaged || has_lost_delay)) {
-        LOCAL_STR(delay) = mem_printf("%s_DELAY=%lu", s->dialect.source, s->delay);
         if (s->receives || s->applies) {
             replica_stop(r, s);
         }
-        channel_set(r, s, delay, delay);
+        server_change(r, s, "%s %s_DELAY=%lu", s->dialect.change_source, s->dialect.source,
+                      s->delay);
     }
     return run_ok(r);
 }
 
-static void channel_restart(struct run *r, struct server *s, const char *options, const char *shown)
+/* Runs `sql`, unless it is NULL, while `thread` is stopped. */
+static void channel_restart(struct run *r, struct server *s, const char *thread, const char *sql,
+                            const char *shown)
 {
-    bool stops_both = options && !s->dialect.keeps_relay_log;
+    bool stops_both = sql && !s->dialect.keeps_relay_log;
     LOCAL_GTIDS(unapplied) = replica_unapplied(s);
     sigset_t all, before;
     /* MariaDB changes options only while both threads are stopped, and deletes its relay log. */
@@ -267,15 +260,15 @@ static void channel_restart(struct run *r, struct server *s, const char *options
     if (!channel_begin_change(r, s)) {
         return;
     }
-    const char *thread = stops_both ? "" : " IO_THREAD";
+    thread = stops_both ? "" : thread;
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, &before);
     r->must_finish = true;
     s->extra_time = CHANGE_S;
     struct attempt attempt = run_attempt(r);
     server_change(r, s, "STOP %s%s", s->dialect.replica, thread);
-    if (options) {
-        channel_set(r, s, options, shown);
+    if (sql) {
+        server_change_secret(r, s, sql, shown);
     }
     struct failure failure = r->failure;
     run_recover(r, attempt, NULL);
@@ -292,7 +285,13 @@ static void channel_restart(struct run *r, struct server *s, const char *options
 
 void channel_restart_receiver(struct run *r, struct server *s, const char *options)
 {
-    channel_restart(r, s, options, options);
+    LOCAL_STR(sql) = options ? mem_printf("%s %s", s->dialect.change_source, options) : NULL;
+    channel_restart(r, s, " IO_THREAD", sql, sql);
+}
+
+void channel_restart_applier(struct run *r, struct server *s, const char *sql)
+{
+    channel_restart(r, s, " SQL_THREAD", sql, sql);
 }
 
 /* ---- the leader's part ---- */
@@ -308,14 +307,14 @@ static void channel_renew_password(struct run *r, struct server *s)
 {
     const char *option = s->dialect.source_password;
     char password[64] = "";
-    LOCAL_SECRET(options, RUN_TEXT_MAX);
-    LOCAL_STR(shown) = mem_printf("%s='...'", option);
+    LOCAL_SECRET(sql, RUN_TEXT_MAX);
+    LOCAL_STR(shown) = mem_printf("%s %s='...'", s->dialect.change_source, option);
     run_say(r, "The nodes refuse the password of %s:", s->name);
     replica_make_password(r, password);
     replica_set_password_on_nodes(r, s, s->source_user, password);
-    buf_printf(&options, "%s='%s'", option, password);
+    buf_printf(&sql, "%s %s='%s'", s->dialect.change_source, option, password);
     explicit_bzero(password, sizeof password);
-    channel_restart(r, s, buf_cstr(&options), shown);
+    channel_restart(r, s, " IO_THREAD", buf_cstr(&sql), shown);
 }
 
 /* Other commands are responsible for these servers. */

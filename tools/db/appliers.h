@@ -1,0 +1,28 @@
+/* appliers.h: the parallel appliers of the candidates in managed mode.
+ *
+ * A durable replica syncs twice for each group of commits, and a group has at most one transaction
+ * for each applier. Holdfast changes only variables that nobody has set, and only with SET GLOBAL,
+ * so an option file always wins. The leader repeats the change after a restart. */
+#ifndef HOLDFAST_TOOLS_DB_APPLIERS_H
+#define HOLDFAST_TOOLS_DB_APPLIERS_H
+
+#include "tools/run/server.h"
+
+/* Would appliers_tune change anything? Both need server_look and run_read_cluster. */
+bool appliers_need_tuning(struct run *r, struct server *s, struct policy policy);
+/* Restarts a running channel. A failure is only a warning. */
+void appliers_tune(struct run *r, struct server *s, struct policy policy);
+
+/* For a server that CLONE is copying. Zero at first. */
+struct applier_stall {
+    uint64_t gtids; /* a checksum */
+    double since;
+};
+enum { APPLIER_STALL_S = 5, CLONE_ATTEMPTS = 4 };
+/* Parallel appliers can deadlock with CLONE: DDL waits for CLONE, CLONE waits for prepared
+ * transactions, and those wait for the DDL to commit first. MySQL gives up only after five minutes.
+ * Call this repeatedly. True: the appliers have waited for each other for another APPLIER_STALL_S.
+ * That is the deadlock if CLONE has made no progress either. */
+bool appliers_are_stalled(struct run *r, struct server *s, struct applier_stall *stall);
+
+#endif
