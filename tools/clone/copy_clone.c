@@ -6,6 +6,7 @@
  *
  * Failure modes:
  * - No supervisor restarts the recipient. It shuts down, and a person has to start it.
+ * - The copy deadlocks with the donor's appliers (appliers.h). It is cancelled and repeated.
  * - A signal: the statement is killed. The recipient has no data then.
  * - This program is killed: the servers go on with the copy. The cluster knows on which of them
  *   the plugin is ours (UNFINISHED_PLUGIN), so the next run removes it. */
@@ -13,6 +14,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/progress.h"
+#include "tools/db/appliers.h"
 #include "tools/db/privileges.h"
 #include "tools/db/read_only.h"
 #include "tools/db/replication.h"
@@ -133,24 +135,32 @@ bool clone_end_leftover(struct run *r, struct server *recipient)
     return run_ok(r);
 }
 
-static void clone_show_progress(struct copy *c)
+/* Returns the bytes copied so far; UINT64_MAX: unknown, or the donor has done its part. */
+static uint64_t clone_show_progress(struct copy *c)
 {
+    uint64_t done = UINT64_MAX;
     struct run *r = c->r;
     struct attempt attempt = run_attempt(r);
     if (server_ask(
             r, c->recipient,
-            "SELECT SUM(DATA) AS Done, SUM(ESTIMATE) AS Total FROM performance_schema.clone_progress")) {
+            "SELECT SUM(DATA) AS Done, SUM(ESTIMATE) AS Total, SUM(STAGE = 'REDO COPY' AND STATE <> 'Completed') AS Copying FROM performance_schema.clone_progress")) {
         copy_show_progress(strtoull(rows_cell(&r->rows, 0, "Done"), NULL, 10),
                            strtoull(rows_cell(&r->rows, 0, "Total"), NULL, 10));
+        if (value_is_yes(rows_cell(&r->rows, 0, "Copying"))) {
+            done = strtoull(rows_cell(&r->rows, 0, "Done"), NULL, 10);
+        }
     }
     /* The server may be shutting down already. The answer to CLONE decides. */
     run_recover(r, attempt, NULL);
+    return done;
 }
 
 /* Runs the statement over a second connection, so that the first can watch and end it. */
-static void clone_run(struct copy *c, const char *sql)
+static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
 {
     struct run *r = c->r;
+    struct applier_stall stall = {0};
+    uint64_t copied = 0;
     LOCAL_SERVER(second);
     LOCAL_RESULT(answer);
     struct errmsg em;
@@ -166,11 +176,21 @@ static void clone_run(struct copy *c, const char *sql)
             run_fail(r, "%s does not answer any more", c->recipient->name);
             break;
         }
-        clone_show_progress(c);
+        uint64_t done = clone_show_progress(c);
+        if (done != copied || done == UINT64_MAX) {
+            stall = (struct applier_stall){0};
+            copied = done;
+        }
         struct attempt attempt = run_attempt(r);
-        /* keeps the connection that has the lock alive */
-        server_ask(r, c->donor, "DO 1");
+        /* This also keeps the connection that has the lock alive. */
+        *is_deadlocked = appliers_are_stalled(r, c->donor, &stall);
         run_recover(r, attempt, NULL);
+        if (*is_deadlocked) {
+            run_fail(r,
+                     "CLONE was cancelled, because neither it nor the appliers of %s made progress",
+                     c->donor->name);
+            break;
+        }
         rv = conn_await(second.conn, &answer, &em);
     }
     progress_clear();
@@ -181,6 +201,38 @@ static void clone_run(struct copy *c, const char *sql)
     } else if (rv && run_ok(r)) {
         run_fail(r, "CLONE on %s has failed: %s\nThat server must be able to connect to %s",
                  c->recipient->name, em.text, c->donor->name);
+    }
+}
+
+/* The donor's sessions would wait some minutes for the recipient to return. */
+static void clone_cancel(struct copy *c)
+{
+    struct run *r = c->r;
+    struct waiting w = run_begin_wait(r, END_S);
+    struct cleanup cleanup = run_cleanup_begin(r);
+    LOCAL_STR(holds_lock) = mem_printf("ID = IS_USED_LOCK(%s)",
+                                       server_lock_name(r, SESSION_LOCK).sql);
+    for (bool is_running = true; is_running && run_wait(r, &w, "the CLONE has not ended yet");) {
+        is_running = clone_kill_one(r, c->recipient, holds_lock);
+        is_running |= clone_kill_one(r, c->donor, "USER = " ACCOUNT " ORDER BY COMMAND = 'Killed'");
+        usleep(POLL_MS * 1000);
+    }
+    run_cleanup_end(r, &cleanup);
+}
+
+static void clone_run(struct copy *c, const char *sql)
+{
+    for (int left = CLONE_ATTEMPTS - 1; run_ok(c->r); left--) {
+        bool is_deadlocked = false;
+        struct attempt attempt = run_attempt(c->r);
+        clone_run_once(c, sql, &is_deadlocked);
+        if (!is_deadlocked) {
+            return;
+        }
+        clone_cancel(c);
+        if (left) {
+            run_recover(c->r, attempt, "retrying");
+        }
     }
 }
 

@@ -532,3 +532,27 @@ def test_the_checksum_of_a_large_table_gives_way_to_ddl_on_the_source(world):
     source.sql("ALTER TABLE shop.wide COMMENT 'waits'", timeout=limit(4))
     assert command.wait(280) == 0, command.output  # the scan is repeated
     assert replica.replicates()
+
+
+@flavours(full=MYSQL)
+def test_a_clone_that_is_stuck_behind_the_donors_appliers_is_repeated(world):
+    """CLONE waits for a prepared transaction, which waits for its turn to commit."""
+    site = Site(world)
+    donor, new = site.replica("db2"), site.empty_server("db3", config="loose_clone_max_data_bandwidth = 8",
+                                                        options=["--performance-schema=ON"])
+    site.source.sql("SET GLOBAL event_scheduler = OFF")
+    site.fill()
+    donor.catch_up(site.source)
+    is_copying = slow_down(world, site.cluster, new)
+    command = start_add(site.cluster, new, "--from", donor, "--yes")
+    wait_until(is_copying)
+    with donor.connect() as blocker:
+        blocker.sql("BEGIN; SELECT * FROM shop.orders FOR SHARE")
+        site.source.sql("UPDATE shop.orders SET total = 7; INSERT INTO shop.ticks VALUES ()")
+        wait_until(lambda: "retrying" in command.output or not new.process.running, 120)
+        assert "retrying" in command.output
+    wait_until(lambda: not command.running or not new.process.running, 200)
+    assert command.running, command.output
+    new.start()
+    assert command.wait(200) == 0, command.output
+    check_is_copy(new, site.source)
