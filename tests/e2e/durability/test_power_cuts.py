@@ -59,9 +59,13 @@ def play(world, cuts, file_system="ext4"):
         hit = ROUND[n % len(ROUND)]
         world.note(f"cut {n + 1} hits {hit.__name__}")
         topology.wait_relaxed()
-        topology.source.sql(f"SET GLOBAL max_binlog_size = {random.choice([8192, 32768, 1 << 30])}")
         # If all MariaDB servers lose power during DDL, an operator may be needed; that has a test of its own.
-        topology.work(ddl=not (topology.source.is_mariadb and hit is all_machines) and n % 4 != 3)
+        ddl = not (topology.source.is_mariadb and hit is all_machines) and n % 4 != 3
+        # MariaDB does not wait for the ACK of DDL that fills a binlog file, so there only FLUSH rotates it.
+        sizes = [1 << 30] if ddl and topology.source.is_mariadb else [8192, 32768, 1 << 30]
+        for server in topology.servers:
+            server.sql(f"SET GLOBAL max_binlog_size = {random.choice(sizes)}")
+        topology.work(ddl=ddl)
         time.sleep(random.uniform(0.2, 2))
         hit(topology)
         topology.wait_writes()
