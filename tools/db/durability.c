@@ -89,10 +89,18 @@ static bool durability_answer_is_relaxed(const struct run *r)
     return !strcmp(rows_cell(&r->rows, 0, "State"), SYNC_STATE_NAMES[SYNC_RELAXED]);
 }
 
+/* A node of version 0.2 reports neither variable. */
+static bool durability_may_be_relaxed(const struct run *r)
+{
+    const char *setting = rows_find(&r->status, "", STATUS_NAMES[STATUS_durability]);
+    return (setting && !strcmp(setting, "cluster")) ||
+           value_is_yes(rows_find(&r->status, "", STATUS_NAMES[STATUS_source_relaxed]));
+}
+
 bool durability_restore_syncs(struct run *r)
 {
     struct waiting w = run_begin_wait(r, RESTORE_S);
-    if (r->options.dry_run || !run_read_status(r) || !run_is_upgraded(r)) {
+    if (r->options.dry_run || !durability_may_be_relaxed(r)) {
         return run_ok(r);
     }
     if (run_source_phase(r) != SOURCE_STREAMING) {

@@ -132,8 +132,12 @@ static void reach(struct world w, enum action_kind kind, const char *action)
 
 static struct server_status status_of(const union server *s)
 {
-    return (struct server_status){s->state, s->data, s->gate ? STARTUP_GATE : STARTUP_PLAIN,
-                                  s->replaced, s->mismatch ? MATCH_DIFFERS : MATCH_UNVERIFIED};
+    return (struct server_status){s->state,
+                                  s->data,
+                                  s->gate ? STARTUP_GATE : STARTUP_PLAIN,
+                                  s->replaced,
+                                  s->mismatch ? MATCH_DIFFERS : MATCH_UNVERIFIED,
+                                  false};
 }
 
 static void tell(union server *s, enum server_event event)

@@ -264,7 +264,7 @@ static void release_names_the_replicas_that_get_nothing(void)
         "2 replicas read from the nodes and get nothing from now on, until the cluster follows a source again: 10.0.0.7 (server_id 7), 10.0.0.9 (server_id 9)\n");
     cli_expect_log(
         &node,
-        "SHOW SOURCE\nSHOW SOURCE CHANGES\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSET GLOBAL holdfast_mode = 'copy'\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW SERVERS\nSHOW CLUSTER REPLICAS\nSTOP REPLICA\n");
+        "SHOW SOURCE\nSHOW SOURCE CHANGES\nALTER DURABILITY HOLD\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSET GLOBAL holdfast_mode = 'copy'\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW SERVERS\nSHOW CLUSTER REPLICAS\nSTOP REPLICA\n");
     fake_node_stop(&node);
 }
 
