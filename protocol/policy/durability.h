@@ -77,7 +77,7 @@ bool decide_damage_watch(const struct policy *policy, struct server_status statu
                          bool has_atomic_ddl);
 
 /* The refusal of such a server begins with this text. It stays offline until it is rebuilt. */
-#define REFUSAL_DAMAGED "its replication has failed, and a crash may have damaged its data"
+#define REFUSAL_DAMAGED "it does not replicate, and a crash may have damaged its data"
 bool refusal_is_for_damage(const char *refusal);
 
 #endif

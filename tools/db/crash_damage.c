@@ -11,6 +11,8 @@
 #include "tools/db/strict_gtids.h"
 #include "tools/run/known_servers.h"
 
+#include <string.h>
+
 static bool crash_damage_is_watched(struct run *r, const struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
@@ -25,33 +27,39 @@ bool crash_damage_is_possible(struct run *r, const struct server *s)
            crash_damage_is_watched(r, s);
 }
 
-/* The leader repairs a relay log, and passes a local statement such as FLUSH. */
-static bool crash_damage_has_stopped(struct run *r, struct server *s)
+/* Returns the evidence; NULL: there is none. The leader repairs a relay log, and passes a local
+ * statement such as FLUSH. */
+static const char *crash_damage_find(struct run *r, struct server *s)
 {
-    if (!s->apply_failed || channel_is_unreadable(s)) {
-        return false;
-    }
-    if (!strict_gtids_stopped_by_errant(r, s)) {
-        return true;
-    }
     LOCAL_GTIDS(own) = gtid_lacking(s->has, r->held, NULL);
-    return errant_classify(r, s, own, NULL, NULL) != ERRANT_HARMLESS;
+    bool has_errant = s->dialect.has_gtid_domains && strict_gtids_end_with_errant(r, s);
+    if (s->apply_failed && !channel_is_unreadable(s) &&
+        !(has_errant && strict_gtids_have_stopped(s))) {
+        return s->stop_error;
+    }
+    return has_errant && crash_damage_is_possible(r, s) &&
+                   errant_classify(r, s, own, NULL, NULL) != ERRANT_HARMLESS
+               ? "its binlog ends with an errant transaction, as after the recovery of interrupted DDL"
+               : NULL;
 }
 
 void crash_damage_contain(struct run *r, struct server *s)
 {
-    if (!s->apply_failed || s->dialect.has_atomic_ddl || !run_read_cluster(r) ||
+    const char *durability = rows_find(&r->status, "", STATUS_NAMES[STATUS_durability]);
+    if (s->applies || s->dialect.has_atomic_ddl || !durability ||
+        strcmp(durability, "cluster") != 0 || !run_read_cluster(r) ||
         !crash_damage_is_watched(r, s)) {
         return;
     }
     bool is_refused = refusal_is_for_damage(known_server_find(r, s->server_id).refusal);
-    if ((is_refused && read_only_is_closed(r, s)) || !crash_damage_has_stopped(r, s) ||
+    if ((is_refused && read_only_is_closed(r, s)) || !crash_damage_find(r, s) ||
         !server_claim(r, s, false)) {
         return;
     }
+    const char *evidence = server_look(r, s) ? crash_damage_find(r, s) : NULL;
     /* The cluster rejects the refusal of a server that is being promoted. */
-    if (server_look(r, s) && s->apply_failed) {
-        LOCAL_STR(refusal) = mem_printf(REFUSAL_DAMAGED ": %.250s", s->stop_error);
+    if (evidence) {
+        LOCAL_STR(refusal) = mem_printf(REFUSAL_DAMAGED ": %.250s", evidence);
         known_server_alter_text(r, s->server_id, "REFUSED", refusal);
         run_say(r, "Take %s offline, because %s", s->name, refusal);
         read_only_close(r, s);

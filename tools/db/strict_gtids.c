@@ -20,7 +20,7 @@ bool strict_gtids_have_stopped(const struct server *s)
 }
 
 /* Otherwise the source's own GTIDs have gone back, which strict mode exists to catch. */
-static bool binlog_ends_with_errant(const struct run *r, const struct server *s)
+bool strict_gtids_end_with_errant(const struct run *r, const struct server *s)
 {
     struct gtid gtid;
     bool newest;
@@ -32,21 +32,16 @@ static bool binlog_ends_with_errant(const struct run *r, const struct server *s)
     return false;
 }
 
-bool strict_gtids_stopped_by_errant(const struct run *r, const struct server *s)
-{
-    return strict_gtids_have_stopped(s) && binlog_ends_with_errant(r, s);
-}
-
 bool strict_gtids_pass_errant(struct run *r, struct server *s)
 {
     struct waiting w = run_begin_wait(r, PASS_S);
-    if (!run_ok(r) || !strict_gtids_stopped_by_errant(r, s)) {
+    if (!run_ok(r) || !strict_gtids_have_stopped(s) || !strict_gtids_end_with_errant(r, s)) {
         return run_ok(r);
     }
     server_change(r, s, "SET GLOBAL gtid_strict_mode = OFF");
     replica_start(r, s);
     while (!r->options.dry_run && server_look(r, s) && s->applies &&
-           binlog_ends_with_errant(r, s)) {
+           strict_gtids_end_with_errant(r, s)) {
         run_wait(r, &w, "%s has not applied its next transaction", s->name);
     }
     struct cleanup cleanup = run_cleanup_begin(r);
@@ -59,7 +54,7 @@ bool strict_gtids_await_next(struct run *r, struct server *s)
 {
     struct waiting w = run_begin_wait(r, NEXT_S);
     while (s->dialect.has_gtid_domains && server_look(r, s) && strict_gtids_pass_errant(r, s) &&
-           binlog_ends_with_errant(r, s)) {
+           strict_gtids_end_with_errant(r, s)) {
         if (s->apply_failed) {
             return run_fail(r, "the replication of %s has stopped: %s", s->name, s->stop_error);
         }

@@ -12,11 +12,13 @@ from harness.relaxed import Relaxed
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 10))
 
 
-def cut_all(topology, unstartable=()):
+def cut_all(topology, unstartable=(), without_channel=()):
     topology.power.cut(*topology.servers, *topology.cluster)
     topology.rest()
     for server in unstartable:
         (server.dir / "data/ib_logfile0").write_bytes(b"x" * 100000)
+    for server in without_channel:
+        (server.dir / "data/master.info").write_bytes(b"")
     topology.power.restore(*topology.cluster, *topology.servers)
 
 
@@ -43,6 +45,9 @@ def follow_status(topology, old):
         server, problem = wait_until(next_step, limit(60))
         if not server:
             topology.cluster.wait_protected()
+            for problem in topology.cluster.json("status")["problems"]:
+                if problem["kind"] == "local_write":  # DDL that a crash recovery has logged
+                    topology.cluster.holdfast("alarm", "ack", problem["alarm"])
             return kinds
         kinds.append(problem["kind"])
         server.restarts_itself = False
@@ -57,13 +62,13 @@ def follow_status(topology, old):
 def tear(server, how):
     """Leaves what a power cut can leave of the next statement of the source."""
     domain, source_id, number = server.value("SELECT @@gtid_slave_pos").split("-")
-    server.sql({"unlogged": "SET sql_log_bin = 0;",
+    server.sql({"unlogged": "SET sql_log_bin = 0;", "recovered": "",
                 "logged": f"SET server_id = {source_id}, gtid_domain_id = {domain}, gtid_seq_no = {int(number) + 1};"}[how]
                + "ALTER TABLE hf_load.a ADD torn INT")
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("tears", [("logged", "unlogged"), ("logged",)], ids=["both", "one"])
+@pytest.mark.parametrize("tears", [("recovered", "unlogged"), ("logged",)], ids=["both", "one"])
 @flavours(full=[MARIADB], soak=[MARIADB_11])
 def test_damaged_candidates_stay_offline_until_the_printed_restore(world, tears):
     topology = Relaxed(world)
@@ -76,7 +81,7 @@ def test_damaged_candidates_stay_offline_until_the_printed_restore(world, tears)
         tear(server, how)
         server.pause()
     old.sql("ALTER TABLE hf_load.a ADD torn INT; INSERT INTO hf_load.a VALUES (1, 1)")
-    cut_all(topology)
+    cut_all(topology, without_channel=[topology.heir])
     wait_until(lambda: set(damaged(topology)) == set(victims), limit(60))
     if len(victims) == 2:
         topology.cluster.wait_variable("source_durability", "lost")
