@@ -81,6 +81,17 @@ class DdlLoad(Load):
             session.sql(random.choice(DDL).format(n=next(self.numbers), k=random.randrange(3)))
 
 
+def enable_rebuilds(topology):
+    Uploads(topology.world, topology.cluster).set()
+    topology.third.catch_up(topology.source)
+    create_backup(topology.world, topology.cluster, topology.third)
+    for server in topology.servers:
+        topology.world.run(*server.place.enter, built("holdfast"), "--dir", server.dir / "etc", "backup", "install", "--server-config",
+                       host_config(server), topology.cluster.json("token", "create", "--for", "backup")["token"])
+        server.gate_options = ["--backup-dir", server.dir / "etc"]
+    topology.set("auto_rebuild=on")
+
+
 class Relaxed(Unattended):
     def __init__(self, world, file_system="ext4", backups=None, options=()):
         """By default only MariaDB has backups, so a MySQL server that needs a rebuild fails the test."""
@@ -90,20 +101,10 @@ class Relaxed(Unattended):
         self.twin = world.server("twin", place=self.power.network.place(), options=["--sync-binlog=0"])
         self.cluster.add_user("twin", "replica")
         if self.source.is_mariadb if backups is None else backups:
-            self.enable_rebuilds()
+            enable_rebuilds(self)
         self.power.sync()
         wait_until(lambda: self.set("durability=cluster") or True)
         self.wait_relaxed()
-
-    def enable_rebuilds(self):
-        Uploads(self.world, self.cluster).set()
-        self.third.catch_up(self.source)
-        create_backup(self.world, self.cluster, self.third)
-        for server in self.servers:
-            self.world.run(*server.place.enter, built("holdfast"), "--dir", server.dir / "etc", "backup", "install", "--server-config",
-                           host_config(server), self.cluster.json("token", "create", "--for", "backup")["token"])
-            server.gate_options = ["--backup-dir", server.dir / "etc"]
-        self.set("auto_rebuild=on")
 
     def record(self, server):
         return self.cluster.any().rows(f"SHOW SERVERS {server.port}")[0]
