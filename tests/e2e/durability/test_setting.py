@@ -6,11 +6,13 @@ import pytest
 
 from harness import MARIADB, MYSQL, Unattended, Uploads, flavours, holds_for, limit, wait_for, wait_until
 from harness.backups import create_backup, host_config
+from harness.pages import printed_line
 from harness.process import Child
 from harness.programs import built
 from harness.relaxed import DURABLE, RELAXED, syncs
 
-ENABLE = "setting", "set", "durability=cluster"
+ENABLE = printed_line("durability.md", "holdfast setting set durability=cluster").split()[1:]
+DISABLE = printed_line("durability.md", "holdfast setting set durability=server").split()[1:]
 
 
 def shown(topology):
@@ -53,7 +55,7 @@ def test_a_relaxed_source_is_protected_and_stays_relaxed_under_a_new_leader(worl
     topology = relaxed(world)
     cluster, source = topology.cluster, topology.source
     topology.load()
-    topology.set("durability=server")
+    cluster.holdfast(*DISABLE)
     wait_durable(topology, "^$")
     assert "durability" not in cluster.holdfast("status").out
     topology.set("durability=cluster")
