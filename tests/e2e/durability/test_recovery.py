@@ -72,7 +72,8 @@ def test_transactions_whose_gtids_innodb_does_not_store_are_not_replayed_late(wo
     old.sql("DROP TABLE IF EXISTS hf_load.t; CREATE TABLE hf_load.t (id INT); ANALYZE TABLE hf_load.t; DROP USER IF EXISTS u1;"
             f"SET gtid_next = '{uuid.uuid4()}:7'; DROP TABLE IF EXISTS hf_load.u;"  # the order is not that of the numbers
             f"SET gtid_next = '{uuid.uuid4()}:9'; CREATE TABLE hf_load.u (id INT); SET gtid_next = AUTOMATIC;"
-            "CREATE USER u1; INSERT INTO hf_load.t VALUES (1); FLUSH LOCAL ENGINE LOGS")
+            "CREATE USER u1; INSERT INTO hf_load.t VALUES (1)")
+    topology.power.sync()  # FLUSH ENGINE LOGS would store all GTIDs
     stop_background_syncs(old)
     old.sql("XA COMMIT 'a'; INSERT INTO hf_load.t VALUES (2)")
     topology.power.cut(old)
@@ -279,8 +280,8 @@ def test_the_relay_log_of_an_interrupted_replay_is_not_applied_at_the_next_start
     old = topology.source
     stop_background_syncs(old)
     topology.work(ddl=False)
-    topology.rest()
     topology.power.cut(old)
+    topology.wait_failover()  # these commits of another server would not be skipped
     topology.power.restore(old)
     wait_until(lambda: was_recovered(old))
     for node in topology.cluster:
@@ -291,6 +292,7 @@ def test_the_relay_log_of_an_interrupted_replay_is_not_applied_at_the_next_start
         for node in topology.cluster:
             node.resume()
         wait_until(lambda: old.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'"))
+        time.sleep(1)
         topology.power.sync()
         topology.power.cut(old)
     recover(topology, old)
