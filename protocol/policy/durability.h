@@ -76,8 +76,8 @@ enum sync_reason decide_durability(const struct durability_facts *facts);
 bool decide_damage_watch(const struct policy *policy, struct server_status status,
                          bool has_atomic_ddl);
 
-/* The refusal of such a server begins with this text. It stays offline until it is rebuilt. */
-#define REFUSAL_DAMAGED "it does not replicate, and a crash may have damaged its data"
+/* The refusal of such a server begins with this tag. It stays offline until it is rebuilt. */
+#define REFUSAL_DAMAGED "[damaged] "
 bool refusal_is_for_damage(const char *refusal);
 
 #endif

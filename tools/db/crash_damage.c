@@ -59,9 +59,10 @@ void crash_damage_contain(struct run *r, struct server *s)
     const char *evidence = server_look(r, s) ? crash_damage_find(r, s) : NULL;
     /* The cluster rejects the refusal of a server that is being promoted. */
     if (evidence) {
-        LOCAL_STR(refusal) = mem_printf(REFUSAL_DAMAGED ": %.250s", evidence);
+        LOCAL_STR(refusal) =
+            mem_printf(REFUSAL_DAMAGED "it does not replicate after a crash: %.250s", evidence);
         known_server_alter_text(r, s->server_id, "REFUSED", refusal);
-        run_say(r, "Take %s offline, because %s", s->name, refusal);
+        run_say(r, "Take %s offline: %s", s->name, refusal);
         read_only_close(r, s);
         read_only_end_clients(r, s);
     }
