@@ -152,6 +152,7 @@ def test_lag_during_a_backup_is_ignored(world):
 
 @flavours(full=BOTH)
 @pytest.mark.timeout(600)
+@pytest.mark.alone
 def test_a_source_is_replaced_quickly_after_a_minute_of_64_writers(world):
     """Run it with -s to see the figures."""
     disks = SickDisk(world)
@@ -206,6 +207,6 @@ def test_a_source_is_replaced_quickly_after_a_minute_of_64_writers(world):
     t.loads[0].stop()
     t.ledger.check(t.source)
     assert rate >= 0.8 * capacity / limit(1)
-    if capacity < 64 * 10 and pause >= limit(3):
+    if capacity < 64 * 10:
         pytest.skip("this machine is too slow: a delay of 100 ms cannot hold 64 writers to the candidate's rate")
     assert pause < limit(3)
