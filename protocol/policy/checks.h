@@ -88,7 +88,7 @@ enum {
     C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash a MySQL replica may lack rows although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there, also in its configuration") \
     C(syncs, ADMIN, OF_CANDIDATE, 0, WARNS, "with durability=cluster, the source stops syncing only while a candidate syncs every commit", "Set sync_binlog = 1 and innodb_flush_log_at_trx_commit = 1 there, also in its configuration") \
     C(recovery, ADMIN, OF_SOURCE, 0, WARNS, "it could not be recovered from the cluster's binlog, so it keeps syncing despite durability=cluster", "Correct that on the source, also in its configuration, or set durability=server") \
-    C(innodb_only, ADMIN, OF_SOURCE, 0, WARNS, "only InnoDB tables can be recovered from the cluster's binlog, so it keeps syncing despite durability=cluster", "Convert the table to InnoDB, or set durability=server") \
+    C(innodb_only, ADMIN, OF_SOURCE, 0, WARNS, "only InnoDB tables can be trusted after a power cut, so the source keeps syncing despite durability=cluster", "Convert the table to InnoDB, or set durability=server") \
     C(restart, ADMIN, OF_CANDIDATE, DANGER_ROWS | DANGER_FAILOVER, BLOCKS, "a crash may have cost it rows that its GTIDs still claim", "Compare it with the source: holdfast replica rejoin HOST") \
     C(non_innodb_restart, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "without the gate a restart cannot be told from a crash, which may have cost such a table rows", "Compare it with the source: holdfast replica rejoin HOST") \
     C(log_bin, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the cluster cannot follow a source that writes no binlog", "Put log_bin into its configuration, and restart it") \

@@ -13,7 +13,7 @@ bool sync_state_may_follow(enum sync_state state, enum sync_state next)
 /* Where a recovery is possible, a backup is no substitute: a rebuild takes far longer. */
 enum sync_reason decide_way_back(const struct way_back_facts *f)
 {
-    if (f->recovers_from_log) {
+    if (f->fails_requirement || f->recovers_from_log) {
         return f->fails_requirement ? SYNCS_NO_RECOVERY : SYNCS_NOT_NEEDED;
     }
     return !f->has_auto_rebuild    ? SYNCS_NO_AUTO_REBUILD

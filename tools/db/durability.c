@@ -4,7 +4,6 @@
 #include "protocol/dialect/catalog.h"
 #include "protocol/policy/durability.h"
 #include "tools/db/missing_rows.h"
-#include "tools/db/privileges.h"
 
 #include <string.h>
 
@@ -67,16 +66,19 @@ void durability_put_recovery_faults(struct run *r, struct server *s, struct buf 
     }
 }
 
+/* A recovery replays changes to the schema mysql too. Only its log tables are never replicated. */
 void durability_put_other_engine(struct run *r, struct server *s, struct buf *faults)
 {
-    privileges_need_to_see(r, s, false);
     buf_str(
         faults,
         server_value(
             r, s,
             "SELECT CONCAT('its table ', TABLE_SCHEMA, '.', TABLE_NAME, ' uses ', ENGINE, ' instead of InnoDB') "
-            "FROM information_schema.TABLES WHERE ENGINE <> 'InnoDB' AND TABLE_SCHEMA" IS_USER_SCHEMA
-            " LIMIT 1"));
+            "FROM information_schema.TABLES WHERE ENGINE <> 'InnoDB' AND (" IS_USER_TABLE
+            "%s) LIMIT 1",
+            s->dialect.recovers_from_log
+                ? " OR TABLE_SCHEMA = 'mysql' AND TABLE_NAME NOT IN ('general_log', 'slow_log')"
+                : ""));
 }
 
 /* ---- restoring the syncs ---- */

@@ -9,6 +9,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/input.h"
+#include "tools/db/durability.h"
 #include "tools/log/reader.h"
 
 #include <inttypes.h>
@@ -94,15 +95,13 @@ static bool recovery_check_server(struct recovery_run *c)
 {
     struct run *r = c->r;
     LOCAL_BUF(skipping, RUN_TEXT_MAX);
+    LOCAL_BUF(table, RUN_TEXT_MAX);
     LOCAL_GTIDS(errant) = gtid_lacking(c->s->has, r->held, NULL);
     c->has_diverged = !gtid_set_is_empty(errant);
     recovery_require_none(c, errant, "it has committed transactions that the cluster lacks");
-    const char *table = server_value(
-        r, c->s,
-        "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES "
-        "WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE <> 'InnoDB' AND " IS_USER_TABLE " LIMIT 1");
-    if (table[0]) {
-        return recovery_give_up(c, "its table %s does not use InnoDB", table);
+    durability_put_other_engine(r, c->s, &table);
+    if (table.len) {
+        return recovery_give_up(c, "%s", buf_cstr(&table));
     }
     if (c->s->channels) {
         return recovery_give_up(c, "it has a replication channel");

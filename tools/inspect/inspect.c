@@ -349,6 +349,7 @@ static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
         return;
     }
     double began = clock_seconds();
+    privileges_need_to_see(r, s, false);
     durability_put_other_engine(r, s, fault);
     double took = clock_seconds() - began;
     if (r->options.unattended && check_report_load(r, s->server_id, &stored) &&
@@ -359,9 +360,7 @@ static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
 
 static void ask_innodb_only(struct question *q)
 {
-    if (q->s->dialect.recovers_from_log) {
-        ask_for_faults(q, FOUND_NOT_INNODB, put_other_engine);
-    }
+    ask_for_faults(q, FOUND_NOT_INNODB, put_other_engine);
 }
 
 /* ---- could it be a protected source? ---- */

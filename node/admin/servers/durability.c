@@ -248,8 +248,7 @@ void sql_show_durability(struct sql_call *call)
     const struct state *state = cluster_state(control->cluster);
     struct durability_report report = durability_get_report(control);
     bool is_checked = failover_checked_at(control->failover) > control->durability.disabled_at;
-    bool is_checking = !is_checked && durability_recovers_from_log(control) &&
-                       durability_decide(control) >= SYNCS_NO_RECOVERY;
+    bool is_checking = !is_checked && durability_decide(control) >= SYNCS_NO_RECOVERY;
     struct table *table = table_of("Setting State Way_back Checking Recovery_fault Scan_is_due");
     TABLE_ROW(table, setting_text(state, SETTING_ID_durability), SYNC_STATE_NAMES[report.state],
               report.way_back, is_checking ? "yes" : "no",

@@ -132,6 +132,9 @@ def test_the_setting_is_refused_without_a_rebuild(world):
     cluster.refused("backup install", *ENABLE)
     world.run(built("holdfast"), "--dir", source.dir / "etc", "backup", "install", "--server-config", host_config(source),
               cluster.json("token", "create", "--for", "backup")["token"])
+    source.sql("CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=Aria")
+    cluster.refused("hf_load.old", *ENABLE)
+    source.sql("DROP TABLE hf_load.old")
     assert "rebuilt from the newest backup" in cluster.holdfast(*ENABLE).unwrapped
     wait_relaxed(topology)
     topology.switch(topology.heir)

@@ -49,6 +49,7 @@ static void the_source_needs_a_way_back(void)
     EXPECT_REASON(NO_AUTO_REBUILD, f.way_back.has_auto_rebuild = false);
     EXPECT_REASON(NO_BACKUP, f.way_back.has_backup = false);
     EXPECT_REASON(NO_BACKUP_HOST, f.way_back.has_backup_host = false);
+    EXPECT_REASON(NO_RECOVERY, f.way_back.fails_requirement = true);
     EXPECT_REASON(REBUILD_BLOCKED, f.way_back.rebuild_is_blocked = true);
     EXPECT_REASON(NOT_NEEDED, f.way_back = (struct way_back_facts){.recovers_from_log = true});
     EXPECT_REASON(NO_RECOVERY, f.way_back.recovers_from_log = f.way_back.fails_requirement = true);
