@@ -113,17 +113,69 @@ static bool recovery_check_server(struct recovery_run *c)
     return run_ok(r);
 }
 
+/* The transactions that the server lacks, as far as the log has been read. */
+struct recovery_scan {
+    struct gtid_set *gaps;      /* they precede a transaction that InnoDB has stored */
+    struct gtid_set *rest;      /* they follow the last of those */
+    struct gtid_set *with_rows; /* among both */
+    struct gtid_set *xa;        /* among both: phases of XA transactions */
+    struct buf *xids;           /* of those phases */
+    struct gtid_set *orphans;   /* stored phases, of which the server lacks an earlier one */
+};
+
+static void recovery_scan_xa(struct recovery_scan *scan, const struct log_item *item,
+                             bool is_stored)
+{
+    const struct event_query *q = &item->query;
+    LOCAL_STR(text) = mem_printf("%.*s;", (int)q->text_len, q->text);
+    const char *xid = strrchr(text, ' '); /* the server logs it in hexadecimal */
+    if (is_stored) {
+        if (strstr(buf_cstr(scan->xids), xid)) {
+            (void)gtid_set_add(scan->orphans, &item->txn->gtid);
+        }
+    } else if (event_query_begins(q, "XA START ")) {
+        buf_str(scan->xids, xid);
+    } else if (!event_query_begins(q, "XA END ")) {
+        (void)gtid_set_add(scan->xa, &item->txn->gtid);
+    }
+}
+
+static void recovery_scan_item(struct recovery_scan *scan, const struct log_item *item,
+                               bool is_stored)
+{
+    const struct gtid *gtid = &item->txn->gtid;
+    if (item->kind == LOG_QUERY && event_query_begins(&item->query, "XA ")) {
+        recovery_scan_xa(scan, item, is_stored);
+    } else if (is_stored) {
+        (void)gtid_set_union(scan->gaps, scan->rest);
+        gtid_set_clear(scan->rest);
+    } else if (item->kind == LOG_BEGIN) {
+        (void)gtid_set_add(scan->rest, gtid);
+    } else if (item->kind == LOG_ROWS) {
+        (void)gtid_set_add(scan->with_rows, gtid);
+    } else if (item->kind == LOG_END && item->txn->is_xa_prepare) {
+        (void)gtid_set_add(scan->xa, gtid);
+    }
+}
+
 /* InnoDB stores no GTID for a transaction that has not changed it. Replayed late, such a
  * transaction could do harm, as DROP TABLE IF EXISTS would. So all that precede a stored one count
- * as executed. */
+ * as executed.
+ *
+ * The phases of XA transactions are the exception, because they reach InnoDB in any order. They
+ * can be replayed late: their locks have kept all stored transactions away from their rows. */
 static bool recovery_fill_gaps(struct recovery_run *c)
 {
     struct run *r = c->r;
     LOCAL_GTIDS(lacking) = gtid_lacking(r->held, c->s->has, NULL);
     LOCAL_GTIDS(gaps) = gtid_set_new(FLAVOUR_MYSQL);
-    LOCAL_GTIDS(rest) = gtid_set_new(FLAVOUR_MYSQL); /* since the last stored transaction */
+    LOCAL_GTIDS(rest) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(with_rows) = gtid_set_new(FLAVOUR_MYSQL);
+    LOCAL_GTIDS(xa) = gtid_set_new(FLAVOUR_MYSQL);
+    LOCAL_GTIDS(orphans) = gtid_set_new(FLAVOUR_MYSQL);
+    LOCAL_BUF(xids, SIZE_MAX);
     LOCAL_BUF(text, SIZE_MAX);
+    struct recovery_scan scan = {gaps, rest, with_rows, xa, &xids, orphans};
     if (gtid_set_is_empty(lacking)) {
         return true;
     }
@@ -134,22 +186,18 @@ static bool recovery_fill_gaps(struct recovery_run *c)
                                     ? log_reader_open(r, &(struct log_start){.names = names}, false)
                                     : NULL;
     for (struct log_item item; reader && log_reader_next(reader, &item);) {
-        if (item.kind == LOG_ROWS) {
-            (void)gtid_set_add(with_rows, &item.txn->gtid);
-        } else if (item.kind == LOG_BEGIN && !gtid_set_contains(c->s->has, &item.txn->gtid)) {
-            (void)gtid_set_add(rest, &item.txn->gtid);
-        } else if (item.kind == LOG_BEGIN && !gtid_set_is_empty(rest)) {
-            (void)gtid_set_union(gaps, rest);
-            gtid_set_clear(rest);
-        }
+        recovery_scan_item(&scan, &item, gtid_set_contains(c->s->has, &item.txn->gtid));
     }
     log_reader_close(reader);
     txn_names_free(names);
+    (void)gtid_set_subtract(gaps, xa);
+    (void)gtid_set_union(rest, xa);
     (void)gtid_set_subtract(lacking, gaps);
     (void)gtid_set_subtract(lacking, rest);
     (void)gtid_set_intersect(with_rows, gaps);
     recovery_require_none(c, lacking, "it needs transactions that the nodes have purged");
     recovery_require_none(c, with_rows, "InnoDB lacks transactions from before its last commit");
+    recovery_require_none(c, orphans, "InnoDB has only the second phase of an XA transaction");
     run_say(r, "Replay %" PRIu64 " transactions; %" PRIu64 " earlier ones lack only their GTIDs.",
             gtid_set_count(rest), gtid_set_count(gaps));
     return recovery_add_gtids(c, gaps);

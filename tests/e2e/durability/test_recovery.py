@@ -81,6 +81,25 @@ def test_transactions_whose_gtids_innodb_does_not_store_are_not_replayed_late(wo
     assert old.sql("SELECT * FROM hf_load.t") == [(1,), (2,)]
 
 
+@pytest.mark.parametrize("has_second_phase", [False, True])
+@on_mysql
+def test_an_xa_prepare_that_another_commit_overtook_is_replayed(world, has_second_phase):
+    topology = Relaxed(world)
+    old, other = topology.source, uuid.uuid4()
+    old.sql(f"SET gtid_next = '{other}:1'; XA START 'a'; INSERT INTO hf_load.a VALUES (1); XA END 'a'; XA PREPARE 'a'")
+    old.sql("XA COMMIT 'a'") if has_second_phase else old.locally("XA ROLLBACK 'a'")
+    old.sql("INSERT INTO hf_load.a VALUES (2); FLUSH LOCAL ENGINE LOGS; FLUSH LOCAL ENGINE LOGS")
+    old.locally(f"DELETE FROM mysql.gtid_executed WHERE source_uuid = '{other}'; FLUSH LOCAL ENGINE LOGS")
+    topology.power.cut(old)
+    if has_second_phase:
+        topology.power.restore(old)
+        check_blocked(topology, old, "only the second phase")
+    else:
+        wait_until(lambda: not (topology.heir.read_only and topology.third.read_only))
+        (topology.third if topology.heir.read_only else topology.heir).sql("XA COMMIT 'a'")
+        recover(topology, old)
+
+
 @on_mysql
 def test_schema_directories_follow_the_data_dictionary(world):
     topology = Relaxed(world)
