@@ -164,9 +164,8 @@ bool start_write(struct run *r, const struct local_server *s, struct start start
     }
     start_put_local_account(s, &sql);
     if (start.recovers) {
-        buf_str(&sql,
-                "GRANT SELECT, REPLICATION_SLAVE_ADMIN, BINLOG_ADMIN ON *.* TO " GATE_LOCAL_ACCOUNT
-                ";\n");
+        buf_printf(&sql, "GRANT %s ON *.* TO " GATE_LOCAL_ACCOUNT ";\n",
+                   s->dialect.recovery_privileges);
     }
     start_put_users_file(r, s, &sql);
     start_put_access(s, start.mode, &sql); /* the user's statements may have changed it */

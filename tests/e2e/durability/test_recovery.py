@@ -72,6 +72,7 @@ def test_transactions_whose_gtids_innodb_does_not_store_are_not_replayed_late(wo
     old.sql("DROP TABLE IF EXISTS hf_load.t; CREATE TABLE hf_load.t (id INT); ANALYZE TABLE hf_load.t; DROP USER IF EXISTS u1;"
             f"SET gtid_next = '{uuid.uuid4()}:7'; DROP TABLE IF EXISTS hf_load.u;"  # the order is not that of the numbers
             f"SET gtid_next = '{uuid.uuid4()}:9'; CREATE TABLE hf_load.u (id INT); SET gtid_next = AUTOMATIC;"
+            "SET @a = 0 /*!80300 , gtid_next = 'AUTOMATIC:tag' */; ANALYZE TABLE hf_load.t;"
             "CREATE USER u1; INSERT INTO hf_load.t VALUES (1)")
     topology.power.sync()  # FLUSH ENGINE LOGS would store all GTIDs
     stop_background_syncs(old)
