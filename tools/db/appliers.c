@@ -15,7 +15,7 @@ enum { APPLIERS = 16, PROGRESS_US = 100000, CONNECT_S = 5 };
 
 #define TRACKING "binlog_transaction_dependency_tracking"
 
-/* `test` comes first, because the origin of a variable is expensive to read. */
+/* The origin of a variable is expensive to read, so it is read only if `test` is true. */
 static bool appliers_may_set(struct run *r, struct server *s, const char *name, const char *test)
 {
     return value_is_yes(server_value(r, s, "SELECT %s", test)) &&
@@ -118,4 +118,17 @@ bool appliers_are_stalled(struct run *r, struct server *s, struct applier_stall 
     }
     stall->since = clock_seconds();
     return true;
+}
+
+const char *appliers_read_error(struct run *r, struct server *s)
+{
+    struct attempt attempt = run_attempt(r);
+    const char *why =
+        !s->dialect.has_worker_status
+            ? ""
+            : server_value(
+                  r, s,
+                  "SELECT MAX(LAST_ERROR_MESSAGE) FROM performance_schema.replication_applier_status_by_worker");
+    run_recover(r, attempt, NULL);
+    return why[0] ? why : s->stop_error;
 }

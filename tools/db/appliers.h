@@ -25,4 +25,7 @@ enum { APPLIER_STALL_S = 5, CLONE_ATTEMPTS = 4 };
  * That is the deadlock if CLONE has made no progress either. */
 bool appliers_are_stalled(struct run *r, struct server *s, struct applier_stall *stall);
 
+/* Returns why they have stopped. MySQL's replica status only refers to a worker's error. */
+const char *appliers_read_error(struct run *r, struct server *s);
+
 #endif

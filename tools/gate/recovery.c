@@ -4,11 +4,12 @@
  * records the server as lost.
  *
  * Failure modes: evidence that InnoDB does not hold a prefix of the log is final, and so is an
- * error of the applier. After any other failure the guard retries. */
+ * error of the applier that no lock has caused. After any other failure the guard retries. */
 #include "tools/gate/recovery.h"
 
 #include "protocol/base/mem.h"
 #include "tools/client/input.h"
+#include "tools/db/appliers.h"
 #include "tools/db/durability.h"
 #include "tools/log/reader.h"
 
@@ -26,6 +27,8 @@ enum {
     CONNECT_S = 5,
     POLL_US = 50000,
     NAMED_MAX = 120, /* bytes of GTIDs in a message */
+    LOCK_WAIT_TIMEOUT = 1205,
+    DEADLOCK = 1213,
     NO_SUCH_CHANNEL = 3074
 };
 
@@ -273,8 +276,12 @@ static bool recovery_await_end(struct recovery_run *c)
     for (double connected_at = clock_seconds();
          server_look(c->r, s) && !gtid_set_subset(c->r->held, s->has); usleep(POLL_US)) {
         connected_at = s->running ? clock_seconds() : connected_at;
-        if (s->apply_failed) {
-            recovery_give_up(c, "the replay has stopped: %s", s->stop_error);
+        if (s->apply_failed && (s->sql_errno == LOCK_WAIT_TIMEOUT || s->sql_errno == DEADLOCK)) {
+            run_fail(
+                c->r,
+                "the replay is waiting for a lock; InnoDB may still be rolling back a transaction");
+        } else if (s->apply_failed) {
+            recovery_give_up(c, "the replay has stopped: %s", appliers_read_error(c->r, s));
         } else if (clock_seconds() > connected_at + CONNECT_S) {
             run_fail(c->r, "the replay cannot read from %s: %s", s->source, s->io_error);
         }

@@ -21,6 +21,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/client/progress.h"
+#include "tools/db/appliers.h"
 #include "tools/db/replication.h"
 #include "tools/run/node_addresses.h"
 
@@ -349,21 +350,12 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
     }
 }
 
-/* With parallel appliers, the status of MySQL says only that one of them has failed. */
 static void fail_to_apply(struct run *r, struct server *s)
 {
-    struct attempt attempt = run_attempt(r);
-    const char *why =
-        !s->dialect.has_worker_status
-            ? ""
-            : server_value(
-                  r, s,
-                  "SELECT MAX(LAST_ERROR_MESSAGE) FROM performance_schema.replication_applier_status_by_worker");
-    run_recover(r, attempt, NULL);
     run_fail(
         r,
         "%s cannot apply a transaction: %s\nDoes its backup have all tables, and the right GTID position? Does it have an account or a table that the log creates?",
-        s->name, why[0] ? why : s->stop_error);
+        s->name, appliers_read_error(r, s));
 }
 
 static bool channel_await_point(struct restore *x, struct watch *w, const char *password)

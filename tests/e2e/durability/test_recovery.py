@@ -319,6 +319,27 @@ def test_the_relay_log_of_an_interrupted_replay_is_not_applied_at_the_next_start
     recover(topology, old)
 
 
+@flavours(full=MYSQL_8_4)
+def test_a_replay_that_times_out_on_a_lock_is_retried(world):
+    """The rollback of a large transaction holds its locks long after the server has started."""
+    topology = Relaxed(world, options=["--innodb-lock-wait-timeout=1", "--replica-transaction-retries=1"])
+    old = topology.source
+    topology.work(ddl=False)
+    topology.power.cut(old)
+    topology.wait_failover()
+    topology.power.restore(old)
+    wait_until(lambda: was_recovered(old))
+    for node in topology.cluster:
+        node.pause()
+    old.wait_up()
+    with old.connect() as session:
+        session.sql("BEGIN; SELECT * FROM hf_load.counters FOR SHARE")
+        for node in topology.cluster:
+            node.resume()
+        wait_until(lambda: "waiting for a lock" in topology.record(old)["Durability_note"])
+    assert topology.check() == 0
+
+
 @flavours(full=BOTH)
 def test_a_server_is_left_alone_after_a_loss_window(world):
     topology = Relaxed(world)
