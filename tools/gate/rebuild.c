@@ -161,8 +161,8 @@ bool rebuild_server(struct run *r, const struct local_server *s, struct asker *a
     }
     if (!result || strcmp(result, RESTORED) != 0) {
         return run_fail(
-            r, "the attempt has failed: %s\nTo allow another attempt, delete %s/" REBUILD_RECORD,
-            result && result[0] ? result : INTERRUPTED, s->dir);
+            r, "the attempt has failed (to allow another, delete %s/" REBUILD_RECORD "): %s",
+            s->dir, result && result[0] ? result : INTERRUPTED);
     }
     /* The restore may have taken hours. */
     return rebuild_await_permission(r, asker) && swap_commit(r, s);

@@ -1,6 +1,8 @@
 /* relax.c: switches the syncs of the running server off and on. */
 #include "tools/gate/relax.h"
 
+#include "protocol/base/units.h"
+#include "tools/backup/scratch.h"
 #include "tools/client/parent.h"
 #include "tools/gate/recovery.h"
 #include "tools/local/swap.h"
@@ -39,6 +41,15 @@ static bool relax_flush(struct run *r, struct server *session)
     return server_ask(r, session, "FLUSH LOCAL ENGINE LOGS");
 }
 
+static void relax_check_rebuild(struct run *r, const struct local_server *s)
+{
+    uint64_t size = swap_check(r, s) ? swap_data_size(s) : 0;
+    if (scratch_free_space(s->dir) < size) {
+        run_fail(r, "a rebuild would need %s of free space in %s", units_size_text(size).text,
+                 s->dir);
+    }
+}
+
 static void relax_begin(struct asker *a, const struct local_server *s, pid_t server)
 {
     struct run *r = a->r;
@@ -49,7 +60,7 @@ static void relax_begin(struct asker *a, const struct local_server *s, pid_t ser
         run_fail(r, "the server is read-only");
     }
     if (run_ok(r) && !session.dialect.recovers_from_log) {
-        swap_check(r, s);
+        relax_check_rebuild(r, s);
     }
     if (run_ok(r) && !ask_tell_durability(a, NULL, SYNC_RELAXED, "")) {
         run_fail(r, "%s", a->error);

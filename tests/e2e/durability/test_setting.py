@@ -2,6 +2,8 @@
 import contextlib
 from pathlib import Path
 
+import shutil
+
 import pytest
 
 from harness import MARIADB, MYSQL, Unattended, Uploads, flavours, holds_for, limit, wait_for, wait_until
@@ -135,7 +137,11 @@ def test_the_setting_is_refused_without_a_rebuild(world):
     source.sql("CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=Aria")
     cluster.refused("hf_load.old", *ENABLE)
     source.sql("DROP TABLE hf_load.old")
+    large = source.dir / "data/hf_load/sparse"
+    world.run("truncate", "--size", str(2 * shutil.disk_usage(source.dir).free), large)
     assert "rebuilt from the newest backup" in cluster.holdfast(*ENABLE).unwrapped
+    wait_durable(topology, "of free space")
+    large.unlink()
     wait_relaxed(topology)
     topology.switch(topology.heir)
     wait_durable(topology, "backup install")
