@@ -44,6 +44,7 @@ struct source_status {
     uint64_t acked;
     uint64_t acks; /* ACKs sent since this process started */
     uint64_t events, transactions, bytes;
+    uint64_t last_ddl; /* its number among `transactions`, or slightly less; 0: none */
     /* The source waits for our ACKs, as far as this connection can tell. */
     bool semi_sync;
     /* This connection asked for semi-sync, whether or not the source waits for ACKs now. */

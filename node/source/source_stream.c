@@ -366,6 +366,11 @@ static void add_event(struct source *s, const struct event_header *h, const uint
     if (place == TXN_END) {
         struct store_txn txn = {.end = end, .gtid = s->txn.gtid};
         entry_txn_put(&s->batch.txns, &s->batch.last, &txn);
+        struct event_query q;
+        if (h->type == EVENT_QUERY && !event_query_read(&s->format, event, n, &q, NULL) &&
+            !event_query_is(&q, "COMMIT") && !event_query_begins(&q, "XA ")) {
+            s->status.last_ddl = s->status.transactions + 1;
+        }
     }
     if (wants_ack && !source_has_old_name(s, s->file)) {
         s->batch.ack = end;

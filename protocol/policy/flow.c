@@ -37,7 +37,8 @@ void flow_observe(struct flow_candidate *c, struct flow_sample sample)
     double elapsed = sample.at - c->progress_at;
     /* A candidate that may have been idle shows the source's rate, and not its own. */
     bool has_caught_up = applied >= (double)c->last.held;
-    bool is_interrupted = elapsed > FLOW_VALID_S ||
+    bool awaits_ddl = sample.last_ddl && applied < (double)sample.last_ddl;
+    bool is_interrupted = awaits_ddl || elapsed > FLOW_VALID_S ||
                           (progress <= 0 && c->busy_samples < SAMPLES_MIN);
     if (has_caught_up || is_interrupted) {
         c->busy_samples = 0;

@@ -1,9 +1,9 @@
 /* flow.h: flow control, the rules behind the setting max_candidate_lag.
  *
  * The source is limited to about the rate at which the best candidate is applying its backlog.
- * A candidate that applies nothing has no such rate, and limits nothing. After DDL or a large
- * transaction it applies faster than the source commits, so the limit has no effect either. Only a
- * source that is faster than its candidate is slowed down.
+ * A candidate that applies nothing, or has DDL to apply, has no such rate and limits nothing. After
+ * DDL or a large transaction it applies faster than the source commits, so the limit has no effect
+ * either. Only a source that is faster than its candidate is slowed down.
  *
  * No I/O. Times are in seconds, and rates in transactions per second. The caller owns the structs,
  * which are zero at first. */
@@ -24,8 +24,9 @@ enum {
 
 struct flow_sample {
     double at;
-    uint64_t held;    /* a counter of the cluster's transactions, with any origin */
-    uint64_t backlog; /* how many of them the candidate has not applied */
+    uint64_t held;     /* a counter of the cluster's transactions, with any origin */
+    uint64_t backlog;  /* how many of them the candidate has not applied */
+    uint64_t last_ddl; /* the value of `held` at the newest DDL statement; 0: none */
 };
 
 struct flow_candidate {

@@ -68,8 +68,8 @@ static void flow_control_observe(struct sql_call *call, struct sighting *s, cons
         return;
     }
     source_get_status(control->source, &link);
-    flow_observe(&s->flow,
-                 (struct flow_sample){now, link.transactions, applied_lag_backlog(held, has)});
+    flow_observe(&s->flow, (struct flow_sample){now, link.transactions,
+                                                applied_lag_backlog(held, has), link.last_ddl});
     if (inventory_is_copying(control, s->server_id)) {
         flow_excuse(&s->flow, now);
     }

@@ -8,7 +8,7 @@ struct queue {
     double max_lag;
     double demand; /* transactions per second, if no ACK is delayed */
     unsigned clients;
-    bool is_dead;
+    bool is_dead, runs_ddl;
 
     uint64_t ms, held, waiting;
     double ready, applied, ack_at;
@@ -57,7 +57,8 @@ static struct figures queue_run(struct queue *q, double capacity, double seconds
         queue_commit(q, &f);
         if (q->ms % FLOW_SAMPLE_MS == 0 && !q->is_dead) {
             flow_observe(&q->candidate,
-                         (struct flow_sample){now, q->held, q->held - (uint64_t)q->applied});
+                         (struct flow_sample){now, q->held, q->held - (uint64_t)q->applied,
+                                              q->runs_ddl ? q->held : 0});
             q->pacer.rate = decide_flow_rate(&q->candidate, q->max_lag, now);
             q->pacer.rate_at = now;
         }
@@ -121,6 +122,12 @@ static void a_standstill_and_its_backlog_delay_nothing(void)
     }
 }
 
+static void a_series_of_ddl_delays_nothing(void)
+{
+    struct queue q = {.max_lag = 1, .demand = 400, .clients = 8, .runs_ddl = true};
+    UNIT_TRUE(!queue_is_paced(&q, 100, 20));
+}
+
 static void a_candidate_that_stops_or_dies_releases_the_source(void)
 {
     for (int is_dead = 0; is_dead < 2; is_dead++) {
@@ -157,7 +164,8 @@ static void an_excuse_ends_when_the_candidate_has_caught_up_or_after_five_minute
 
 static void the_best_candidate_has_applied_the_most_and_still_reports(void)
 {
-    struct flow_candidate ahead = {.last = {10, 500, 20}}, behind = {.last = {10.5, 900, 600}};
+    struct flow_candidate ahead = {.last = {10, 500, 20, 0}},
+                          behind = {.last = {10.5, 900, 600, 0}};
     UNIT_TRUE(flow_is_better(&ahead, &behind, 10.5) && !flow_is_better(&behind, &ahead, 10.5));
     UNIT_TRUE(!flow_is_better(&ahead, NULL, 11.2) && flow_is_better(&behind, NULL, 11.2));
     UNIT_TRUE(decide_flow_rate(NULL, 1, 10) <= 0);
@@ -168,6 +176,7 @@ UNIT_MAIN("flow", UNIT_TEST(an_overload_settles_smoothly_at_the_candidates_rate)
           UNIT_TEST(nothing_is_delayed_if_it_is_off_or_the_candidate_keeps_up),
           UNIT_TEST(the_delay_is_bounded_even_if_the_lag_then_grows),
           UNIT_TEST(a_standstill_and_its_backlog_delay_nothing),
+          UNIT_TEST(a_series_of_ddl_delays_nothing),
           UNIT_TEST(a_candidate_that_stops_or_dies_releases_the_source),
           UNIT_TEST(slow_transactions_far_below_the_limit_delay_nothing),
           UNIT_TEST(an_excuse_ends_when_the_candidate_has_caught_up_or_after_five_minutes),
