@@ -233,7 +233,8 @@ def check_source_changes(contract, topology):
     blocked = topology.cluster.json("check", "--db-user", "ops", check=False)["blocked"]
     for title in ("check", "check --servers"):
         checked = contract.check_as(title, *title.split(), "--db-user", "ops", status=int(blocked))
-        assert checked["servers"][2]["conditions"][0]["name"] == "binlog_format"
+        conditions = {server["server"]: server["conditions"] for server in checked["servers"]}
+        assert [condition["name"] for condition in conditions[third.address]][:1] == ["binlog_format"], checked
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = ROW; START REPLICA SQL_THREAD")
     contract.check("server clear", third.port, "--dry-run")
     contract.ops("replica set", third, "--priority=1", "--dry-run")
