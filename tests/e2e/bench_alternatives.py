@@ -15,11 +15,10 @@ from pathlib import Path
 import pytest
 
 import speed_report
-from harness import BOTH, PASSWORD, SickDisk, Topology, Uploads, flavours, now, wait_for, wait_until
-from harness.backups import create_backup, host_config
+from harness import BOTH, PASSWORD, SickDisk, Topology, flavours, now, wait_for, wait_until
 from harness.bench import ROUNDS, ProcessorTime, Results, Sysbench, room_for_load
 from harness.ledger import Load
-from harness.programs import built
+from harness.relaxed import enable_rebuilds
 
 SECONDS = int(os.environ.get("HOLDFAST_BENCH_SECONDS", 2))  # of one measurement; half of it without the delay
 APPLIERS = 16
@@ -119,22 +118,12 @@ def semi_sync(world):
     return Setup(world, servers, syncs=2)
 
 
-def enable_rebuilds(world, topology):
-    cluster = topology.cluster
-    cluster.holdfast("archive", "set", Uploads(world, cluster).url)
-    create_backup(world, cluster, topology.third)
-    for server in topology.servers:
-        world.run(built("holdfast"), "--dir", server.dir / "etc", "backup", "install", "--server-config",
-                  host_config(server), cluster.json("token", "create", "--for", "backup")["token"])
-    topology.set("auto_rebuild=on")
-
-
 def holdfast(world, relaxed=False):
     topology = Topology(world, gates=True, options=server_options(world), http=False)
     topology.enable_failover()
     if relaxed:
         if topology.source.is_mariadb:
-            enable_rebuilds(world, topology)
+            enable_rebuilds(topology)
         wait_until(lambda: topology.cluster.holdfast("setting", "set", "durability=cluster"), 20)
         wait_for(lambda: durability_of(topology.source), (0, 2))
     return Setup(world, topology.servers, syncs=2 if relaxed else 4, fails_over=True)

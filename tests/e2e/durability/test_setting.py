@@ -1,8 +1,7 @@
 """When the cluster lets its source commit without syncs, and what it says about that."""
 import contextlib
-from pathlib import Path
-
 import shutil
+from pathlib import Path
 
 import pytest
 
