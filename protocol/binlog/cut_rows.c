@@ -153,6 +153,8 @@ void cut_rows_add(struct cut_rows *cut, const struct event_format *f, const uint
         rv = cut_rows_add_table(cut, f, event, n);
     } else if (event_is_rows(type)) {
         rv = cut_rows_add_rows(cut, f, event, n);
+    } else if (type == EVENT_ROWS_FRAGMENT) {
+        rv = E_TOOBIG;
     }
     cut->list.err = rv ? rv : cut->list.err;
 }

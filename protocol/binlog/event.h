@@ -77,7 +77,8 @@ enum {
     X(QUERY_COMPRESSED, 165, "Query_compressed", QUERY) \
     X(WRITE_ROWS_COMPRESSED, 166, "Write_rows_compressed_v1", ROWS) \
     X(UPDATE_ROWS_COMPRESSED, 167, "Update_rows_compressed_v1", ROWS) \
-    X(DELETE_ROWS_COMPRESSED, 168, "Delete_rows_compressed_v1", ROWS)
+    X(DELETE_ROWS_COMPRESSED, 168, "Delete_rows_compressed_v1", ROWS) \
+    X(ROWS_FRAGMENT, 172, "Partial_rows", ROWS)
 
 enum event_type {
 #define EVENT_ENUM(name, number, text, kind) EVENT_##name = number,

@@ -20,6 +20,7 @@
 #include "protocol/binlog/deflated.h"
 #include "protocol/binlog/filter_query.h"
 #include "protocol/binlog/filter_queue.h"
+#include "protocol/binlog/fragment.h"
 #include "protocol/binlog/payload.h"
 #include "protocol/binlog/rows.h"
 #include "protocol/binlog/txn.h"
@@ -78,6 +79,10 @@ struct filter {
     struct buf shown_ids; /* of its tables that are shown, as uint64_t */
     bool is_mixed;        /* it has a hidden map or row event */
     bool holds_rows;      /* the first event that is held is a row event, and not a map */
+
+    /* the current row event, if it comes in fragments */
+    uint32_t previous_fragment;
+    bool shows_fragments, fragments_end_statement;
 
     /* the current compressed transaction */
     bool is_unpacking;
@@ -374,6 +379,41 @@ static int take_rows(struct filter *f, const struct fed_event *e, struct errmsg 
     return rv;
 }
 
+/* Fragments are too large to be held, so they cannot be made the end of their statement. */
+static int take_fragment(struct filter *f, const struct fed_event *e, struct errmsg *em)
+{
+    struct cur body = cur_of(e->bytes, e->n);
+    struct fragment fragment;
+    cur_skip(&body, EVENT_HEADER_SIZE);
+    int rv = fragment_read(body, f->previous_fragment, &fragment, em);
+    if (rv) {
+        return rv;
+    }
+    if (!f->previous_fragment) {
+        cur_skip(&fragment.chunk, EVENT_HEADER_SIZE);
+        f->shows_fragments = is_shown_id(f, cur_le(&fragment.chunk, 6));
+        f->fragments_end_statement = cur_u16(&fragment.chunk) & ROWS_STATEMENT_END;
+    }
+    if (!cur_ok(&fragment.chunk)) {
+        return event_malformed(e->bytes, e->n, em);
+    }
+    if (f->shows_fragments && f->is_mixed && !f->fragments_end_statement) {
+        return err_set(
+            em, FILTER_REFUSED,
+            "a statement with a fragmented row event also changes tables that this account may not read");
+    }
+    f->is_mixed = f->is_mixed || !f->shows_fragments;
+    rv = f->shows_fragments ? show_event(f, e, em) : hide_event(f, e, em);
+    if (rv == FILTER_TAKEN || rv == FILTER_AS_IT_IS) {
+        f->previous_fragment = fragment.number < fragment.count ? fragment.number : 0;
+        if (!f->previous_fragment && f->fragments_end_statement) {
+            end_held_statement(f);
+            forget_statement(f);
+        }
+    }
+    return rv;
+}
+
 /* ---- statements ---- */
 
 /* The first event of the empty transaction that replaces a hidden statement of MySQL. */
@@ -591,6 +631,10 @@ static int take_event(struct filter *f, const struct fed_event *e, struct errmsg
     if (type == EVENT_TABLE_MAP) {
         return take_map(f, e, em);
     }
+    if (type == EVENT_ROWS_FRAGMENT) {
+        return take_fragment(f, e, em);
+    }
+    f->previous_fragment = 0;
     if (event_is_rows(type)) {
         return take_rows(f, e, em);
     }

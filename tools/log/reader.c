@@ -13,6 +13,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "protocol/binlog/deflated.h"
+#include "protocol/binlog/fragment.h"
 #include "protocol/binlog/payload.h"
 #include "protocol/binlog/probe.h"
 #include "protocol/binlog/txn.h"
@@ -49,6 +50,7 @@ struct log_reader {
     struct payload_stream *payload;
     struct event_format payload_format; /* that of the file, without checksums */
     struct buf unpacked;                /* the text or the rows of a compressed event */
+    struct fragment_joiner joiner;
 
     struct kept_table *tables[TABLE_BUCKETS];
     size_t tables_bytes;
@@ -188,6 +190,17 @@ static int take_rows(struct log_reader *reader, const struct event_format *f, st
     return 1;
 }
 
+static int take_fragment(struct log_reader *reader, struct event_format f, struct span event,
+                         struct log_item *item, struct errmsg *em)
+{
+    const struct buf *joined = &reader->joiner.event;
+    struct cur body;
+    int rv = event_body(&f, event.data, event.len, &body, em);
+    rv = rv ? rv : fragment_join(&reader->joiner, body, em);
+    f.checksum = CHECKSUM_NONE;
+    return rv > 0 ? take_rows(reader, &f, (struct span){joined->data, joined->len}, item, em) : rv;
+}
+
 static int take_query(struct log_reader *reader, const struct event_format *f, struct span event,
                       struct log_item *item, struct errmsg *em)
 {
@@ -238,7 +251,11 @@ static int take_content(struct log_reader *reader, const struct event_format *f,
 {
     struct cur body;
     uint8_t type = event.data[4];
+    if (reader->joiner.previous && type != EVENT_ROWS_FRAGMENT) {
+        return err_set(em, E_MALFORMED, "a row event lacks its last fragment");
+    }
     switch (type) {
+    case EVENT_ROWS_FRAGMENT: return take_fragment(reader, *f, event, item, em);
     case EVENT_TABLE_MAP: return take_table_map(reader, f, event, em);
     case EVENT_QUERY:
     case EVENT_QUERY_COMPRESSED:
@@ -348,6 +365,7 @@ struct log_reader *log_reader_open(struct run *r, const struct log_start *start,
 {
     struct log_reader *reader = mem_new(sizeof *reader);
     buf_init(&reader->unpacked, EVENT_SIZE_MAX);
+    buf_init(&reader->joiner.event, UINT32_MAX);
     txn_init(&reader->tracker);
     if (!log_stream_open(&reader->stream, r, start, follow)) {
         log_reader_close(reader);
@@ -364,6 +382,7 @@ void log_reader_close(struct log_reader *reader)
         forget_tables(reader);
         payload_stream_free(reader->payload);
         buf_free(&reader->unpacked);
+        buf_free(&reader->joiner.event);
         mem_free(reader);
     }
 }

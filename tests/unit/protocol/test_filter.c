@@ -2,6 +2,7 @@
 #include "protocol/binlog/filter.h"
 
 #include "protocol/binlog/filter_query.h"
+#include "protocol/binlog/fragment.h"
 #include "protocol/binlog/rows.h"
 #include "protocol/binlog/txn.h"
 #include "tests/unit/sample.h"
@@ -186,6 +187,66 @@ static void the_last_rows_that_are_shown_end_their_statement(void)
     expect_rows("Aa.Hha.", false, "Aa."); /* the number of a table holds for one statement */
 }
 
+/* Appends a row event of a table in three fragments, as MariaDB's manual describes them. */
+static void put_fragments(struct buf *log, char table, uint16_t flags)
+{
+    enum { COUNT = 3, CHUNK = 40 };
+    LOCAL_BUF(rows, LOG_MAX);
+    put_event(&rows, EVENT_WRITE_ROWS_V1, (uint64_t)table, flags, "", COUNT * CHUNK);
+    for (uint32_t i = 0; i < COUNT; i++) {
+        size_t at = log->len;
+        buf_zero(log, EVENT_HEADER_SIZE);
+        buf_u32(log, COUNT);
+        buf_u32(log, i + 1);
+        buf_u8(log, !i);
+        if (!i) {
+            buf_u64(log, COUNT * CHUNK);
+        }
+        buf_bytes(log, rows.data + i * CHUNK, CHUNK);
+        buf_zero(log, EVENT_CRC_SIZE);
+        buf_put_u8(log, at + 4, EVENT_ROWS_FRAGMENT);
+        buf_put_u32(log, at + 9, (uint32_t)(log->len - at));
+    }
+}
+
+/* A statement maps the tables a and h, and has fragments of one. Returns the table whose row event
+ * a reader can join, 0 if it gets nothing, or an error. */
+static int filter_fragments(const char *patterns, char table, uint16_t flags)
+{
+    LOCAL_BUF(log, LOG_MAX);
+    LOCAL_BUF(out, LOG_MAX);
+    struct fragment_joiner joiner = {.event.max = LOG_MAX};
+    struct event_format format;
+    struct cur body;
+    event_format_init(&format, FLAVOUR_MARIADB, CHECKSUM_CRC32);
+    put_event(&log, EVENT_TABLE_MAP, 'a', 0, "a", 10);
+    put_event(&log, EVENT_TABLE_MAP, 'h', 0, "h", 10);
+    put_fragments(&log, table, flags);
+    int rv = filter_log((struct span){log.data, log.len}, 0, &format,
+                        (struct filter_options){.tables.patterns = patterns}, 0, &out);
+    for (const uint8_t *e = out.data; !rv && out.len && e < out.data + out.len;
+         e += event_size(e)) {
+        UNIT_INT(event_body(&format, e, event_size(e), &body, NULL), 0);
+        rv = e[4] == EVENT_ROWS_FRAGMENT ? fragment_join(&joiner, body, NULL) : 0;
+    }
+    UNIT_TRUE(rv || !out.len);
+    if (rv > 0) {
+        UNIT_INT(event_size(joiner.event.data), 120);
+        UNIT_INT(fragment_join(&joiner, body, NULL), E_MALFORMED); /* out of order */
+        rv = joiner.event.data[EVENT_HEADER_SIZE];
+    }
+    buf_free(&joiner.event);
+    return rv;
+}
+
+static void fragments_are_shown_or_hidden_with_their_table(void)
+{
+    UNIT_INT(filter_fragments("d.*", 'h', 0), 'h');
+    UNIT_INT(filter_fragments("d.a", 'a', ROWS_STATEMENT_END), 'a');
+    UNIT_INT(filter_fragments("d.a", 'h', ROWS_STATEMENT_END), 0);
+    UNIT_INT(filter_fragments("d.a", 'a', 0), FILTER_REFUSED);
+}
+
 /* ---- recorded binlogs ---- */
 
 /* A reader that continues after any event gets the rest. */
@@ -290,4 +351,5 @@ static void every_recorded_transaction_stays_whole(void)
 UNIT_MAIN("filter", UNIT_TEST(statements_lose_the_names_of_other_tables),
           UNIT_TEST(names_are_in_the_character_set_of_the_client),
           UNIT_TEST(the_last_rows_that_are_shown_end_their_statement),
+          UNIT_TEST(fragments_are_shown_or_hidden_with_their_table),
           UNIT_TEST(every_recorded_transaction_stays_whole))
