@@ -20,6 +20,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/grants.h"
 
 #include <string.h>
 
@@ -132,25 +133,14 @@ static void tables_client_failed(void *owner, uint16_t code, const char *why)
 static void grants_answered(void *owner, int status, const struct result *r)
 {
     struct source_tables *t = owner;
-    bool granted = false, revoked = false, on_columns = false;
+    bool on_columns = false;
     for (size_t row = 0; !status && row < r->nrows; row++) {
         const char *line = result_value(r, row, 0, NULL);
         const char *on = line ? strstr(line, " ON ") : NULL;
-        if (!on) {
-            continue;
-        }
-        LOCAL_STR(privileges) = mem_printf("%.*s", (int)(on - line), line);
-        bool references = strstr(privileges, " REFERENCES") ||
-                          strstr(privileges, " ALL PRIVILEGES");
-        if (strchr(privileges, '(')) {
-            on_columns = true;
-        } else if (strncmp(line, "REVOKE ", 7) == 0) { /* MySQL's partial_revokes */
-            revoked = revoked || references;
-        } else {
-            granted = granted || (references && strncmp(on, " ON *.* TO ", 11) == 0);
-        }
+        on_columns = on_columns || (on && memchr(line, '(', (size_t)(on - line)));
     }
-    t->sees_all = granted && !revoked;
+    t->sees_all = !status && grants_allow(r, "REFERENCES", "*.*") &&
+                  !grants_withhold(r, "REFERENCES", "");
     t->sees_whole_tables = !status && !on_columns;
     client_query(t->client, t->first->sql, ANSWER_S * ENV_S, table_query_answered);
 }

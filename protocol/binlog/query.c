@@ -339,7 +339,7 @@ static void read_ddl(struct statement *s)
     } else if (take(s, "SET")) {
         s->is_unknown = !is(s, "PASSWORD|DEFAULT");
     } else {
-        s->is_unknown = !is(s, "GRANT|REVOKE|FLUSH|INSTALL|UNINSTALL");
+        s->is_unknown = !is(s, "GRANT|REVOKE|DENY|FLUSH|INSTALL|UNINSTALL");
     }
 }
 

@@ -11,6 +11,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
+#include "protocol/policy/grants.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -234,26 +235,16 @@ static void account_after(const char *statement, const char *before, char *accou
 static void judge_grants(struct setting_checks *c, const struct setting_row *row,
                          const struct result *r, struct check_result *out)
 {
-    bool slave = false, client = false, admin = c->names != NAMES_MARIADB || !c->has_admin;
+    bool slave = grants_allow(r, "REPLICATION SLAVE", "*.*");
+    bool client = grants_allow(r, "BINLOG MONITOR", "*.*") ||
+                  grants_allow(r, "REPLICATION CLIENT", "*.*");
+    bool admin = c->names != NAMES_MARIADB || !c->has_admin ||
+                 grants_allow(r, "REPLICATION MASTER ADMIN", "*.*") ||
+                 grants_allow(r, "SUPER", "*.*");
     char account[256] = "";
-    for (size_t i = 0; i < r->nrows; i++) {
+    for (size_t i = 0; i < r->nrows && !account[0]; i++) {
         const char *grant = result_value(r, i, 0, NULL);
-        if (!grant) {
-            continue;
-        }
-        if (!account[0]) {
-            account_after(grant, " TO ", account, sizeof account);
-        }
-        const char *on = strstr(grant, " ON *.*");
-        size_t n = on ? (size_t)(on - grant) : 0;
-        char what[4096];
-        snprintf(what, sizeof what, "%.*s", (int)(n < sizeof what ? n : sizeof what - 1), grant);
-        bool all = strstr(what, "ALL PRIVILEGES") != NULL;
-        slave = slave || all || strstr(what, "REPLICATION SLAVE,") ||
-                (n >= 17 && !strcmp(what + strlen(what) - 17, "REPLICATION SLAVE"));
-        client = client || all || strstr(what, "REPLICATION CLIENT") ||
-                 strstr(what, "BINLOG MONITOR");
-        admin = admin || all || strstr(what, "REPLICATION MASTER ADMIN") || strstr(what, "SUPER");
+        account_after(grant ? grant : "", " TO ", account, sizeof account);
     }
     out->state = slave && client && admin ? GRADE_OK : state_if_wrong(row);
     snprintf(out->value, sizeof out->value, "%s%s%s", slave ? "REPLICATION SLAVE" : "",

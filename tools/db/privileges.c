@@ -1,39 +1,14 @@
-/* privileges.c: parses the output of SHOW GRANTS, and reports missing privileges. */
+/* privileges.c: reports the privileges that an account lacks. */
 #include "tools/db/privileges.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/policy/grants.h"
 
 #include <string.h>
 
-/* Is there a line "VERB NAME, NAME" with this privilege, which goes on with `on`? */
-static bool grants_have_line(const struct result *grants, const char *verb, const char *name,
-                             const char *on)
-{
-    for (size_t i = 0; grants && i < grants->nrows; i++) {
-        const char *line = result_value(grants, i, 0, NULL), *end = line ? strstr(line, on) : NULL;
-        if (!end || strncmp(line, verb, strlen(verb)) != 0) {
-            continue;
-        }
-        LOCAL_STR(names) = mem_printf("%.*s", (int)(end - line), line);
-        for (char *rest = names + strlen(verb), *item; (item = strsep(&rest, ","));) {
-            item += strspn(item, " ");
-            if (!strcmp(item, name) || !strcmp(item, "ALL PRIVILEGES")) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-static bool grants_have_on(const struct result *grants, const char *name, const char *object)
-{
-    LOCAL_STR(on) = mem_printf(" ON %s TO ", object);
-    return grants_have_line(grants, "GRANT", name, on);
-}
-
 bool privileges_have(const struct result *grants, const char *name)
 {
-    return grants_have_on(grants, name, ALL_OBJECTS);
+    return grants_allow(grants, name, ALL_OBJECTS);
 }
 
 bool privileges_need(struct run *r, struct server *s, const char *const *names)
@@ -44,10 +19,10 @@ bool privileges_need(struct run *r, struct server *s, const char *const *names)
             return run_fail(r, "the account of --db-user lacks the privilege %s on %s", *names,
                             s->name);
         }
-        if (grants_have_line(&r->rows, "REVOKE", *names, " ON ")) {
+        if (grants_withhold(&r->rows, *names, "")) {
             return run_fail(
                 r,
-                "the account of --db-user lacks the privilege %s for a database on %s: SHOW GRANTS has a REVOKE",
+                "the account of --db-user lacks the privilege %s for a database on %s: SHOW GRANTS has a REVOKE or a DENY",
                 *names, s->name);
         }
     }
@@ -70,8 +45,8 @@ bool privileges_need_to_see(struct run *r, struct server *s, bool definitions)
 static bool privilege_is_granted(const struct result *grants, const struct privilege *p)
 {
     return privileges_have(grants, p->name) ||
-           (strcmp(p->object, ALL_OBJECTS) != 0 && (grants_have_on(grants, p->name, "`mysql`.*") ||
-                                                    grants_have_on(grants, p->name, p->object)));
+           (strcmp(p->object, ALL_OBJECTS) != 0 && (grants_allow(grants, p->name, "`mysql`.*") ||
+                                                    grants_allow(grants, p->name, p->object)));
 }
 
 void privileges_put_missing(const struct server *s, const struct result *grants,

@@ -6,50 +6,30 @@
  * index is in no foreign key, and an undo of such columns needs no such privileges. */
 #include "tools/undo/undo_impl.h"
 
+#include "protocol/policy/grants.h"
+
 #include <strings.h>
 
 /* ---- privileges ---- */
 
-/* Is the word in a list such as "SELECT, INSERT"? */
-static bool list_has(const char *list, size_t n, const char *word, size_t length)
+/* Only SHOW GRANTS includes the privileges of the active roles on all servers. */
+bool account_has(struct undo *u, const char *privileges, const char *db)
 {
-    for (size_t at = 0, item; at < n; at += item + 2) {
-        item = strcspn(list + at, ",");
-        item = item < n - at ? item : n - at;
-        if (item == length && !strncmp(list + at, word, length)) {
+    const struct result *grants = &u->r->rows;
+    LOCAL_STR(names) = mem_str(privileges);
+    LOCAL_BUF(quoted, RUN_TEXT_MAX);
+    if (db) {
+        sql_name(&quoted, "", db);
+    }
+    LOCAL_STR(tables) = mem_printf("%s.*", db ? buf_cstr(&quoted) : "*");
+    server_ask(u->r, &u->source, "SHOW GRANTS");
+    for (char *rest = names, *name; (name = strsep(&rest, ","));) {
+        if ((grants_allow(grants, name, "*.*") || grants_allow(grants, name, tables)) &&
+            !grants_withhold(grants, name, buf_cstr(&quoted))) {
             return true;
         }
     }
     return false;
-}
-
-/* Only SHOW GRANTS includes the privileges of the active roles on all servers. */
-bool account_has(struct undo *u, const char *privileges, const char *db)
-{
-    static const char all[] = "ALL PRIVILEGES";
-    LOCAL_BUF(on_db, RUN_TEXT_MAX);
-    bool has = false, has_exceptions = false;
-    sql_name(&on_db, " ON ", db ? db : "");
-    buf_str(&on_db, ".* ");
-    server_ask(u->r, &u->source, "SHOW GRANTS");
-    for (size_t i = 0; i < u->r->rows.nrows; i++) {
-        const char *line = result_value(&u->r->rows, i, 0, NULL);
-        const char *on = line ? strstr(line, " ON ") : NULL;
-        bool is_on_db = on && !strncmp(on, buf_cstr(&on_db), on_db.len);
-        has_exceptions = has_exceptions ||
-                         (on && !strncmp(line, "REVOKE ", 7) && (!db || is_on_db));
-        if (!on || strncmp(line, "GRANT ", 6) != 0 ||
-            (strncmp(on, " ON *.* TO ", 11) != 0 && !is_on_db)) {
-            continue;
-        }
-        size_t n = (size_t)(on - line) - 6, length;
-        has = has || list_has(line + 6, n, all, strlen(all));
-        for (const char *word = privileges; *word; word += length + (word[length] != 0)) {
-            length = strcspn(word, ",");
-            has = has || list_has(line + 6, n, word, length);
-        }
-    }
-    return has && !has_exceptions;
 }
 
 static void check_sees_foreign_keys(struct undo *u, const struct table *t)

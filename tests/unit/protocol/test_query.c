@@ -49,6 +49,7 @@ static void statements_have_a_kind_and_tables(void)
         {"ANALYZE TABLE t, u UPDATE HISTOGRAM ON a", QUERY_DDL, "d.t d.u "},
         {"CREATE DEFINER=`a`@`%` TRIGGER x AFTER INSERT ON t FOR EACH ROW DO 1", QUERY_DDL, "d.t "},
         {"GRANT SELECT ON t TO a", QUERY_DDL, ""},
+        {"DENY SELECT ON t TO a", QUERY_DDL, ""},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct event_query q = query_in("d", cases[i].text);

@@ -3,6 +3,7 @@
  * the client that asks the source, against a server that answers, hangs, or closes the
  * connection. */
 #include "node/admin/replicas/errant.h"
+#include "protocol/policy/grants.h"
 #include "protocol/policy/setting_checks.h"
 #include "node/source/client.h"
 #include "node/monitor/lag.h"
@@ -1077,7 +1078,22 @@ static void a_replica_can_be_days_behind(void)
     state_free(cluster.state);
 }
 
-UNIT_MAIN("monitor", UNIT_TEST(a_replica_can_be_days_behind), UNIT_TEST(a_good_mysql_is_ok),
+static void a_denied_privilege_is_not_granted(void)
+{
+    struct result r;
+    result_init(&r, 1 << 20);
+    read_answer("GRANT ALL PRIVILEGES ON *.* TO `a`@`%`\nDENY RELOAD ON *.* TO `a`@`%`\n"
+                "DENY INSERT, SELECT (`pay`, `bonus`) ON `hr`.`staff` TO `a`@`%`\n"
+                "REVOKE TRIGGER ON `crm`.* FROM `a`@`%`",
+                &r);
+    UNIT_TRUE(grants_allow(&r, "SELECT", "*.*") && !grants_allow(&r, "RELOAD", "*.*"));
+    UNIT_TRUE(grants_withhold(&r, "SELECT", "") && grants_withhold(&r, "TRIGGER", "`crm`"));
+    UNIT_TRUE(!grants_withhold(&r, "TRIGGER", "`hr`") && !grants_withhold(&r, "UPDATE", ""));
+    result_free(&r);
+}
+
+UNIT_MAIN("monitor", UNIT_TEST(a_denied_privilege_is_not_granted),
+          UNIT_TEST(a_replica_can_be_days_behind), UNIT_TEST(a_good_mysql_is_ok),
           UNIT_TEST(everything_wrong_is_seen), UNIT_TEST(two_clusters_are_fine_with_two_acks),
           UNIT_TEST(own_connections_are_nobody_else), UNIT_TEST(an_old_plugin_has_other_names),
           UNIT_TEST(a_relaxed_source_has_to_write_its_redo_log),

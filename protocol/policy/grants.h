@@ -1,0 +1,16 @@
+/* grants.h: reads the answer to SHOW GRANTS, which includes the session's active roles.
+ *
+ * A privilege that one line grants can be withheld by another: by REVOKE with MySQL's
+ * partial_revokes, and by DENY from MariaDB 13.1 on. */
+#ifndef HOLDFAST_PROTOCOL_POLICY_GRANTS_H
+#define HOLDFAST_PROTOCOL_POLICY_GRANTS_H
+
+#include "protocol/wire/result.h"
+
+/* Is the privilege granted on exactly this object, such as *.* or `shop`.*, and not denied
+ * globally? ALL PRIVILEGES counts. `grants` may be NULL. */
+bool grants_allow(const struct result *grants, const char *privilege, const char *object);
+/* Is it withheld on an object that begins with this text, or on a column of such an object? */
+bool grants_withhold(const struct result *grants, const char *privilege, const char *prefix);
+
+#endif
