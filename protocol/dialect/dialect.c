@@ -8,6 +8,7 @@
 #define MARIADB (flavour == FLAVOUR_MARIADB)
 #define MYSQL_SINCE(first) (MYSQL && version >= (first))
 #define MYSQL_BEFORE(first) (MYSQL && version < (first))
+#define SERIES(number) (version / 100 == (number))
 #define MARIADB_SINCE(first) (MARIADB && version >= (first))
 
 struct dialect dialect_of(enum flavour flavour, unsigned version)

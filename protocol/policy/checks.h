@@ -122,6 +122,8 @@ enum {
     C(read_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "as the source it could not commit meanwhile", "Wait until the backup has ended") \
     C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \
     C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover takes it last", "Upgrade the other servers, or remove it with holdfast replica remove HOST") \
+    C(untested, ADMIN, OF_BOTH, 0, ADVISES, "Holdfast's tests do not run with this release series", "Rehearse a failover and a restore before you rely on them") \
+    C(by_gtid, ADMIN, OF_CANDIDATE, 0, WARNS, "after a crash it may apply transactions twice; an upgrade to MariaDB 12.3.2 resets this option", "Run holdfast replica rejoin HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
     C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "after a restart it takes no writes until an operator allows them", "Run SET PERSIST super_read_only = OFF, read_only = OFF there") \
     C(missing_events, ADMIN, OF_REPLICAS, DANGER_FAILOVER, WARNS, "as the source it would not run them, and as a replica it stops when a new source enables them", "Unless it only lags, run DROP EVENT IF EXISTS and CREATE EVENT for each on the source; all replicas then get them") \

@@ -55,6 +55,8 @@
     F(BACKUP_LOCK, "a backup holds LOCK INSTANCE FOR BACKUP") \
     F(READ_LOCK, "a session holds FLUSH TABLES WITH READ LOCK") \
     F(NEWER, "its version $1 is newer than that of $2") \
+    F(UNTESTED, "its version $1 is untested") \
+    F(BY_POSITION, "it replicates with MASTER_USE_GTID other than slave_pos") \
     F(NO_TLS, "it does not support TLS 1.2") \
     F(ACKNOWLEDGES, "it is a semi-sync replica of $1") \
     F(NO_GATE, NO_GATE_FINDING) \

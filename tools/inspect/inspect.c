@@ -592,6 +592,22 @@ static void ask_version(struct question *q)
     }
 }
 
+static void ask_untested(struct question *q)
+{
+    if (!q->s->dialect.is_tested) {
+        found(q, FOUND_UNTESTED, server_value(q->r, q->s, "SELECT @@GLOBAL.version"));
+    }
+}
+
+static void ask_by_gtid(struct question *q)
+{
+    const struct server *s = q->s;
+    if (s->dialect.has_gtid_domains && s->channels && !s->by_gtid &&
+        missing_rows_reads_from_node(q->r, s)) {
+        found(q, FOUND_BY_POSITION, "");
+    }
+}
+
 static void ask_tls(struct question *q)
 {
     if (q->s->lacks_tls) {

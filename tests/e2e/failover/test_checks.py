@@ -350,6 +350,19 @@ def test_a_newer_version_is_named_and_promoted_last(world):
     assert topology.change()["to"] != newer.address
 
 
+@flavours(full=MARIADB)
+def test_an_upgrade_to_an_untested_version_that_resets_master_use_gtid(protected):
+    heir = protected.heir
+    assert "untested" not in protected.conditions(heir)
+    heir.options.append("--version=10.12.1-MariaDB")
+    heir.restart()
+    heir.catch_up(protected.source)
+    heir.sql("STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = no; START SLAVE")
+    wait_until(lambda: {"untested", "by_gtid"} <= set(protected.conditions(heir)), 20)
+    protected.ops("rejoin", heir)
+    assert "by_gtid" not in protected.conditions(heir)
+
+
 @flavours(full=MYSQL_5_7)
 def test_a_server_without_tls_1_2_replicates_from_a_node(protected):
     heir = protected.heir

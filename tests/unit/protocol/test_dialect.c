@@ -110,7 +110,9 @@ static void read_only_has_levels_in_mariadb_12(void)
 {
     UNIT_TRUE(dialect_of_greeting("12.0.1-MariaDB").has_read_only_levels);
     UNIT_TRUE(!dialect_of_greeting("11.8.9-MariaDB").has_read_only_levels);
-    UNIT_TRUE(!dialect_of_greeting("26.7.0").has_read_only_levels);
+    struct dialect calendar = dialect_of_greeting("26.7.0"), last = dialect_of_greeting("9.7.4");
+    UNIT_TRUE(!calendar.has_read_only_levels && calendar.has_clone && calendar.recovers_from_log);
+    UNIT_TRUE(dialect_is_older_series(&last, &calendar) && last.is_tested && !calendar.is_tested);
     UNIT_TRUE(dialect_is_read_only("1") && dialect_is_read_only("ON"));
     UNIT_TRUE(dialect_is_read_only("NO_LOCK") && dialect_is_read_only("NO_LOCK_NO_ADMIN"));
     UNIT_TRUE(!dialect_is_read_only("0") && !dialect_is_read_only("OFF"));
