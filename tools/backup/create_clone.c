@@ -252,13 +252,26 @@ static bool staging_recover(struct creation *c, const char *dir)
     return run_ok(r);
 }
 
+/* Otherwise the server would fill a directory that nobody reads or removes. */
+static bool staging_check_visible(struct creation *c, const char *dir)
+{
+    LOCAL_STR(root) = mem_printf("/proc/%d/root/", (int)local_server_locker(&c->local));
+    LOCAL_STR(path) = mem_printf("%s%s", root, dir);
+    return access(root, F_OK) || !access(path, F_OK) ||
+           run_fail(
+               c->r,
+               "the server cannot see %s, probably because its unit has PrivateTmp. Choose another place with --staging-dir",
+               staging_parent(c));
+}
+
 bool create_with_clone(struct creation *c)
 {
     struct run *r = c->r;
     char tar[PATH_MAX];
     LOCAL_SCRATCH(scratch);
     if (!program_need(r, "tar", tar) ||
-        !scratch_make(r, &scratch, staging_parent(c), c->local.user)) {
+        !scratch_make(r, &scratch, staging_parent(c), c->local.user) ||
+        !staging_check_visible(c, scratch.path)) {
         return false;
     }
     LOCAL_STR(dir) = mem_printf("%s/data", scratch.path);

@@ -153,7 +153,7 @@ void server_config_take_persisted(struct server_config *config, const char *json
 
 /* True for [mysqld], and for the other sections that a server reads, such as [mariadb-10.11]. False
  * for those of other programs, such as [mysqldump] or [mariadb-backup]. */
-static bool config_is_for_server(const char *line)
+static bool config_take_section(struct server_config *config, const char *line)
 {
     static const char *const sections[] = {"mysqld", "mariadb", "mariadbd", "server",
                                            "client-server"};
@@ -163,6 +163,9 @@ static bool config_is_for_server(const char *line)
             continue;
         }
         const char *rest = line + 1 + n;
+        if (rest[0] && strchr("@.123456789", rest[0])) {
+            snprintf(config->instance_group, sizeof config->instance_group, "%s", line);
+        }
         if (rest[0] == ']' || (rest[0] == '-' && rest[1] >= '0' && rest[1] <= '9')) {
             return true;
         }
@@ -213,7 +216,7 @@ static void config_read_file(struct run *r, struct server_config *config, const 
         } else if (!strncmp(line, "!include", 8)) {
             config_read_file(r, config, config_trim(line + 8), depth + 1);
         } else if (line[0] == '[') {
-            for_server = config_is_for_server(line);
+            for_server = config_take_section(config, line);
         } else if (for_server) {
             server_config_take_line(config, line);
         }
@@ -232,6 +235,13 @@ bool server_config_read(struct run *r, const char *path, struct server_config *c
         }
     }
     return run_ok(r);
+}
+
+/* Debian's newer MariaDB packages use their own name for a new installation. */
+const char *server_config_default_datadir(void)
+{
+    return access("/var/lib/mysql", F_OK) && !access("/var/lib/mariadb", F_OK) ? "/var/lib/mariadb"
+                                                                               : "/var/lib/mysql";
 }
 
 bool server_config_find_user(struct run *r, const struct server_config *config, const char *dir,

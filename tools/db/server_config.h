@@ -33,6 +33,7 @@ struct server_config {
     char last_file[PATH_MAX];        /* the last file that was read, without the included ones */
     char last_include_dir[PATH_MAX]; /* the directory of the last !includedir */
     unsigned files_read;
+    char instance_group[64]; /* a section for one of several servers, such as [mysqld@shop] */
     /* If root has read the files: the other user who controls any of them. 0: none. -1: several. */
     uid_t author;
 
@@ -51,6 +52,9 @@ void server_config_take_line(struct server_config *config, char *line);
 void server_config_take_words(struct server_config *config, char *const *words);
 /* Takes what SET PERSIST has stored. `json` is the content of mysqld-auto.cnf. */
 void server_config_take_persisted(struct server_config *config, const char *json);
+
+/* Returns the data directory of a server whose configuration names none. */
+const char *server_config_default_datadir(void);
 
 /* Finds the user as whom root works on the server's files: the owner of its data directory `dir`.
  * The option `user` wins if it names root, or if that owner is root or in doubt, provided that only

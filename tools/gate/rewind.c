@@ -115,7 +115,7 @@ static void rewind_check_options(struct rewind *w)
     LOCAL_BUF(kept, TEXT_MAX);
     const char *harmful = w->config.prevents_rollback, *datadir = w->config.datadir;
     if (!datadir[0]) {
-        datadir = given ? w->dir : "/var/lib/mysql";
+        datadir = given ? w->dir : server_config_default_datadir();
     }
     if (!is_same_file(datadir, w->dir)) {
         run_fail(

@@ -136,6 +136,12 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
             r,
             "systemd is not running here. Give --dir DIR, and put the gate around the server's command");
     }
+    if (s->config.instance_group[0]) {
+        return run_fail(
+            r,
+            "the configuration has the section %s, so the gate's options would also reach another server. Give each server its own file, and name it with --server-config FILE",
+            s->config.instance_group);
+    }
     if (!name || strchr(name, '/') || strlen(name) >= sizeof in->unit) {
         return run_fail(r, "the server's systemd unit is unknown; name it with --unit NAME");
     }
@@ -277,7 +283,10 @@ bool systemd_add_options(struct run *r, const struct local_server *s, struct ins
     if (!s->config.last_file[0] || !file_resolve(s->config.last_file, in->included_from)) {
         return run_fail(r, "name the server's configuration file with --server-config FILE");
     }
-    LOCAL_STR(beside) = directory_of(in->included_from);
+    /* Oracle's RPM does not include this directory, but SELinux labels its files for the server. */
+    bool is_rpm = !strcmp(in->included_from, "/etc/my.cnf") && !s->config.last_include_dir[0] &&
+                  !access("/etc/my.cnf.d", F_OK);
+    LOCAL_STR(beside) = is_rpm ? mem_str("/etc/my.cnf.d") : directory_of(in->included_from);
     LOCAL_STR(name) = mem_printf(GATE_NAME "-%s.cnf", in->server_id);
     return systemd_write_options(r, s, beside, name, in) && systemd_set_include(r, in, true);
 }

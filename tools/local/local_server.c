@@ -231,7 +231,7 @@ static bool local_find_directory(struct run *r, struct local_server *s)
 {
     const char *dir = s->options.data_dir    ? s->options.data_dir
                       : s->config.datadir[0] ? s->config.datadir
-                                             : "/var/lib/mysql";
+                                             : server_config_default_datadir();
     struct owner again; /* a link may be there only for a moment, and s->dir goes into units */
     if (!realpath(dir, s->dir)) {
         return local_fail_directory(r, dir);

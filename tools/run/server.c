@@ -269,6 +269,13 @@ static void server_read_replica(struct server *s, const struct result *r)
              rows_either(r, "Source_Port", "Master_Port"));
     snprintf(s->io_error, sizeof s->io_error, "%.499s", rows_cell(r, 0, "Last_IO_Error"));
     s->io_errno = (unsigned)strtoul(rows_cell(r, 0, "Last_IO_Errno"), NULL, 10);
+    if (strstr(s->io_error, "' (13)") ||
+        strstr(s->io_error, "' (13 ")) { /* connect() has returned EACCES */
+        snprintf(
+            s->io_error, sizeof s->io_error,
+            "%.350s. If SELinux is enforcing there, run: semanage port -a -t mysqld_port_t -p tcp PORT",
+            rows_cell(r, 0, "Last_IO_Error"));
+    }
     const char *io = rows_either(r, "Replica_IO_Running", "Slave_IO_Running"),
                *sql = rows_either(r, "Replica_SQL_Running", "Slave_SQL_Running"),
                *sql_error = rows_cell(r, 0, "Last_SQL_Error");
