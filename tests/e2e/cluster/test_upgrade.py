@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, Topology, Unattended, check_times, flavours, holds_for, now, programs, wait_for, wait_until
+from harness import BOTH, Topology, Unattended, Uploads, check_times, flavours, holds_for, now, programs, wait_for, wait_until
 from harness.impostor import Impostor
 
 
@@ -67,10 +67,12 @@ def test_without_gates_the_automatic_failover_ends_loudly_and_commits_stay_prote
 def test_nodes_and_gates_are_upgraded_while_clients_write(world, previous):
     with programs_of(world, previous):
         topology = Unattended(world)
+        uploads = Uploads(world, topology.cluster).set()
     cluster = topology.cluster
     for machine in (*cluster, *topology.servers):
         assert Path(f"/proc/{machine.process.pid}/exe").resolve().parent == previous.resolve()
     topology.load()
+    uploads.wait_progress()
 
     began = now()
     for node in (*cluster.followers(), cluster.leader()):
@@ -80,6 +82,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world, previous):
         node.start()
         topology.wait_writes()
         topology.wait_whole()
+        uploads.wait_progress()
     cluster.wait_variable("feature_level", "^2$")
     assert cluster.variable("mode") == "managed"
     check_times("the longest pause while the nodes are upgraded", [world.ledger.longest_pause(began)], 3)
@@ -98,6 +101,8 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world, previous):
     topology.wait_whole()
     topology.check_all_equal()
     topology.check_one_source()
+    topology.set("probe=off")
+    uploads.check()
 
     topology.third.restarts_itself = False
     impostor = Impostor(world, topology.third)
