@@ -161,7 +161,7 @@ def test_without_a_candidate_the_recovered_server_is_the_source_again(world):
 def test_a_myisam_table_from_just_before_the_cut_prevents_the_recovery(world, backups):
     topology = Relaxed(world, backups=backups)
     old = topology.source
-    table = "hf_load.m" if backups else "mysql.m"
+    table = "mysql.m" if backups else "hf_load.m"
     old.sql(f"CREATE TABLE {table} (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO {table} VALUES (1); FLUSH LOCAL ENGINE LOGS")
     topology.power.cut(old)
     topology.power.restore(old)
@@ -169,7 +169,7 @@ def test_a_myisam_table_from_just_before_the_cut_prevents_the_recovery(world, ba
         wait_until(lambda: was_recovered(old))
         assert topology.check() == 1
         return
-    check_blocked(topology, old, "mysql.m uses MyISAM")
+    check_blocked(topology, old, "hf_load.m uses MyISAM")
     world.run(*old.gate_command("override"))
     old.start()
     assert not mark_of(old).exists() and topology.record(old)["Data"] == "suspect"

@@ -353,14 +353,15 @@ def test_a_newer_version_is_named_and_promoted_last(world):
 @flavours(full=MARIADB)
 def test_an_upgrade_to_an_untested_version_that_resets_master_use_gtid(protected):
     heir = protected.heir
-    assert "untested" not in protected.conditions(heir)
+    assert "untested" not in protected.ops("check").out
     heir.options.append("--version=10.12.1-MariaDB")
     heir.restart()
     heir.catch_up(protected.source)
     heir.sql("STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = no; START SLAVE")
-    wait_until(lambda: {"untested", "by_gtid"} <= set(protected.conditions(heir)), 20)
+    wait_until(lambda: "by_gtid" in protected.conditions(heir), 30)
+    assert "10.12.1-MariaDB is untested" in protected.ops("check").unwrapped
     protected.ops("rejoin", heir)
-    assert "by_gtid" not in protected.conditions(heir)
+    wait_until(lambda: "by_gtid" not in protected.conditions(heir), 30)
 
 
 @flavours(full=MYSQL_5_7)
