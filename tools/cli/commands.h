@@ -54,8 +54,9 @@ void help_usage(struct buf *b, const struct command *command);
 void help_command(struct buf *b, const struct command *command);
 void help_group(struct buf *b, const char *word);
 
-/* ---- manual.c ---- */
+/* ---- manual.c, markdown.c ---- */
 
 void manual_print(struct buf *b);
+void manual_print_markdown(struct buf *b);
 
 #endif

@@ -204,6 +204,10 @@ int cmd_help(struct cli *cli)
         manual_print(&cli->out);
         return OUTCOME_OK;
     }
+    if (cli->options.markdown) {
+        manual_print_markdown(&cli->out);
+        return OUTCOME_OK;
+    }
     if (cli->nwords == 0) {
         help_program(&cli->out);
         return OUTCOME_OK;
