@@ -27,7 +27,7 @@ DEFAULT_RECOVERY = ["--relay-log-recovery=0"]  # the servers' default, which ser
 
 IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2  # EXT4_IOC_SHUTDOWN; XFS_IOC_GOINGDOWN has the same numbers
 CLONE_NEWNS = 0x20000
-DISK_BYTES = 4 << 30  # the image is sparse
+DISK_BYTES = 16 << 30  # the image is sparse
 MKFS_OPTIONS = {"ext4": ["-E", "lazy_journal_init=1"], "xfs": []}
 MOUNT_OPTIONS = {"ext4": "loop,noinit_itable", "xfs": "loop"}
 

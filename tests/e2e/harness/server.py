@@ -225,11 +225,14 @@ class Server(SqlEndpoint):
                     raise
 
     def content(self):
-        """For comparing servers: the columns and rows of all tables of the test, and prepared XA transactions."""
+        """For comparing servers: the columns and rows of all tables of the test, and prepared XA transactions.
+
+        The schema `ballast` is for tables that are too large for this.
+        """
         with self.connect() as session:
             tables = session.sql(
                 "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' "
-                "AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')")
+                "AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'ballast')")
             content = {"XA": session.sql("XA RECOVER")}
             for schema, table in tables:
                 rows = session.sql(f"SELECT * FROM `{schema}`.`{table}`")
