@@ -1,4 +1,4 @@
-/* crash_damage.c: takes a candidate offline whose applier fails after a crash.
+/* crash_damage.c: takes a candidate offline that a crash during DDL has damaged.
  *
  * The statement is neither skipped nor repeated. Even if the server's binlog has it, its changes to
  * files and to the account tables may not have reached the disk. */
@@ -37,6 +37,16 @@ static const char *crash_damage_find(struct run *r, struct server *s)
         !(has_errant && strict_gtids_have_stopped(s))) {
         return s->stop_error;
     }
+    const char *table =
+        !crash_damage_is_possible(r, s)
+            ? ""
+            : server_value(
+                  r, s,
+                  "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME, ': ', TABLE_COMMENT) FROM information_schema.TABLES "
+                  "WHERE ENGINE IS NULL AND TABLE_TYPE <> 'VIEW' AND LOCATE('.par', TABLE_COMMENT) LIMIT 1");
+    if (table[0]) {
+        return table;
+    }
     return has_errant && crash_damage_is_possible(r, s) &&
                    errant_classify(r, s, own, NULL, NULL) != ERRANT_HARMLESS
                ? "its binlog ends with an errant transaction, as after the recovery of interrupted DDL"
@@ -46,9 +56,8 @@ static const char *crash_damage_find(struct run *r, struct server *s)
 void crash_damage_contain(struct run *r, struct server *s)
 {
     const char *durability = rows_find(&r->status, "", STATUS_NAMES[STATUS_durability]);
-    if (s->applies || s->dialect.has_atomic_ddl || !durability ||
-        strcmp(durability, "cluster") != 0 || !run_read_cluster(r) ||
-        !crash_damage_is_watched(r, s)) {
+    if (s->dialect.has_atomic_ddl || !durability || strcmp(durability, "cluster") != 0 ||
+        !run_read_cluster(r) || !crash_damage_is_watched(r, s)) {
         return;
     }
     bool is_refused = refusal_is_for_damage(known_server_find(r, s->server_id).refusal);
@@ -59,8 +68,7 @@ void crash_damage_contain(struct run *r, struct server *s)
     const char *evidence = server_look(r, s) ? crash_damage_find(r, s) : NULL;
     /* The cluster rejects the refusal of a server that is being promoted. */
     if (evidence) {
-        LOCAL_STR(refusal) =
-            mem_printf(REFUSAL_DAMAGED "it does not replicate after a crash: %.250s", evidence);
+        LOCAL_STR(refusal) = mem_printf(REFUSAL_DAMAGED "a crash has damaged it: %.250s", evidence);
         known_server_alter_text(r, s->server_id, "REFUSED", refusal);
         run_say(r, "Take %s offline: %s", s->name, refusal);
         read_only_close(r, s);

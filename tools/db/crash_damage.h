@@ -7,7 +7,7 @@
 
 /* Has it crashed, and has to catch up before the crash is forgotten? Needs run_read_cluster. */
 bool crash_damage_is_possible(struct run *r, const struct server *s);
-/* Refuses and closes the server if it is damaged. Costs nothing while its applier runs. */
+/* Refuses and closes the server if it is damaged. That also ends the session. */
 void crash_damage_contain(struct run *r, struct server *s);
 
 #endif

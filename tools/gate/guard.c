@@ -11,7 +11,7 @@
  * (local_writes.h): it reports the transaction, closes the server, and ends its client sessions.
  *
  * The guard also keeps the gate's list of nodes current (node_list.h), and carries out
- * durability=cluster (relax.h).
+ * durability=cluster (relax.h, schema_sync.h).
  *
  * Failure mode: no majority answers. The guard then only restores the syncs. */
 #include "tools/gate/gate.h"
@@ -24,6 +24,7 @@
 #include "tools/gate/local_writes.h"
 #include "tools/gate/recovery.h"
 #include "tools/gate/relax.h"
+#include "tools/gate/schema_sync.h"
 
 #include <poll.h>
 
@@ -159,6 +160,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
     size_t failures = 0; /* in a row */
     double renew_at = 0, heard_at = clock_seconds(), expire_at = heard_at + EXPIRE_S;
     struct relax_worker worker = {0};
+    struct schema_sync schemas = {0};
     struct write_watch writes = {.cursor = local_writes_end(s)};
     struct standing state = {.is_guarded = false};
     do {
@@ -194,6 +196,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
         if (!failures || (failures > 1 && clock_seconds() >= heard_at + SILENCE_S)) {
             relax_follow(&worker, a, s, p, failures ? NULL : &state);
         }
+        schema_sync_follow(&schemas, s);
         if (clock_seconds() >= expire_at) {
             recovery_expire_files(a->r, s);
             run_recover(a->r, attempt, NULL);
@@ -202,6 +205,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
     } while (guard_pause(s, p, state.is_guarded && !failures ? &writes : NULL,
                          a->denied ? DENIED_MS : ASK_MS));
     gtid_set_free(writes.seen);
+    schema_sync_stop(&schemas);
     relax_stop_worker(&worker);
     relax_end_after_exit(a->r, s, p->pid);
 }

@@ -36,6 +36,7 @@ enum {
     COMPLETE_S = 10,       /* for so long the lag counts after the cluster has lost the source */
     MOVE_S = 3,            /* wait so long for the end of a move by another node */
     MOVE_RETRY_S = 3,      /* pause after a move has failed: it may have stopped the receiver */
+    EXAMINE_S = 10,        /* between two looks for crash damage, while the applier runs */
     MOVE_POLL_US = 50000,
     WATCHED_MAX = 256
 };
@@ -52,7 +53,7 @@ struct watched {
     bool had_threads;     /* both ran at the last look */
     uint32_t upstream_id; /* server_id of its source at the last missed_check */
     bool had_filters;     /* at that time */
-    double missed_checked_at;
+    double missed_checked_at, examine_at;
     double source_lost_at; /* 0: the source answers */
     bool reports_progress; /* the node has asked for that, for flow control */
     struct auto_move move;
@@ -241,7 +242,9 @@ static void watch_one_server(struct run *r, const struct known_server *known)
             run_recover(r, attempt, NULL);
             watched_check_missed(&w);
             run_recover(r, attempt, NULL);
-            if (r->options.unattended && w.server.conn) {
+            if (r->options.unattended && w.server.conn &&
+                (!w.server.applies || clock_seconds() >= w.examine_at)) {
+                w.examine_at = clock_seconds() + EXAMINE_S;
                 crash_damage_contain(r, &w.server);
             }
         }

@@ -103,6 +103,28 @@ def test_candidates_whose_crash_recovery_fails_are_restored_too(world):
     topology.check()
 
 
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("is_torn", [False, True])
+@flavours(full=[MARIADB], soak=[MARIADB_11])
+def test_definitions_that_the_server_does_not_sync(world, is_torn):
+    topology = Relaxed(world)
+    old, candidates = topology.source, [topology.heir, topology.third]
+    topology.power.sync()
+    old.sql("CREATE DATABASE hf_new COLLATE utf8mb4_bin; CREATE TABLE hf_load.p (id INT) PARTITION BY HASH (id) PARTITIONS 2")
+    for server in candidates:
+        server.catch_up(old)
+    time.sleep(limit(2))
+    topology.power.cut(*topology.servers)
+    for server in candidates:
+        assert (server.dir / "data/hf_new/db.opt").read_bytes() and (server.dir / "data/hf_load/p.par").read_bytes()
+        if is_torn:
+            (server.dir / "data/hf_load/p.par").write_bytes(b"")
+    topology.power.restore(*topology.servers)
+    wait_until(lambda: len(damaged(topology)) == 2 * is_torn, limit(60))
+    assert len(follow_status(topology, old)) == 2 * is_torn
+    topology.check()
+
+
 @pytest.mark.timeout(CUTS * 200 + 300)
 @flavours(soak=[MARIADB, MARIADB_11])
 def test_a_series_of_cuts_during_ddl(world):

@@ -56,7 +56,7 @@ def snapshot(server):
         for schema, table in session.sql("SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema LIKE 'hf%'"):
             definition = session.sql(f"SHOW CREATE TABLE `{schema}`.`{table}`")[0][1]
             content[schema, table] = re.sub(r" AUTO_INCREMENT=\d+", "", definition)
-        content["schemas"] = session.sql("SHOW DATABASES LIKE 'hf%'")
+        content["schemas"] = session.sql("SELECT * FROM information_schema.SCHEMATA WHERE SCHEMA_NAME LIKE 'hf%' ORDER BY 2")
         content["users"] = session.sql("SELECT User FROM mysql.user WHERE User LIKE 'u_' ORDER BY 1")
     return content
 
