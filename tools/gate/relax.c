@@ -14,7 +14,7 @@
 #include <sys/file.h>
 #include <sys/wait.h>
 
-enum { RETRY_S = 1, LOCK_WAIT_S = 30 };
+enum { RETRY_S = 1, RECHECK_S = 30, LOCK_WAIT_S = 30 };
 
 /* Serializes the changes of the mark. Returns the descriptor that holds the lock, or -1. */
 static int relax_lock(struct run *r, const struct local_server *s, double seconds)
@@ -86,6 +86,17 @@ static bool relax_end(struct run *r, const struct local_server *s)
     return run_ok(r);
 }
 
+/* The data grows while the server is relaxed. */
+static void relax_recheck(struct run *r, const struct local_server *s)
+{
+    relax_check_rebuild(r, s);
+    if (!run_ok(r)) {
+        struct cleanup cleanup = run_cleanup_begin(r);
+        relax_end(r, s);
+        run_cleanup_end(r, &cleanup);
+    }
+}
+
 void relax_end_now(struct run *r, const struct local_server *s, pid_t server)
 {
     struct attempt attempt = run_attempt(r);
@@ -128,7 +139,7 @@ static enum sync_state relax_state(const struct local_server *s, pid_t server,
 }
 
 static void relax_take_step(struct asker *a, const struct local_server *s,
-                            const struct local_process *server, bool may_relax)
+                            const struct local_process *server, bool may_relax, bool only_checks)
 {
     struct run *r = a->r;
     struct attempt attempt = run_attempt(r);
@@ -151,19 +162,24 @@ static void relax_take_step(struct asker *a, const struct local_server *s,
     } else if (mark.stage == UNSYNCED_RELAXED && !is_cached) {
         run_fail(r, RECOVERY_BYPASSED);
     } else if (may_relax && !mark.reason[0]) {
-        relax_begin(a, s, server->pid);
+        if (mark.stage == UNSYNCED_RELAXED && !mark.is_recoverable) {
+            relax_recheck(r, s);
+        }
+        if (run_ok(r) && !only_checks) {
+            relax_begin(a, s, server->pid);
+        }
     } else if (mark.stage != UNSYNCED_NONE) {
         relax_end(r, s);
     }
 }
 
 static void relax_work(struct asker *a, const struct local_server *s,
-                       const struct local_process *server, bool may_relax)
+                       const struct local_process *server, bool may_relax, bool only_checks)
 {
     struct run *r = a->r;
     struct standing known = {.note = ""};
     r->node->conn = NULL; /* that connection is the guard's */
-    relax_take_step(a, s, server, may_relax);
+    relax_take_step(a, s, server, may_relax, only_checks);
     const char *note = run_ok(r) ? "" : r->failure.text;
     if (ask_state(a, &known)) {
         ask_tell_durability(a, &known, relax_state(s, server->pid, &known), note);
@@ -200,15 +216,18 @@ void relax_follow(struct relax_worker *w, struct asker *a, const struct local_se
         w->retry_at = clock_seconds() + RETRY_S;
     }
     w->pid = 0;
-    if (clock_seconds() < w->retry_at || relax_is_settled(w, s, state)) {
+    bool is_settled = relax_is_settled(w, s, state);
+    bool only_checks = is_settled && state && state->may_relax && clock_seconds() >= w->recheck_at;
+    if (clock_seconds() < w->retry_at || (is_settled && !only_checks)) {
         return;
     }
+    w->recheck_at = clock_seconds() + RECHECK_S;
     pid_t guard = getpid();
     w->has_relaxed = state && state->may_relax;
     w->pid = fork();
     if (!w->pid) {
         end_with_parent(guard, SIGKILL);
-        relax_work(a, s, server, w->has_relaxed);
+        relax_work(a, s, server, w->has_relaxed, only_checks);
         _exit(!run_ok(a->r));
     }
 }

@@ -137,9 +137,12 @@ def test_the_setting_is_refused_without_a_rebuild(world):
     cluster.refused("hf_load.old", *ENABLE)
     source.sql("DROP TABLE hf_load.old")
     large = source.dir / "data/hf_load/sparse"
-    world.run("truncate", "--size", str(2 * shutil.disk_usage(source.dir).free), large)
     assert "rebuilt from the newest backup" in cluster.holdfast(*ENABLE).unwrapped
+    wait_relaxed(topology)
+    world.run("truncate", "--size", str(2 * shutil.disk_usage(source.dir).free), large)
+    wait_until(lambda: source.value("SELECT @@sync_binlog"), limit(60))
     wait_durable(topology, "of free space")
+    holds_for(lambda: source.value("SELECT @@sync_binlog"), 5)
     large.unlink()
     wait_relaxed(topology)
     topology.switch(topology.heir)
