@@ -258,10 +258,10 @@ static bool recovery_start_channel(struct recovery_run *c)
         server_ask(r, s, "SET GLOBAL %s_enabled = OFF", s->plugin);
     }
     /* Another crash must again leave a prefix of the log. */
-    server_ask(
-        r, s,
-        "SET GLOBAL binlog_order_commits = ON, GLOBAL %s_parallel_workers = CAST(IF(@@%s_preserve_commit_order, @@%s_parallel_workers, 1) AS UNSIGNED)",
-        prefix, prefix, prefix);
+    server_ask(r, s, "SET GLOBAL binlog_order_commits = ON");
+    if (!value_is_yes(server_value(r, s, "SELECT @@%s_preserve_commit_order", prefix))) {
+        server_ask(r, s, "SET GLOBAL %s_parallel_workers = 1", prefix);
+    }
     server_ask(r, s, "SET GLOBAL server_id = %" PRIu32, c->local->server_id ^ TEMPORARY_ID_BITS);
     buf_printf(&start, "START %s", s->dialect.replica);
     sql_literal(&start, " USER=", r->node->user ? r->node->user : "root");
@@ -281,7 +281,8 @@ static bool recovery_await_end(struct recovery_run *c)
                 c->r,
                 "the replay is waiting for a lock; InnoDB may still be rolling back a transaction");
         } else if (s->apply_failed) {
-            recovery_give_up(c, "the replay has stopped: %s", appliers_read_error(c->r, s));
+            recovery_give_up(c, "it needs a rebuild, because the replay has stopped: %s",
+                             appliers_read_error(c->r, s));
         } else if (clock_seconds() > connected_at + CONNECT_S) {
             run_fail(c->r, "the replay cannot read from %s: %s", s->source, s->io_error);
         }
