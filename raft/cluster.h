@@ -242,6 +242,8 @@ const char *cluster_name(const struct cluster *cluster);
 bool cluster_formed(const struct cluster *cluster);
 /* True while this node is not a member yet and asks to join. */
 bool cluster_joining(const struct cluster *cluster);
+/* True if this node is empty, while the cluster has another data directory under its id. */
+bool cluster_needs_replacement(const struct cluster *cluster);
 
 /* Begins to hand the lead to voter `to`, or to the best one (to = 0). The lead has
  * moved when leading(false) is called. If the transfer fails later, this node continues to lead,

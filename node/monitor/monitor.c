@@ -304,6 +304,7 @@ static void monitor_gather_facts(struct monitor *m, struct gathered_facts *g)
                                       .quorum = g->quorum,
                                       .formed = cluster_formed(m->cluster),
                                       .joining = joining ? g->address : NULL,
+                                      .needs_replacement = cluster_needs_replacement(m->cluster),
                                       .leaderless_since = cluster_leaderless_since(m->cluster),
                                       .state = cluster_state(m->cluster),
                                       .source = &g->link,

@@ -58,7 +58,8 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
         strftime(when, sizeof when, " since %H:%M:%SZ", gmtime_r(&seconds, &tm));
     }
     if (cluster_joining(cluster)) {
-        buf_str(&b, "not a member yet");
+        buf_str(&b, cluster_needs_replacement(cluster) ? "this node's data directory is empty"
+                                                       : "not a member yet");
     } else if (!cluster_formed(cluster)) {
         buf_printf(&b, "the cluster is being formed: %zu of %zu members answer", up, n);
         add_missing_voters(&b, infos, n);

@@ -243,8 +243,14 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
     struct problem *p;
     if (facts->joining) {
         p = problem_add(list, PROBLEM_not_a_member, problem_node(facts->self).text, "%s", why);
-        problem_advise(p, "Add the node: run on any member", "holdfast member add %" PRIu64 " %s",
-                       facts->self, facts->joining[0] ? facts->joining : "HOST:PORT");
+        if (facts->needs_replacement) {
+            problem_advise(p, "If its old data directory is lost, run on another member",
+                           "holdfast member replace %" PRIu64, facts->self);
+        } else {
+            problem_advise(p, "Add the node: run on any member",
+                           "holdfast member add %" PRIu64 " %s", facts->self,
+                           facts->joining[0] ? facts->joining : "HOST:PORT");
+        }
         return;
     }
     if (facts->state->has_source && facts->state->source.running) {

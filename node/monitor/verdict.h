@@ -18,6 +18,7 @@ struct verdict_facts {
     const char *quorum;
     bool formed;               /* the cluster exists: its first members have found each other */
     const char *joining;       /* this node's address while it waits to be added; otherwise NULL */
+    bool needs_replacement;    /* it waits because it has lost its data directory */
     uint64_t leaderless_since; /* microseconds since 1970; 0: unknown */
     const struct state *state;
     /* this node's link, which follows the source while this node leads */

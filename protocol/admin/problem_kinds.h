@@ -37,7 +37,7 @@ enum problem_scope {
  * alarm hook runs. It is not 0 for problems that an election, a restart or a switchover causes for
  * a moment. Problems are listed in this order, the critical ones first. */
 #define PROBLEM_KINDS(K) \
-    K(not_a_member, UNPROTECTED, NODE, 15, "this node waits to be added to the cluster") \
+    K(not_a_member, UNPROTECTED, NODE, 15, "this node is empty, and waits for member add or member replace") \
     K(single_voter, UNPROTECTED, CLUSTER, 15, "the cluster has one voter, so each commit is on one node's disk only") \
     K(no_leader, UNPROTECTED, CLUSTER, 10, "this node reaches no leader; without a leader no ACKs are sent, and commits wait") \
     K(no_source, UNPROTECTED, CLUSTER, 15, "no source is set") \

@@ -361,10 +361,10 @@ static enum join_verdict admit_judge_join(struct cluster *c, const struct messag
         return JOIN_WAIT;
     }
     admit_refuse_empty_node(c, j->id, s, why);
-    /* A follower may not know yet that the cluster waits for the asking node. So at this point a
-     * final no comes only from the leader, or from a member that knows that the node's removal is
-     * committed. */
-    bool sure = why->why == REFUSAL_REMOVED || (why->why == REFUSAL_EXISTS && c->leading);
+    /* An empty node waits for `member add` or `member replace`. A directory that has joined before
+     * is refused, but only by the leader: a follower may not know yet that it is a member. */
+    bool sure = why->why == REFUSAL_REMOVED ||
+                (why->why == REFUSAL_EXISTS && j->cluster[0] && c->leading);
     return sure && !core_uncommitted_change(c->core) ? JOIN_NO : JOIN_WAIT;
 }
 

@@ -28,6 +28,7 @@ struct joining {
     char ask[CLUSTER_MEMBERS_MAX][MESSAGE_ADDRESS_SIZE];
     size_t n_ask;
     struct env_msg invited;
+    bool is_id_taken; /* the last answer listed a member with this node's id */
 };
 
 static void cluster_join_as_told(struct cluster *c, struct message_join_answer *a)
@@ -58,6 +59,9 @@ static void cluster_join_on_answer(void *owner, struct message_join_answer *a)
         c->joining->join = NULL;
         return;
     }
+    if (a->n) {
+        c->joining->is_id_taken = formation_find(a->members, a->n, c->id) != NULL;
+    }
     if (a->verdict == JOIN_NO) {
         cluster_refused(c, a->text);
     } else if (a->verdict == JOIN_YES) {
@@ -69,6 +73,11 @@ static void cluster_join_on_answer(void *owner, struct message_join_answer *a)
             cluster_join_begin(c);
         }
     }
+}
+
+bool cluster_needs_replacement(const struct cluster *c)
+{
+    return cluster_joining(c) && c->joining->is_id_taken;
 }
 
 static bool cluster_join_add(struct cluster *c, const char *address)

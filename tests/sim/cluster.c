@@ -206,22 +206,8 @@ static void cluster_check_without_source(struct world *w)
     }
 }
 
-static bool cluster_all_nodes_live(struct world *w)
-{
-    for (unsigned i = 0; i < w->n_nodes; i++) {
-        if (!sim_host_process(w->node_hosts[i])) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool cluster_node_is_dead(struct world *w)
-{
-    return !cluster_all_nodes_live(w);
-}
-
-/* Checks that a member that comes back with an empty disk does not vote, but says why and ends. */
+/* Checks that a member that comes back with an empty disk does not vote, but waits to be replaced.
+ */
 static void cluster_check_wiped_node(struct world *w)
 {
     size_t i = (size_t)rng_below(w->rng, w->n_nodes);
@@ -230,10 +216,10 @@ static void cluster_check_wiped_node(struct world *w)
     world_node_wipe(w, i);
     sim_forget_words(w->node_hosts[i]);
     world_node_start(w, i);
-    world_run(w, 10 * ENV_MS);
-    if (!world_until(w, cluster_node_is_dead, 10 * ENV_S) ||
-        !strstr(sim_last_words(w->node_hosts[i]), "is empty but cluster")) {
-        sim_fail(w->sim, "node%zu came back with an empty disk and was not refused: %s", i + 1,
+    world_run(w, 10 * ENV_S);
+    if (!w->nodes[i].cluster || !cluster_needs_replacement(w->nodes[i].cluster)) {
+        sim_fail(w->sim,
+                 "node%zu came back with an empty disk and does not wait to be replaced: %s", i + 1,
                  sim_last_words(w->node_hosts[i]));
     }
     if (w->nodes[i].vote) {

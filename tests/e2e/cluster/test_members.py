@@ -204,11 +204,13 @@ def test_a_voter_with_an_old_or_empty_disk_is_refused_until_it_is_replaced(site)
     for other in (cluster[1], cluster[2]):
         other.resume()
     shutil.rmtree(data)
-    check_start_fails(node, "is empty but cluster")
+    node.start()
+    wait_until(lambda: "is empty but cluster" in node.log_text())
+    wait_until(lambda: "holdfast member replace 3" in [problem["command"] for problem in node.json("status")["problems"]])
+    ledger.wait_commits(20)
+    assert node.json("status")["applied_index"] == 0
 
     cluster[2].holdfast("member", "replace", 3, "--no-wait")
-    ledger.wait_commits(20)
-    node.start()
     wait_for(lambda: (voters(cluster[2]), voters(node)), ([1, 2, 3], [1, 2, 3]))
 
     node.stop()
