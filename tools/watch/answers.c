@@ -61,6 +61,46 @@ static int answer_ready(struct watch *watch, struct buf *text)
     return HTTP_OK;
 }
 
+/* Why commits cannot rely on the node, by the answer to SHOW CLUSTER READINESS. NULL: they can. */
+static const char *find_voter_trouble(const struct result *members)
+{
+    const char *trouble = "is not a voter";
+    uint64_t stored = 0, committed = 0;
+    bool has_leader = false;
+    struct row_reader in = {.rows = members};
+    for (; in.row < members->nrows; in.row++) {
+        if (row_is_yes(&in, "Self") && row_is_yes(&in, "Voter")) {
+            trouble = row_text(&in, "Trouble");
+            stored = row_number(&in, "Stored");
+        }
+        if (row_is_yes(&in, "Leader") && !row_text(&in, "Trouble")[0]) {
+            has_leader = true;
+            committed = row_number(&in, "Applied");
+        }
+    }
+    return in.bad               ? "has sent an invalid answer"
+           : trouble[0]         ? trouble
+           : !has_leader        ? "has no working leader; see holdfast status"
+           : stored < committed ? "has not caught up"
+                                : NULL;
+}
+
+/* A rolling update waits for this answer before it stops the next node. */
+static int answer_voter(struct watch *watch, struct buf *text)
+{
+    LOCAL_RESULT(members);
+    if (node_query(&watch->node, "SHOW CLUSTER READINESS", &members)) {
+        return HTTP_UNAVAILABLE;
+    }
+    const char *trouble = watch->is_stopping ? "is stopping" : find_voter_trouble(&members);
+    if (trouble) {
+        buf_printf(text, "the node %s\n", trouble);
+        return HTTP_UNAVAILABLE;
+    }
+    buf_str(text, "ok: the node is a voter, and has caught up\n");
+    return HTTP_OK;
+}
+
 static int answer_leader(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
@@ -155,6 +195,7 @@ const struct path PATHS[] = {
     {"/protected", TYPE_PLAIN, answer_protected, false},
     {"/livez", TYPE_PLAIN, answer_alive, true},
     {"/readyz", TYPE_PLAIN, answer_ready, true},
+    {"/voter", TYPE_PLAIN, answer_voter, true},
     {"/leader", TYPE_PLAIN, answer_leader, true},
     {"/source", TYPE_PLAIN, answer_source, false},
 };

@@ -191,7 +191,7 @@ static void answer_node(struct MHD_Connection *c, struct watch *watch, const cha
     } else {
         respond(
             r, HTTP_NOT_FOUND,
-            "there are: / /status.json /topology.json /metrics /protected /livez /readyz /leader /source /source/NAME /replica/NAME /replicas\n");
+            "there are: / /status.json /topology.json /metrics /protected /livez /readyz /voter /leader /source /source/NAME /replica/NAME /replicas\n");
     }
 }
 

@@ -93,6 +93,30 @@ def test_the_metrics_follow_the_cluster_and_the_rules_of_prometheus(world):
     world.run(promtool, "check", "metrics", input=leader.get("/metrics").text.rstrip("\n"))
 
 
+@flavours(full=MARIADB)
+def test_voter_answers_only_on_a_voter_that_has_caught_up(world):
+    network = world.network()
+    cluster = world.cluster(http="tls", places=[network.place() for _ in range(3)])
+    source = world.protected_source(cluster, place=network.place())
+    for node in cluster:
+        wait_answer(node, "/voter", 200)
+
+    late, other = cluster.followers()
+    late.stop()
+    for row in range(300):
+        source.sql(f"INSERT INTO hf_load.commits SELECT {row} * 10 + seq, 0, REPEAT('x', 2000) FROM hf_load.seq_0_to_9")
+    network.narrow(late.place, 2)
+    late.start()
+    wait_answer(late, "/voter", 503, "has not caught up")
+    wait_answer(late, "/voter", 200, seconds=120)
+
+    cluster.holdfast("member", "set", late.id, "--role", "standby")
+    wait_answer(late, "/voter", 503, "is not a voter")
+    next(node for node in cluster if node not in (late, other)).kill()
+    wait_answer(other, "/voter", 503, "has no working leader")
+    wait_answer(other, "/readyz", 200)
+
+
 def test_holdfast_watch_lives_as_long_as_its_node(world):
     node = world.cluster(1, http=True)[1]
     (pid,) = watch_pids(node)
