@@ -89,6 +89,11 @@ void cluster_account_find_hosts(struct run *r, struct server *s, struct account_
     struct env_addr addr;
     char server[ACCOUNT_HOST_SIZE], ip[ACCOUNT_HOST_SIZE];
     bool has_local_node = false;
+    const char *pattern = getenv("HOLDFAST_ACCOUNT_HOST"); /* for nodes whose addresses change */
+    if (pattern && pattern[0]) {
+        cluster_account_add_host(hosts, pattern);
+        return;
+    }
     account_resolve(s->addr.host, server);
     run_sql(r, "SHOW CLUSTER MEMBERS");
     for (size_t i = 0; i < r->rows.nrows; i++) {

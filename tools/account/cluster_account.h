@@ -39,7 +39,8 @@ struct account_hosts {
 };
 
 void cluster_account_add_host(struct account_hosts *hosts, const char *host);
-/* Adds the networks from which the members connect to the server; "%" for an unknown name. */
+/* Adds the networks from which the members connect to the server; "%" for an unknown name.
+ * $HOLDFAST_ACCOUNT_HOST replaces them. */
 void cluster_account_find_hosts(struct run *r, struct server *s, struct account_hosts *hosts);
 /* Creates 'user'@'host' so that the password is not in the binlog. `verb` is CREATE USER, with or
  * without IF NOT EXISTS. The password must be from password_make. */
