@@ -42,7 +42,7 @@ enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
  * false: not given. */
 struct command_options {
     bool all; /* all clusters of this machine */
-    bool force_restart, drill, mdoc, markdown, spare_host;
+    bool force_restart, outdated, drill, mdoc, markdown, spare_host;
     struct {
         bool source, servers;
         const char *gtids;

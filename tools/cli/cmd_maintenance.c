@@ -15,6 +15,7 @@ static int maintenance_run(struct cli *cli, maintenance_work *work,
                             .dry_run = cli->options.run.dry_run,
                             .wait = cli->options.run.wait,
                             .force = cli->options.force_restart,
+                            .only_outdated = cli->options.outdated,
                             .json = cli->json ? &j : NULL};
     if (!cli->json) {
         return work(&m, list);

@@ -13,7 +13,7 @@ enum { MAINTENANCE_WAIT_S = 60 /* unless --wait is given */ };
 
 struct maintenance {
     const char *dir; /* the value of --dir, or NULL */
-    bool dry_run, force;
+    bool dry_run, force, only_outdated;
     unsigned wait; /* seconds; 0: not given */
     /* An open list, which gets an object for each cluster. NULL: lines for people are printed. */
     struct json *json;

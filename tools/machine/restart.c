@@ -141,6 +141,10 @@ static int restart_node(struct restart *r)
     const struct maintenance *m = r->m;
     const char *name = r->cluster->name;
     struct service service = service_of_node(m->dir, r->cluster);
+    if (m->only_outdated && service_is_current(&service)) {
+        maintenance_tell(m, name, "current", "already runs the installed program");
+        return OUTCOME_OK;
+    }
     if (!service_runs(&service)) {
         if (!node_open(&r->node) || !node_is_stopped(&r->node)) {
             return report_error(
@@ -196,7 +200,7 @@ static bool node_is_off(const struct maintenance *m, const struct local_cluster 
 static int restart_watch(const struct maintenance *m)
 {
     struct service watch = service_of_watch(m->dir);
-    if (!service_runs(&watch)) {
+    if (!service_runs(&watch) || (m->only_outdated && service_is_current(&watch))) {
         return OUTCOME_OK;
     }
     int rv = m->dry_run ? OUTCOME_OK : service_restart(&watch);

@@ -105,6 +105,28 @@ static int systemctl(const struct service *s, const char *verb)
                : report_error("systemctl %s %s has failed; see: %s", verb, s->unit, log);
 }
 
+/* 0: the service does not run, or systemd does not answer. */
+static pid_t systemctl_main_pid(const struct service *s)
+{
+    const char *argv[] = {"systemctl", "show", "--value", "--property=MainPID", s->unit, NULL};
+    posix_spawn_file_actions_t actions;
+    char text[32] = "";
+    int ends[2];
+    pid_t child;
+    if (pipe2(ends, O_CLOEXEC)) {
+        return 0;
+    }
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
+    int failure = posix_spawnp(&child, argv[0], &actions, NULL, (char **)(uintptr_t)argv, environ);
+    posix_spawn_file_actions_destroy(&actions);
+    close(ends[1]);
+    bool answered = !failure && waitpid(child, NULL, 0) == child &&
+                    read(ends[0], text, sizeof text - 1) > 0;
+    close(ends[0]);
+    return answered ? (pid_t)strtol(text, NULL, 10) : 0;
+}
+
 /* ---- a detached process ---- */
 
 /* 0: the process does not run. */
@@ -261,6 +283,15 @@ static int detached_restart(const struct service *s)
 bool service_runs(const struct service *s)
 {
     return s->dir[0] ? detached_pid(s) != 0 : systemctl_succeeds(s, "is-active");
+}
+
+/* After an upgrade, the link reads "/usr/sbin/holdfastd (deleted)". */
+bool service_is_current(const struct service *s)
+{
+    char program[PATH_MAX] = "";
+    LOCAL_STR(link) = mem_printf("/proc/%d/exe",
+                                 (int)(s->dir[0] ? detached_pid(s) : systemctl_main_pid(s)));
+    return readlink(link, program, sizeof program - 1) > 0 && !strstr(program, " (deleted)");
 }
 
 int service_enable(const struct service *s)

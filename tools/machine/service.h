@@ -29,6 +29,9 @@ struct service service_of_node(const char *dir_option, const struct local_cluste
 struct service service_of_watch(const char *dir_option);
 
 bool service_runs(const struct service *s);
+/* True if the service runs, and its program file has certainly not been replaced since its start.
+ */
+bool service_is_current(const struct service *s);
 /* Lets systemd start the service at boot. Does nothing for a detached process. */
 int service_enable(const struct service *s);
 /* Returns when the program accepts connections. A service that runs already is left alone. */
