@@ -22,6 +22,7 @@ NOT_TAKEN = {
     ("tools/quickstart", "tools/check"): "they install packages; tests/fresh-root runs them in a fresh Debian",
     ("tools/dev/deps install build &&",): "it installs packages; tests/package runs it in a fresh Debian",
     ("mkdir b", "../configure", "make "): "they build what the tests run, and install it; tests/package does both",
+    ("podman ",): "they need a registry; the page says that the Containerfile is untested",
     ("pytest-3 ", "make bench"): "they are tests",
     ("mysql --defaults-file=/etc/holdfast/proxysql-admin.cnf",): "Debian has no ProxySQL; the page says that it is untested",
 }

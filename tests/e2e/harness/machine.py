@@ -54,7 +54,7 @@ PATH = "PATH=/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Machine:
-    def __init__(self, world, name="machine"):
+    def __init__(self, world, name="machine", runs_containers=False):
         if os.getuid() != 0:
             pytest.skip("a machine in namespaces needs root")
         if not Path("/lib/systemd/systemd").exists():
@@ -64,6 +64,8 @@ class Machine:
         need_program("unshare", "--mount", "--pid", "--net", "--cgroup", "--fork", "true")
         self.world, self.name, self.dir, self.init, self.first = world, name, world.dir / name, None, None
         self.dir.mkdir()
+        # containerd gives each sandbox CAP_MKNOD, and fails without it.
+        self.enter_root = ENTER_ROOT.replace("-mknod,", "") if runs_containers else ENTER_ROOT
         self.cgroup = self.make_cgroup()
         holder = world.start("unshare", "--mount", "--net", "sh", "-c", "ip link set lo up; echo; exec sleep infinity",
                              log=subprocess.PIPE)
@@ -95,7 +97,7 @@ class Machine:
 
     def in_new_namespaces(self, *command):
         return [*self.mounts, "unshare", "--mount", "--pid", "--uts", "--ipc", "--cgroup", "--kill-child",
-                "sh", "-ec", ENTER_ROOT, "-", self.dir, PATH, *command]
+                "sh", "-ec", self.enter_root, "-", self.dir, PATH, *command]
 
     # ---- while it is off
 
@@ -154,6 +156,7 @@ class Machine:
         self.init = self.world.start(*self.place.enter, "sh", "-ec", f'echo $$ >{cgroup}/cgroup.procs; exec "$@"', "-",
                                      *self.in_new_namespaces("/lib/systemd/systemd"), log=f"{self.name}.log")
         self.first = wait_until(self.find_systemd, 30)
+        self.enter = ("nsenter", f"--target={self.first}", "--all", "env", PATH)
         wait_until(lambda: self.run("systemctl", "show", "-P", "Version", quiet=True), 30)
 
     def find_systemd(self):
@@ -179,7 +182,7 @@ class Machine:
     def run(self, *command, **options):
         """Runs a command there as root. The options are those of World.run."""
         __tracebackhide__ = True
-        return self.world.run("nsenter", f"--target={self.first}", "--all", "env", PATH, *command, **options)
+        return self.world.run(*self.enter, *command, **options)
 
     def property(self, unit, name):
         return self.run("systemctl", "show", "-P", name, unit, quiet=True).out.strip()

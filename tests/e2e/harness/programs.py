@@ -38,7 +38,7 @@ def need(name):
     home, reason = fetch(name)
     if home:
         return home
-    optional = name.startswith(("mysql-5", "mysql-8", "minio")) and not shutil.which("micromamba")
+    optional = name.startswith(("mysql-5", "mysql-8", "minio", "kubernetes")) and not shutil.which("micromamba")
     if os.environ.get("CI") and not optional:
         pytest.fail(reason, pytrace=False)
     pytest.skip(reason)

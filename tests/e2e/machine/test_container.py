@@ -1,4 +1,4 @@
-"""The entry point of the container image, without a container. The image itself and Kubernetes are not tested."""
+"""The entry point of the container image, without a container. deploy/test_helm.py runs it in pods."""
 import re
 
 from harness import BUILD, SOURCES, wait_for
@@ -7,7 +7,7 @@ START = SOURCES / "packaging/container/start"
 
 
 def test_three_containers_form_a_cluster_and_one_that_ends_comes_back(world):
-    """Each gets the variables that kubernetes.yaml sets, and is probed as there: with TLS, and without a login."""
+    """Each gets the variables that the Helm chart sets, and is probed as there: with TLS, and without a login."""
     cluster = world.cluster(http="tls", start=False)
     for node in cluster:
         raft = node.config["raft"]
@@ -16,9 +16,12 @@ def test_three_containers_form_a_cluster_and_one_that_ends_comes_back(world):
         node.wrapper = [  # START ignores its arguments, and writes a configuration of its own
             "env", f"HOLDFAST_ID={node.id}", f"HOLDFAST_CLUSTER={raft['initial_cluster']}", f"HOLDFAST_PORTS={ports}",
             f"HOLDFAST_SECRET_FILE={raft['secret_file']}", f"HOLDFAST_DATA={node.dir}/data", f"HOLDFAST_RUN={node.dir}",
+            f"HOLDFAST_SITE=Zone-{node.id}", "HOLDFAST_ADVERTISE=localhost:1 localhost:2 localhost:3",
             f"HOLDFAST_PROGRAM={BUILD}/holdfastd", START]
     cluster.start()
-    wait_for(lambda: [node.get(path).status for node in cluster for path in ("/livez", "/readyz")], [200] * 6, 20)
+    wait_for(lambda: [node.get(path).status for node in cluster for path in ("/livez", "/readyz", "/voter")], [200] * 9, 20)
+    wait_for(lambda: [member["site"] for member in cluster[1].json("member", "list")], ["zone-1", "zone-2", "zone-3"])
+    wait_for(lambda: [node["address"] for node in cluster[1].json("topology")["nodes"]], [f"localhost:{n}" for n in (1, 2, 3)])
 
     cluster[2].stop()
     cluster[2].start()

@@ -1,0 +1,1 @@
+"""The Ansible role and the Helm chart."""
