@@ -1,8 +1,10 @@
 # shellcheck shell=bash
-# apt with a state of its own, for packages of another Debian release; sourced by tools/dev/libraft and tests/e2e/servers/fetch.
+# apt with a state of its own, for packages of another Debian release or architecture.
 #
 # Nothing is installed and nothing of the machine's own apt is changed. Signatures, dates of lists and proxies are treated as apt treats them
 # here. No host is named: the archive's address is the one that apt itself is configured with, or $HOLDFAST_DEBIAN_BASE.
+
+DEBIAN_KEYRING=/usr/share/keyrings/debian-archive-keyring.gpg
 
 # Prints the base addresses of the main archive that apt knows, the likeliest first.
 archive_bases() {
@@ -16,11 +18,11 @@ archive_bases() {
 
 # Sets APT_OPTS for a private apt that knows one suite of one archive. Its state is in the directory given.
 private_apt() { # DIR SUITE BASE
-    local dir=$1 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+    local dir=$1
     rm -rf "$dir"
     mkdir -p "$dir/lists/partial" "$dir/cache/archives/partial"
     : >"$dir/status"
-    printf 'deb [signed-by=%s] %s %s main\n' "$keyring" "$3" "$2" >"$dir/sources.list"
+    printf 'deb [signed-by=%s] %s %s main\n' $DEBIAN_KEYRING "$3" "$2" >"$dir/sources.list"
     APT_OPTS=(-o "Dir::State::Lists=$dir/lists" -o "Dir::State::Status=$dir/status" -o "Dir::Cache=$dir/cache"
         -o "Dir::Etc::SourceList=$dir/sources.list" -o Dir::Etc::SourceParts=/dev/null
         -o Dir::Etc::Preferences=/dev/null -o Dir::Etc::PreferencesParts=/dev/null
@@ -32,6 +34,10 @@ private_apt() { # DIR SUITE BASE
 open_suite() { # DIR SUITE
     local dir=$1 suite=$2 base bases
     command -v apt-get >/dev/null || { echo "it comes as a Debian package and there is no apt-get here"; return 1; }
+    if [ ! -r $DEBIAN_KEYRING ]; then
+        echo "it is a Debian package; install debian-archive-keyring, and set HOLDFAST_DEBIAN_BASE to a Debian mirror"
+        return 1
+    fi
     bases=$(archive_bases)
     [ -n "$bases" ] || { echo "apt knows no package archive (apt-get --print-uris update prints none)"; return 1; }
     while read -r base; do
@@ -45,7 +51,7 @@ open_suite() { # DIR SUITE
         echo "the archive's lists of suite '$suite' are past their date (a frozen mirror, or this clock is ahead);" \
             "whoever accepts that says so in apt's own configuration (Acquire::Check-Valid-Until)"
     else
-        echo "no archive that apt knows answers with Debian's suite '$suite' (no network?)"
+        echo "no archive that apt knows answers with Debian's suite '$suite' (no network?); HOLDFAST_DEBIAN_BASE can name a Debian mirror"
     fi
     return 1
 }
