@@ -77,14 +77,20 @@ def wire(world, machines):
 
 
 def start_servers(machines):
+    for name, machine in machines.items():
+        machine.make_package()
+        if name not in NODES:
+            machine.install("mariadb-server")
+    return boot_with_replication(machines)
+
+
+def boot_with_replication(machines):
     for number in (1, 2):
         machine = machines[f"db{number}"]
-        machine.install("mariadb-server")
         machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
             f"[mysqld]\nserver_id = {number}\nbind_address = 0.0.0.0\nlog_bin = mysql-bin\nbinlog_format = ROW\n"
             "log_slave_updates = ON\ninnodb_buffer_pool_size = 32M\n"))
     for machine in machines.values():
-        machine.make_package()
         machine.boot()
     db1, db2 = Server(machines["db1"]), Server(machines["db2"])
     for server in (db1, db2):
@@ -290,7 +296,7 @@ def test_one_machine_with_and_without_systemd(world):
     person.type("one", "holdfast init --address 127.0.0.1")
     assert machine.property("holdfast", "ActiveState") == "active"
     assert machine.path("/etc/holdfast/holdfast.conf").read_text().startswith(
-        (SOURCES / "debian/holdfast.conf").read_text())
+        (SOURCES / "packaging/system/holdfast.conf").read_text())
     person.type("one", "systemctl stop holdfast")
     assert "127.0.0.1:4308" in person.type("one", "holdfast init --name shop --address 127.0.0.1")
     person.type("one", "systemctl stop holdfast@shop")

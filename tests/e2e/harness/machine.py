@@ -18,7 +18,7 @@ MAKE_ROOT = """
 mount -t tmpfs none "$1"
 cd "$1"
 mkdir upper work root
-mount -t overlay -o lowerdir=/,upperdir=upper,workdir=work overlay root
+mount -t overlay -o lowerdir="$2",upperdir=upper,workdir=work overlay root
 cd root
 rm -rf etc/systemd/system/* lib/systemd/system/*.wants etc/fstab etc/init.d/* etc/holdfast etc/mysql/debian.cnf
 mkdir lib/systemd/system/sysinit.target.wants
@@ -54,7 +54,7 @@ PATH = "PATH=/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Machine:
-    def __init__(self, world, name="machine", runs_containers=False):
+    def __init__(self, world, name="machine", runs_containers=False, base="/"):
         if os.getuid() != 0:
             pytest.skip("a machine in namespaces needs root")
         if not Path("/lib/systemd/systemd").exists():
@@ -73,7 +73,7 @@ class Machine:
         self.mounts = ("nsenter", f"--mount=/proc/{holder.pid}/ns/mnt")
         self.place = Place("127.0.0.1", ("nsenter", f"--net=/proc/{holder.pid}/ns/net"))  # for servers beside it
         self.root = Path(f"/proc/{holder.pid}/root{self.dir}/root")
-        made = world.run(*self.mounts, "sh", "-ec", MAKE_ROOT, "-", self.dir, check=False, quiet=True)
+        made = world.run(*self.mounts, "sh", "-ec", MAKE_ROOT, "-", self.dir, base, check=False, quiet=True)
         if made.status:
             pytest.skip(f"an overlay cannot be made here: {made.err.strip()}")
 
@@ -121,26 +121,18 @@ class Machine:
         (self.root / "usr/sbin/policy-rc.d").unlink()
 
     def make_package(self, version="0"):
-        """Makes /root/holdfast_VERSION_all.deb: the programs that were built, and the files and scripts of debian/."""
-        debian = SOURCES / "debian"
-        files = {"usr/bin/holdfast": built("holdfast"), "usr/sbin/holdfastd": built("holdfastd"),
-                 "usr/sbin/holdfast-watch": built("holdfast-watch"),
-                 "etc/holdfast/holdfast.conf": debian / "holdfast.conf",
-                 "usr/lib/sysusers.d/holdfast.conf": debian / "holdfast.sysusers",
-                 **{f"lib/systemd/system/{unit.name}": unit for unit in [*debian.glob("*.service"), *debian.glob("*.timer")]}}
-        self.write("/package/DEBIAN/control", f"Package: holdfast\nVersion: {version}\nArchitecture: all\n"
-                                              "Maintainer: nobody\nDescription: for a test\n")
-        for script, added in (("postinst", "systemd-sysusers"), ("prerm", ""), ("postrm", "")):
-            self.write(f"/package/DEBIAN/{script}",
-                       (debian / f"holdfast.{script}").read_text().replace("#DEBHELPER#", added), 0o755)
-        for name, source in files.items():
-            (self.root / "package" / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(source, self.root / "package" / name)
+        """Makes /root/holdfast_VERSION_all.deb: a package of the programs that were built."""
+        tree = self.dir.with_name(f"{self.name}-package-{version}")
+        for name in ("usr/bin/holdfast", "usr/sbin/holdfastd", "usr/sbin/holdfast-watch"):
+            (tree / name).parent.mkdir(parents=True, exist_ok=True)
+            (tree / name).symlink_to(built(Path(name).name))
+        self.world.run(SOURCES / "packaging/package", "deb", tree, version, "all", self.root / "root",
+                       env={"DPKG_DEB_COMPRESSOR_TYPE": "none"}, quiet=True)
+        shutil.rmtree(tree)
         if b"__asan_init" in built("holdfastd").read_bytes():  # the sanitizers need more than the units allow
-            for unit in debian.glob("*.service"):
+            for unit in SOURCES.glob("packaging/system/*.service"):
                 self.write(f"/etc/systemd/system/{unit.name}.d/sanitizers.conf",
                            "[Service]\nSystemCallFilter=\nMemoryDenyWriteExecute=no\n")
-        self.world.run(*self.in_new_namespaces("dpkg-deb", "-Znone", "--build", "/package", "/root"), quiet=True)
 
     def install_holdfast(self):
         self.make_package()
