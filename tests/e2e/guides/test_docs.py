@@ -12,7 +12,7 @@ pytestmark = pytest.mark.quick
 
 PAGES = [*SOURCES.glob("*.md"), *SOURCES.glob("docs/**/*.md")]
 USER_PAGES = [SOURCES / "README.md", *SOURCES.glob("docs/*.md")]
-FOLDERS = ("debian", "docs", "node", "packaging", "protocol", "raft", "storage", "tests", "tools")
+FOLDERS = ("docs", "node", "packaging", "protocol", "raft", "storage", "tests", "tools")
 
 # Paths that only look like files of the tree: a program that the build makes, and files of other projects.
 NOT_IN_TREE = ("tests/sim/mutant", "docs/TIGER_STYLE.md", "docs/internals/DYNBUF.md", "docs/internals/testing.md")
@@ -20,8 +20,8 @@ NOT_IN_TREE = ("tests/sim/mutant", "docs/TIGER_STYLE.md", "docs/internals/DYNBUF
 # The beginnings of the commands that no test takes from their page, and why.
 NOT_TAKEN = {
     ("tools/quickstart", "tools/check"): "they install packages; tests/fresh-root runs them in a fresh Debian",
-    ("tools/dev/deps install build &&",): "it installs packages; tests/package runs it in a fresh Debian",
-    ("mkdir b", "../configure", "make "): "they build what the tests run, and install it; tests/package does both",
+    ("dnf install",): "no RHEL is at hand; release/test_packages.py installs the file with rpm",
+    ("mkdir b", "../configure", "make "): "they build what the tests run; release/test_source.py runs their equivalents",
     ("podman ",): "they need a registry; the page says that the Containerfile is untested",
     ("pytest-3 ", "make bench"): "they are tests",
     ("mysql --defaults-file=/etc/holdfast/proxysql-admin.cnf",): "Debian has no ProxySQL; the page says that it is untested",
