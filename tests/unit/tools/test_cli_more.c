@@ -101,6 +101,9 @@ static void network_login(void)
 
 static void ps_shows_no_secret(void)
 {
+    if (getenv("QEMU_CPU")) {
+        UNIT_SKIP("ps shows the arguments of qemu-user, which the program cannot change");
+    }
     START(node, {"CHANGE", "HANG"});
     char *argv[] = {(char[]){"holdfast"},
                     (char[]){"-pSECRET1"},
