@@ -1,7 +1,7 @@
 # Alerts for Prometheus: list this file under rule_files. It expects the job name "holdfast", with all machines as its
 # targets. Their metrics have the label "cluster". If the targets are nodes with an [http] section of their own, give
 # them that label, with the name that holdfast -C takes. "critical" should wake somebody; "warning" can wait until the morning.
-# docs/problems.md says what to do for each.
+# docs/monitoring.md says what to do for each.
 groups:
   - name: holdfast
     rules:

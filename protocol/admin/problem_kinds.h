@@ -2,7 +2,7 @@
  * that exist now (node/admin/status/problems.h). Status, JSON, the page, the alarm hook and the
  * metrics only show that list, so a new kind needs no code in any of them.
  *
- * CONTRIBUTING.md says how to add a kind. */
+ * docs/internals/recipes.md says how to add a kind. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_PROBLEM_KINDS_H
 #define HOLDFAST_PROTOCOL_ADMIN_PROBLEM_KINDS_H
 

@@ -7,7 +7,7 @@
  * - ADMIN: by the function ask_NAME in tools/inspect/inspect.c, with an administrator's account.
  * The cluster stores the result (raft/state/servers.h), so it is known when the server is dead.
  *
- * CONTRIBUTING.md says how to add a check. */
+ * docs/internals/recipes.md says how to add a check. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_CHECKS_H
 #define HOLDFAST_PROTOCOL_POLICY_CHECKS_H
 

@@ -1,4 +1,4 @@
-/* archive.h: the binlog files of one cluster in an archive. docs/archive.md describes the layout.
+/* archive.h: the binlog files of one cluster in an archive. See also docs/archive-format.md.
  *
  * A file is stored in *segments* of ARCHIVE_SEGMENT bytes; only the last one is shorter. A segment
  * is written as soon as the file has grown beyond it. The bytes after the last segment of a file

@@ -1,4 +1,4 @@
-/* layout.h: the keys of the objects in an archive. docs/archive.md describes them for users.
+/* layout.h: the keys of the objects in an archive. docs/archive-format.md lists them.
  *
  *     CLUSTER/files/ERA/FILE.zst              description
  *     CLUSTER/files/ERA/FILE.expired          the file is being deleted

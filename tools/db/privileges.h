@@ -1,5 +1,5 @@
 /* privileges.h: which privileges an account has on a database server, and which ones the account
- * for failovers needs. docs/automatic-failover.md has the same list, with the reason for each. */
+ * for failovers needs. docs/accounts.md has the same list, with the reason for each. */
 #ifndef HOLDFAST_TOOLS_DB_PRIVILEGES_H
 #define HOLDFAST_TOOLS_DB_PRIVILEGES_H
 

@@ -242,7 +242,7 @@ struct undo {
 
 /* ---- undo.c ---- */
 
-/* Fails the run: the undo could be wrong. `reason` is a word of the table in docs/undo.md. */
+/* Fails the run: the undo could be wrong. `reason` is listed in docs/undo-reference.md. */
 bool undo_refuse(struct undo *u, const char *reason, const char *fmt, ...) PRINTF_LIKE(3);
 
 /* ---- table.c ---- */

@@ -291,7 +291,7 @@ def test_a_real_archive_is_enough_without_the_cluster(world, topology):
         (archive.dir / key).parent.mkdir(parents=True, exist_ok=True)
         (archive.dir / key).write_bytes(s3.read(key))
     [folder] = archive.dir.iterdir()
-    recipe = "\n".join(line for _, line in printed("archive.md", "### Read it by hand"))
+    recipe = "\n".join(line for _, line in printed("archive-format.md", "## Extract files with standard tools"))
     output = world.run("bash", "-e", "-o", "pipefail", "-c", f"cd {folder}\n{recipe}", quiet=True,
                        env={"PATH": f"{first.bin}:{os.environ['PATH']}"}).out
     assert "previous: 1/mysql-bin.000001" in output and "blobs" in output

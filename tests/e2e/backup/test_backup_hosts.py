@@ -43,7 +43,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     limited = world.file("limited", "[default]\n" + s3.temporary_credentials(policy))
     cluster.refused("AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run")
 
-    *on_node, install = printed("backups.md", "## Set up")
+    *on_node, install = printed("backups.md", "# Schedule backups")
     token = re.search(r"backup install (\S+)", Reader(cluster[1]).follow(on_node))[1]
     words = [*substitute(install.line, {"TOKEN": token, "/root/s3": limited}).split()[3:], *key]
     db1, db2, spare, thief = (BackupHost(world, name) for name in ("db1", "db2", "spare", "thief"))

@@ -188,7 +188,7 @@ def test_damage_is_recorded_and_skipped_but_a_failing_storage_or_machine_is_not_
     site.source.sql("FLUSH BINARY LOGS")
     site.order()
     site.uploads.wait_caught_up()
-    verify, rehearse = [line.split()[1:] + AS_ME for _, line in printed("point-in-time-recovery.md", "holdfast backup verify")]
+    verify, rehearse = [line.split()[1:] + AS_ME for _, line in printed("backups.md", "holdfast backup verify")]
 
     for part in ("/manifests/", f"/{new}/"):
         s3.proxy.fail("GET", part, status=403, code="AccessDenied")

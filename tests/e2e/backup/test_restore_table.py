@@ -57,7 +57,7 @@ def test_a_dropped_table_comes_back_with_the_command_that_undo_prints(world):
     before = site.source.content(), site.sql("SHOW CREATE TABLE orders")
     mistake = site.commit("DROP TABLE orders")
 
-    find, restore, rename = printed("point-in-time-recovery.md", "## A dropped table")
+    find, restore, rename = printed("point-in-time-recovery.md", "## Restore a dropped table")
     advised = site.advised_command(mistake)
     assert mistake in site.reader.follow([find]) and advised.line == restore.line.replace("GTID", mistake)
     screen = site.reader.follow([advised])
@@ -99,7 +99,7 @@ def test_a_delete_that_cascades_through_zabbix_is_restored_and_merged(world):
     assert set(lost) <= set(restored) and [table for table in restored if restored[table] != before[table]] == []
 
     world.file("plan.sql", printed_file("point-in-time-recovery.md", "SET @live = 'zabbix', @copy = 'zabbix_restored';"))
-    site.reader.follow([each for each in printed("point-in-time-recovery.md", "### Merging lost rows") if each.prompt])
+    site.reader.follow([each for each in printed("point-in-time-recovery.md", "### Merge lost rows into live tables") if each.prompt])
     assert [table for table, merged in rows("zabbix").items() if merged != expected[table]] == []
 
 
@@ -143,7 +143,7 @@ def test_every_value_and_definition_is_copied_exactly(world):
 
     point = site.commit("CREATE DATABASE recovered")
     site.node.refused("could misread", *site.words("types.orders", "--output", world.dir / "shop.sql"))
-    site.reader.follow(printed("point-in-time-recovery.md", "### How tables are restored"), GTID=point)
+    site.reader.follow(printed("point-in-time-recovery.md", "### Restore several tables"), GTID=point)
     assert (world.dir / "shop.sql").stat().st_mode & 0o77 == 0
     site.replica.catch_up(source)
     for name, query in queries.items():

@@ -1,5 +1,5 @@
 """The statements that Debezium and Maxwell send, and their connectors: a node answers as the source does, except where
-docs/change-data-capture.md lists a difference. Neither program runs here; the statements are from their source code."""
+docs/clients.md lists a difference. Neither program runs here; the statements are from their source code."""
 import re
 from concurrent.futures import ThreadPoolExecutor
 
@@ -124,7 +124,7 @@ def differences(statement, ours, theirs):
 
 def documented():
     """The first column of the page's table of differences: {a variable, or a pattern of statements: its servers}."""
-    page = (SOURCES / "docs/change-data-capture.md").read_text()
+    page = (SOURCES / "docs/clients.md").read_text()
     table = page.split("### Where a node answers differently")[1].split("\n#")[0]
     return {re.escape(name).replace(re.escape("..."), ".*"): servers.strip()
             for names, servers in re.findall(r"(?m)^\| (`[^|]*)\|([^|]*)\|", table)

@@ -87,7 +87,7 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
         with pytest.raises(SqlError, match="denied"):
             log_in(source, user, leaked)
 
-    page = (SOURCES / "docs/automatic-failover.md").read_text()
+    page = (SOURCES / "docs/accounts.md").read_text()
     documented = {name for cell in re.findall(r"^\| (`[A-Z].*?) \|", page, re.M) for name in re.findall("`(.*?)`", cell)}
     granted = {name.strip() for (line,) in source.sql(f"SHOW GRANTS FOR {name}@'127.0.0.1'")
                for name in re.match("GRANT (.*) ON ", line)[1].split(",")}

@@ -207,8 +207,9 @@ def test_the_steps_of_the_page_make_a_protected_source(world):
     elsewhere = SimpleNamespace(world=world, command=lambda: [BUILD / "holdfast", "-h", node.address, "-u", "admin", "-p"])
     reader = Reader(elsewhere, {"db1:3306": old, "db2": heir, "db2:3306": heir, "db3:3306": site.second})
     lose_the_source(site, heir, rotate=False)
-    advice = reader.follow(printed("failover-by-hand.md", "## 0. Keep the old source out", "## 1. Look", "## 2. Compensate"))
-    steps = printed("failover-by-hand.md", "## 3. Promote", "## 4. Protect", "## 5. Let the clients in")
+    advice = reader.follow(printed("failover-by-hand.md", "## 1. Stop all writes", "## 2. Choose a replica",
+                                   "## 3. Bring it up to date"))
+    steps = printed("failover-by-hand.md", "## 4. Promote and protect it", "## 5. Admit clients")
     steps = [step for step in steps if not (heir.is_mariadb and "super_read_only" in step.line)]
     for _, line in steps:  # `compensate` prints the same steps
         assert heir.translate(substitute(line, reader.values)).removesuffix(" --yes") in advice
@@ -221,7 +222,7 @@ def test_the_steps_of_the_page_make_a_protected_source(world):
     site.commit_some(200)
     check_all_hold_all(site)
     old.start()
-    assert "lacks" in reader.follow(printed("failover-by-hand.md", "## 6. The old source comes back"))
+    assert "lacks" in reader.follow(printed("failover-by-hand.md", "## 6. Check the old source"))
     old.kill()
     old_source_is_refused(site, old)
 

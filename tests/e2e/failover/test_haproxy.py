@@ -101,7 +101,7 @@ def test_readers_get_the_replicas_that_are_current_or_else_the_source(world, top
 
 def name_the_source_by_hand(world, haproxy, server):
     """Runs the command of the runbook, which names db1."""
-    command = printed_line("operations.md", "echo 'experimental-mode")
+    command = printed_line("emergencies.md", "echo 'experimental-mode")
     world.run("sh", "-c", haproxy.adapt(command.replace("db1", str(server))))
 
 

@@ -109,6 +109,11 @@ def test_the_index_lists_every_page():
     assert set(SOURCES.glob("docs/**/*.md")) - {target for target, _ in links(index)} == {index}
 
 
+def test_the_navigation_of_the_site_lists_every_page():
+    listed = re.findall(r"(?m)\S+\.md$", (SOURCES / "mkdocs.yml").read_text())
+    assert sorted(SOURCES / "docs" / name for name in listed) == sorted(SOURCES.glob("docs/**/*.md"))
+
+
 def test_prose_is_wrapped_at_110_columns():
     assert [f"{page.name}: {line[:40]}" for page in PAGES for line in prose(page)
             if len(line) > 110 and " " in line.strip()] == []

@@ -63,6 +63,11 @@ class Person:
         wait_until(lambda: re.search(pattern, self.machines["node1"].run("holdfast", "status", quiet=True).out))
 
 
+def setup_steps():
+    return printed("getting-started.md", "## 1. Install the package", "## 2. Create the cluster",
+                   "## 3. Create an operator account", "## 4. Protect the source")
+
+
 def wire(world, machines):
     switch = world.start("unshare", "--net", "sh", "-ec",
                          "ip link add switch up type bridge; echo; exec sleep infinity", log=subprocess.PIPE)
@@ -121,43 +126,43 @@ def watch(person):
     for name in NODES:
         machine = person.machines[name]
         machine.write("/usr/local/bin/page-me", f'#!/bin/sh\necho "$# $1 $2 $9" >>{PAGED}\n', 0o755)
-        machine.write("/etc/holdfast/watch.ini", printed_file("problems.md", "[alarm]"))
-        person.follow(printed("problems.md", "## The alarm hook"), name)
-    person.follow(printed("checks.md", "# Checks of the database servers", "## Accounts that ignore read_only"))
-    assert "db2:3306" in person.follow(printed("replicas.md", "## The tree"))
-    wait_until(lambda: person.follow(printed("replicas.md", "## A health check for readers")).startswith("yes"))
+        machine.write("/etc/holdfast/watch.ini", printed_file("monitoring.md", "[alarm]"))
+        person.follow(printed("monitoring.md", "## The alarm hook"), name)
+    person.follow(printed("checks.md", "# Server checks", "## Accounts that ignore read_only"))
+    assert "db2:3306" in person.follow(printed("replicas.md", "## Check replication lag"))
+    wait_until(lambda: person.follow(printed("routing.md", "## Other load balancers")).startswith("yes"))
     throttle = re.search(r"'http:.*'", printed_line("tools.md", "gh-ost"))[0]
     person.type("node1", f"curl --fail {throttle}")
-    add, check = printed("operations.md", "## Watching")
+    add, check = printed("monitoring.md", "# Monitor a cluster")
     person.follow([add])
     person.type("node2", f"HOLDFAST_PASSWORD={PASSWORD} {check.line}")
 
 
 def maintain(person):
-    person.follow(printed("many-clusters.md", "## Choose a cluster", "## See all clusters"))
-    *drain, undrain = printed("many-clusters.md", "## Take a machine down")
+    person.follow(printed("many-clusters.md", "# Run several clusters", "## See all clusters"))
+    *drain, undrain = printed("operations.md", "## Reboot a machine")
     person.follow(drain)
     person.wait_status("member_drained")
     person.follow([undrain])
-    person.follow(printed("operations.md", "## Upgrades, restarts, certificates", "### When the disk fills"))
-    person.follow(printed("operations.md", "## Replacing a node"))
+    person.follow(printed("upgrade.md", "# Upgrade Holdfast") + printed("disk-space.md", "## When the disk fills"))
+    person.follow(printed("operations.md", "## Replace a node"))
 
 
 def switch_and_switch_back(person):
     person.wait_status("failover: +ready")
-    person.follow(printed("switchover.md", "# Switchover: a planned change of the source"))
+    person.follow(printed("switchover.md", "# Switch over to a replica"))
     person.wait_status("failover: +ready")
-    person.follow(printed("automatic-failover.md", "## Switch it on"))
+    person.follow(printed("automatic-failover.md", "## Rehearse"))
 
 
 def fail_over_without_the_gate(person, db1, db2):
     """db2 is the source by now, so the names of the page change places."""
     names = {"db1": "db2", "db2": "db1", "gate_7": "gate_2", "gate-7": "gate-2"}
     person.type("node1", "holdfast source unmanage")
-    person.follow(printed("gate.md", "## Remove it"), "db2")
-    person.follow(printed("gate.md", "### A new machine, or a new password"), values=names)
-    person.follow(printed("getting-started.md", "### Without anything on the database hosts"), values=names)
-    promote, rejoin = printed("failover.md", "# Failover: the source is lost")
+    person.follow(printed("gate.md", "## Remove the gate"), "db2")
+    person.follow(printed("gate.md", "## Reinstall the gate"), values=names)
+    person.follow(printed("getting-started.md", "## Alternative: nothing on the database hosts"), values=names)
+    promote, rejoin = printed("failover.md", "# Fail over manually")
     person.type("db2", "systemctl mask mariadb; systemctl kill --signal KILL mariadb")
     person.wait_status("source_unreachable")
     person.follow([promote], values=names)
@@ -178,16 +183,16 @@ def fail_over_without_the_gate(person, db1, db2):
 
 def lose_the_nodes(person, db1):
     node1 = person.machines["node1"]
-    person.follow(printed("operations.md", "holdfast log purge"))
+    person.follow(printed("emergencies.md", "holdfast log purge"))
     for name in ("node2", "node3"):
         person.machines[name].cut_power()
     wait_until(lambda: "9 begins no_leader shop" in node1.path(PAGED).read_text())
-    person.follow(printed("operations.md", "systemctl stop", "holdfast recover", "systemctl start"), values={"node2": "node1"})
+    person.follow(printed("emergencies.md", "systemctl stop", "holdfast recover", "systemctl start"))
     db1.sql("INSERT INTO shop.orders VALUES (5)", **APP)
 
     node1.cut_power()
     person.type("db1", "systemctl stop mariadb")
-    person.follow(printed("gate.md", "## If the rewind is refused", "## If no node answers"), "db1")
+    person.follow(printed("gate.md", "## Start a blocked server", "## Open a server without the nodes"), "db1")
     db1.sql("INSERT INTO shop.orders VALUES (6)", **APP)
 
 
@@ -199,7 +204,7 @@ def test_from_the_package_to_automatic_failover_without_an_editor(world):
     db1, db2 = start_servers(machines)
     person, node1, node2 = Person(world, machines), machines["node1"], machines["node2"]
 
-    screen = person.follow(printed("getting-started.md", "## From the package to automatic failover"))
+    screen = person.follow(setup_steps())
     assert screen.startswith("protected: yes") and re.search(r"failover: +ready", screen)
     # The source has just been restarted. The followers need a second to log in again, and to report that.
     person.wait_status("^protected: yes\n")
@@ -244,13 +249,12 @@ def test_a_mysql_pair_needs_one_command_on_a_node_and_one_on_each_host(world):
         server.machine.run("systemctl", "enable", "--now", "mysqld")
         wait_until(lambda: server.value("SELECT 1"), 120)
     db1.sql(f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO repl;" + "".join(
-        line for prompt, line in printed("protect-a-source.md", "## An account for the commands") if prompt == "mysql>"))
+        line for prompt, line in printed("accounts.md", "## The operator account") if prompt == "mysql>"))
     db2.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'db1', SOURCE_USER = 'repl', SOURCE_PASSWORD = '{PASSWORD}', "
             "SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1; START REPLICA")
     processes = [server.machine.property("mysqld", "MainPID") for server in servers]
 
-    commands = [command for command in printed("getting-started.md", "## From the package to automatic failover")
-                if command.line.startswith("holdfast")]
+    commands = [command for command in setup_steps() if command.line.startswith("holdfast")]
     assert [command.prompt for command in commands[3:-1]] == ["node1#", "db1#", "db2#"]
     assert re.search(r"failover: +ready", Person(world, machines).follow(commands))
     assert [server.machine.property("mysqld", "MainPID") for server in servers] == processes
@@ -262,14 +266,15 @@ def test_a_mysql_pair_needs_one_command_on_a_node_and_one_on_each_host(world):
 def test_configuration_files_by_hand(world):
     machines = {name: Machine(world, name) for name in NODES}
     wire(world, machines)
-    person, (make_secret, *start) = Person(world, machines), printed("getting-started.md", "## Configuration files by hand")
+    person, (make_secret, *start) = Person(world, machines), printed("manual-setup.md",
+                                                                     "## Write the configuration files")
     for machine in machines.values():
         machine.install_holdfast()
         machine.boot()
     person.follow([make_secret])
     for number, (name, machine) in enumerate(machines.items(), 1):
         machine.write("/root/secret", machines["node1"].path("/root/secret").read_text())
-        machine.write("/etc/holdfast/shop.conf", substitute(printed_file("getting-started.md", "[node]"), {
+        machine.write("/etc/holdfast/shop.conf", substitute(printed_file("manual-setup.md", "[node]"), {
             "id = 1": f"id = {number}", "listen = 10.0.0.1": f"listen = {ADDRESSES[name]}"}))
         person.follow(start, name)
     wait_for(lambda: [row["state"] for row in status(machines["node1"])["members"]].count("follower"), 2)
@@ -278,10 +283,10 @@ def test_configuration_files_by_hand(world):
     node1, login = machines["node1"], "eye:" + "x" * 16
     for name, text in zip(("cert.pem", "key.pem", "logins"), [*(path.read_text() for path in world.certificate("node1")), login]):
         node1.write(f"/etc/holdfast/watch-{name}", text)
-    node1.write("/etc/holdfast/watch.ini", printed_file("operations.md", "[http]"))
+    node1.write("/etc/holdfast/watch.ini", printed_file("monitoring.md", "[http]"))
     person.type("node1", "systemctl restart holdfast-watch")
     for path in re.findall(r"`(/(?:metrics|cluster/shop/(?:livez|readyz|status.json)|clusters.json))`",
-                           (SOURCES / "docs/operations.md").read_text()):
+                           (SOURCES / "docs/monitoring.md").read_text()):
         wait_until(lambda: person.type("node2", f"curl -sSfk -o /dev/null -u {login} https://node1:8307{path}") == "", 20)
 
 
@@ -301,5 +306,5 @@ def test_one_machine_with_and_without_systemd(world):
     assert "127.0.0.1:4308" in person.type("one", "holdfast init --name shop --address 127.0.0.1")
     person.type("one", "systemctl stop holdfast@shop")
 
-    screen = person.follow(printed("getting-started.md", "## Without systemd"), "one")
+    screen = person.follow(printed("manual-setup.md", "## Without systemd"), "one")
     assert len(re.findall(r"127.0.0.1:330[789] +(?:leader|follower)", screen)) == 3

@@ -17,10 +17,10 @@ class Site:
         self.source = source = world.server("db1")
         self.reader = Reader(self.node, {"db1": source, "10.0.0.%": "127.0.0.1"})
         source.use_dump_programs()
-        self.follow(printed("protect-a-source.md", "## An account for the commands"))
+        self.follow(printed("accounts.md", "## The operator account"))
         source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, status VARCHAR(20));"
                    "INSERT INTO shop.orders VALUES (1, 'new'), (2, 'new')")
-        self.follow(printed("protect-a-source.md", "## Switch it on"))
+        self.follow(printed("protect-a-source.md", "# Protect a source"))
 
     def follow(self, commands, **values):
         __tracebackhide__ = True
@@ -61,8 +61,8 @@ def test_replicas_are_moved_built_and_rebuilt(site):
     for replica in (db2, db3):
         replica.replicate_from(site.source)
         replica.catch_up(site.source)
-    site.follow(printed("replicas.md", "## Move replicas below the nodes"))
-    site.follow(printed("new-replica.md", "## The new server", "# Building a new replica"))
+    site.follow(printed("replicas.md", "# Attach replicas"))
+    site.follow(printed("new-replica.md", "## Prepare the server", "# Build a replica"))
     db3.locally("DELETE FROM shop.orders")
     site.follow(printed("new-replica.md", "## Rebuild a server"), db1=db3)
     site.check_replicates(db2, db3, db4)
@@ -78,11 +78,11 @@ def test_a_wrong_update_is_found_shown_and_undone(site):
     before, began = source.content(), time.time() - 1
     source.sql("USE shop; UPDATE orders SET status='x'")
 
-    find, show, undo = printed("undo.md", "# Find and undo a wrong statement")
+    find, show, undo = printed("undo.md", "# Undo a transaction")
     gtid = site.follow([find]).splitlines()[-1].split()[2]
     values = {"0-1-9041": gtid, "14:00": utc(began), "14:05": utc(time.time() + 60)}
     assert "'new' -> 'x'" in site.follow([show], **values)
-    searches = printed("undo.md", "## Find", "### The history of a row", "## Undo")
+    searches = printed("undo.md", "## Find the transaction", "## Revert the change")
     expected = [gtid, "DROP TABLE", gtid, gtid, gtid, "shop.items", "1000 rows"]
     assert len(searches) == len(expected)
     for search, text in zip(searches, expected):
@@ -94,7 +94,7 @@ def test_a_wrong_update_is_found_shown_and_undone(site):
 @flavours(full=MARIADB)
 def test_accounts_are_made_for_readers(site):
     node = site.node
-    for add in [*printed("../README.md", "holdfast user add"), *printed("change-data-capture.md", "holdfast user add")]:
+    for add in printed("change-data-capture.md", "holdfast user add"):
         site.follow([add, *printed("change-data-capture.md", "GRANT", "## Compressed events")])
         assert node.sql("SHOW TABLES FROM shop", user="cdc", password=PASSWORD) == [("orders",)]
         node.holdfast("sql", "DROP USER cdc")
@@ -105,7 +105,7 @@ def test_a_cluster_is_set_up_securely(world, site):
     source, (certificate, key) = site.source, world.certificate("db1", "-addext", "subjectAltName=IP:127.0.0.1")
     source.options += [f"--ssl-cert={certificate}", f"--ssl-key={key}"]
     source.restart()
-    site.follow(printed("security.md", "## Set it up"), **{"/etc/holdfast/source-ca.pem": certificate})
+    site.follow(printed("security.md", "## Verify the nodes", "## Restrict accounts", "## Verify the database servers"), **{"/etc/holdfast/source-ca.pem": certificate})
     assert "BEGIN CERTIFICATE" in (world.dir / "holdfast-ca.pem").read_text()
     site.node.stop()
     site.node.start()
@@ -119,7 +119,7 @@ def test_binlog_files_are_copied_and_a_client_is_tapped(world, site):
     node.holdfast("user", "add", "repl", "--role", "replica", input=PASSWORD)
     world.env["PATH"] = f"{site.source.bin}:{world.env['PATH']}"
     site.reader.values.update({"node1:3307": node, "node1": node.host, "3307": node.port, "3310": port})
-    for endless in printed("clients.md", "## Copies of binlog files", "## When a client does not work"):
+    for endless in printed("clients.md", "## Copy binlog files", "## Debug a client"):
         world.background(site.follow, [endless])
 
     wait_until((world.dir / "1.mysql-bin.000001").exists)

@@ -1,4 +1,4 @@
-"""The harness for tests with real servers. CONTRIBUTING.md shows how to write and run such a test."""
+"""The harness for tests with real servers. docs/internals/testing.md shows how to write and run such a test."""
 from .browser import Browser
 from .busy_source import BusySource
 from .disk import SickDisk, SmallDisk

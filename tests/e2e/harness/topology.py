@@ -59,7 +59,7 @@ class Topology:
             return
         # `ops` gets exactly the privileges that the documentation names.
         self.source.sql("".join(line.replace("10.0.0.%", "%") for prompt, line in
-                                printed("protect-a-source.md", "## An account for the commands") if prompt == "mysql>"))
+                                printed("accounts.md", "## The operator account") if prompt == "mysql>"))
 
     # ---- commands
 

@@ -240,7 +240,7 @@ class HaproxyOfMachines(Haproxy):
     """The recipe with the two lines that name the cluster."""
 
     def adapt(self, text):
-        lines = printed_file("automatic-failover.md", "option httpchk GET /cluster/shop/livez")
+        lines = printed_file("routing.md", "option httpchk GET /cluster/shop/livez")
         return super().adapt(text.replace("    option httpchk GET /livez\n", lines))
 
 

@@ -89,7 +89,8 @@ def test_each_format_installs_upgrades_fails_over_and_uninstalls(world, suite):
     person, db1, db2 = start_machines(world, suite)
     for name, kind in FORMATS.items():
         install(person, name, kind, released("work").parent)
-    person.follow(printed("getting-started.md", "## From the package to automatic failover")[1:])
+    person.follow(printed("getting-started.md", "## 1. Install the package", "## 2. Create the cluster",
+                          "## 3. Create an operator account", "## 4. Protect the source")[1:])
     person.wait_status("failover: +ready")
     for kind in FILES:
         world.run(SOURCES / "packaging/package", kind, released("work/amd64/tree"), f"{VERSION}.1", "amd64", world.dir)

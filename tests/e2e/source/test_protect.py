@@ -483,7 +483,7 @@ def test_status_names_the_way_out_after_a_reset_of_the_binlog(world):
     site.take_the_way_out(commit)
 
 
-# ---- the commands of docs/protect-a-source.md
+# ---- the commands of docs/protect-a-source.md, docs/emergencies.md and docs/uninstall.md
 
 
 def lock_out_and_kill(site, user):
@@ -502,7 +502,7 @@ def lock_out_and_kill(site, user):
 
 def leave(site, remove_gate=lambda: None):
     """Follows "Leaving Holdfast". Returns what the release has printed."""
-    release, *others, persisted = printed("protect-a-source.md", "## Leaving Holdfast")
+    release, *others, persisted = printed("uninstall.md", "# Remove Holdfast")
     reader = Reader(site.node)
     said = reader.follow([release])
     remove_gate()
@@ -608,9 +608,9 @@ def test_the_commands_of_the_manual_work(world):
     site = Site(world, admin=False)
     source, node = site.source, site.node
     reader = Reader(node, {"10.0.0.%": "127.0.0.1", "db1": source})
-    protect = printed("protect-a-source.md", "## Switch it on")
-    reader.follow(printed("protect-a-source.md", "## An account for the commands") + protect, source)
-    reader.follow(printed("protect-a-source.md", "GRANT SYSTEM_VARIABLES_ADMIN ON"), source)
+    protect = printed("protect-a-source.md", "# Protect a source")
+    reader.follow(printed("accounts.md", "## The operator account") + protect, source)
+    reader.follow(printed("emergencies.md", "GRANT SYSTEM_VARIABLES_ADMIN ON"), source)
     site.commit()
     site.check_acknowledged()
     wait_for(lambda: source.semi_sync()["clients"], 1, 10)
@@ -624,17 +624,17 @@ def test_the_commands_of_the_manual_work(world):
         wait_for(lambda: source.semi_sync()["clients"], 1, 30)
 
         lock_out_and_kill(site, "second")
-        source.start(*printed_line("protect-a-source.md", "mysqld").split()[1:])
+        source.start(*printed_line("emergencies.md", "mysqld").split()[1:])
         site.commit()
         node.resume()
         source.restart()
         wait_for(lambda: source.semi_sync()["clients"], 1, 30)
 
-    for way_out in printed("protect-a-source.md", "holdfast source release"):
+    for way_out in printed("emergencies.md", "holdfast source release"):
         reader.follow([way_out])
         site.check_released()
         reader.follow(protect)
-    reader.follow(printed("protect-a-source.md", "SET "), source)
+    reader.follow(printed("emergencies.md", "SET "), source)
     assert source.semi_sync()["status"] == "OFF"
     reader.follow(protect)
     leave(site)

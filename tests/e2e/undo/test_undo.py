@@ -834,7 +834,7 @@ def test_an_undo_that_fails_half_way_leaves_nothing_behind(world):
 
 def printed_grants(shop):
     """The GRANTs of docs/undo.md for this server."""
-    grants = [line for _, line in printed("undo.md", "## Accounts and settings")]
+    grants = [line for _, line in printed("accounts.md", "## Privileges for undo")]
     text = "".join(grants[2:] if shop.is_mariadb else grants[:2])
     return text.replace("REPLICATION_APPLIER", "SUPER") if shop.flavour == MYSQL_5_7 else text
 

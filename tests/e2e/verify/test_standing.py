@@ -124,10 +124,10 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
 def test_the_guide_and_the_limits_of_a_waiver(topology):
     source, heir, third = topology.servers
     reader = Reader(topology.cluster[1], {"db2": heir})
-    reader.follow(printed("verify.md", "## In the background"))
+    reader.follow(printed("verify.md", "## Verify continuously"))
     topology.set("verify_rate=0")
     create_shop(topology)
-    reader.follow(printed("verify.md", "# Verifying replicas"))
+    reader.follow(printed("verify.md", "# Verify replicas"))
 
     drift(heir)
     heir.locally("CREATE USER intruder")

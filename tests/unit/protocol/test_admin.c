@@ -196,7 +196,7 @@ static void the_documents_have_the_profile_and_the_states(void)
     buf_reset(&table);
     buf_str(&table,
             "\n| State | Meaning for the server |\n|---|---|\n" SERVER_STATE_ROWS(STATE_LINE));
-    check_lines("modes.md", "make manual: states -->\n", "\n<!-- end -->", &table);
+    check_lines("source-changes.md", "make manual: states -->\n", "\n<!-- end -->", &table);
 }
 
 static void the_documents_have_the_settings(void)
