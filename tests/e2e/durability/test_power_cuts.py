@@ -45,8 +45,11 @@ def a_change_of_the_setting(topology):
         topology.set("durability=cluster")
         wait_until(mark.exists, limit(60))
     cut(topology, topology.source)
+    topology.wait_writes()
+    topology.rest()  # on a slow machine, a rebuilt server applies DDL no faster than the source runs it
     topology.wait_whole()
     wait_until(lambda: topology.set("durability=cluster") or True)
+    topology.work(ddl=False)
 
 
 ROUND = [the_source, all_machines, the_source_and_its_recovery, a_change_of_the_setting, all_machines, the_source]
