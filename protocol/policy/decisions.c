@@ -43,6 +43,7 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
     all.has[CHECK_filtered] |= status.data == DATA_SUSPECT && !MUTATED(PROMOTE_SUSPECT);
     all.has[CHECK_differs] = status.match == MATCH_DIFFERS && !MUTATED(PROMOTE_DIFFERING);
     p.may_differ = status.match == MATCH_WAIVED;
+    p.is_newer = failed->has[CHECK_version];
     p.is_verified = status.match == MATCH_VERIFIED || status.match == MATCH_SOURCE_ODD;
     all.has[CHECK_gtid_strict_mode] = false; /* the promotion sets it */
     if (status.is_unsynced && p.by_state > FIT_WITH_LOSS) {
@@ -57,6 +58,12 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
     CHECK(p.fitness == FIT_NEVER || !policy_excludes(policy, CHECK_gate) ||
           status.startup == STARTUP_GATE);
     return p;
+}
+
+uint64_t promotion_rank(struct promotion p, uint32_t priority)
+{
+    uint64_t merits = 4u * (p.fitness == FIT_NOW) + 2u * !p.is_newer + p.is_verified;
+    return merits << 32 | priority;
 }
 
 enum fitness promotion_needs(enum source_change_kind kind)

@@ -22,10 +22,13 @@ struct promotion {
     enum fitness by_state, by_check[CHECK_COUNT];
     bool may_differ;  /* its data is in doubt, even if that is waived: any other server is better */
     bool is_verified; /* it is preferred to a server that has not been compared yet */
+    bool is_newer;    /* than another server, which may be unable to replicate from it */
 };
 
 struct promotion decide_promotion(const struct policy *policy, struct server_status status,
                                   const struct check_set *failed);
+/* Of two candidates with the same data, a failover prefers the one with the higher number. */
+uint64_t promotion_rank(struct promotion p, uint32_t priority);
 /* The fitness that a source change of this kind requires without an operator's consent. */
 enum fitness promotion_needs(enum source_change_kind kind);
 

@@ -168,7 +168,8 @@ bool servers_next_failed(const struct state *s, size_t *at, struct failed_check 
     return false;
 }
 
-enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason)
+static struct promotion servers_promotion(const struct state *s, uint32_t server_id,
+                                          const char **reason)
 {
     const char *texts[CHECK_COUNT] = {[CHECK_gate] = NO_GATE_FINDING,
                                       [CHECK_filtered] = "it may lack rows",
@@ -191,7 +192,21 @@ enum fitness servers_fitness(const struct state *s, uint32_t server_id, const ch
         *reason = p.by_check[id] < FIT_NOW ? texts[id] : NULL;
     }
     CHECK((p.fitness == FIT_NOW) == !*reason);
-    return p.fitness;
+    return p;
+}
+
+enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason)
+{
+    return servers_promotion(s, server_id, reason).fitness;
+}
+
+uint64_t servers_rank(const struct state *s, const struct record_server *server)
+{
+    const char *reason;
+    struct promotion p = servers_promotion(s, server->server_id, &reason);
+    bool is_ready = server->candidate && server->address[0] &&
+                    server->server_id != servers_source_id(s) && p.fitness == FIT_NOW;
+    return is_ready ? promotion_rank(p, server->priority) : 0;
 }
 
 /* ---- changes ---- */

@@ -57,6 +57,8 @@ struct failed_check {
 bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed);
 /* decide_promotion with the stored checks. *reason: why the fitness is not FIT_NOW, or NULL. */
 enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason);
+/* Its promotion_rank as of the last check; 0: it is no candidate, or not ready. */
+uint64_t servers_rank(const struct state *s, const struct record_server *server);
 
 /* ---- changes ---- */
 

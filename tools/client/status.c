@@ -129,6 +129,7 @@ static void status_json_servers(struct json *j, const struct result *servers)
         json_number(j, "server_id", result_get(servers, i, "Server_id"));
         json_str(j, "address", result_get(servers, i, "Address"));
         json_str(j, "state", result_get(servers, i, "State"));
+        json_number(j, "rank", result_get(servers, i, "Rank"));
         json_close(j, '}');
     }
     json_close(j, ']');

@@ -29,10 +29,7 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     c->may_differ = promotion_of(r, s, in).may_differ ||
                     (in->allow_errant && !gtid_set_is_empty(own));
     c->extra = gtid_lacking_count(received, r->held);
-    c->delayed = promotion_of(r, s, in).fitness < FIT_NOW;
-    c->newer = in->found.failed.has[CHECK_version];
-    c->is_verified = promotion_of(r, s, in).is_verified;
-    c->priority = known_server_find(r, s->server_id).priority;
+    c->rank = promotion_rank(promotion_of(r, s, in), known_server_find(r, s->server_id).priority);
     c->lacks = d.n_lacking;
 }
 
@@ -92,8 +89,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
 
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b)
 {
-    return a->may_differ == b->may_differ && a->extra == b->extra && a->delayed == b->delayed &&
-           a->newer == b->newer && a->is_verified == b->is_verified && a->priority == b->priority;
+    return a->may_differ == b->may_differ && a->extra == b->extra && a->rank == b->rank;
 }
 
 static bool candidate_is_better(const struct candidate *a, const struct candidate *b)
@@ -104,16 +100,7 @@ static bool candidate_is_better(const struct candidate *a, const struct candidat
     if (a->extra != b->extra) {
         return a->extra > b->extra;
     }
-    if (a->delayed != b->delayed) {
-        return b->delayed;
-    }
-    if (a->newer != b->newer) {
-        return b->newer;
-    }
-    if (a->is_verified != b->is_verified) {
-        return a->is_verified;
-    }
-    return a->priority != b->priority ? a->priority > b->priority : a->lacks < b->lacks;
+    return a->rank != b->rank ? a->rank > b->rank : a->lacks < b->lacks;
 }
 
 struct ranking {

@@ -11,11 +11,8 @@ struct candidate {
     /* The facts that decide its rank, the most important first. */
     bool may_differ; /* from the source, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
-    bool delayed;    /* a check with CHECK_DELAYS is not met */
-    bool newer;      /* its version is newer than that of another server */
-    bool is_verified;
-    uint32_t priority;
-    uint64_t lacks; /* transactions */
+    uint64_t rank;   /* promotion_rank */
+    uint64_t lacks;  /* transactions */
 };
 
 /* The servers that may become the source, the best first. */

@@ -128,8 +128,8 @@ static void put_server(struct table *table, const struct control *control,
             REBUILD_VERDICT_NAMES[sql_judge_rebuild(control, s, status.state)]);
     sql_put_doubt(table, control, s->server_id);
     struct record_durability durability = servers_durability(state, s->server_id);
-    TABLE_3(table, SYNC_STATE_NAMES[durability.state], durability.note,
-            yes_no(durability_may_relax(control, s->server_id)));
+    TABLE_4(table, SYNC_STATE_NAMES[durability.state], durability.note,
+            yes_no(durability_may_relax(control, s->server_id)), servers_rank(state, s));
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -152,7 +152,7 @@ void sql_show_servers(struct sql_call *call)
         "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
         "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
         "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
-        " Differences Harmless Has_conclusive_pass Rebuild Doubt Durability Durability_note May_relax");
+        " Differences Harmless Has_conclusive_pass Rebuild Doubt Durability Durability_note May_relax #Rank");
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
