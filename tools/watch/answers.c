@@ -162,6 +162,22 @@ static int answer_status(struct watch *watch, struct buf *text)
     return status_show(&watch->node, STATUS_AS_JSON, text) ? HTTP_UNAVAILABLE : HTTP_OK;
 }
 
+/* The rows of `holdfast history` and `holdfast alarm list`. A list that is unavailable is omitted.
+ */
+static int answer_events(struct watch *watch, struct buf *text)
+{
+    LOCAL_RESULT(r);
+    struct json j = json_begin(text, '{');
+    if (!node_try(&watch->node, "SHOW SOURCE CHANGES", &r)) {
+        json_rows(&j, "changes", &r);
+        if (!node_try(&watch->node, "SHOW ALARMS", &r)) {
+            json_rows(&j, "alarms", &r);
+        }
+    }
+    json_end(&j, '}');
+    return HTTP_OK;
+}
+
 /* Makes the file NAME.html a part of the program, as the string NAME_html. */
 #define EMBED_HTML(name) \
     __asm__(".section .rodata\n" \
@@ -191,6 +207,7 @@ const struct path PATHS[] = {
     {"/status.json", TYPE_JSON, answer_status, false},
     {"/topology.json", TYPE_JSON, answer_topology, false},
     {"/history.json", TYPE_JSON, history_answer, false},
+    {"/events.json", TYPE_JSON, answer_events, false},
     {"/metrics", TYPE_METRICS, metrics_of_node, false},
     {"/protected", TYPE_PLAIN, answer_protected, false},
     {"/livez", TYPE_PLAIN, answer_alive, true},

@@ -52,7 +52,7 @@ struct response {
     int code;
     const char *type;
     struct buf *text;
-    char location[LOCAL_NAME_SIZE + 1]; /* of a redirection */
+    char location[LOCAL_NAME_SIZE + sizeof "cluster//?only"]; /* of a redirection */
 };
 
 static void respond(struct response *r, int code, const char *line)
@@ -233,6 +233,7 @@ static void answer_machine(struct MHD_Connection *c, const char *url, struct res
 {
     const char *cluster = url_after(url, "/cluster/");
     struct machine_path *path = NULL;
+    LOCAL_STR(only) = strcmp(url, "/") ? NULL : machine_only_cluster();
     for (size_t i = 0; i < MACHINE_PATHS; i++) {
         path = strcmp(url, machine_paths[i].name) ? path : &machine_paths[i];
     }
@@ -246,6 +247,9 @@ static void answer_machine(struct MHD_Connection *c, const char *url, struct res
         return;
     } else if (path) {
         answer_machine_path(path, r);
+    } else if (only) {
+        snprintf(r->location, sizeof r->location, "cluster/%s/?only", only);
+        respond(r, MHD_HTTP_FOUND, "");
     } else if (!strcmp(url, "/")) {
         r->type = TYPE_HTML;
         watch_put_overview_page(r->text);

@@ -97,6 +97,15 @@ struct watch *machine_find(const char *name)
     return watch;
 }
 
+char *machine_only_cluster(void)
+{
+    pthread_mutex_lock(&machine.lock);
+    char *name = machine.first && !machine.first->next ? mem_str(machine.first->cluster.name)
+                                                       : NULL;
+    pthread_mutex_unlock(&machine.lock);
+    return name;
+}
+
 static void forget_removed(const struct local_clusters *list)
 {
     for (struct watch *watch = machine.first, *next; watch; watch = next) {

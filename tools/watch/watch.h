@@ -173,6 +173,7 @@ void machine_look(const struct watch_options *options);
 void machine_spread_leaders(void);
 struct watch *machine_find(const char *name); /* NULL: unknown. Call watch_release afterwards */
 /* The answers about all clusters. They return the HTTP status. */
+char *machine_only_cluster(void); /* its name, as a new string; NULL: there are several, or none */
 int machine_overview(struct buf *text);
 int machine_metrics(struct buf *text);
 

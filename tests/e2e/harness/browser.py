@@ -22,7 +22,7 @@ class Browser:
 
     def text(self, node, path=""):
         """What the page shows: a line for each section, with "|" where a part ends."""
-        page = re.search("<main>.*</main>", self.run(node, "--dump-dom", path=path), re.S)[0]
+        page = re.search("<main.*</main>", self.run(node, "--dump-dom", path=path), re.S)[0]
         page = re.sub(r"<(nav|section|button)[^>]* hidden.*", "", page)
         page = re.sub(r"</(p|h1|h2|li|div|strong|dd|dt|tr)>", "|", re.sub("</t[dh]>", " ", page))
         text = html.unescape(re.sub("<[^>]*>", "", page))
@@ -36,6 +36,6 @@ class Browser:
         folder = Path(os.environ["SCREENSHOTS"]).resolve()
         folder.mkdir(parents=True, exist_ok=True)
         for scheme, number in (("light", 1), ("dark", 0)):
-            for device, size in (("desktop", "1200,1300"), ("phone", "390,1700")):
+            for device, size in (("desktop", "1200,1600"), ("phone", "390,2000")):
                 self.run(node, f"--blink-settings=preferredColorScheme={number}", f"--window-size={size}",
                          f"--screenshot={folder}/{name}-{scheme}-{device}.png")

@@ -557,3 +557,10 @@ def test_leaders_spread_by_themselves_also_after_a_machine_has_come_back(world):
         wait_for(lambda: spread(first), [1, 1, 1], 90)
         world.ledger.wait_commits()
     assert world.ledger.longest_pause() < limit(2)
+
+
+@pytest.mark.full
+def test_with_one_cluster_the_page_opens_on_it(world):
+    browser, host = Browser(world), make_clusters(world, "shop")[0]
+    wait_until(lambda: re.match(r"\s*Cluster shop\|Not protected.*Topology", browser.text(host), re.S))
+    browser.save_pictures(host, "new-cluster")

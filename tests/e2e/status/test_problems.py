@@ -322,7 +322,7 @@ def test_the_disk_of_the_source_hangs(world, outputs):
 def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
     cluster = outputs.new_cluster()
     source = probed_source(world, cluster)
-    wait_until(lambda: "A probe last proved" in outputs.browser.text(cluster.any()))
+    wait_until(lambda: "A test commit had to wait" in outputs.browser.text(cluster.any()))
     with stray_ack(world, cluster, source):
         outputs.expect("commits_return_early", source.address)
     outputs.expect_end("commits_return_early")

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import BUILD, MARIADB, MARIADB_11, MYSQL, PASSWORD, Browser, flavours, need, wait_for, wait_until
+from harness import BUILD, MARIADB, MARIADB_11, MYSQL, PASSWORD, Browser, Uploads, flavours, need, wait_for, wait_until
+from harness.backups import create_backup
 
 
 def wait_answer(node, path, status, text="", seconds=30):
@@ -202,7 +203,7 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
         wait_until(lambda: has_ack_sample(other))
         scene(browser, "healthy", other, r"\|Protected\|Every commit is on the disks.*nothing to do",
               r"acknowledged\|[0-9.,]+ ms", rf"\|{other.id} \(this one\) follower", rf"\|{leader.id} leader",
-              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected lag unknown", absent="What to do")
+              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected, (all commits sent|.* not sent yet)", absent="What to do")
 
         third.kill()
         scene(browser, "dead-node", other, r"\|Protected, with a warning\|.*the next failure stops commits",
@@ -233,15 +234,33 @@ def test_the_page_draws_the_tree_and_the_last_change(world, topology):
     delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
     stopped.sql("STOP REPLICA SQL_THREAD")
     topology.load(source)
-    text = scene(browser, "tree", node, "Topology: 2 replicas", rf"\|{source.address} source 1",
-                 rf"\|{stopped.address} replica, candidate [0-9.]+ applier stopped lag [1-9]",
-                 rf"\|{delayed.address} replica [0-9.]+ replicating lag [1-9].*delayed by 10 min on purpose",
-                 r"Automatic failover\W*(ready|not possible)", rf"Candidates\W*{stopped.address}\|",
-                 rf"Last change\W*switchover from {delayed.address} to {source.address}, ", absent=" gone ")
+    text = scene(browser, "tree", node, "Topology: 2 replicas", rf"\|{source.address} source, 1",
+                 rf"\|{stopped.address} replica, candidate, [0-9.]+ applier stopped, lag [1-9]",
+                 rf"\|{delayed.address} replica, [0-9.]+ replicating, lag [1-9].*intentionally delayed by 10 min",
+                 r"Automatic failover\W*(ready|not possible)", rf"Candidates\W*{stopped.address}\|", "Nobody right now",
+                 rf"Recent events.*ago Switchover from {delayed.address} to {source.address}\.", absent=" gone")
     assert f"|{source.address} replica" not in text
 
     node.http_address = f"someone:{PASSWORD}@{node.http_address}"
     assert "Topology: 2 replicas" in browser.text(node)
+
+
+@pytest.mark.timeout(900)
+@flavours(full=MARIADB)
+def test_the_page_answers_at_a_glance_and_names_the_server_that_takes_over(world, topology):
+    browser, node, old, preferred = Browser(world), topology.cluster[1], topology.source, topology.third
+    topology.enable_failover()
+    topology.ops("set", preferred, "--priority", "5")
+    topology.set("verify_interval=1")
+    Uploads(world, topology.cluster).set()
+    create_backup(world, topology.cluster, topology.heir)
+    topology.load()
+    scene(browser, "managed", node, r"protection\|\d+ s old", rf"take over\|{preferred.address}\|Failover is automatic",
+          "2 of 2 verified", r"Restorable\|\d+ \w+ back\|No restore has been rehearsed", "A backup was completed")
+    topology.heir.locally("INSERT INTO hf_load.commits VALUES (1, 1, '')")
+    old.kill()
+    scene(browser, "failed-over", node, rf"Recent events.*Automatic failover from {old.address} to {preferred.address}\.",
+          rf"Data differs\|The source differs from {topology.heir.address}", "Nobody right now")
 
 
 @flavours(full=MYSQL)
