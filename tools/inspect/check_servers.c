@@ -227,6 +227,20 @@ static bool check_judges_all_replicas(struct run *r)
 }
 
 /* Returns the number of checks that block something. */
+/* A procedure that restarts a channel holds the server's claim. That moment must not be stored as a
+ * fault until the next check. */
+static void check_await_channel(struct run *r, struct server *s)
+{
+    enum { RESTART_S = 1 };
+    double end = clock_seconds() + RESTART_S;
+    for (bool is_claimed = true;
+         run_ok(r) && s->channels && !s->running && is_claimed && clock_seconds() < end;) {
+        is_claimed = server_is_claimed(r, s);
+        clock_nap();
+        server_look(r, s);
+    }
+}
+
 static unsigned check_server(struct run *r, const struct known_server *k)
 {
     LOCAL_SERVER(s);
@@ -243,6 +257,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
         run_fail(r, "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s.server_id, k->server_id);
     }
+    check_await_channel(r, &s);
     if (inspect_server(r, &s, &in)) {
         findings_describe(&in.found, s.name, &report);
     } else {
