@@ -226,7 +226,6 @@ static bool check_judges_all_replicas(struct run *r)
     return !r->options.unattended && run_mode(r) == MODE_PROTECTED;
 }
 
-/* Returns the number of checks that block something. */
 /* A procedure that restarts a channel holds the server's claim. That moment must not be stored as a
  * fault until the next check. */
 static void check_await_channel(struct run *r, struct server *s)
@@ -241,6 +240,7 @@ static void check_await_channel(struct run *r, struct server *s)
     }
 }
 
+/* Returns the number of checks that block something. */
 static unsigned check_server(struct run *r, const struct known_server *k)
 {
     LOCAL_SERVER(s);
