@@ -1,6 +1,6 @@
 /* archive_children.h: keeps the two programs running with which a member uses the archive:
  * `holdfast archive push` uploads, and `holdfast archive pull` fills the cache (storage/cache.h).
- * They are processes of their own, so that neither libcurl nor a slow archive can delay an ACK.
+ * They are separate processes, so that neither libcurl nor a slow archive can delay an ACK.
  *
  * node/jobs.c owns the struct, on the loop. */
 #ifndef HOLDFAST_NODE_ARCHIVE_CHILDREN_H

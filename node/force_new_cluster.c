@@ -189,7 +189,8 @@ static void show_loss(const struct recover *r)
         "  A new cluster begins, with node %" PRIu64
         " as its only voter. It keeps everything in this node's log: binlog files, accounts, settings and the source.\n"
         "  The source sees a new replica (with a new server_id and server_uuid). Keep the members of the old cluster %s from starting\n"
-        "  until their data directories are empty: a majority of them would go on beside the new cluster. To let new members join: holdfast token create\n",
+        "  until their data directories are empty: a majority of them would keep running alongside the new cluster. To let new members join: holdfast "
+        "token create\n",
         r->formation.self, r->formation.cluster);
     if (state_archive(r->state)->url[0]) {
         printf("  The archive is only read, until you run holdfast archive set again.\n");

@@ -257,7 +257,7 @@ static int print_wal(const struct buf *b)
         case WAL_TYPE_TRUNCATE:
             printf(" truncate: entries from this index on are forgotten");
             break;
-        case WAL_TYPE_RESET: printf(" reset: the log begins anew with this index"); break;
+        case WAL_TYPE_RESET: printf(" reset: the log restarts at this index"); break;
         case RAFT_CHANGE: rv = print_members(data, head.len); break;
         case RAFT_COMMAND: rv = print_entry(data, head.len); break;
         default: printf(" type=%u", head.type); break;

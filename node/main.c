@@ -54,7 +54,7 @@ static void print_usage(FILE *to)
         "  --config FILE    the configuration (default %s); see holdfast.conf(5)\n"
         "  --check-config   check the configuration and exit\n"
         "  --force-new-cluster --data-dir DIR\n"
-        "                   for when a majority of the cluster is lost for good: turn the node in DIR, which\n"
+        "                   if a majority of the cluster is permanently lost: turn the node in DIR, which\n"
         "                   must be stopped, into a new cluster (see holdfast recover). Shows what may be\n"
         "                   lost and asks for confirmation; --yes confirms\n"
         "  --inspect FILE   print a file of a data directory as text, and exit (holdfast debug)\n"

@@ -2,8 +2,8 @@
  *
  * Happy path: cluster_propose queues an entry. While fewer than FLYING_MAX of our entries are in
  * flight, the next one goes to libraft. When it is applied here, the proposer is told. Failure: if
- * this node loses the lead, the entries in flight have an unknown outcome (E_CANCELED). The queued
- * ones were never proposed (E_NOTLEADER). */
+ * this node loses leadership, the entries in flight have an unknown outcome (E_CANCELED). The
+ * queued ones were never proposed (E_NOTLEADER). */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"

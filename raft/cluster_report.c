@@ -5,11 +5,11 @@
  * second old (cluster_poll), and for answers that contain everything that was committed before the
  * question (cluster_read).
  *
- * Happy path of a poll: it begins a new round and at once sends the number of the round to all
- * members, in a report of our own. A member that has not answered this round yet sends a report at
- * once, with that number. When all reachable members have answered the newest round, all callers
- * are told, also those of earlier rounds. The numbers are times, so that a restarted node does not
- * use a number again.
+ * Happy path of a poll: it begins a new round and immediately sends the number of the round to all
+ * members, in a report of our own. A member that has not answered this round yet sends a report
+ * immediately, with that number. When all reachable members have answered the newest round, all
+ * callers are told, also those of earlier rounds. The numbers are times, so that a restarted node
+ * does not use a number again.
  *
  * Happy path of a read: this node waits for the reports of a majority of the voters. At least one
  * member of every majority has stored each committed entry. So the highest index that they report

@@ -1,21 +1,22 @@
-/* cluster_succession.c: when the leader hands the lead to another voter by itself, and to which.
+/* cluster_succession.c: when the leader transfers leadership to another voter automatically, and to
+ * which.
  *
  * It does so for four reasons:
  * - Its disk hangs: a majority without it has stored an entry, and its own write does not return.
  *   If all disks stall, or too few other voters are left, another leader would not help.
  * - It has lost the source: another voter has had answers for a second in which this node had none.
- *   If the source is dead or stalls, nobody has answers, and the lead stays.
+ *   If the source is dead or stalls, no node has answers, and leadership stays.
  * - It is drained, because its machine is about to go down. A drained voter is the last choice for
  *   the two reasons above, and none for the others.
  * - Commits would clearly be faster with another voter (raft/cluster_cost.c). That covers a slow
  *   disk, a far leader, and a source that has moved to another site.
  *
- * Only the last reason could make the lead flap. So the difference has to last, the longer the
- * smaller it is. And a node that was handed the lead keeps it for a time, which doubles whenever
- * the node gives the lead away for this reason.
+ * Only the last reason could make leadership flap. So the difference has to last, the longer the
+ * smaller it is. And a node that received leadership keeps it for a time, which doubles whenever
+ * the node gives up leadership for this reason.
  *
  * A node does not know the other clusters of its machine. `holdfast balance` does, and asks the
- * leader whether the lead may move to spread the leaders (cluster_may_balance).
+ * leader whether leadership may move to spread the leaders (cluster_may_balance).
  *
  * Failure: the other voter does not take over. This node then leads on, and tries again. */
 #include "raft/cluster_impl.h"

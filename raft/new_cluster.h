@@ -1,5 +1,5 @@
 /* new_cluster.h: a node becomes a new cluster, alone, after its old cluster has lost a majority of
- * the voters for good.
+ * the voters permanently.
  *
  * The node must not be running. Everything that it has stays; what only the other nodes had is
  * lost. The new cluster has another name, so that nodes of the old one are refused if they come

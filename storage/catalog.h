@@ -3,7 +3,7 @@
  * A catalog is an immutable list of files, oldest first. It has a reference count and may be held
  * on any thread. A new file or a purge makes a new catalog, which shares most of its memory with
  * the old one (storage/filelist.h: some twenty bytes a file). The details of a file are unpacked
- * when somebody asks for them.
+ * on demand.
  *
  * The watermark is one atomic number in the store. It says how far the newest file may be read, and
  * it is always the end of a transaction.

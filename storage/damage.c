@@ -90,7 +90,7 @@ void store_drop_damage(struct store *store, uint64_t era, const char *name)
 {
     for (size_t i = 0; i < store->n_damages; i++) {
         if (damage_is_of(&store->damages[i], era, name)) {
-            env_log(store->loop, ENV_INFO, "binlog file is not damaged any more file=%llu/%s",
+            env_log(store->loop, ENV_INFO, "binlog file is no longer damaged file=%llu/%s",
                     (unsigned long long)era, name);
             memmove(&store->damages[i], &store->damages[i + 1],
                     (--store->n_damages - i) * sizeof store->damages[0]);

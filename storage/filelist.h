@@ -14,7 +14,7 @@
  *
  * - size, sum: size and CRC32C (0: unknown) of the file before this one; both are 0 in the first
  *   record.
- * - KEY: the record begins a part of the list that can be read by itself.
+ * - KEY: the record begins a part of the list that can be read independently.
  * - FOLLOWS (8): only with KEY; this is the first file of its era, but not of the history (which
  *   begins again after a reset).
  * - NEXT_NAME (2): there is no name; it is the name of the file before, counted up by one.

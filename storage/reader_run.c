@@ -1,4 +1,4 @@
-/* reader_run.c: returns many transactions at once (a run), and large events in pieces.
+/* reader_run.c: returns many transactions together (a run), and large events in pieces.
  *
  * Happy path: a part of the file is read into memory and checked there, once for all readers of the
  * same subscription. Replicas that follow the log need the same part at about the same time. Each

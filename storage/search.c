@@ -7,7 +7,7 @@
  * - Times do not always rise: a client can set the time that MariaDB and MySQL 5.7 log. So each
  *   step of the search looks at several transactions, and in doubt it goes to the earlier half.
  * - An era begins with a whole file of its source, which may be much older than the end of the era
- *   before it. So each era is searched by itself, and the oldest one with a result counts.
+ *   before it. So each era is searched separately, and the oldest one with a result counts.
  *
  * Failure modes: a file is purged meanwhile, or cannot be read: the error of the reader. Without a
  * usable index, the result is the beginning of the file. */

@@ -291,7 +291,7 @@ int config_parse(const char *name, const char *text, struct config *c, struct er
     int line = find_long_line(text);
     if (line) {
         return err_set(em, E_INVALID,
-                       "%s: line %d is longer than %d bytes; a list can go on in indented lines",
+                       "%s: line %d is longer than %d bytes; a list can continue on indented lines",
                        name, line, CONFIG_LINE_MAX);
     }
     line = ini_parse_string(text, take_key, &p);

@@ -10,11 +10,11 @@
  * Example: two clients GRANT different roles to one account at the same time. If both entries were
  * built from the same state, the second would remove the role that the first has given.
  *
- * Failure modes: if this node does not lead, nothing is changed. If it loses the lead before the
- * change is committed, nobody knows whether the change will take effect. The client is told which
- * of the two has happened. When the node closes, all waiting clients get a reply at once. A change
- * that is already proposed stays in the queue without its request until the cluster reports the
- * result. */
+ * Failure modes: if this node does not lead, nothing is changed. If it loses leadership before the
+ * change is committed, it is unknown whether the change will take effect. The client is told which
+ * of the two has happened. When the node closes, all waiting clients get a reply immediately. A
+ * change that is already proposed stays in the queue without its request until the cluster reports
+ * the result. */
 #include "node/admin/handler.h"
 
 #include "protocol/base/check.h"

@@ -4,7 +4,7 @@
  * The cluster's account at the source needs no right to read rows: with REFERENCES it sees all
  * definitions. SHOW COLUMNS and SHOW INDEX would need more, so they are sent as a SELECT.
  *
- * The text of a client is never sent to the source. Each statement is written anew from
+ * The text of a client is never sent to the source. Each statement is rebuilt from
  * the names and patterns in it.
  *
  * Failure modes: see schema_ask.c. */

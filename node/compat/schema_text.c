@@ -1,4 +1,4 @@
-/* schema_text.c: writes the parts of a client's statement anew, so that the source can run them
+/* schema_text.c: rebuilds the parts of a client's statement, so that the source can run them
  * safely.
  *
  * Only the flat forms that readers of the binlog send are accepted:
@@ -15,7 +15,7 @@
  *
  * The cluster's account may have more privileges on the source than the client has on the node. And
  * a server splits some texts differently than our lexer. So every name is put in backquotes, every
- * string is quoted anew, and there is a blank between any two tokens. */
+ * string is quoted again, and there is a blank between any two tokens. */
 #include "node/compat/schema.h"
 
 #include "protocol/base/mem.h"

@@ -151,7 +151,8 @@ static struct record_fence fence_judge(const struct failover *f)
         : released_is_known(f)        ? RELEASED_FINDING
         : !r.era                      ? "its settings had not been checked"
         : strcmp(r.cluster, cluster_name(f->cluster)) != 0
-            ? "the cluster went through --force-new-cluster, and may lack acknowledged commits"
+            ? "the cluster went through --force-new-cluster, and may be missing acknowledged "
+              "commits"
         : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
         : monitor_get_proof(f->monitor).returns_early ? "a probe had returned before its ACK"
         : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"

@@ -365,10 +365,9 @@ void monitor_leading(struct monitor *m, bool leading)
         /* transactions that arrive from now on may have been committed while nobody watched */
         monitor_remember_held(m);
     } else {
-        monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY,
-                              "this node is not the leader any more");
+        monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, "this node is no longer the leader");
         monitor_fail_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS,
-                              "this node is not the leader any more");
+                              "this node is no longer the leader");
     }
 }
 

@@ -4,7 +4,7 @@
  * about later becomes a replicated alarm.
  *
  * The link never waits for the monitor. Each statement has a time limit; after it the second
- * connection is dropped and opened anew.
+ * connection is dropped and reopened.
  *
  * The daemon owns the monitor; everything runs on its loop. */
 #ifndef HOLDFAST_NODE_MONITOR_MONITOR_H

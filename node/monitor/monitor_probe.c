@@ -1,5 +1,5 @@
 /* monitor_probe.c: proves that commits wait, by committing a probe (protocol/binlog/probe.h) on a
- * connection of its own.
+ * dedicated connection.
  *
  * Happy path: the link finds the probe in the binlog and delays its ACK for a moment
  * (node/source/source_probe.c). COMMIT returns only after that ACK.

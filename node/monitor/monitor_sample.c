@@ -2,7 +2,7 @@
  *
  * Happy path: first come the semi-sync counters, and the source's GTIDs if commits may have been
  * unprotected; monitor_alarms.c judges both. Then come the variables (source_variables.h). If one
- * of them has changed, the source's settings are checked at once.
+ * of them has changed, the source's settings are checked immediately.
  *
  * If the source counts more than one semi-sync replica, the monitor looks for dumps that earlier
  * leaders have left there. These do not count as other replicas, because a node acknowledges only

@@ -72,7 +72,7 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
                    up == 1 ? "s" : "");
         add_missing_voters(&b, infos, n);
         if (since && now - since > LOST_S * UINT64_C(1000000)) {
-            buf_str(&b, "; if those machines are lost for good: holdfast recover --help");
+            buf_str(&b, "; if those machines are permanently lost: holdfast recover --help");
         }
     }
     snprintf(text, size, "%s", buf_cstr(&b));

@@ -54,7 +54,7 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
             problem_add(list, PROBLEM_semi_sync_off, link->address,
                         "the source %s commits without waiting (its semi-sync status is OFF)",
                         link->address),
-            "After a timeout it waits again by itself. See whether semi-sync was switched off, and whether its timeout is too short",
+            "After a timeout it resumes waiting automatically. Check whether semi-sync was disabled, and whether its timeout is too short",
             "holdfast check");
     } else if (link->semi_sync || link->catching_up) {
         return;
@@ -62,12 +62,12 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
         verdict_advise_protect(
             problem_add(list, PROBLEM_semi_sync_off, link->address,
                         "the source %s does not wait for ACKs (semi-sync is off)", link->address),
-            "Its newest commits are lost if it dies. Switch the protection on", link->address);
+            "Its newest commits are lost if it dies. Enable protection", link->address);
     } else if (!link->registered) {
         problem_add(list, PROBLEM_source_disconnected, link->address,
                     "the source %s waits for ACKs, and the cluster has not registered for them yet",
                     link->address)
-            ->action = "Wait: the leader reconnects by itself";
+            ->action = "Wait: the leader reconnects automatically";
     }
 }
 
@@ -76,7 +76,7 @@ static void find_early_commits(struct problem_list *list, const struct source_st
     problem_advise(
         problem_add(list, PROBLEM_commits_return_early, link->address,
                     "a probe on %s returned before the cluster had acknowledged it", link->address),
-        "Disconnect any other semi-sync client from the source. Then switch semi-sync off and on again there, which discards a stray ACK. To check the settings",
+        "Disconnect any other semi-sync client from the source. Then disable and re-enable semi-sync there, which discards a stray ACK. To check the settings",
         "holdfast check");
 }
 
@@ -89,7 +89,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
     if (reported) {
         struct problem *p = problem_add(
             list, PROBLEM_settings_unchecked, link->address, "the source's settings %s%s%s",
-            checks->n ? "cannot be checked any more" : "were not checked yet",
+            checks->n ? "can no longer be checked" : "were not checked yet",
             report->error[0] ? ": " : "", report->error);
         if (report->error[0] && report->error_code == ER_ACCESS_DENIED) {
             advise_password(p);
@@ -119,7 +119,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
                 : problem_add(list, PROBLEM_unsafe_setting, subject,
                               "the source's %s is %s, not %s", c->name, c->value, c->wanted);
         if (c->id == CHECK_other_clients) {
-            problem_advise(p, "Move the source's replicas below the nodes",
+            problem_advise(p, "Move the source's replicas to the nodes",
                            "holdfast replica move HOST --db-user USER");
         } else {
             problem_advise(p, "Get the statement that corrects it", "holdfast check");
@@ -158,7 +158,8 @@ static void advise_failover(struct problem *p, const struct state *state)
     }
     problem_advise(
         p,
-        "Start the source again if its data is intact. If it is lost for good, promote a replica",
+        "Start the source again if its data is intact. If it is permanently lost, promote a "
+        "replica",
         "holdfast failover%s --db-user USER", hosts.len ? buf_cstr(&hosts) : " HOST");
 }
 
@@ -187,7 +188,8 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
         problem_advise(p, "Remove the cause that the text names. Then let the cluster try again",
                        "holdfast source start");
     } else {
-        p->action = "Wait: the leader reconnects by itself. If this lasts, read the source's log";
+        p->action = "Wait: the leader reconnects automatically. If this lasts, read the source's "
+                    "log";
     }
 }
 

@@ -2,8 +2,8 @@
  * would send.
  *
  * After error 1236 a replica stops until an operator acts. So it is sent only if the problem is
- * permanent. In all other cases the connection is just closed, and the replica connects again by
- * itself.
+ * permanent. In all other cases the connection is just closed, and the replica connects again
+ * automatically.
  *
  * If a binlog file of this node is damaged, the connection is closed, too. But before that the
  * replica gets another error, whose text goes into its log. It will try again, and other members
@@ -181,7 +181,7 @@ void dump_fail_errant(struct dump *d, const struct gtid_set *gtids)
     gtid_lacking_print(gtids, d->have, SHOWN, &set);
     fail_with_text(
         d, PLACE_NONE,
-        "%s. They are %s. No other server has them, so this replica would differ from the others for good. To see what they contain, run on a node: holdfast check HOST.",
+        "%s. They are %s. No other server has them, so this replica would always differ from the others. To see what they contain, run on a node: holdfast check HOST.",
         source_is_mysql_5(d)
             ? "Slave has more GTIDs than the master has, using the master's SERVER_UUID"
             : "Replica has more GTIDs than the source has, using the source's SERVER_UUID",
@@ -224,7 +224,7 @@ void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why)
 {
     fail_with_text(
         d, PLACE_NONE,
-        "Cannot filter the transaction at %llu/%s:%llu for this account: %s. To go on, copy the tables again and start after that transaction",
+        "Cannot filter the transaction at %llu/%s:%llu for this account: %s. To continue, copy the tables again and start after that transaction",
         (unsigned long long)d->at_era, d->at_file, (unsigned long long)at, why->text);
 }
 

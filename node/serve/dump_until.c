@@ -1,5 +1,5 @@
-/* dump_until.c: START SLAVE UNTIL master_gtid_pos: a MariaDB replica asks for a dump that ends by
- * itself.
+/* dump_until.c: START SLAVE UNTIL master_gtid_pos: a MariaDB replica asks for a dump that ends
+ * automatically.
  *
  * Happy path: the replica names the last GTID that it wants in each domain. Transactions of other
  * domains are left out, and so are later ones of a domain that has reached its GTID. When all

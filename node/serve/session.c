@@ -7,7 +7,7 @@
  * while a client does not read its answers.
  *
  * Failure modes: an invalid command gets error 1835, an unknown one error 1047, and the session
- * goes on. After a packet that is out of order or too large, the client gets an error and the
+ * continues. After a packet that is out of order or too large, the client gets an error and the
  * session ends. An invalid TLS record ends it with a TLS alert. A client that has not logged in
  * after LOGIN_LIMIT is disconnected. */
 #include "node/serve/session.h"

@@ -2,8 +2,8 @@
  * for.
  *
  * The worker owns the session; everything runs on the worker. session_end may be called at any
- * depth of calls. It closes the session at once, and the memory is freed later, when no function of
- * the session is running. After calling a function that may end the session, check
+ * depth of calls. It closes the session immediately, and the memory is freed later, when no
+ * function of the session is running. After calling a function that may end the session, check
  * session_is_over. */
 #ifndef HOLDFAST_NODE_SERVE_SESSION_H
 #define HOLDFAST_NODE_SERVE_SESSION_H

@@ -11,7 +11,7 @@
  *
  * When a statement is prepared, the columns of its result are not known yet. Clients take them from
  * the result of each execution, as they do for SHOW statements of a server. A client that asks for
- * a cursor gets all rows at once; servers do that, too.
+ * a cursor gets all rows together; servers do that, too.
  *
  * Failure modes: too many prepared statements or too much text: error 1461. An unknown prepared
  * statement: error 1243. Rows that need too much memory: error 1041. */

@@ -4,8 +4,8 @@
  * and calls ready(). Now it takes one statement after the other. One timer limits connect and login
  * together, then each statement.
  *
- * Failure modes: client_fail closes the stream at once. It tells the owner from the timer, so that
- * no callback runs inside a call. If the client is freed inside a callback, its memory is kept
+ * Failure modes: client_fail closes the stream immediately. It tells the owner from the timer, so
+ * that no callback runs inside a call. If the client is freed inside a callback, its memory is kept
  * until that callback has returned. */
 #include "node/source/client.h"
 

@@ -2,8 +2,8 @@
  * that dumps the binlog is taken out of its client after the login (client_unwrap).
  *
  * It sends one statement after the other, each with a time limit. Any failure of the connection
- * ends it for good: no connect, no login, no answer in time, invalid data. Then failed() is called
- * once, and the owner may open a new client. An ERR packet from the server is an answer like
+ * ends it permanently: no connect, no login, no answer in time, invalid data. Then failed() is
+ * called once, and the owner may open a new client. An ERR packet from the server is an answer like
  * others.
  *
  * The client belongs to whoever opened it and runs on that loop. Callbacks never run inside a call.

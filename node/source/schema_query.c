@@ -9,9 +9,9 @@
  * connection is closed. The query is sent again on a new connection to the next address of the
  * source. If there is no further address, all queries that wait get an error.
  *
- * The source may go on with a query after its connection was closed. That session then still has
- * the lock, which is a name for GET_LOCK() and hinders nobody else. A session that does not get it
- * sends no query. So the source never runs two queries of one node. */
+ * The source may continue with a query after its connection was closed. That session then still has
+ * the lock, which is a name for GET_LOCK() and blocks no other session. A session that does not get
+ * it sends no query. So the source never runs two queries of one node. */
 #include "node/source/schema_query.h"
 
 #include "node/source/client.h"

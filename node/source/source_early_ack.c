@@ -8,12 +8,12 @@
  * meanwhile.
  *
  * There is another way to acknowledge: the position in a dump request counts as an ACK for
- * everything before it, at once. So for a short time after the dump has begun, each ACK is also
+ * everything before it, immediately. So for a short time after the dump has begun, each ACK is also
  * sent as a short dump request on a second connection.
  *
  * - The second connection has another uuid. With the same uuid, the source would end the real dump.
- * - The short dump is non-blocking, so it ends at the source at once. A blocking one would count as
- *   a semi-sync client until the next heartbeat finds nobody there.
+ * - The short dump is non-blocking, so it ends at the source immediately. A blocking one would
+ *   count as a semi-sync client until the next heartbeat finds nobody there.
  * - The source frees the thread of a short dump only after the thread that reads ACKs has looked
  *   again. So there are at most 25 short dumps a second: otherwise the source might have no
  *   connections left for its clients.

@@ -18,7 +18,7 @@
  * - The source is set as a list of addresses, and nothing shows that this server is meant
  *   (is_intended_source).
  *
- * Every connection checks the rule anew, because transactions can also vanish from a server. */
+ * Every connection checks the rule again, because transactions can also vanish from a server. */
 #include "node/source/source_impl.h"
 #include "raft/state/settings.h"
 
@@ -116,7 +116,7 @@ static bool can_tell_new_from_old(struct source *s)
         gtid_text(&newest, name, sizeof name);
         source_refused(
             s,
-            "it ran with log_slave_updates=OFF, and has transactions of its own up to %s: its binlog does not show which of them are newer than those held here, and replicas could run old ones again, such as the load of a dump. Follow another server. If there is none, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start; then rebuild the replicas from a copy of it",
+            "it ran with log_slave_updates=OFF, and has local transactions up to %s: its binlog does not show which of them are newer than those held here, and replicas could run old ones again, such as the load of a dump. Follow another server. If there is none, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start; then rebuild the replicas from a copy of it",
             name);
     }
     return tells;
@@ -190,7 +190,7 @@ bool source_follow_rule(struct source *s)
             "source: another server, which has all transactions held here source=%s server_id=%u uuid=%s",
             s->status.address, (unsigned)s->peer.origin.server_id, s->peer.origin.uuid);
     } else if (!same_server(&s->found_at, &s->peer.origin)) {
-        return source_failed(s, 0, "the address now leads to another server than a moment ago");
+        return source_failed(s, 0, "the address now leads to a different server than a moment ago");
     }
     return true;
 }

@@ -3,8 +3,8 @@
  * ACKs are cumulative, so only the newest waiting one is sent, at the time chosen for the oldest.
  * The delay comes after the Raft commit, so it is in none of the times that decide who leads.
  *
- * Failure modes: if the connection ends, the next dump request counts as the ACK. If nobody renews
- * the rate, it expires. */
+ * Failure modes: if the connection ends, the next dump request counts as the ACK. If the rate is
+ * not renewed, it expires. */
 #include "node/source/source_impl.h"
 
 #include "protocol/base/check.h"

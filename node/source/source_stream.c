@@ -542,7 +542,7 @@ void source_stream_begin(struct source *s)
         cluster_voters(s->cluster) == 1) {
         env_log(
             s->loop, ENV_WARN,
-            "source: the cluster has only this node: if it stops while the source runs CREATE USER or GRANT, nobody can log in there until the semi-sync timeout ends. Three nodes avoid this");
+            "source: the cluster has only this node: if it stops while the source runs CREATE USER or GRANT, no client can log in there until the semi-sync timeout ends. Three nodes avoid this");
     }
 }
 

@@ -106,6 +106,6 @@ bool source_torn_check_head(struct source *s, const struct gtid_set *head)
            source_refused_for_now(
                s,
                "its binlog file %s is damaged after position %" PRIu64
-               ", and %s begins with other GTIDs than the cluster holds. " ADVICE,
+               ", and %s begins with different GTIDs than the cluster holds. " ADVICE,
                state_file(state)->name, state->boundary, s->file);
 }

@@ -1,7 +1,7 @@
 /* sql_lex.h: splits the text of a statement into tokens.
  *
- * The whole text is read at once. So a statement with a syntax error at its end has no effect at
- * all.
+ * The whole text is read in one pass. So a statement with a syntax error at its end has no effect
+ * at all.
  *
  * Comments are skipped: from # or from two dashes and a blank to the end of the line, and from
  * slash-star to star-slash. The content of a version comment (slash-star-exclamation mark) is read

@@ -6,7 +6,7 @@
  * belong to the thread of their env.
  *
  * Failure modes: without a clock or random numbers the process ends. A log line that cannot be
- * written at once is lost; the next line that can be written says how many are missing. */
+ * written immediately is lost; the next line that can be written says how many are missing. */
 #include "node/uv/env_uv.h"
 
 #include "node/uv/env_uv_impl.h"

@@ -1,7 +1,8 @@
 /* env_uv_connect.c: connects a stream to an address.
  *
- * Happy path: a path or a numeric address is used at once. A name is resolved by libuv's threads.
- * Then its addresses are tried one after the other, each for CONNECT_MS, until one answers.
+ * Happy path: a path or a numeric address is used immediately. A name is resolved by libuv's
+ * threads. Then its addresses are tried one after the other, each for CONNECT_MS, until one
+ * answers.
  *
  * Failure modes: closed() gets the error of the last address that was tried. If the stream is
  * closed while its name is being resolved, the resolution frees itself when it ends. */

@@ -3,7 +3,7 @@
  * Reading: each loop has one buffer. The receiver must use or copy the bytes before its callback
  * returns.
  *
- * Writing: if nothing waits, the bytes go to the kernel at once. Bytes that the kernel does not
+ * Writing: if nothing waits, the bytes go to the kernel immediately. Bytes that the kernel does not
  * take stay in their memory block and wait in a list. libuv has one write request at a time. When
  * that is done, everything that has arrived meanwhile goes into the next one: many pieces in one
  * system call.

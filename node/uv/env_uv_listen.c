@@ -6,10 +6,10 @@
  * the connection and attaches it to any env. Resolving a name blocks the caller; listeners are only
  * opened at the start.
  *
- * A local socket has a file. If an old one exists and nobody listens there any more, it is removed.
- * If a process still listens there, the error is E_BUSY. If the file is not a socket, it is
- * E_EXISTS. The mode of the new file is set before listen(), so nobody can connect too early. The
- * file is removed when the listener is closed, if it is still the same file.
+ * A local socket has a file. If an old one exists and no process listens there any more, it is
+ * removed. If a process still listens there, the error is E_BUSY. If the file is not a socket, it
+ * is E_EXISTS. The mode of the new file is set before listen(), so no client can connect too early.
+ * The file is removed when the listener is closed, if it is still the same file.
  *
  * Failure modes: errors of listen name the address. If the process has no descriptors left, the
  * listener pauses for a moment. Otherwise the waiting connection would wake the loop again and

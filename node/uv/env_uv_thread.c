@@ -15,7 +15,7 @@
  * The end: joining a loop posts a last message and waits for the thread. The thread runs the
  * remaining messages, waits for lingering streams, and closes the loop. A thread that posts may be
  * interrupted between pushing a message and waking the loop, while its message already runs and
- * leads to the join. So the thread waits until nobody is posting.
+ * leads to the join. So the thread waits until no thread is posting.
  *
  * Failure modes: if there are no threads or descriptors left, loop_spawn returns an error. A timer,
  * stream or child that is still open at the end fails a CHECK. */

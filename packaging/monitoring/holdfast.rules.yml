@@ -5,7 +5,7 @@
 groups:
   - name: holdfast
     rules:
-      # Seconds until a node's disk is full, if it goes on filling as it did in the last hour. +Inf: it is not filling.
+      # Seconds until a node's disk is full, if it keeps filling as it did in the last hour. +Inf: it is not filling.
       - record: instance:holdfast_disk_full:seconds
         expr: holdfast_disk_free_bytes / clamp_min(-deriv(holdfast_disk_free_bytes[1h]), 0)
       # The nodes' own list of problems. Each alert has the labels kind, severity and subject of its problem.

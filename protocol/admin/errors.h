@@ -19,7 +19,7 @@
     E(NO_MAJORITY, 50003, "no_majority", true, "no majority confirmed that this node is up to date") \
     E(BUSY, 50004, "busy", true, "other work has to end first; nothing was changed") \
     E(STEP_REFUSED, 50005, "step_refused", false, "the record of the source change does not allow this step") \
-    E(OTHER_LEADER, 50006, "other_leader", false, "a leader transfer ended with another leader than the one that was asked for") \
+    E(OTHER_LEADER, 50006, "other_leader", false, "a leader transfer ended with a leader other than the requested one") \
     E(NOTHING_PURGED, 50007, "nothing_purged", false, "warning: all binlog files that were to be purged are still needed") \
     E(MEMBER_SILENT, 50008, "member_silent", true, "warning: a member did not answer, so its rows are missing in the result") \
     E(OTHER_SERVER, 50009, "other_server", false, "the cluster knows another database server by this server_id")

@@ -45,7 +45,7 @@ enum problem_scope {
     K(source_stopped, UNPROTECTED, LINK, 15, "an operator has told the cluster to stop following the source") \
     K(source_unreachable, UNPROTECTED, LINK, 10, "the leader cannot connect to the source") \
     K(source_login_refused, UNPROTECTED, LINK, 10, "the source refuses the cluster's account") \
-    K(source_rejected, UNPROTECTED, LINK, 0, "the cluster refuses to follow the source, for example because it lacks transactions") \
+    K(source_rejected, UNPROTECTED, LINK, 0, "the cluster refuses to follow the source, for example because it is missing transactions") \
     K(source_disconnected, UNPROTECTED, LINK, 15, "the leader is connecting to the source, or its connection has failed for another reason") \
     K(catching_up, UNPROTECTED, SOURCE, 15, "the cluster copies old binlog files; commits do not wait for it until it has caught up") \
     K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for an ACK") \
@@ -56,22 +56,22 @@ enum problem_scope {
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
     K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster reads the binlog") \
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \
-    K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can go on") \
+    K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can continue") \
     K(source_lost_writes, URGENT, CLUSTER, 10, "the machine of a relaxed source has crashed, and no other server has taken over yet") \
-    K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers") \
-    K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; stays until it is acknowledged") \
+    K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers (split brain)") \
+    K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; remains until acknowledged") \
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
     K(failover_ended, URGENT, CLUSTER, 0, "failover=auto is set, but the cluster is only in protected mode, as after an upgrade from version 0.2 without gates") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
     K(election_blocked, URGENT, CLUSTER, 10, "a voter's Raft log has lost entries, and no leader is elected until a node that may have them returns") \
-    K(commits_lost, URGENT, CLUSTER, 0, "the cluster lacks, or may lack, commits that it had acknowledged, because Raft logs were damaged; stays until it is acknowledged") \
-    K(key_changed, URGENT, CLUSTER, 0, "a database server has shown a key other than the pinned one, so it may be an impostor; stays until a key is trusted or the alarm is acknowledged") \
+    K(commits_lost, URGENT, CLUSTER, 0, "the cluster is missing, or may be missing, commits that it had acknowledged, because Raft logs were damaged; remains until acknowledged") \
+    K(key_changed, URGENT, CLUSTER, 0, "a database server has presented a key other than the pinned one, so it may be an impostor; remains until a key is trusted or the alarm is acknowledged") \
     K(damaged_file, URGENT, NODE, 60, "a node's disk returned wrong data for a binlog file; replicas get none of that data until the node has repaired the file") \
-    K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; stays until it is acknowledged") \
-    K(archive_differs, URGENT, CLUSTER, 0, "the archive has other bytes than the cluster for the same binlog file, so nothing more is archived") \
+    K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; remains until acknowledged") \
+    K(archive_differs, URGENT, CLUSTER, 0, "the archive differs from the cluster in the same binlog file, so nothing more is archived") \
     K(archive_paused, URGENT, CLUSTER, 0, "the cluster was recovered from one node, and only reads its archive until that is set again") \
-    K(archive_stalled, URGENT, CLUSTER, 0, "the archive lacks transactions, and has got nothing for ten minutes, or for 60 times archive_interval if that is shorter") \
+    K(archive_stalled, URGENT, CLUSTER, 0, "the archive is missing transactions, and has received nothing for ten minutes, or for 60 times archive_interval if that is shorter") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
     K(no_proof, WEAKENED, SOURCE, 0, "no probe has succeeded for 30 seconds, so only the source's settings and counters show that commits wait") \
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \
@@ -94,27 +94,27 @@ enum problem_scope {
     K(replica_differs, OTHER, CLUSTER, 0, "a replica's data differs from the source's, so it is not promoted automatically") \
     K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica keeps failing, or has to omit a table") \
     K(replica_stopped, OTHER, CLUSTER, 15, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
-    K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not come to another one") \
+    K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not moved to another one") \
     K(risky_setting, OTHER, SOURCE, 15, "a setting of the source is risky, although commits are protected") \
-    K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; stays until it is acknowledged") \
-    K(loss_accepted, OTHER, CLUSTER, 0, "an operator has overridden a refusal with --accept-data-loss; stays until it is acknowledged") \
-    K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; stays until it is acknowledged") \
-    K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; stays until it is acknowledged") \
-    K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; stays until it is acknowledged") \
-    K(hold_at_risk, OTHER, CLUSTER, 0, "the files that an account holds for a reader will soon be given up: half of the time is over, three quarters of the size are used, or a disk is almost full") \
-    K(hold_given_up, OTHER, CLUSTER, 0, "an account no longer holds files for one of its readers; stays until it is acknowledged") \
-    K(archive_behind, OTHER, CLUSTER, 15, "the archive lacks transactions that are older than twice archive_interval and ten seconds") \
+    K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; remains until acknowledged") \
+    K(loss_accepted, OTHER, CLUSTER, 0, "an operator has overridden a refusal with --accept-data-loss; remains until acknowledged") \
+    K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; remains until acknowledged") \
+    K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; remains until acknowledged") \
+    K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; remains until acknowledged") \
+    K(hold_at_risk, OTHER, CLUSTER, 0, "the files that an account holds for a reader will soon be released: half of the time has elapsed, three quarters of the size are used, or a disk is almost full") \
+    K(hold_given_up, OTHER, CLUSTER, 0, "an account no longer holds files for one of its readers; remains until acknowledged") \
+    K(archive_behind, OTHER, CLUSTER, 15, "the archive is missing transactions that are older than twice archive_interval and ten seconds") \
     K(replica_waits_for_archive, OTHER, NODE, 0, "a replica has been waiting for ten seconds for a binlog file that only the archive has; its own status shows no error") \
     K(archive_unreachable, OTHER, CLUSTER, 15, "a member cannot read the archive, so it can neither upload nor serve files that are only there") \
     K(backup_overdue, OTHER, CLUSTER, 15, "the cluster uses base backups, but has no usable one from the last 1.5 times backup_interval") \
     K(backup_failed, OTHER, CLUSTER, 0, "a base backup has failed, and none has succeeded since") \
     K(backup_damaged, OTHER, CLUSTER, 0, "a base backup is missing from the archive, or has failed a verification or a rehearsal") \
-    K(member_fetching, OTHER, CLUSTER, 15, "a member was away for long, and copies binlog files from the others") \
+    K(member_fetching, OTHER, CLUSTER, 15, "a member was down for a long time, and is copying binlog files from the others") \
     K(member_awaited, OTHER, CLUSTER, 60, "a member was added or is being replaced, and its node has not joined") \
     K(member_drained, OTHER, CLUSTER, 15, "a member's machine is drained for maintenance, so no other machine may go down") \
     K(disk_almost_full, OTHER, NODE, 0, "less than a tenth of a node's disk is free, and less than 20 GB") \
     K(certificate_expiring, OTHER, NODE, 0, "a node's certificate expires within two weeks") \
-    K(password_unreadable, OTHER, NODE, 0, "a stored password was encrypted with another secret than this node has") \
+    K(password_unreadable, OTHER, NODE, 0, "a stored password was encrypted with a secret that differs from this node's") \
     K(replica_refused, OTHER, NODE, 0, "a node refuses the login of a replica's account")
 
 /* clang-format on */

@@ -14,20 +14,20 @@
 #define STATUS_VARIABLES(V) \
     V(protected, "holdfast_protected", true, "is every commit on the disks of a majority before it returns?") \
     V(protected_but, "", true, "the problems that weaken this protection") \
-    V(protected_reason, "", true, "the problems because of which commits are not protected") \
-    V(protected_since, "", true, "since when that has been so") \
+    V(protected_reason, "", true, "the problems that leave commits unprotected") \
+    V(protected_since, "", true, "when that state began") \
     V(probe, "holdfast_probe_enabled", true, "does the leader commit probes on the source?") \
     V(proof_age_seconds, "holdfast_proof_age_seconds", true, "seconds since a probe last proved that commits wait for the cluster; empty: this leader has no proof") \
     V(version, "", false, "version of this node's program") \
-    V(cluster_id, "", false, "UUID that the cluster got when it was formed") \
-    V(node_id, "", false, "number of this node") \
-    V(leader_id, "", false, "number of the node that leads; 0: none is known") \
-    V(faster_leader_id, "", false, "number of the voter to which the lead will move, because commits are faster there; 0: none") \
+    V(cluster_id, "", false, "UUID assigned to the cluster when it was formed") \
+    V(node_id, "", false, "id of this node") \
+    V(leader_id, "", false, "id of the leader; 0: none is known") \
+    V(faster_leader_id, "", false, "id of the voter to which leadership will move, because commits are faster there; 0: none") \
     V(leads, "holdfast_leader", false, "does this node lead the cluster?") \
-    V(joining, "", false, "does this node still wait to be taken into the cluster?") \
-    V(term, "holdfast_raft_term", false, "grows with each election") \
-    V(feature_level, "", false, "grows with an upgrade, when all members have the new version") \
-    V(voters, "holdfast_voters", false, "members that count for the majority") \
+    V(joining, "", false, "is this node still waiting to join the cluster?") \
+    V(term, "holdfast_raft_term", false, "increases with each election") \
+    V(feature_level, "", false, "increases after an upgrade, when all members have the new version") \
+    V(voters, "holdfast_voters", false, "members that count toward the majority") \
     V(voters_up, "holdfast_voters_up", false, "voters that this node reaches") \
     V(survives, "", false, "which losses of nodes and sites the cluster survives now, in words") \
     V(survives_nodes, "holdfast_survives_nodes", false, "how many more voters may be lost without stopping commits") \
@@ -36,10 +36,10 @@
     V(applied_index, "holdfast_raft_applied_index", false, "newest log entry that is applied") \
     V(log_bytes_raw, "holdfast_log_raw_bytes_total", false, "bytes of the log entries before compression") \
     V(log_bytes_stored, "holdfast_log_stored_bytes_total", false, "bytes of the log entries as they are stored") \
-    V(log_writing, "holdfast_log_writing_seconds", false, "for how long the log's disk has not answered; more than a few seconds: it hangs") \
+    V(log_writing, "holdfast_log_writing_seconds", false, "how long the log's disk has been unresponsive; more than a few seconds indicates a hang") \
     V(disk_size, "holdfast_disk_size_bytes", false, "size of the disk with the data directory") \
     V(disk_free, "holdfast_disk_free_bytes", false, "free space on that disk") \
-    V(disk_budget, "holdfast_disk_budget_bytes", false, "size of the binlog files that stay when that disk is almost full") \
+    V(disk_budget, "holdfast_disk_budget_bytes", false, "size of the binlog files that are kept when that disk is almost full") \
     V(certificate_expires, "holdfast_certificate_expiry_timestamp_seconds{certificate=\"clients\"}", false, "when this node's certificates for clients and for the other members expire") \
     V(member_certificate_expires, "holdfast_certificate_expiry_timestamp_seconds{certificate=\"members\"}", false, "") \
     V(source, "", true, "address of the source") \
@@ -56,15 +56,15 @@
     V(source_clients, "holdfast_source_semi_sync_clients", true, "semi-sync replicas of the source; more than one: another one may acknowledge too") \
     V(source_yes_tx, "holdfast_source_commits_total{acknowledged=\"yes\"}", true, "commits of the source, by whether they were acknowledged in time") \
     V(source_no_tx, "holdfast_source_commits_total{acknowledged=\"no\"}", true, "") \
-    V(source_lag, "holdfast_source_lag_bytes", true, "bytes of binlog that the source has and the cluster still lacks, while it catches up") \
+    V(source_lag, "holdfast_source_lag_bytes", true, "bytes of binlog that the source has and the cluster is still missing, while it catches up") \
     V(source_timeout, "", true, "semi-sync timeout of the source: seconds after which a commit returns without an ACK, or never") \
-    V(source_waits, "holdfast_source_waiting_seconds", true, "for how long commits have been waiting at the source without any progress") \
+    V(source_waits, "holdfast_source_waiting_seconds", true, "how long commits have been waiting at the source without any progress") \
     V(source_server_id, "", false, "server_id of the server from which the newest binlog file comes") \
     V(era_server_id, "", false, "server_id of the server that the newest binlog file comes from") \
     V(source_starting, "", false, "has the gate let the source start, and does the cluster wait for it?") \
     V(source_stalled, "", true, "has the source's disk been hung or full for failover_stall seconds, with a candidate ready?") \
     V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
-    V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit beside a new source?") \
+    V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit alongside a new source?") \
     V(source_fenced_reason, "", true, "why the source is not fenced") \
     V(source_fence, "", true, "holds: the source cannot commit without the cluster; until restart: the same, but it has no gate; none: it may have commits that the cluster lacks") \
     V(source_rewindable, "", true, "could the source be rewound if it died now?") \
@@ -91,7 +91,7 @@
     V(drill_result, "", false, "the last message of that drill") \
     V(address, "", false, "where replicas reach this node") \
     V(alarms, "", false, "stored alarms that are open or not acknowledged") \
-    V(alarms_dropped, "", false, "alarms that were dropped to make room, before anybody had acknowledged them") \
+    V(alarms_dropped, "", false, "alarms that were dropped to make room, before they were acknowledged") \
     V(damaged_files, "holdfast_damaged_files", false, "binlog files of this node with damage") \
     V(damage, "", false, "what is damaged in them") \
     V(flow_control_rate, "holdfast_flow_control_rate", true, "commits per second to which max_candidate_lag limits the source; 0: no ACK was delayed in the last two seconds") \
@@ -113,19 +113,19 @@
     V(committed_position, "", false, "binlog position up to which a majority has the events on disk") \
     V(transactions, "holdfast_transactions_total", false, "transactions that this node has stored in the cluster, as its leader") \
     V(gtid_executed, "", false, "GTIDs of the transactions that the cluster holds") \
-    V(gtid_imported, "", false, "MySQL: GTIDs that a source has got without logging them, as by the load of a dump that sets gtid_purged") \
+    V(gtid_imported, "", false, "MySQL: GTIDs that a source has acquired without logging them, as by the load of a dump that sets gtid_purged") \
     V(gtid_peak, "", false, "MariaDB: the GTID from which the source's sequence numbers have gone back, or the last one of a deleted domain; empty once they are higher again") \
     V(archive, "", true, "URL of the archive; empty: there is none") \
     V(archive_first, "holdfast_archive_first_timestamp_seconds", true, "the first recoverable second: when the oldest transaction after the last gap in the archive was committed") \
     V(archive_last, "holdfast_archive_last_timestamp_seconds", true, "the last recoverable second: when the newest transaction in the archive was committed") \
-    V(archive_lag_bytes, "holdfast_archive_lag_bytes", true, "binlog that the archive still lacks") \
+    V(archive_lag_bytes, "holdfast_archive_lag_bytes", true, "binlog that is not archived yet") \
     V(archive_lag_seconds, "holdfast_archive_lag_seconds", true, "age of the oldest transaction in that binlog") \
     V(restorable_from, "holdfast_restorable_from_timestamp_seconds", true, "the first second to which a base backup and the archive can restore; empty: there is no usable backup") \
     V(restorable_to, "holdfast_restorable_to_timestamp_seconds", true, "the last such second") \
     V(backup_last, "holdfast_backup_last_timestamp_seconds", true, "when the newest usable base backup was finished") \
     V(backup_rehearsed, "holdfast_backup_rehearsed_timestamp_seconds", true, "when holdfast backup verify --restore last succeeded") \
     V(replicas, "holdfast_replicas", false, "replicas that read from this node") \
-    V(loop_turn_seconds, "holdfast_loop_turn_seconds", false, "longest time for which the node could not react") \
+    V(loop_turn_seconds, "holdfast_loop_turn_seconds", false, "longest time for which the node was unresponsive") \
     V(logins_failed, "holdfast_logins_failed_total", false, "refused logins of clients") \
     V(logins_delayed, "", false, "refused logins whose answer was delayed")
 
@@ -140,7 +140,7 @@
     M(member_disk_seconds, "how long a small write to the member's disk takes") \
     M(member_commit_seconds, "what the cluster would add to each commit if this member led") \
     M(replica_lag_seconds, "age of the oldest transaction that a known replica has not applied; the label is its server_id; there is no sample while that is unknown") \
-    M(replica_delay_seconds, "the part of that lag that is wanted (SOURCE_DELAY)") \
+    M(replica_delay_seconds, "the part of that lag that is intentional (SOURCE_DELAY)") \
     M(replica_verified_timestamp_seconds, "when the last full verification of a known replica began; 0: it is unverified, or differs") \
     M(replica_unsent_bytes, "binlog that this node has not sent to one of its replicas yet; the label is its server_id") \
     M(replica_unsent_seconds, "age of the oldest transaction in that binlog") \

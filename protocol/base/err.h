@@ -1,7 +1,7 @@
-/* err.h: the table of error codes, and the message for a person.
+/* err.h: the table of error codes, and the message for the operator.
  *
- * A function that can fail returns 0 or one of the negative codes below. If a person will see the
- * failure, the function also takes a `struct errmsg *`. The innermost function sets the text
+ * A function that can fail returns 0 or one of the negative codes below. If an operator will see
+ * the failure, the function also takes a `struct errmsg *`. The innermost function sets the text
  * (err_set), and each caller may put its own purpose in front of it (err_wrap). A caller that needs
  * only the code passes NULL instead of the errmsg. */
 #ifndef HOLDFAST_ERR_H

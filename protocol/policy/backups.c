@@ -103,7 +103,7 @@ const char *decide_backup_donor(struct server_status status, bool allows_source)
         return "it differs from the source; see holdfast verify";
     }
     if (status.data == DATA_SUSPECT) {
-        return "it may lack rows, for example because it was filtered; see holdfast verify";
+        return "it may be missing rows, for example because it was filtered; see holdfast verify";
     }
     return status.data == DATA_CRASHED
                ? "it has not been checked since it crashed; run holdfast check"

@@ -292,7 +292,7 @@ static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how, struc
     if (a->opts.no_rsa) {
         return err_set(
             em, E_UNSUPPORTED,
-            "the server asks for the password without TLS. Switch TLS on there, or use the server's RSA key (get_public_key=yes for a source, --get-server-public-key for holdfast)");
+            "the server asks for the password without TLS. Enable TLS there, or use the server's RSA key (get_public_key=yes for a source, --get-server-public-key for holdfast)");
     }
     a->state = KEY;
     return put_plugin_data(w, &how, 1, em);

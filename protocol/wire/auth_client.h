@@ -11,7 +11,7 @@
  * E_DENIED and E_PEER are errors that the server has sent; their number is in `code` of the result.
  * All other errors come from our side.
  *
- * The server speaks first. client_auth_packet starts TLS by itself if both sides want it, and
+ * The server speaks first. client_auth_packet starts TLS automatically if both sides want it, and
  * compression after the OK packet; the caller feeds bytes to the wire as before. The client
  * understands the greetings of MySQL 5.6 to 9.7 and of MariaDB, and these plugins:
  * - mysql_native_password

@@ -39,7 +39,7 @@ int auth_rsa_make(struct buf *pem, struct errmsg *em)
         bio, bio && PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) == 1, pem);
     EVP_PKEY_free(key);
     ERR_clear_error();
-    return ok ? 0 : err_set(em, E_TLS, "cannot make an RSA key");
+    return ok ? 0 : err_set(em, E_TLS, "cannot generate an RSA key");
 }
 
 static char *public_text(EVP_PKEY *key)

@@ -3,7 +3,7 @@
  * Happy path:
  * 1. Send the greeting.
  * 2. RESPONSE: the client starts TLS if it wants, then sends user, scramble and plugin. A scramble
- *    for one of our two plugins is checked at once; both use the greeting's salt.
+ *    for one of our two plugins is checked immediately; both use the greeting's salt.
  * 3. SWITCHED: the client may be told to use another plugin, or to make a new scramble. It then
  *    sends only a scramble.
  * 4. FULL: if the scramble does not match, or cannot be checked (account_secret.cold), the server

@@ -85,7 +85,8 @@ int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64
     CHECK(nnames > 0);
     for (size_t i = 0; i < nnames; i++) {
         if (!is_plain_name(names[i])) {
-            return err_set(em, E_INVALID, "cannot make a certificate for the name '%s'", names[i]);
+            return err_set(em, E_INVALID, "cannot generate a certificate for the name '%s'",
+                           names[i]);
         }
     }
     ERR_clear_error();
@@ -101,7 +102,7 @@ int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64
     EVP_PKEY_free(pkey);
     if (!ok) {
         ERR_clear_error();
-        return err_set(em, E_TLS, "cannot make a self-signed certificate");
+        return err_set(em, E_TLS, "cannot generate a self-signed certificate");
     }
     return 0;
 }

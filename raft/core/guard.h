@@ -10,7 +10,7 @@
  *   committed.
  * - Committed entries: entries that are committed here already are left out of a leader's message.
  *   libraft would compare them with a log that may be compacted.
- * - Commit index: a short message never takes libraft's commit index back.
+ * - Commit index: a short message never lowers libraft's commit index.
  * - Fetch: while the files of a leader's snapshot are being fetched, that leader hears signs of
  *   life instead of most refusals. A refusal makes it offer another snapshot.
  *

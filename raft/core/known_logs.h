@@ -4,7 +4,7 @@
  * A member that comes back with less than it once acknowledged has an old image of its disk. The
  * other members must refuse it. While a node runs, it knows what the others have told it. This file
  * keeps that knowledge for the node's next start. It is written when the node ends normally, and
- * every few seconds if there is something new. After a crash of all nodes at once, what was
+ * every few seconds if there is something new. After a crash of all nodes simultaneously, what was
  * acknowledged in the last seconds is not remembered.
  *
  * Owner: raft/core/io.c; loop env. The file is written on the env `writer`. */

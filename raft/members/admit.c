@@ -170,7 +170,7 @@ static bool admit_refuse_directory(const struct cluster *c, const struct message
          * ask to join again, and the answer tells it that number. */
         return message_refuse(why, REFUSAL_OTHER,
                               "node %" PRIu64
-                              " was taken in again and does not know it yet; it retries by itself",
+                              " was readmitted and does not know it yet; it retries automatically",
                               h->from);
     }
     /* A newer data directory enters the configuration only after the removal of the older one is

@@ -205,8 +205,7 @@ int cluster_plan_member(const struct cluster *c, const struct entry_member *wish
     const struct member_plan *p = state_members_plan(&c->state->members, wish->id);
     *plan = *wish;
     if (!c->leading) {
-        return err_set(em, E_NOTLEADER,
-                       "this node is not the leader any more; try again in a moment");
+        return err_set(em, E_NOTLEADER, "this node is no longer the leader; try again in a moment");
     }
     plan_keep_address(c, plan);
     if (p && p->goal == MEMBER_GONE) {

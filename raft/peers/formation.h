@@ -15,8 +15,8 @@
  * Other phases:
  * - JOINED: the node was taken in by a cluster that exists. It asked (raft/peers/join.h), was told
  *   the cluster's name and members, and stored them before it took part.
- * - ALONE: the cluster has lost its majority for good, and the operator has decided that this node
- *   becomes a new cluster.
+ * - ALONE: the cluster has lost its majority permanently, and the operator has decided that this
+ *   node becomes a new cluster.
  * - REMOVED: the member was removed, or its data directory was replaced. The node must not start
  *   again: perhaps none of the members that it knows is left, and it would serve old data to
  *   replicas forever. This is final, because the id of a removed member is never used again, and

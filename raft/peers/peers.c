@@ -511,7 +511,7 @@ static void conn_on_closed(void *owner, int code, const char *why)
 {
     struct conn *c = owner;
     bool unheard = c->outgoing && !c->up && code == E_CLOSED;
-    conn_end(c, code, unheard ? "it closed the connection at once; see its log" : why);
+    conn_end(c, code, unheard ? "it closed the connection immediately; see its log" : why);
 }
 
 static void conn_on_connected(void *owner)

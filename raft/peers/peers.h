@@ -3,8 +3,8 @@
  *
  * Owner: raft/net.c; loop env. A peer is known by its id; its address may change. A message to a
  * peer whose connection is not up is dropped, because raft repeats it. A connection that breaks is
- * opened again at once. If that fails, further attempts follow after growing pauses. A connection
- * is closed if the peer has not answered a report for some seconds. */
+ * opened again immediately. If that fails, further attempts follow after growing pauses. A
+ * connection is closed if the peer has not answered a report for some seconds. */
 #ifndef HOLDFAST_RAFT_PEERS_H
 #define HOLDFAST_RAFT_PEERS_H
 

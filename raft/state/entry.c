@@ -408,7 +408,7 @@ int source_password(const struct source_settings *s, const struct seal_key *key,
     }
     return err_set(
         em, E_DENIED,
-        "cannot decrypt the source's password: it was encrypted with another [raft] secret_file; set it again: holdfast source set password=-");
+        "cannot decrypt the source's password: it was encrypted with a different [raft] secret_file; set it again: holdfast source set password=-");
 }
 
 void entry_put_source(struct buf *b, const struct source_settings *s)

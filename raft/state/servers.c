@@ -172,7 +172,7 @@ static struct promotion servers_promotion(const struct state *s, uint32_t server
                                           const char **reason)
 {
     const char *texts[CHECK_COUNT] = {[CHECK_gate] = NO_GATE_FINDING,
-                                      [CHECK_filtered] = "it may lack rows",
+                                      [CHECK_filtered] = "it may be missing rows",
                                       [CHECK_differs] = "it differs from the source"};
     struct policy policy = state_policy(s);
     struct server_status status = servers_status(s, server_id);

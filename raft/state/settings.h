@@ -20,10 +20,10 @@ enum setting_kind {
 /* Columns: name, kind, least and greatest value (of all numbers), choices, default, help. */
 #define SETTINGS(X) \
     X(cluster_server_id, SETTING_NUMBER, 1, UINT32_MAX, NULL, "", \
-      "server_id that the source sees; random unless set; takes effect at the next connect to the source") \
+      "server_id that the source sees; random unless set; takes effect at the next connection to the source") \
     X(default_auth, SETTING_CHOICE, 0, 0, "any|caching_sha2_password|mysql_native_password", \
       "any", \
-      "authentication plugin of new accounts that name none; any: whichever of the two the client supports") \
+      "authentication plugin of new accounts that do not specify one; any: whichever of the two the client supports") \
     X(max_connections, SETTING_NUMBER, 0, 20000, NULL, "0", \
       "maximum number of network clients on each node; 0: as many as file descriptors allow, up to 20000") \
     X(replica_queue, SETTING_BYTES, 64 << 10, 1 << 30, NULL, "256K", \
@@ -43,19 +43,19 @@ enum setting_kind {
     X(disk_budget, SETTING_BYTES, 0, 1ull << 50, NULL, "0", \
       "when a node's disk is almost full, the oldest binlog files beyond this size are purged, unless a replica needs them; 0: half of the disk, divided by the nodes on it") \
     X(archive_interval, SETTING_SECONDS, 1, 3600, NULL, "10", \
-      "seconds between two uploads of the newest transactions to the archive") \
+      "seconds between uploads of the newest transactions to the archive") \
     X(archive_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member writes to the archive; 0: no limit") \
     X(archive_expire, SETTING_SECONDS, 0, UINT32_MAX, NULL, "0", \
-      "seconds that stay recoverable; older base backups and binlog files are deleted from the archive unless they are needed; 0: keep all") \
+      "recovery window in seconds; older base backups and binlog files are deleted from the archive unless they are needed; 0: keep all") \
     X(archive_cache, SETTING_BYTES, 128 << 20, 1ull << 40, NULL, "256M", \
-      "maximum bytes that a node keeps on its disk of binlog files that it reads from the archive") \
+      "maximum size of a node's disk cache for binlog files read from the archive") \
     X(backup_interval, SETTING_SECONDS, 0, 31536000, NULL, "86400", \
       "seconds between the starts of two scheduled base backups; 0: none is scheduled, or overdue") \
     X(backup_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "100M", \
       "bytes per second, before compression, at which a base backup is copied; 0: no limit") \
     X(backup_from_source, SETTING_CHOICE, 0, 0, "off|on", "off", \
-      "on: a base backup may be made from the source; scheduled backups still prefer a replica") \
+      "on: a base backup may be taken from the source; scheduled backups still prefer a replica") \
     X(durability, SETTING_CHOICE, 0, 0, "server|cluster", "server", \
       "with cluster, only the nodes sync a commit, and the source does not; needs managed mode") \
     X(auto_rebuild, SETTING_CHOICE, 0, 0, "off|on", "off", \
@@ -63,13 +63,13 @@ enum setting_kind {
     X(fetch_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits") \
     X(scrub_interval, SETTING_SECONDS, 0, 31536000, NULL, "604800", \
-      "seconds between two checks of all binlog files on a node's disk; the Raft log is checked at least every ten minutes; 0: never") \
+      "seconds between checks of all binlog files on a node's disk; the Raft log is checked at least every ten minutes; 0: never") \
     X(log_compression, SETTING_CHOICE, 0, 0, "auto|off|on", "auto", \
       "compress events with lz4 in the log and between members, where it saves an eighth; auto: large entries, and all if a member is far away") \
     X(fastest_leader, SETTING_CHOICE, 0, 0, "on|off", "on", \
-      "on: the lead moves by itself to a voter with which commits are clearly faster") \
+      "on: leadership moves automatically to a voter with which commits are clearly faster") \
     X(follow, SETTING_CHOICE, 0, 0, "manual|auto", "manual", \
-      "auto: may follow another server of the source's address list, if it is writable, waits for ACKs and lacks nothing") \
+      "auto: may follow another server of the source's address list, if it is writable, waits for ACKs and has every transaction") \
     X(mode, SETTING_CHOICE, 0, 0, "copy|protected|managed", "copy", \
       "what the cluster does for its source; changed by holdfast source protect, release, manage and unmanage") \
     X(waive, SETTING_TEXT, 0, 0, "CHECK,...", "", \
@@ -87,7 +87,7 @@ enum setting_kind {
     X(failover_stall, SETTING_SECONDS, 0, 86400, NULL, "60", \
       "seconds for which the probe must show that the source's disk is hung or full before a failover; 0: never") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
-      "for this many seconds after a failover, the next one needs six times as long a silence") \
+      "for this many seconds after a failover, the next one waits six times as long for the source") \
     X(max_candidate_lag, SETTING_SECONDS, 0, 3600, NULL, "0", \
       "seconds of lag within which the leader keeps the best candidate, by delaying each ACK for up to 100 ms; 0: off") \
     X(verify_rate, SETTING_NUMBER, 0, 100, NULL, "5", \

@@ -184,7 +184,7 @@ static const char *source_change_begin_obstacle(const struct state *s,
         return "the cluster has not followed a source yet";
     }
     if (with->number != (last ? last->number : 0) + 1) {
-        return "somebody else has begun a source change meanwhile";
+        return "another source change has begun in the meantime";
     }
     /* A source change that has reached FINAL cannot finish if its new source has died, nor can one
      * at UNDOING without its old source. So a failover may replace such a source change. */

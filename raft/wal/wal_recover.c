@@ -9,7 +9,7 @@
  * of a user's row, so the records from there on count only if they include the caller's mark.
  *
  * The directory is synced first. The node may have been killed after it had renamed a segment and
- * before it had synced that. Without this sync, a later power failure could take back the segment's
+ * before it had synced that. Without this sync, a later power failure could undo the segment's
  * new name, and everything written into the segment would be lost. */
 #include "raft/wal/wal_format.h"
 

@@ -1,7 +1,7 @@
 /* cluster_account.c: creates the cluster's account on a source.
  *
  * CREATE USER is a commit. On MySQL it waits for its acknowledgement, and meanwhile it holds a lock
- * that every login needs. If no replica acknowledges, nobody can log in any more, not even the
+ * that every login needs. If no replica acknowledges, no client can log in any more, not even the
  * cluster. So accounts are created only while semi-sync is off, or when it works. */
 #include "tools/account/cluster_account.h"
 
@@ -42,7 +42,7 @@ bool cluster_account_choose(struct run *r, struct server *s, const char *used,
         run_fail(
             r,
             "%s already has an account '%s', and the cluster does not know its password. If you know it, set it:\nholdfast source set host=%s port=%u user=%s password=-\n"
-            "If it belongs to a cluster that is gone for good, switch semi-sync off on the source, and run there:\nDROP USER %s;\nThen run this command again",
+            "If it belongs to a cluster that is permanently lost, disable semi-sync on the source, and run there:\nDROP USER %s;\nThen run this command again",
             s->name, a->user, s->addr.host, (unsigned)s->addr.port, a->user, accounts);
     }
     return run_ok(r);
@@ -139,7 +139,7 @@ bool cluster_account_check_commits_return(struct run *r, struct server *s)
     if (is_protected) {
         run_explain(
             r,
-            "holdfast status says why. To let the commits go on without protection: holdfast source release --db-user USER");
+            "holdfast status says why. To let the commits continue without protection: holdfast source release --db-user USER");
     } else {
         run_explain(r, "First run there: SET GLOBAL %s_enabled = OFF", s->plugin);
     }
@@ -169,7 +169,7 @@ void cluster_account_create_user(struct run *r, struct server *s, const char *ve
     char first[64] = "";
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     if (s->dialect.logs_passwords && password_make(first)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
+        run_fail(r, "cannot generate a password: no random numbers are available");
     }
     const char *expiry = s->dialect.password_never_expires;
     LOCAL_STR(shown) = mem_printf("%s %s IDENTIFIED BY '...'%s%s", verb, name, options, expiry);
@@ -279,7 +279,7 @@ bool cluster_account_create(struct run *r, struct server *s, struct cluster_acco
     }
     cluster_account_check_commits_return(r, s);
     if (password_make(a->password)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
+        run_fail(r, "cannot generate a password: no random numbers are available");
     }
     run_say(r, "Create an account for the cluster:");
     for (size_t i = 0; i < hosts.n; i++) {

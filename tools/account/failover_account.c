@@ -9,7 +9,7 @@
  * Give it to the cluster, whose leader first tries the login. Drop the old account.
  *
  * Failure modes: until the cluster has the new account, an error or a signal drops it again. After
- * SIGKILL it stays on the servers, and nobody knows its password; the next run names it. */
+ * SIGKILL it stays on the servers, and its password is unknown; the next run names it. */
 #include "tools/account/failover_account.h"
 
 #include "protocol/base/mem.h"
@@ -167,7 +167,7 @@ static void servers_open(struct run *r, struct server_list named, struct account
 {
     if (server_open(r, &all->source, run_status(r, STATUS_source)) &&
         !server_is_source(r, &all->source)) {
-        run_fail(r, "from this machine, %s leads to another server than from the nodes",
+        run_fail(r, "from this machine, %s leads to a different server than from the nodes",
                  all->source.name);
     }
     for (size_t i = 0; i < named.n; i++) {
@@ -217,8 +217,8 @@ static char *account_choose_user(struct run *r, struct server *source, const cha
             return user;
         }
         if (!is_old) {
-            report_warn("%s has an account %s that this cluster does not use. If nobody else does, "
-                        "drop it",
+            report_warn("%s has an account %s that this cluster does not use. If nothing else uses "
+                        "it, drop it",
                         source->name, user);
         }
         mem_free(user);
@@ -339,7 +339,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     if (old[0] && all->unreachable.len) {
         run_fail(
             r,
-            "%s\nEvery candidate has to get the new failover account, or the cluster could not log in there any more. If one is gone for good: holdfast replica remove HOST",
+            "%s\nEvery candidate has to get the new failover account, or the cluster could no longer log in there. If one is permanently lost: holdfast replica remove HOST",
             buf_cstr(&all->unreachable));
     }
     account_find_hosts(r, source, &hosts);
@@ -347,7 +347,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     LOCAL_STR(options) = account_options(r, source, old);
     cluster_account_check_commits_return(r, source);
     if (password_make(password)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
+        run_fail(r, "cannot generate a password: no random numbers are available");
     }
     run_hold_signals();
     run_say(r, "Create a failover account:");
@@ -453,7 +453,7 @@ static void account_remove(struct run *r)
     if (old[0] && run_change(r, "DROP FAILOVER ACCOUNT") && !r->options.dry_run) {
         run_done(r,
                  "The nodes no longer log in as %s. The account is still on the servers: drop it "
-                 "on the source, unless somebody else uses it.",
+                 "on the source, unless something else uses it.",
                  old);
     } else if (!old[0]) {
         run_done(r, "The cluster has no failover account.");

@@ -283,7 +283,7 @@ static int archive_upload_record(struct archive *a, const char *key, struct span
 {
     buf_reset(&a->stored);
     int rv = object_make(&a->cipher, key, content, record, &a->stored);
-    return rv ? err_set(em, rv, "cannot make %s: %s", key, err_text(rv))
+    return rv ? err_set(em, rv, "cannot create %s: %s", key, err_text(rv))
               : remote_put(a->remote, key, archive_span(&a->stored), em);
 }
 
@@ -294,7 +294,7 @@ static int archive_upload(struct archive *a, const char *key, struct span conten
     if (file) {
         description_encode(file, &record);
     }
-    return record.err ? err_set(em, record.err, "cannot make %s: %s", key, err_text(record.err))
+    return record.err ? err_set(em, record.err, "cannot create %s: %s", key, err_text(record.err))
                       : archive_upload_record(a, key, content, archive_span(&record), em);
 }
 

@@ -6,8 +6,8 @@
  * describes its file up to there. Pieces may overlap. A closed file has all its segments, its index
  * and, written last, its *description*.
  *
- * Each object can be verified by itself, and its name says which bytes it has. So two members may
- * write the same object at the same time. Whatever is read has been verified.
+ * Each object can be verified independently, and its name says which bytes it has. So two members
+ * may write the same object at the same time. Whatever is read has been verified.
  *
  * The calls block. One thread at a time uses a struct archive. Errors, besides those of remote.h:
  * E_CORRUPT (an object is damaged, or is not what its name says), E_DENIED (the key is missing or

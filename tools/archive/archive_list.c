@@ -282,7 +282,7 @@ static int archive_get_part(struct archive *a, const struct archive_name *name, 
             return rv;
         }
         if (i == LISTINGS) {
-            return err_set(em, rv, "the archive lacks %" PRIu64 "/%s from byte %" PRIu64 " on",
+            return err_set(em, rv, "the archive is missing %" PRIu64 "/%s from byte %" PRIu64 " on",
                            name->era, name->file, offset);
         }
         object_list_free(parts);

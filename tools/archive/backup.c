@@ -222,7 +222,8 @@ int backup_check_parts(struct archive *a, const struct backup_manifest *m, struc
     }
     return rv || found >= parts
                ? rv
-               : err_set(em, E_CORRUPT, "the archive lacks %" PRIu64 " of its %" PRIu64 " parts",
+               : err_set(em, E_CORRUPT,
+                         "the archive is missing %" PRIu64 " of its %" PRIu64 " parts",
                          parts - found, parts);
 }
 

@@ -77,7 +77,7 @@ static int credentials_take(const char *values[CREDENTIAL_PARTS], const char *or
     explicit_bzero(&found, sizeof found);
     return ok ? 0
               : err_set(em, E_INVALID,
-                        "invalid credentials in %s: a value is too long, or contains a blank",
+                        "invalid credentials in %s: a value is too long, or contains a space",
                         origin);
 }
 

@@ -124,7 +124,7 @@ static void survey_print_difference(const struct gtid_set *end, const struct gti
     bool lacks = !gtid_set_subset(after, before);
     if (lacks || !gtid_set_subset(before, after)) {
         LOCAL_GTIDS(only) = gtid_lacking(lacks ? after : before, lacks ? before : after, NULL);
-        buf_str(out, lacks ? "the archive lacks " : "this file begins without ");
+        buf_str(out, lacks ? "the archive is missing " : "this file begins without ");
         gtid_lacking_print(only, lacks ? before : after, GTIDS_SHOWN, out);
     }
 }

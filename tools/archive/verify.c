@@ -1,5 +1,5 @@
 /* verify.c: reads and checks all objects of each archived binlog file, for `holdfast archive
- * verify`. A damaged object is reported, and the check goes on.
+ * verify`. A damaged object is reported, and the check continues.
  *
  * Objects that no file needs are not damage, and are not read: the segments of an upload that was
  * interrupted, the pieces of a closed file, and what is left of an expired one. */

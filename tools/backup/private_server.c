@@ -145,7 +145,7 @@ static bool private_write_init_file(struct run *r, struct private_server *p, uin
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     if (password_make(p->password) || getentropy(server_id, sizeof *server_id)) {
-        return run_fail(r, "cannot make a password: no random numbers are available");
+        return run_fail(r, "cannot generate a password: no random numbers are available");
     }
     *server_id = *server_id >> 2 | 1u << 30;
     snprintf(p->user, sizeof p->user, "holdfast_private_%08" PRIx32, *server_id);

@@ -1,6 +1,6 @@
 /* program.h: finds and runs a vendor's program, such as mariadb-backup or mysqld.
  *
- * The program gets a session of its own, and neither our descriptors nor our credentials. It and
+ * The program gets its own session, and neither our descriptors nor our credentials. It and
  * its children end when this process does, even after SIGKILL. Errors are those of the run. */
 #ifndef HOLDFAST_TOOLS_BACKUP_PROGRAM_H
 #define HOLDFAST_TOOLS_BACKUP_PROGRAM_H

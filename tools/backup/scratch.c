@@ -184,7 +184,7 @@ bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct o
     }
     scratch_sweep(real, owner, keeper);
     if (!scratch_create(s, real, keeper)) {
-        return run_fail(r, "cannot make a directory for user %u in %s: %s%s", (unsigned)owner.uid,
+        return run_fail(r, "cannot create a directory for user %u in %s: %s%s", (unsigned)owner.uid,
                         parent, strerror(errno), advice);
     }
     if (pipe2(ends, O_CLOEXEC) || (s->remover = fork()) < 0) {

@@ -144,7 +144,7 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     int rv = node_query(&cli->node, sql, rows);
     *value = status_value(rows, variable);
     if (!rv && !*value) {
-        return report_error("this is not a Holdfast node: it lacks %s, and calls itself %s",
+        return report_error("this is not a Holdfast node: %s is missing (server version %s)",
                             STATUS_NAMES[variable], conn_version(cli->node.conn));
     }
     return rv;

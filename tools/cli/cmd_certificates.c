@@ -54,8 +54,8 @@ static int certificates_check_member(const struct result *r, size_t row, const c
             id, names.issuer);
     }
     return report_error(
-        "the file does not verify node %s: %s.\nEach certificate needs a subject of its own, and must not have expired. "
-        "If the node has made it, remove server-cert.pem from its data directory, and restart the node",
+        "the file does not verify node %s: %s.\nEach certificate needs a unique subject, and must not have expired. "
+        "If the node generated it, remove server-cert.pem from its data directory, and restart the node",
         id, em.text);
 }
 

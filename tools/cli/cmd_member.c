@@ -131,7 +131,7 @@ static int member_watch(struct cli *cli, const char *id, const struct member_cha
         }
         if (wait ? spent > wait : progress == PROGRESS_AWAITED && spent > COME_S) {
             return report_error(
-                "the change of node %s is not complete yet; the cluster continues by itself. To see the progress: holdfast member list%s",
+                "the change of node %s is not complete yet; the cluster continues automatically. To see the progress: holdfast member list%s",
                 id,
                 progress == PROGRESS_AWAITED
                     ? "\nThe node has not joined: run holdfast join there, or start holdfastd with an empty data directory and join = in its configuration"
@@ -228,7 +228,9 @@ static int member_change(struct cli *cli, struct member_change change)
     if (!cli->options.member.no_wait) {
         return member_watch(cli, id, &change);
     }
-    cli_done_with(cli, "The cluster continues by itself. To see the progress: holdfast member list",
+    cli_done_with(cli,
+                  "The cluster continues automatically. To see the progress: holdfast member "
+                  "list",
                   "complete", false);
     return OUTCOME_OK;
 }
@@ -301,7 +303,7 @@ static void member_warn_of_faster(struct cli *cli, const char *id, const char *f
         }
     }
     report_warn(
-        "the lead will move on to node %s by itself, because commits are faster there%s.\nTo prevent that: holdfast setting set fastest_leader=off",
+        "leadership will move to node %s automatically, because commits are faster there%s.\nTo prevent that: holdfast setting set fastest_leader=off",
         faster, times);
 }
 
@@ -330,7 +332,8 @@ int cmd_member_accept_loss(struct cli *cli)
     int rv = cli_change(cli, "ALTER NODE ACCEPT LOSS DRY RUN");
     if (rv || cli->options.run.dry_run) {
         return cli_done(cli, rv,
-                        "The cluster would elect a leader that may lack acknowledged commits.");
+                        "The cluster would elect a leader that may be missing acknowledged "
+                        "commits.");
     }
     rv = cli_confirm_on_terminal(cli,
                                  "unless the source is alive, acknowledged commits may be lost");

@@ -33,7 +33,7 @@ static void tree_put_replication(struct buf *b, const struct topology_item *item
         buf_str(b, "lag unknown");
     }
     if (item->delay) {
-        buf_printf(b, ", delayed by %" PRIu64 " s on purpose", item->delay);
+        buf_printf(b, ", intentionally delayed by %" PRIu64 " s", item->delay);
     }
     if (!item->node && item->upstream[0]) {
         out_text(b, ", reads ", item->upstream, "");
@@ -123,7 +123,7 @@ static int list_check(const struct topology *t)
             return report_error("the source is being changed; try again afterwards");
         }
         if (item->delay) {
-            report_note("%s is not listed: it is delayed on purpose", item->address);
+            report_note("%s is not listed: it is intentionally delayed", item->address);
         } else if (!item->known && topology_is_awaited(item)) {
             report_warn("the reader with server_id %" PRIu64
                         " is not listed: its address is unknown. "

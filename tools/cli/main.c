@@ -4,7 +4,7 @@
  * with 0.
  *
  * Failure modes: the command line is wrong, no node can be reached, or the node refuses. Each has
- * an exit status of its own (enum outcome). The reason goes to standard error, and with
+ * its own exit status (enum outcome). The reason goes to standard error, and with
  * --format=json also to standard output, as an object. */
 #include "tools/cli/commands.h"
 

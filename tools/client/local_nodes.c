@@ -31,7 +31,7 @@ void local_node_init(struct node *node, const struct local_cluster *cluster)
 
 void local_node_explain(const struct node *node, char *text, size_t size)
 {
-    const char *why = node_is_stopped(node) ? "the node on this machine does not run"
+    const char *why = node_is_stopped(node) ? "the node on this machine is not running"
                       : node->unanswered || node->connect_error == E_TIMEOUT
                           ? "the node on this machine does not answer"
                           : node->error;

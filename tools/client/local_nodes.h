@@ -1,5 +1,5 @@
-/* local_nodes.h: asks all nodes of this machine at once, so that a node that hangs delays no other
- * one. Each node is asked on a thread and a connection of its own. */
+/* local_nodes.h: asks all nodes of this machine in parallel, so that a node that hangs delays no
+ * other one. Each node is asked on its own thread and connection. */
 #ifndef HOLDFAST_TOOLS_CLIENT_LOCAL_NODES_H
 #define HOLDFAST_TOOLS_CLIENT_LOCAL_NODES_H
 

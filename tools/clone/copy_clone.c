@@ -5,10 +5,10 @@
  * gets a temporary account instead of the operator's password.
  *
  * Failure modes:
- * - No supervisor restarts the recipient. It shuts down, and a person has to start it.
+ * - No supervisor restarts the recipient. It shuts down, and an operator has to start it.
  * - The copy deadlocks with the donor's appliers (appliers.h). It is cancelled and repeated.
  * - A signal: the statement is killed. The recipient has no data then.
- * - This program is killed: the servers go on with the copy. The cluster knows on which of them
+ * - This program is killed: the servers continue with the copy. The cluster knows on which of them
  *   the plugin is ours (UNFINISHED_PLUGIN), so the next run removes it. */
 #include "tools/clone/copy.h"
 
@@ -173,7 +173,7 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
     for (double seen_at = clock_seconds(); rv == E_TIMEOUT && run_check_interrupt(r);) {
         seen_at = c->recipient->conn ? clock_seconds() : seen_at;
         if (clock_seconds() > seen_at + END_S) {
-            run_fail(r, "%s does not answer any more", c->recipient->name);
+            run_fail(r, "%s no longer responds", c->recipient->name);
             break;
         }
         uint64_t done = clone_show_progress(c);

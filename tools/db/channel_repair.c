@@ -355,7 +355,7 @@ bool channel_repair(struct run *r, struct server *s)
         if (!is_resumed && channel_must_stay_stopped(r, s, k.unfinished)) {
             return run_fail(
                 r,
-                "the replication files of %s are damaged, but its replication was stopped on purpose. To repair and start it: holdfast replica rejoin %s",
+                "the replication files of %s are damaged, but its replication was stopped intentionally. To repair and start it: holdfast replica rejoin %s",
                 s->name, s->name);
         }
         if (s->channels) {

@@ -72,8 +72,7 @@ void difference_say(const struct run *r, const struct difference *d)
     if (d->n_errant && !gtid_lacking_is_known(d->errant, r->held)) {
         /* MariaDB: the cluster holds no GTID with this server_id. So the sequence number at which
          * the errant transactions begin is unknown, and they cannot be counted. */
-        buf_printf(b,
-                   "%s has transactions of its own that the cluster does not hold (errant), up to ",
+        buf_printf(b, "%s has local transactions that the cluster does not hold (errant), up to ",
                    name);
         gtid_set_print(d->errant, b);
         buf_str(b, "\n");

@@ -268,7 +268,7 @@ void replica_put_detach(const struct server *s, struct buf *sql)
 bool replica_make_password(struct run *r, char password[64])
 {
     if (password_make(password)) {
-        return run_fail(r, "cannot make a password: no random numbers are available");
+        return run_fail(r, "cannot generate a password: no random numbers are available");
     }
     return run_ok(r);
 }
@@ -375,7 +375,7 @@ bool replica_follow_node(struct run *r, struct server *s)
     if (list == SOURCE_LIST_ON) {
         run_say(
             r,
-            "  It has the list of the nodes, and goes back there by itself. To point it elsewhere, also give SOURCE_CONNECTION_AUTO_FAILOVER=0.");
+            "  It has the list of the nodes, and goes back there automatically. To point it elsewhere, also give SOURCE_CONNECTION_AUTO_FAILOVER=0.");
     }
     explicit_bzero(password, sizeof password);
     return run_ok(r);

@@ -152,14 +152,15 @@ bool semi_sync_check_no_waiting(struct run *r, struct server *s)
         run_fail(
             r,
             "%s is a replica, but waits for ACKs like a source, so its replication hangs.\n"
-            "Take the semi-sync lines out of its configuration file. Then end it with SIGKILL, and start it",
+            "Remove the semi-sync lines from its configuration file. Then kill it with SIGKILL, and start "
+            "it",
             s->name);
     } else if (waits) {
         run_fail(
             r,
-            "commits on %s wait for an ACK that nobody sends.\n"
-            "Do not switch semi-sync off there, and do not KILL them: their clients would hear that they succeeded.\n"
-            "End the server with SIGKILL (not SIGTERM). If it has the gate, then start it again.\n"
+            "commits on %s wait for an ACK that will not arrive.\n"
+            "Do not disable semi-sync there, and do not KILL them: their clients would be told that they succeeded.\n"
+            "Kill the server with SIGKILL (not SIGTERM). If it has the gate, then start it again.\n"
             "Otherwise start it with read_only = ON and event_scheduler = OFF, and rebuild it: holdfast replica add HOST --replace",
             s->name);
     }

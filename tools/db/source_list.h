@@ -1,7 +1,7 @@
 /* source_list.h: the list of sources of a MySQL replica (asynchronous connection failover, since
- * 8.0.22). With all nodes on it, the replica goes to another node by itself.
+ * 8.0.22). With all nodes on it, the replica goes to another node automatically.
  *
- * Holdfast's entries have a weight of their own. If the list has any other entry, it is the DBA's,
+ * Holdfast's entries have a distinct weight. If the list has any other entry, it is the DBA's,
  * and nothing here changes it. On other servers these functions do nothing. */
 #ifndef HOLDFAST_TOOLS_DB_SOURCE_LIST_H
 #define HOLDFAST_TOOLS_DB_SOURCE_LIST_H

@@ -4,7 +4,7 @@
  * ones, the first that was named wins.
  *
  * Failure modes: the error lists everything that speaks against each server, so that an operator
- * can fix all of it at once. */
+ * can fix all of it in one pass. */
 #include "tools/failover/candidate.h"
 
 #include "protocol/base/mem.h"

@@ -146,7 +146,7 @@ static void change_decide(struct change_runner *c)
         }
     }
     if (!c->planned && !c->accepts_loss && run_ok(r) && release_mark_is_on(r, &c->new)) {
-        run_fail(r, "source release has just run without a majority, so %s may go on committing",
+        run_fail(r, "source release has just run without a majority, so %s may continue to commit",
                  c->from);
     }
     run_record(r, SOURCE_CHANGE_FINAL);
@@ -238,7 +238,7 @@ static void change_demote_old(struct change_runner *c)
     if (!r->options.dry_run && semi_sync_check_no_waiting(r, s) &&
         read_only_stop_all_writes(r, s) && server_look(r, s) && run_read_status_and_gtids(r) &&
         gtid_brings_more(r->held, s->has)) {
-        run_fail(r, "it has transactions of its own: holdfast check %s", s->name);
+        run_fail(r, "it has errant transactions: holdfast check %s", s->name);
     }
     bool has_restarted = read_only_is_closed(r, s); /* a rejoin then has to check it */
     /* On MariaDB, writes of administrators wait for our lock, and would run once it is released. */
@@ -384,7 +384,7 @@ void change_runner_undo(struct change_runner *c)
         return;
     }
     c->taken_back = true;
-    bool writable = !run_recover(r, attempt, "the old source does not take writes");
+    bool writable = !run_recover(r, attempt, "the old source does not accept writes");
     if (change_reach(c, &c->new)) {
         change_restore_new(c);
     }
@@ -506,7 +506,7 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
     run_read_changes(r);
     /* See release_with_majority in release.c. */
     if (!c->planned && !c->accepts_loss && run_read_settings(r) && run_mode(r) == MODE_COPY) {
-        run_fail(r, "source release has just run, so %s may go on committing", c->from);
+        run_fail(r, "source release has just run, so %s may continue to commit", c->from);
     }
     change_runner_drive(c);
     if (run_ok(r)) {

@@ -1,10 +1,11 @@
 /* failover.c: `holdfast failover`, a failover: a replica becomes the source after the source
- * was lost. With failover=auto the leader runs it by itself.
+ * was lost. With failover=auto the leader runs it automatically.
  *
- * Happy path: all candidates catch up at once. The change (change_runner.c) begins only when one of
- * them has everything. Until then the old source keeps its role, so it can still come back.
+ * Happy path: all candidates catch up in parallel. The change (change_runner.c) begins only when
+ * one of them has everything. Until then the old source keeps its role, so it can still come back.
  *
- * Failure modes: if a candidate fails, before or during the change, the next one is taken at once.
+ * Failure modes: if a candidate fails, before or during the change, the next one is taken
+ * immediately.
  */
 #include "tools/failover/procedures.h"
 

@@ -1,5 +1,5 @@
 /* reopen.c: `holdfast source reopen` protects a source again that was restarted, and lets clients
- * write there. The leader runs it by itself whenever it has connected to the source.
+ * write there. The leader runs it automatically whenever it has connected to the source.
  *
  * The leader's run acts once for each start. So what an operator changes afterwards, such as
  * read_only, stays as it is.
@@ -174,8 +174,8 @@ void reopen_source(struct run *r)
     json_bool(&r->json, "reopened", needed);
     if (needed) {
         run_done(r, "%s was restarted. It is still the source%s.", s.name,
-                 opened                               ? ", and takes writes again"
-                 : s.dialect.starts_without_semi_sync ? "; switched semi-sync on"
+                 opened                               ? ", and accepts writes again"
+                 : s.dialect.starts_without_semi_sync ? "; enabled semi-sync"
                                                       : "");
     } else if (!r->options.unattended) {
         run_done(r, "Nothing was changed: the source has not been restarted, or is not protected.");

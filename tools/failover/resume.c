@@ -20,7 +20,7 @@ static void resume_unfinished(struct run *r)
             c.from, c.to, SOURCE_CHANGE_STEP_NAMES[step]);
     if ((final || undoing) && strcmp(run_status(r, STATUS_source), final ? c.to : c.from) != 0) {
         run_record(r, final ? SOURCE_CHANGE_DONE : SOURCE_CHANGE_UNDONE);
-        run_done(r, "Somebody has set another source since then, so no server was changed.");
+        run_done(r, "A different source has been set since then, so no server was changed.");
     } else if (undoing || (c.planned && !final)) {
         r->must_finish = true;
         change_runner_undo(&c);

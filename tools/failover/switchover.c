@@ -77,7 +77,8 @@ static void switchover_check_old(struct run *r, struct server *s)
     }
     if (!server_is_source(r, s)) {
         switchover_object(
-            &against, "from this machine, its address leads to another server than from the nodes");
+            &against, "from this machine, its address leads to a different server than from the "
+                      "nodes");
     }
     if (s->read_only || s->channels) {
         switchover_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
@@ -110,7 +111,7 @@ static void switchover_confirm_direct_replicas(struct run *r, struct change_runn
     }
     consent_continue(
         r,
-        "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source. Move them below the nodes first: holdfast replica move HOST",
+        "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source. Move them to the nodes first: holdfast replica move HOST",
         c->from, c->old.dialect.log_replica_updates);
 }
 

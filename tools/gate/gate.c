@@ -338,7 +338,7 @@ static bool gate_decide_alone(struct gate *g)
             if (g->crashed) {
                 run_say(
                     g->r,
-                    "The server may need a rewind. If the nodes are gone for good: holdfast gate override --data-dir %s",
+                    "The server may need a rewind. If the nodes are permanently lost: holdfast gate override --data-dir %s",
                     g->s->dir);
             }
         }
@@ -369,7 +369,7 @@ void gate_pass(struct run *r, struct local_server *s)
         usleep(clock_seconds() < g.began + EAGER_S && !asker.denied ? EAGER_US : PATIENT_US);
     }
     if (password_make(s->password)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
+        run_fail(r, "cannot generate a password: no random numbers are available");
     }
     local_news_keep(r, s, g.role ? NULL : &g.news);
     start_write(r, s, g.start);

@@ -1,8 +1,9 @@
 /* guard.c: `holdfast gate guard` stays beside a running server, and kills it if a majority says
  * that it was replaced as the source.
  *
- * Such a server never reaches the gate by itself. It is writable, its commits wait for an ACK that
- * never comes, and so it cannot be made read-only. SIGTERM would answer these commits with OK.
+ * Such a server never reaches the gate without intervention. It is writable, its commits wait for
+ * an ACK that never comes, and so it cannot be made read-only. SIGTERM would answer these commits
+ * with OK.
  *
  * Happy path: take the server's process, and then ask twice a second. The order matters: an answer
  * from before the process started could be about its predecessor.

@@ -114,7 +114,7 @@ static void install_local_account(struct run *r, struct local_server *s, struct 
     bool super = s->dialect.has_super_read_only &&
                  value_is_yes(server_value(r, session, "SELECT @@GLOBAL.super_read_only"));
     if (password_make(s->password)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
+        run_fail(r, "cannot generate a password: no random numbers are available");
     }
     start_put_account(s, s->password, &statements);
     start_put_account(s, "...", &shown);
@@ -276,7 +276,7 @@ static void uninstall_remove(struct run *r, const struct installation *in)
     if (!access(mark, F_OK)) {
         run_fail(
             r,
-            "the disk of %s may lack commits, which only its gate can restore. Start the server if it is down, and first run: holdfast setting set durability=server",
+            "the disk of %s may be missing commits, which only its gate can restore. Start the server if it is down, and first run: holdfast setting set durability=server",
             in->unit);
         return;
     }
@@ -296,7 +296,7 @@ static void uninstall_remove(struct run *r, const struct installation *in)
     }
     run_say(
         r,
-        "Two accounts remain, and nobody knows their passwords: " GATE_LOCAL_USER
+        "Two accounts remain, and their passwords are unknown: " GATE_LOCAL_USER
         "@localhost on the server, and gate_%s on the nodes. Before another install, run on a node: holdfast user drop gate_%s",
         in->server_id, in->server_id);
     json_str(&r->json, NULL, in->unit);

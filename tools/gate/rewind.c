@@ -424,13 +424,13 @@ static void rewind_save(struct rewind *w, const struct binlog_file *f, const cha
         &content,
         "holdfast gate rewind has cut %s at position %" PRIu64 ", and saved the rest in %s.\n"
         "Its transactions were never acknowledged: %s\n"
-        "It may contain commits that returned OK, if somebody used KILL or SIGTERM on the server.\n",
+        "It may contain commits that returned OK, if KILL or SIGTERM was used on the server.\n",
         name_of_path(f->path), w->tail.offset, name_of_path(path), gtids);
     rewind_write(w, note, &content);
     run_say(w->r, "They are saved in %s, which mysqlbinlog can read.", path);
     run_say(
         w->r,
-        "Only if somebody used KILL or SIGTERM on the server, the file may contain commits that returned OK.");
+        "The file may contain commits that returned OK only if KILL or SIGTERM was used on the server.");
 }
 
 /* An interrupted rewind may have removed a file from the index without renaming it. Renames that

@@ -173,7 +173,7 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
         }
     }
     return (ends_with(in->unit, SERVICE) && in->option_file[0]) ||
-           run_fail(r, "%s was changed by hand: its section [X-Holdfast] is incomplete", path);
+           run_fail(r, "%s was changed manually: its section [X-Holdfast] is incomplete", path);
 }
 
 /* ---- files and commands ---- */

@@ -54,7 +54,7 @@ void findings_describe(const struct findings *f, const char *server, struct chec
 void findings_put_remedy(enum check_id check, const char *server, struct buf *text)
 {
     const char *rest = CHECK_ROWS[check].remedy;
-    rest = rest[0] ? rest : "Correct that setting there, also in its configuration";
+    rest = rest[0] ? rest : "Correct that setting there and in its configuration";
     for (const char *host; (host = strstr(rest, "HOST")); rest = host + strlen("HOST")) {
         buf_printf(text, "%.*s%s", (int)(host - rest), rest, server);
     }

@@ -11,8 +11,8 @@
     F(NOT_BUILT, "it is not built yet (holdfast replica add $H)") \
     F(CLOSED, "it is closed to clients (holdfast replica rejoin $H)") \
     F(SAME_UUID, "it has the same server_uuid as $1") \
-    F(COMMITS_WAIT, "commits there wait for an ACK that nobody sends") \
-    F(APPLIER_WAITS, "commits there wait for an ACK that nobody sends (it is a replica: take the semi-sync lines out of its configuration file first)") \
+    F(COMMITS_WAIT, "commits there wait for an ACK that will not arrive") \
+    F(APPLIER_WAITS, "commits there wait for an ACK that will not arrive (it is a replica: remove the semi-sync lines from its configuration file first)") \
     F(NAMED_CHANNEL, "it replicates over several channels, or a named channel") \
     F(DELAYED, "it replicates with a delay") \
     F(CHANNEL_FILTERS, "it replicates with filters") \
@@ -32,8 +32,8 @@
     F(ERRANT_UNREAD, "what they change is unknown: $1") \
     F(HARMLESS_ERRANT, "it has errant transactions that change no data ($1)") \
     F(RELAXED, "its innodb_flush_log_at_trx_commit is not 1, so after a crash it is not a candidate") \
-    F(RELAXED_RESTART, "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may lack rows (holdfast replica rejoin $H compares it)") \
-    F(RELAXED_UNWATCHED, "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may lack rows if it has crashed") \
+    F(RELAXED_RESTART, "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may be missing rows (holdfast replica rejoin $H compares it)") \
+    F(RELAXED_UNWATCHED, "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may be missing rows if it has crashed") \
     F(UNSAFE_RESTART, "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast replica rejoin $H compares them)") \
     F(SKIPS_SYNCS, "it does not count as a durable candidate: $1") \
     F(UNRECOVERABLE, "it could not be recovered after a power cut: $1") \
@@ -70,7 +70,7 @@
     F(RELEASED, RELEASED_FINDING) \
     F(SECOND_SOURCE, "it was replaced as the source, but is writable, and its commits wait for no ACK") \
     F(OFFLINE, "it stays offline until $1") \
-    F(WRITABLE, "it is writable beside the source") \
+    F(WRITABLE, "it is writable, but is not the source") \
     F(PREPARED_XA, "it has prepared XA transactions, which prevent a switchover") \
     F(PERSISTED_READ_ONLY, "its persisted variables make it read-only at each start") \
     F(MISSING_EVENTS, "it lacks $1 of the source's scheduled events, as after a dump without --events") \

@@ -17,7 +17,7 @@ static void mark_create_account(struct run *r, struct server *s)
 {
     char password[PASSWORD_SIZE];
     if (password_make(password)) {
-        run_fail(r, "cannot make a password: no random numbers are available");
+        run_fail(r, "cannot generate a password: no random numbers are available");
         return;
     }
     server_limit_lock_waits(r, s, LOCK_WAIT_S);

@@ -18,7 +18,7 @@
  * last step, and the release looks at the candidates after it has marked them. So one of the two
  * notices the other.
  *
- * Failure mode: a mark cannot be made. That is a warning, because commits have to go on. */
+ * Failure mode: a mark cannot be made. That is a warning, because commits have to continue. */
 #ifndef HOLDFAST_TOOLS_INSPECT_RELEASE_MARK_H
 #define HOLDFAST_TOOLS_INSPECT_RELEASE_MARK_H
 

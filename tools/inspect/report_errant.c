@@ -203,8 +203,8 @@ static void examine_say_empty_transactions(struct run *r, const struct differenc
 {
     LOCAL_BUF(sql, STATEMENTS_MAX);
     errant_put_fill(d->errant, &sql);
-    run_say(r,
-            "Another way: on this server, run SET sql_log_bin = 0 and undo these changes by hand.");
+    run_say(r, "Alternatively, on this server, run SET sql_log_bin = 0 and undo these changes "
+               "manually.");
     run_say(
         r,
         "Then run the following on the source. It creates an empty transaction for each of these GTIDs on all servers:");
@@ -333,9 +333,9 @@ static void examine_refuse_waiting(struct run *r, struct server *s)
         run_fail(
             r,
             "%" PRIu64
-            " commit%s on %s wait%s for an ACK that nobody sends, and no other server has %s.\n"
-            "Do not switch semi-sync off there: the clients would hear that their commits succeeded.\n"
-            "Keep clients away from this server, and end it with SIGKILL.\n"
+            " commit%s on %s wait%s for an ACK that will not arrive, and no other server has %s.\n"
+            "Do not disable semi-sync there: the clients would be told that their commits succeeded.\n"
+            "Keep clients away from this server, and kill it with SIGKILL.\n"
             "If holdfast failover has replaced it, run holdfast gate rewind on its machine before it starts. Otherwise start it again, and run this command once more",
             counters.waiting, one ? "" : "s", s->name, one ? "s" : "", one ? "it" : "them");
     }

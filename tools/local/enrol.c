@@ -134,7 +134,7 @@ static void enrol_use_token(struct run *r, struct enrolment *e, struct buf *firs
     request.uses = true;
     if (!enrol_read_password(e, UNFINISHED, request.claim) &&
         getrandom(request.claim, sizeof request.claim, 0) != (ssize_t)sizeof request.claim) {
-        run_fail(r, "cannot make a password: no random numbers are available");
+        run_fail(r, "cannot generate a password: no random numbers are available");
     }
     hex_write(r->node->password, request.claim, sizeof request.claim);
     enrol_write_credentials(r, e, UNFINISHED);
@@ -147,7 +147,7 @@ static void enrol_use_token(struct run *r, struct enrolment *e, struct buf *firs
         if (clock_seconds() > end) {
             run_fail(
                 r,
-                "%s\nRun this command again when that is mended; it costs no further use of the token",
+                "%s\nRun this command again when that is fixed; it does not count as another use of the token",
                 r->node->error);
         }
         clock_nap();

@@ -1,6 +1,6 @@
 /* charset.c: converts texts from the character set of a column to UTF-8.
  *
- * The C library's iconv converts each character. Its tables are a package of their own on some
+ * The C library's iconv converts each character. Its tables are a separate package on some
  * systems; without them only ASCII and UTF-8 are converted.
  *
  * For a few characters iconv and the database servers do not agree. A text with one of those is not

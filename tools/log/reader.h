@@ -1,7 +1,7 @@
 /* reader.h: reads the cluster's binlog from a node, as transactions with statements and rows.
  *
  * The reader crosses all eras, and returns each transaction once. It unpacks compressed events and
- * transactions, with bounded memory. It has a connection of its own, so r->node stays usable. If
+ * transactions, with bounded memory. It has a dedicated connection, so r->node stays usable. If
  * that connection is lost, it continues at the same place, through any node. On a terminal it
  * shows its progress. Errors are those of the run (run.h): the reader never ends early without one.
  *

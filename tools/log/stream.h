@@ -1,6 +1,6 @@
 /* stream.h: the events of the cluster's binlog as they are in its files, from a node. Private to
  * reader.c. The node leaves out the transactions that an era repeats. If the connection is lost,
- * the stream goes on after the last event that it has returned. */
+ * the stream continues after the last event that it has returned. */
 #ifndef HOLDFAST_TOOLS_LOG_STREAM_H
 #define HOLDFAST_TOOLS_LOG_STREAM_H
 

@@ -2,17 +2,17 @@
  * On each machine, holdfast-watch runs this command every 20 seconds.
  *
  * A machine is known by the host in its members' addresses. Clusters whose voters are on the same
- * machines form a group, and each group is balanced by itself. So all machines of a group count the
- * same leaders, and none undoes the moves of another. A cluster with a voter that is down or
- * drained is left out: its lead would have to move again soon.
+ * machines form a group, and each group is balanced separately. So all machines of a group count
+ * the same leaders, and none undoes the moves of another. A cluster with a voter that is down or
+ * drained is left out: its leadership would have to move again soon.
  *
  * Example: of 50 leaders, A and B have 25 each, and C has just come back. The shares are 17, 17 and
  * 16. A and B each give 8 to C, whoever begins. Each move lowers the sum of the squares of these
  * numbers, so the moves come to an end.
  *
- * Only a cluster's leader decides whether its lead may move (raft/cluster_succession.c).
+ * Only a cluster's leader decides whether its leadership may move (raft/cluster_succession.c).
  *
- * Failure mode: a move fails. The command goes on with other clusters, and fails at its end. */
+ * Failure mode: a move fails. The command continues with other clusters, and fails at its end. */
 #include "tools/machine/maintenance.h"
 
 #include "protocol/admin/states.h"
@@ -145,7 +145,7 @@ static int move_lead(const struct maintenance *m, const struct local_cluster *cl
         return report_error("%s: %s", cluster->name, node.error);
     }
     maintenance_tell(m, cluster->name, m->dry_run ? "ready" : "moved",
-                     "the lead %s to node %" PRIu64 " on %s",
+                     "leadership %s to node %" PRIu64 " on %s",
                      m->dry_run ? "would move" : "has moved", to->id, to->address.host);
     return OUTCOME_OK;
 }

@@ -1,8 +1,8 @@
 /* drain.c: `holdfast drain` and `undrain`.
  *
  * Happy path: the file DRAIN_FILE is written, and each node that runs is told. A node that starts
- * later finds the file. The nodes hand their leads on by themselves (raft/cluster_succession.c).
- * This command waits until each cluster can do without its node here.
+ * later finds the file. The nodes transfer leadership automatically (raft/cluster_succession.c).
+ * This command waits until each cluster can run without its node here.
  *
  * Failure modes: a cluster needs its node, or the node does not answer. The command then fails, and
  * the machine stays drained. It can be repeated. */
@@ -48,7 +48,7 @@ static void look_only(const struct local_cluster *cluster, struct node *node, vo
     readiness_look(node, r);
     if (r->state == READINESS_LEADS) {
         r->state = READINESS_READY;
-        snprintf(r->text, sizeof r->text, "can do without this node, once the lead has moved");
+        snprintf(r->text, sizeof r->text, "can run without this node, once leadership has moved");
     }
 }
 
@@ -92,7 +92,7 @@ static size_t wait_for_clusters(const struct maintenance *m, const struct local_
         if (!needed || clock_seconds() - began >= limit) {
             return needed;
         }
-        progress_show(list->n - needed, list->n, "%zu of %zu clusters can do without this machine",
+        progress_show(list->n - needed, list->n, "%zu of %zu clusters can run without this machine",
                       list->n - needed, list->n);
     }
 }

@@ -1,7 +1,7 @@
 /* free_ports.h: chooses ports for a new node and for holdfast-watch.
  *
- * A port is free if nobody listens there, no file in the directory of configurations names it, no
- * other `holdfast` has just chosen it, and the kernel does not give it to outgoing connections.
+ * A port is free if no process listens there, no file in the directory of configurations names it,
+ * no other `holdfast` has just chosen it, and the kernel does not give it to outgoing connections.
  * The functions return an enum outcome, and have reported a failure. */
 #ifndef HOLDFAST_TOOLS_MACHINE_FREE_PORTS_H
 #define HOLDFAST_TOOLS_MACHINE_FREE_PORTS_H

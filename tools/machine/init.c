@@ -3,8 +3,8 @@
  * Happy path: choose ports, make a secret, write the configuration, start the node, and set the
  * retention. A repeated command starts the node if it is stopped, and changes nothing else.
  *
- * Failure modes: the name belongs to another cluster, or the files of an earlier node are in the
- * way: nothing is changed. */
+ * Failure modes: the name belongs to another cluster, or the files of an earlier node still exist:
+ * nothing is changed. */
 #include "tools/machine/new_node.h"
 
 #include "protocol/admin/ports.h"

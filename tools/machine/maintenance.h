@@ -2,7 +2,7 @@
  * `holdfast drain`, `undrain`, `restart` and `balance`.
  *
  * They reach the nodes of this machine through their sockets, and no other machine. They print each
- * step at once, and return an enum outcome. */
+ * step immediately, and return an enum outcome. */
 #ifndef HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
 #define HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
 

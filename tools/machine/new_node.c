@@ -234,7 +234,7 @@ int new_node_refuse(const struct new_node *n, const char *why)
     setup_list_remains(n->options->dir, n->cluster, &remains);
     remains.len--; /* the last line break */
     return report_error(
-        "%s. Choose another name with --name. Or, if the earlier node is stopped for good, delete what is left of it:\n%s",
+        "%s. Choose another name with --name. Or, if the earlier node is stopped permanently, delete what is left of it:\n%s",
         why, buf_cstr(&remains));
 }
 

@@ -150,7 +150,7 @@ static int wait_for_role(const struct new_node *n, struct node *node)
         progress_show(0, 0, "%s", state);
         if (n->options->wait ? now - begin > n->options->wait : now - changed > STALLED_S) {
             return report_error(
-                "the node of %s is not ready yet (%s). It continues by itself; repeat this command to wait for it.\n%sDoes a firewall let the members reach port %u here? See: %s",
+                "the node of %s is not ready yet (%s). It continues automatically; repeat this command to wait for it.\n%sDoes a firewall let the members reach port %u here? See: %s",
                 n->cluster->name, state, has_advised ? "Do the other nodes run? " : "",
                 (unsigned)n->cluster->raft.port, log);
         }

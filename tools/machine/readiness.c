@@ -1,4 +1,4 @@
-/* readiness.c: decides whether a cluster can currently do without this machine's node.
+/* readiness.c: decides whether a cluster can currently run without this machine's node.
  *
  * A voter counts if it has answered just now, is not drained, has a working disk and has caught up.
  * The node may go down if the voters that count are a majority of all voters without it, and
@@ -101,9 +101,9 @@ static void readiness_judge(struct readiness *r, const struct tally *t, bool cha
     } else if (t->leads) {
         readiness_set(
             r, READINESS_LEADS,
-            "is led by this node; the lead stays during a large transaction, and while no other voter reaches the source");
+            "is led by this node; leadership does not move during a large transaction, and while no other voter reaches the source");
     } else {
-        readiness_set(r, READINESS_READY, "can do without this node");
+        readiness_set(r, READINESS_READY, "can run without this node");
     }
 }
 

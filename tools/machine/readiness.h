@@ -1,4 +1,4 @@
-/* readiness.h: can a cluster do without the node of this machine now?
+/* readiness.h: can a cluster run without the node of this machine now?
  *
  * The caller owns the struct, which is zero at first, and looks again and again. To rely on the
  * answer, drain the node before the look: see node/admin/members/sql_drain.c. */

@@ -1,14 +1,14 @@
 /* restart.c: `holdfast restart`: restarts nodes one after the other, for example after an upgrade.
  *
  * Happy path: the installed holdfastd accepts all configurations. Then each node is drained for a
- * short time, hands its lead on, and is restarted when its cluster can do without it. The next one
- * follows when it has caught up again.
+ * short time, transfers leadership, and is restarted when its cluster can run without it. The next
+ * one follows when it has caught up again.
  *
- * The command may run on several machines at once. A node that is drained for its restart counts as
- * down for the others. If two see each other, both step back for a random time.
+ * The command may run on several machines concurrently. A node that is drained for its restart
+ * counts as down for the others. If two see each other, both step back for a random time.
  *
  * Failure modes: the first node that cannot be restarted, or does not come back, ends the command.
- * If the command is killed, the drain ends by itself. */
+ * If the command is killed, the drain ends automatically. */
 #include "tools/machine/maintenance.h"
 
 #include "node/os/owner.h"
@@ -221,7 +221,7 @@ int machine_restart_all(const struct maintenance *m, const struct local_clusters
         const struct local_cluster *cluster = &list->all[r.done];
         if (node_is_off(m, cluster)) {
             maintenance_tell(m, cluster->name, READINESS_NAMES[READINESS_STOPPED],
-                             "the node does not run, and is not started");
+                             "the node is not running, and is not started");
             continue;
         }
         rv = restart_cluster(&r, cluster);

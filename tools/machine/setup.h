@@ -1,7 +1,7 @@
 /* setup.h: `holdfast init` and `holdfast join`, which give this machine a node of a cluster.
  *
- * Both can be repeated after an interruption at any point. They never replace a setting that a
- * person has written, and never delete data. They print their steps, unless `json` is set. They
+ * Both can be repeated after an interruption at any point. They never replace a setting that an
+ * operator has written, and never delete data. They print their steps, unless `json` is set. They
  * return an enum outcome, and have reported a failure. */
 #ifndef HOLDFAST_TOOLS_MACHINE_SETUP_H
 #define HOLDFAST_TOOLS_MACHINE_SETUP_H

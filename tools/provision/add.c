@@ -5,11 +5,11 @@
  * - Make the recipient quiet: read-only, without replication, scheduled events and semi-sync.
  * - Copy the donor (tools/clone), or restart the recipient with a restored backup (from_backup.c).
  * - Remove what belongs only to the donor: its replication, its errant GTIDs, its running events.
- * - Go on as `replica rejoin` does, and compare all tables with the source's.
+ * - Continue as `replica rejoin` does, and compare all tables with the source's.
  *
  * Failure modes: the cluster stores how far the work has come (enum unfinished_work). A server with
  * such a mark is neither a candidate nor a donor. The next run copies again without --replace, or
- * goes on with the proof if the copy was complete. A copy that differs from the source is made
+ * continues with the proof if the copy was complete. A copy that differs from the source is made
  * again. */
 #include "tools/provision/add.h"
 #include "tools/backup/scratch.h"
@@ -445,7 +445,7 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
         server_open(r, s, name);
         server_claim(r, s, false);
     }
-    run_explain(r, "%s is not complete. Run this command again to go on.", s->name);
+    run_explain(r, "%s is not complete. Run this command again to continue.", s->name);
 }
 
 static void add_prove(struct run *r, struct server *s, const struct add_options *options,

@@ -3,7 +3,7 @@
  *
  * Happy path: the replica's node is unreachable for the leader, or its disk hangs. Its receiver is
  * stopped, gets the address of another node, and is started again. Account, delay, filters and the
- * settings of the applier stay as they are. MySQL goes on applying, and keeps its relay log.
+ * settings of the applier stay as they are. MySQL keeps applying, and keeps its relay log.
  * MariaDB has to stop both threads, and reads its relay log again from the new node.
  *
  * If the node is back before that, but has lost the connection, the receiver is only restarted.

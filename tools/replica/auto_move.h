@@ -1,4 +1,4 @@
-/* auto_move.h: keeps one known replica below a node that lives. */
+/* auto_move.h: keeps one known replica attached to a live node. */
 #ifndef HOLDFAST_TOOLS_REPLICA_AUTO_MOVE_H
 #define HOLDFAST_TOOLS_REPLICA_AUTO_MOVE_H
 

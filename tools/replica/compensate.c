@@ -76,7 +76,9 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
     if (d[0].doubt[0]) {
         buf_str(b, "\n");
     } else if (d[0].n_lacking) {
-        buf_printf(b, "\n%s lacks the least. To bring it what it lacks: holdfast compensate %s\n",
+        buf_printf(b,
+                   "\n%s is the most up to date. To apply its missing transactions: holdfast "
+                   "compensate %s\n",
                    best, best);
     } else {
         buf_printf(b, "\n%s lacks nothing.\n", best);
@@ -178,7 +180,7 @@ static void compensate_check_replica(struct run *r, const struct server *s)
     } else if (s->has_named_channel) {
         run_fail(
             r,
-            "%s replicates over several channels, or a named channel; point the right one at the cluster by hand",
+            "%s replicates over several channels, or a named channel; point the right one at the cluster manually",
             s->name);
     } else if (s->delay && run_ok(r)) {
         report_warn("%s applies transactions with a delay of %lu s, also those that it lacks",

@@ -5,7 +5,7 @@
  * Happy path: read the errant transactions of all named servers, and then fill them in.
  *
  * Failure mode: one of them changes data, or cannot be read. Nothing is filled in then: equal GTIDs
- * would hide for good that the servers differ. */
+ * would permanently hide that the servers differ. */
 #include "tools/replica/procedures.h"
 
 #include "tools/db/errant.h"

@@ -1,4 +1,4 @@
-/* move.c: `holdfast replica move HOST...` puts replicas below the nodes, or back below the
+/* move.c: `holdfast replica move HOST...` moves replicas to the nodes, or back to the
  * source. The place where a replica goes is its target.
  *
  * Happy path, for one replica after the other:
@@ -6,9 +6,9 @@
  * - Stop its receiver, and switch its side of semi-sync off.
  * - The trial: give it only the target's address. Any answer to its login, even "Access denied",
  *   proves that the network and TLS work.
- * - Give it an account of its own on the target, and start it.
+ * - Give it a dedicated account on the target, and start it.
  *
- * The trial exists because the last step cannot be taken back: it overwrites the old password.
+ * The trial exists because the last step cannot be reverted: it overwrites the old password.
  *
  * The relay log is deleted and read again. If the target has purged a part of it, MySQL can keep
  * it: then the applier is never stopped.
@@ -157,22 +157,23 @@ static void moving_check_server(struct moving *m)
         run_fail(r, "%s may differ from the source. Check it: holdfast replica rejoin %s", s->name,
                  s->name);
     } else if (s->channels && known_server_find(r, s->source_id).status.data == DATA_SUSPECT) {
-        run_fail(r, "%s replicates from a server that may lack tables; point it by hand", s->name);
+        run_fail(r, "%s replicates from a server that may be missing tables; point it manually",
+                 s->name);
     } else if (moving_account_is_limited(m, is_marked)) {
-        run_fail(r, "%s reads through an account that is limited to tables; point it by hand",
+        run_fail(r, "%s reads through an account that is limited to tables; point it manually",
                  s->name);
     } else if (!s->channels) {
         run_fail(r, "%s is not a replica. To make it one: holdfast replica add %s", s->name,
                  s->name);
     } else if (s->has_named_channel) {
         run_fail(r,
-                 "%s replicates over several channels, or a named one; point the right one by hand",
+                 "%s replicates over several channels, or a named one; point the right one "
+                 "manually",
                  s->name);
     } else if (m->uses_list && source_list_look(r, s, &m->nodes).is_foreign) {
-        run_fail(
-            r,
-            "%s has a list of sources of its own, and would go back to them. Empty that list first",
-            s->name);
+        run_fail(r,
+                 "%s has its own list of sources, and would go back to them. Empty that list first",
+                 s->name);
     } else if (s->has_until) {
         run_fail(r, "the replication of %s was started with UNTIL, and a move would end that",
                  s->name);

@@ -181,7 +181,7 @@ static void rejoin_check_cluster(struct run *r, const struct server *s)
     if (s->has_named_channel) {
         run_fail(
             r,
-            "%s replicates over several channels, or a named channel; point the right one at a node by hand",
+            "%s replicates over several channels, or a named channel; point the right one at a node manually",
             s->name);
     }
 }
@@ -274,7 +274,7 @@ static void rejoin_choose_scope(struct rejoining *j)
         j->differs = run_ok(r);
         run_fail(
             r,
-            "%s may lack rows, so all tables have to be compared. That loads the source, so an operator has to start it",
+            "%s may be missing rows, so all tables have to be compared. That loads the source, so an operator has to start it",
             j->s->name);
     }
 }
@@ -286,7 +286,7 @@ static void rejoin_replicate(struct rejoining *j)
     rejoin_check_gtids(r, s, j->errant, &j->differs);
     if (run_ok(r) && !j->errant && !gtid_set_subset(s->has, r->held)) {
         report_warn(
-            "%s has transactions of its own, such as a FLUSH or the load of a dump: holdfast check %s lists them",
+            "%s has errant transactions, such as a FLUSH or the load of a dump: holdfast check %s lists them",
             s->name, s->name);
     }
     /* Mark the server first. The next steps erase the evidence of a restored backup, so if one of
@@ -490,7 +490,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     if (j.known.status.replaced_by && s->dialect.needs_semi_sync_in_file &&
         j.known.status.startup != STARTUP_GATE) {
         report_warn(
-            "take the semi-sync lines out of the configuration file of %s. Otherwise its replication waits for ACKs after its next start",
+            "remove the semi-sync lines from the configuration file of %s. Otherwise its replication waits for ACKs after its next start",
             s->name);
     }
     if (keeps_source) {

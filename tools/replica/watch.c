@@ -180,7 +180,7 @@ static void watched_move(struct watched *w)
         auto_move_if_needed(r, &w->server, &nodes, &w->move);
     }
     if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
-        report_warn("cannot keep %s below a node: %s", w->known->address, r->failure.text);
+        report_warn("cannot keep %s attached to a node: %s", w->known->address, r->failure.text);
     }
     w->next_move_at = run_ok(r) ? 0 : clock_seconds() + MOVE_RETRY_S;
     snprintf(w->last_error, sizeof w->last_error, "%.511s", run_ok(r) ? "" : r->failure.text);

@@ -2,7 +2,7 @@
  *
  * Happy path: the cluster gets an account that is limited to the point (node/serve/dump_limit.c).
  * The server gets a channel with it, then its settings (tuning.c), and starts. When it has applied
- * the point, all of that is taken back in the opposite order.
+ * the point, all of that is reverted in the opposite order.
  *
  * The name of the account is the journal of the restore:
  *
@@ -154,7 +154,7 @@ void channel_close(struct restore *x)
     run_explain(
         r,
         x->has_channel
-            ? "%s cannot pass the point, but it still has the channel and the settings of the restore. The same command continues, and takes them back"
+            ? "%s cannot pass the point, but it still has the channel and the settings of the restore. The same command resumes it, and then removes them"
             : "%s keeps what it has applied, and its settings are as before. The same command continues",
         s->name);
 }
@@ -219,7 +219,7 @@ static bool channel_name_account(struct restore *x, const char *note, char passw
                         : 0;
     uint32_t random;
     if (password_make(password) || getentropy(&random, sizeof random)) {
-        return run_fail(r, "cannot make a password: no random numbers are available");
+        return run_fail(r, "cannot generate a password: no random numbers are available");
     }
     password[PASSWORD_MAX] = 0;
     LOCAL_STR(user) = mem_printf(USER_PREFIX "%0*" PRIu32 "_%" PRIu64 "_%" PRIu64 "%s",
@@ -328,7 +328,7 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
     struct server *s = x->server;
     double now = clock_seconds();
     if (!s->receives && !s->io_error[0]) {
-        run_fail(r, "somebody has stopped the replication of %s", s->name);
+        run_fail(r, "another session has stopped the replication of %s", s->name);
     } else if ((!s->receives && ++w->refusals >= w->nodes.n) || now > w->connected_at + GIVE_UP_S) {
         run_fail(r, "%s gets no binlog from %s: %s", s->name, s->source, s->io_error);
         if (s->receives) {
@@ -376,7 +376,7 @@ static bool channel_await_point(struct restore *x, struct watch *w, const char *
         if (s->apply_failed) {
             fail_to_apply(r, s);
         } else if (!s->applies) {
-            run_fail(r, "somebody has stopped the replication of %s", s->name);
+            run_fail(r, "another session has stopped the replication of %s", s->name);
         } else if (r->options.wait && clock_seconds() > w->began + r->options.wait) {
             run_fail(r, "after %u s: %s has not reached the point", r->options.wait, s->name);
         } else if (s->running) {

@@ -6,7 +6,7 @@
  * has its newest file on disk. The node reads the others through its cache.
  *
  * Failure mode: a file is missing. A restore cannot cross a gap, so the files after it are
- * forgotten, and the search goes on before it. Nothing is ever written to the archive. */
+ * forgotten, and the search continues before it. Nothing is ever written to the archive. */
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"

@@ -5,11 +5,11 @@
  * - Read the log from there to the point (point.c). That turns a time into GTIDs, and proves that
  *   the log is whole before anything is changed.
  * - Let the server replicate with an account that the nodes limit to the point (channel.c), and
- * with relaxed syncing (tuning.c). Then take all of that back.
+ * with relaxed syncing (tuning.c). Then revert all of that.
  * - Ask the server again, and compare its GTIDs with those of the point.
  *
  * Failure modes: after an error or a signal the server keeps what it has applied, which is a prefix
- * of the log, and everything else is taken back. After SIGKILL the next run takes it back. In both
+ * of the log, and everything else is reverted. After SIGKILL the next run reverts it. In both
  * cases a new run continues, because the server is then simply a newer backup. */
 #include "tools/restore/restore_impl.h"
 
@@ -93,7 +93,7 @@ bool restore_prove(struct restore *x, const struct gtid_set *logged)
     return gtid_set_is_empty(surplus) ||
            run_fail(
                r,
-               "%s has reached the point, but somebody else has written there meanwhile: %s.\nKeep clients away from it, and load the backup again",
+               "%s has reached the point, but another client has written there meanwhile: %s.\nKeep clients away from it, and load the backup again",
                s->name, buf_cstr(&text));
 }
 
@@ -119,7 +119,7 @@ void restore_warn_of_leftovers(struct restore *x)
             "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND @@GLOBAL.event_scheduler = 'ON' LIMIT 1")
             [0]) {
         report_warn(
-            "scheduled events run on %s, and may change its data. To stop them: SET GLOBAL event_scheduler = OFF",
+            "the event scheduler is running on %s, and may modify data. To stop it: SET GLOBAL event_scheduler = OFF",
             s->name);
     }
     if (server_value(

@@ -55,7 +55,7 @@ static void spare_check_unused(struct restore *x)
             "%s has %zu replication channels. If it is a spare server, run there: STOP %s; RESET %s ALL",
             s->name, s->channels, s->dialect.replica, s->dialect.replica);
     } else if (!x->has_channel && (s->receives || s->applies)) {
-        run_fail(r, "%s replicates from %s. If it is a spare server, run STOP %s there at once",
+        run_fail(r, "%s replicates from %s. If it is a spare server, run STOP %s there immediately",
                  s->name, s->source, s->dialect.replica);
     } else if (server_has_readers(r, s)) {
         run_fail(r, "%s has replicas, or readers of its binlog. A restore needs a spare server",

@@ -141,7 +141,7 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
         return run_fail(r, "%s", em.text);
     }
     if (keeper.uid && keeper.uid != t->owner.uid) {
-        return run_fail(r, "%s belongs to another user than that of the server", path);
+        return run_fail(r, "%s belongs to a user other than the server's", path);
     }
     if (!target_lock(r, t, path, keeper) || !target_scan(r, t, keeper, false) ||
         r->options.dry_run) {

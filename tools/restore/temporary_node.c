@@ -4,8 +4,8 @@
  * server, or on that of --via. It has no account but the one of the restore. At the end it is
  * killed, and its directory is removed.
  *
- * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The node has a session
- * of its own, so that Ctrl-C reaches only the command. */
+ * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The node has its own
+ * session, so that Ctrl-C reaches only the command. */
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
@@ -82,7 +82,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
     LOCAL_SECRET(secret, RUN_TEXT_MAX);
     char password[64];
     if (password_make(password)) {
-        return run_fail(r, "cannot make a password: no random numbers are available");
+        return run_fail(r, "cannot generate a password: no random numbers are available");
     }
     buf_str(&secret, password);
     return scratch_write(r, &t->dir, "holdfast.conf", &text) &&

@@ -1,4 +1,4 @@
-/* revert.c: takes back the changes of a procedure that has failed.
+/* revert.c: reverts the changes of a procedure that has failed.
  *
  * Failure modes:
  * - The connection to a server was lost, or an answer is overdue: a new connection is used.

@@ -1,4 +1,4 @@
-/* revert.h: the stack of statements that take back what a procedure has changed.
+/* revert.h: the stack of statements that revert what a procedure has changed.
  *
  *     server_change(r, s, "INSTALL PLUGIN ...");
  *     revert_add(r, s, "UNINSTALL PLUGIN ...");

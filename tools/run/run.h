@@ -7,7 +7,7 @@
  *
  * The steps are in server.h, semi_sync.h, read_only.h, replication.h and cluster_account.h. Each
  * prints the statements with which it changes something; with --dry-run it does nothing else. A
- * procedure takes its changes back in one of two ways:
+ * procedure reverts its changes in one of two ways:
  * - revert.h keeps a stack of statements in this process.
  * - A source change records its steps in the cluster (run_record), so that another process can
  *   finish or undo it.

@@ -576,7 +576,7 @@ bool server_open(struct run *r, struct server *s, const char *address)
     }
     if (s->dialect.has_named_connections && server_ask(r, s, "SHOW ALL SLAVES STATUS") &&
         (r->rows.nrows > 1 || rows_cell(&r->rows, 0, "Connection_name")[0])) {
-        return run_fail(r, "%s replicates over a named connection; change its role by hand",
+        return run_fail(r, "%s replicates over a named connection; change its role manually",
                         s->name);
     }
     server_find_plugin(r, s);

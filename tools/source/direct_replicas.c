@@ -106,7 +106,7 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
         run_say(r, "  %s", addresses[i]);
     }
     if (!r->options.dry_run && !r->options.json && !r->options.yes &&
-        input_confirm("Log in to them, and move them below the nodes?")) {
+        input_confirm("Log in to them, and move them to the nodes?")) {
         r->must_finish = false;
         revert_forget(r);
         server_allow_login(r, (struct server_list){addresses, left->n});
@@ -115,6 +115,6 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
         left->n = run_recover(r, attempt, "not all replicas were moved") ? left->n : 0;
     } else {
         direct_replicas_put_command(r, left, &command);
-        run_say(r, "To move them below the nodes: %s", buf_cstr(&command));
+        run_say(r, "To move them to the nodes: %s", buf_cstr(&command));
     }
 }

@@ -1,5 +1,5 @@
 /* preflight.h: checks the source and its future candidates before anything is changed, and lists
- * everything that is in the way, with the fix. */
+ * every unmet requirement, with the fix. */
 #ifndef HOLDFAST_TOOLS_SOURCE_PREFLIGHT_H
 #define HOLDFAST_TOOLS_SOURCE_PREFLIGHT_H
 

@@ -6,7 +6,7 @@
  * - Switch semi-sync on with a timeout of one second. So no commit waits longer, whatever goes
  *   wrong.
  * - When commits have been acknowledged, raise the timeout and make the settings permanent.
- * - List the replicas of the server, and offer to move them below the nodes.
+ * - List the replicas of the server, and offer to move them to the nodes.
  *
  * A server that is read-only, or has semi-sync on, keeps its timeout during that trial. The cluster
  * may count on it: with one second, a source that is cut off would commit beside a new one.
@@ -340,9 +340,9 @@ static void protect_switch_on(struct protection *p)
         run_say(r, "Semi-sync is already on:");
         trial.variables[SEMI_SYNC_ENABLED].value[0] = 0;
     } else if (read_only) {
-        run_say(r, "Switch semi-sync on; the server is read-only, so it keeps its timeout:");
+        run_say(r, "Enable semi-sync; the server is read-only, so it keeps its timeout:");
     } else {
-        run_say(r, "Switch semi-sync on, with a timeout of one second:");
+        run_say(r, "Enable semi-sync, with a timeout of one second:");
         if (p->cluster_protects) { /* it may still do so before our statement arrives */
             snprintf(timeout, sizeof timeout, "CAST(IF(@@GLOBAL.%s, @@GLOBAL.%s, %d) AS UNSIGNED)",
                      enabled, trial.variables[SEMI_SYNC_TIMEOUT].name, TRIAL_MS);
@@ -521,7 +521,7 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
         run_say(
             r,
             "OFF is correct: after a crash, MariaDB may write to its binlog before it accepts connections, and would wait for an ACK forever.");
-        run_say(r, "The cluster switches semi-sync on when it follows again.");
+        run_say(r, "The cluster enables semi-sync when it follows again.");
         run_say(
             r,
             "To let no commit through before that: add read_only = ON, and run holdfast source reopen after each start. Managed mode does both automatically.");
@@ -565,7 +565,7 @@ static void protect_run_steps(struct protection *p)
     cluster_account_end_expiry_here(r, s, &p->account, &expiring);
     cluster_account_create(r, s, &p->account);
     if (!s->plugin) {
-        run_say(r, "Install the semi-sync plugin, still switched off:");
+        run_say(r, "Install the semi-sync plugin, still disabled:");
         semi_sync_install(r, s);
     }
     if (!p->follows) {
@@ -623,7 +623,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         cluster_account_complete_grants(r, &s, &p.account);
         run_explain(r, "Run the last statement there with an account that may grant privileges");
         run_recover(r, attempt,
-                    "the cluster cannot switch semi-sync on after a restart of the source");
+                    "the cluster cannot enable semi-sync after a restart of the source");
         if (!dialect_is_read_only(protect_variable(&p, "read_only"))) {
             events_remember(r, &s);
             run_recover(r, attempt, "a failover will not know which scheduled events to enable");

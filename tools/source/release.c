@@ -9,7 +9,7 @@
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
  *   source would wait forever otherwise.
  * - The cluster has no leader. With HOST or --db-user semi-sync is switched off anyway,
- *   so that commits go on. The cluster still follows the source when it has a leader again, and
+ *   so that commits continue. The cluster still follows the source when it has a leader again, and
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/source/procedures.h"
 
@@ -90,7 +90,7 @@ static void release_name_gates(struct run *r)
     }
     if (run_ok(r) && names.len) {
         report_warn(
-            "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there, and the source must not have it.\nWithout the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes for good, run on each of these machines: holdfast gate uninstall\nWithout systemd, take holdfast gate run out of the command that starts the server, and restart it",
+            "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there, and the source must not have it.\nWithout the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes permanently, run on each of these machines: holdfast gate uninstall\nWithout systemd, take holdfast gate run out of the command that starts the server, and restart it",
             buf_cstr(&names));
     }
 }
@@ -105,7 +105,7 @@ static void release_stop_following(struct run *r)
         failover_account_say_left(r);
         run_done(
             r,
-            "Released: commits on the source no longer wait, and the cluster no longer follows it. New commits there are not protected.\nIf its configuration file switches semi-sync on, remove that. To protect it again: holdfast source protect HOST");
+            "Released: commits on the source no longer wait, and the cluster no longer follows it. New commits there are not protected.\nIf its configuration file enables semi-sync, remove that. To protect it again: holdfast source protect HOST");
     }
 }
 
@@ -190,7 +190,7 @@ static void release_without_majority(struct run *r, struct server *s)
     } else {
         run_done(
             r,
-            "Commits on %s no longer wait, and are not protected.\nThe cluster has no leader. When it has one again and finds a mark, it follows the source, but does not fail over by itself.\nThen protect the source again: holdfast source protect HOST --db-user USER\nOr run this command once more, to make the cluster stop following.",
+            "Commits on %s no longer wait, and are not protected.\nThe cluster has no leader. When it has one again and finds a mark, it follows the source, but does not fail over automatically.\nThen protect the source again: holdfast source protect HOST --db-user USER\nOr run this command once more, to make the cluster stop following.",
             s->name);
     }
 }
@@ -217,7 +217,7 @@ static void release_with_majority(struct run *r, struct server *s)
     } else if (was_sent && !r->failure.number) {
         run_explain(
             r,
-            "Semi-sync on %s may be off or on, so the cluster no longer fails over by itself.\nRun this command again, or protect the source: holdfast source protect HOST",
+            "Semi-sync on %s may be off or on, so the cluster no longer fails over automatically.\nRun this command again, or protect the source: holdfast source protect HOST",
             s->name);
     } else if (before != MODE_COPY) {
         struct cleanup cleanup = run_cleanup_begin(r);

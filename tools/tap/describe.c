@@ -296,7 +296,7 @@ static void describe_response(struct tap_decoder *d, struct tap_line *line)
         buf_str(&line->text, "request for TLS");
         d->is_blind = true;
         d->why_blind =
-            "TLS hides the rest. To see it, switch TLS off in this client: --ssl-mode=DISABLED (mysql), --skip-ssl (mariadb), "
+            "TLS hides the rest. To see it, disable TLS in this client: --ssl-mode=DISABLED (mysql), --skip-ssl (mariadb), "
             "SOURCE_SSL=0, GET_SOURCE_PUBLIC_KEY=1 (MySQL replica), MASTER_SSL=0 (MariaDB replica), sslMode=DISABLED (JDBC), "
             "database.ssl.mode=disabled (Debezium), ssl_mode=disabled (holdfast source set)";
         return;
@@ -458,7 +458,7 @@ static void describe_login(struct tap_decoder *d, struct tap_line *line)
         if (d->caps & (CAP_COMPRESS | CAP_ZSTD)) {
             d->is_blind = true;
             d->why_blind =
-                "compression hides the rest. To see it, switch compression off in this client: no --compress (mysql, mariadb), "
+                "compression hides the rest. To see it, disable compression in this client: no --compress (mysql, mariadb), "
                 "SOURCE_COMPRESSION_ALGORITHMS='uncompressed' and slave_compressed_protocol=OFF (replica), useCompression=false (JDBC)";
         }
     } else if (packet_kind(p) == KIND_END) {

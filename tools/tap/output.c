@@ -1,4 +1,4 @@
-/* output.c: writes the lines of `holdfast tap` to a file or a terminal, on a thread of its own. */
+/* output.c: writes the lines of `holdfast tap` to a file or a terminal, on a dedicated thread. */
 #include "tools/tap/output.h"
 
 #include "protocol/base/mem.h"

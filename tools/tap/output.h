@@ -1,4 +1,4 @@
-/* output.h: writes the lines of `holdfast tap` to a file or a terminal, on a thread of its own.
+/* output.h: writes the lines of `holdfast tap` to a file or a terminal, on a dedicated thread.
  *
  * A commit may wait for an ACK that passes the tap. So a slow terminal must not slow a connection
  * down: lines wait in memory, and if there are too many, a note replaces the newest ones.

@@ -320,8 +320,8 @@ bool apply_check_settings(struct undo *u)
     static const struct {
         const char *name, *wanted, *why;
     } settings[] = {
-        {"slave_exec_mode", "STRICT", "it would overwrite rows that are in the way"},
-        {"replica_exec_mode", "STRICT", "it would overwrite rows that are in the way"},
+        {"slave_exec_mode", "STRICT", "it would overwrite conflicting rows"},
+        {"replica_exec_mode", "STRICT", "it would overwrite conflicting rows"},
         {"slave_run_triggers_for_rbr", "NO", "triggers would act a second time"},
         {"sql_log_bin", "ON", "replicas would not get the undo"},
     };

@@ -42,7 +42,7 @@ static void refuse_xa(struct undo *u, const struct log_txn *txn)
 {
     undo_refuse(u, "xa",
                 "%s is a part of an XA transaction, whose other parts are not in this binlog. "
-                "Take it back through the application; holdfast log show prints its rows",
+                "Revert it through the application; holdfast log show prints its rows",
                 txn_name(txn));
 }
 

@@ -21,7 +21,7 @@ static const struct {
     const char *name, *before, *after; /* the text for people is around the detail */
 } REASONS[] = {
     [CONFLICT_CHANGED] = {"changed", "", " was changed again"},
-    [CONFLICT_DELETED] = {"deleted", "", " does not exist any more"},
+    [CONFLICT_DELETED] = {"deleted", "", " no longer exists"},
     [CONFLICT_MOVED] = {"moved", "", " has another primary key now"},
     [CONFLICT_DUPLICATE] = {"duplicate", "another row has its old values in the key ", ""},
     [CONFLICT_NO_PARENT] = {"no_parent", "its parent row is missing (foreign key ", ")"},

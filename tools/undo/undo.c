@@ -1,4 +1,4 @@
-/* undo.c: takes committed transactions back.
+/* undo.c: reverts committed transactions.
  *
  * Happy path:
  * 1. Read the mistake and the binlog after it (collect.c, mistake.c).

@@ -1,7 +1,7 @@
 /* local_file.c: reads a binlog file of a running node for upload to the archive.
  *
  * The scan notes the checksum at the start of each segment, so a segment that is read again later
- * can be checked by itself. */
+ * can be checked independently. */
 #include "tools/upload/local_file.h"
 
 #include "protocol/base/crc.h"

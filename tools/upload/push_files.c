@@ -123,7 +123,7 @@ static int check_era_begins(struct push *p, const struct archive_file *file)
         if (archive_same_name(&names[i - 1], &file->previous) &&
             !archive_same_name(&names[i], &file->name)) {
             rv = err_set(&p->em, E_CONTRADICTION,
-                         "the archive goes on with %" PRIu64 "/%s, but the cluster with %" PRIu64
+                         "the archive continues with %" PRIu64 "/%s, but the cluster with %" PRIu64
                          "/%s",
                          names[i].era, names[i].file, file->name.era, file->name.file);
         }

@@ -2,7 +2,7 @@
  *
  * The leader has only counters of all commits since its start. So every HISTORY_STEP_S seconds this
  * program notes them, and the differences give the rate and the times in between. While no node
- * leads, and when another one took the lead in between, that part of the hour stays empty. */
+ * leads, and when another one became the leader in between, that part of the hour stays empty. */
 #include "tools/watch/watch.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
  *
  * Happy path: the directory of configuration files is read every few seconds, and each cluster in
  * it gets a struct watch. The overview and /metrics read the directory themselves, and ask all
- * nodes at once on new connections. So they need no lock of any node.
+ * nodes simultaneously on new connections. So they need no lock of any node.
  *
  * Failure mode: the directory cannot be read. The clusters that are known stay, and the overview
  * and /metrics answer with 503. */

@@ -77,7 +77,7 @@ static int readers_judge_all(const struct topology *t, uint64_t allowed, const c
         if (!item->known) {
             buf_str(
                 text,
-                "no: nobody measures the lag of one reader; see holdfast topology. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n");
+                "no: the lag of one reader is not measured; see holdfast topology. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n");
             return HTTP_UNAVAILABLE;
         }
         if (readers_judge(item, allowed, text) != HTTP_OK) {

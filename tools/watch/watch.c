@@ -1,5 +1,5 @@
 /* watch.c: the life of a struct watch, and its thread, which samples the history and runs the alarm
- * hook. The thread has a connection of its own, so no HTTP request waits for it.
+ * hook. The thread has a dedicated connection, so no HTTP request waits for it.
  *
  * Failure mode: the node does not answer. That is logged once, and once more when it is back. */
 #include "tools/watch/watch.h"

@@ -2,7 +2,7 @@
  * all nodes of the machine. It answers HTTP requests of monitoring systems, load balancers and
  * people, and runs the alarm hook for each problem.
  *
- * It is a process of its own, so that nothing that comes over HTTP can delay or end a node. A node
+ * It is a separate process, so that nothing that comes over HTTP can delay or end a node. A node
  * starts one for itself if its configuration has [http] listen or [alarm] command. It asks the
  * nodes with the same functions as the command holdfast does.
  *

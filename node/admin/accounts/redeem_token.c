@@ -271,7 +271,7 @@ static int redeem_check(const struct control *control, const char *id,
     if (t->kind == TOKEN_FOR_GATE && !servers_account(cluster_state(control->cluster))) {
         return err_set(
             em, E_INVALID,
-            "the cluster has no failover account, so nobody would open the server after a start; on a member run: holdfast source manage");
+            "the cluster has no failover account, so nothing would open the server after a start; on a member run: holdfast source manage");
     }
     return tokens_check_kind(control, t->kind, em);
 }

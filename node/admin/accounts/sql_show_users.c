@@ -207,7 +207,7 @@ void sql_show_create_user(struct sql_call *call)
     if (secret.cold && !secret.stored.thousands) {
         sql_fail(
             call,
-            "the password of '%s'@'%s' was encrypted with another [raft] secret_file; set it again: holdfast user passwd %s@%s",
+            "the password of '%s'@'%s' was encrypted with a different [raft] secret_file; set it again: holdfast user passwd %s@%s",
             who.name, who.host, who.name, who.host);
         return;
     }

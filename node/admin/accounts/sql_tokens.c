@@ -76,12 +76,12 @@ int tokens_check_kind(const struct control *control, enum token_kind kind, struc
     if (kind == TOKEN_FOR_NODE && config->raft_ssl_cert[0]) {
         return err_set(
             em, E_INVALID,
-            "the members of this cluster use certificates, which a token cannot give to a new node; write its configuration by hand, and run: holdfast member add ID ADDR");
+            "the members of this cluster use certificates, which a token cannot give to a new node; write its configuration manually, and run: holdfast member add ID ADDR");
     }
     if (kind == TOKEN_FOR_NODE && control->secret.len > TOKEN_SECRET_MAX) {
         return err_set(
             em, E_INVALID,
-            "the members' secret is longer than %d bytes, which holdfast join cannot fetch; copy it by hand, and run: holdfast member add ID ADDR",
+            "the members' secret is longer than %d bytes, which holdfast join cannot fetch; copy it manually, and run: holdfast member add ID ADDR",
             TOKEN_SECRET_MAX);
     }
     return 0;

@@ -102,7 +102,7 @@ static bool resume_archive(const struct state *state, const struct trial_change 
     while (filelist_walk_next(&w) && w.file.place != FILE_LOCAL) {
         if (w.file.place == FILE_ARCHIVED) {
             return reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                                 "the new place lacks %" PRIu64
+                                 "the new location is missing %" PRIu64
                                  "/%.100s, which only the present archive has. Copy "
                                  "the archive there first, or give up such files with --force",
                                  w.file.era, w.file.name);

@@ -29,7 +29,7 @@ static void source_answered(void *arg, const struct monitor_answer *answer)
     if (answer->error) {
         reply_fail(&request->reply,
                    checks ? "cannot check the source: %s"
-                          : "cannot switch semi-sync off on the source: %s",
+                          : "cannot disable semi-sync on the source: %s",
                    answer->error);
     } else if (checks) {
         reply_rows(&request->reply, checks_table(answer->checks));

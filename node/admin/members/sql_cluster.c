@@ -117,7 +117,7 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_b
     if (member_is_drained(cluster, to)) {
         sql_fail(
             call,
-            "node %llu is drained, and would hand the lead on; run holdfast undrain on its machine first",
+            "node %llu is drained, and would give up leadership; run holdfast undrain on its machine first",
             (unsigned long long)to);
         return;
     }
@@ -130,7 +130,7 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_b
     } else if (status) {
         sql_fail(call, "node %llu cannot lead now: %s", (unsigned long long)to,
                  status == E_NOTFOUND ? "it is not a reachable voter"
-                 : status == E_AGAIN  ? "the lead does not move for balance at the moment"
+                 : status == E_AGAIN  ? "leadership cannot be rebalanced at the moment"
                  : status == E_IO     ? "its disk hangs"
                  : status == E_BUSY   ? "the leader is being changed already"
                                       : err_text(status));

@@ -1,11 +1,12 @@
 /* errant.c: decides whether to serve a replica that has errant transactions.
  *
- * Happy path: if this node holds everything that the replica has, the answer is SERVE_LEVEL at
- * once. Otherwise the replica goes on a list, with the GTIDs that are missing here. Every second
- * the list is compared with what this node holds by then, because this node may only be behind the
- * replica. The leader is asked about one replica at a time. It answers that nothing is errant (then
- * it is asked again later), or which GTIDs are errant and whether to refuse the replica. When a
- * replica has no errant GTIDs any more, the leader is asked once more, and that ends the alarm.
+ * Happy path: if this node holds everything that the replica has, the answer is SERVE_LEVEL
+ * immediately. Otherwise the replica is added to a list, with the GTIDs that are missing here.
+ * Every second the list is compared with what this node holds by then, because this node may only
+ * be behind the replica. The leader is asked about one replica at a time. It answers that nothing
+ * is errant (then it is asked again later), or which GTIDs are errant and whether to refuse the
+ * replica. When a replica has no errant GTIDs any more, the leader is asked once more, and that
+ * ends the alarm.
  *
  * Failure modes: the leader cannot judge, or does not answer. The replica waits for HOLD_S and is
  * then served: its own source may have died, and it must be able to get what it lacks. The leader

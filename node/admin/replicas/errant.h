@@ -4,8 +4,9 @@
  * - The replica is only ahead of this node. It has read from the source before our ACK, or from
  *   another node that has more. The replica waits.
  * - The replica has errant transactions, which neither the cluster nor the source has. Example: an
- *   old source with commits that nobody acknowledged. The log and an alarm name the replica and its
- *   GTIDs. It is refused if the source would refuse it, too, or if a rewind has cut these GTIDs.
+ *   old source with commits that were never acknowledged. The log and an alarm name the replica and
+ *   its GTIDs. It is refused if the source would refuse it, too, or if a rewind has cut these
+ *   GTIDs.
  *
  * Only the leader's committed state and the source together can prove this. So no replica is called
  * errant while the leader or the source does not answer.

@@ -7,7 +7,7 @@
  *   less than 2.5 GB free  out of room: a cluster beyond its budget stops reading its source,
  *                          and no node fetches missing files
  *
- * A node that has its disk to itself never stops reading: that would help nobody. */
+ * A node that has its disk to itself never stops reading: that would not help. */
 #include "node/admin/retention/disk_budget.h"
 
 #include "raft/state/settings.h"

@@ -294,7 +294,7 @@ static const char *reason_to_give_up(const struct control *control, const struct
                                      const struct record_place *p)
 {
     if (held_file(state_of(control), p) == NO_FILE) {
-        return "they were purged by force or for lack of room, or the source was reset";
+        return "they were purged by force or to free disk space, or the source was reset";
     }
     if (holds_bytes(state_of(control), p) > holds_max_bytes(a)) {
         return "they are larger than the account's --hold-max";

@@ -3,7 +3,7 @@
  * until it is archived; replicas then get it from there. An account's hold (holds.h) counts
  * like a replica.
  *
- * The decision is made anew each time. The serving part knows what the replicas of this node read
+ * The decision is made again each time. The serving part knows what the replicas of this node read
  * (node/serve/serve.h). What the replicas of the other members read must be asked just before, with
  * cluster_poll. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_ADMIN_RETENTION_RETENTION_H

@@ -58,7 +58,7 @@ static bool build_release(struct control *control, const void *what, struct repl
         if (holds_is_connected(control, a, p)) {
             return reply_fail(
                 reply,
-                "this reader is connected, and would get a new place at once; stop it first");
+                "this reader is connected, and would get a new hold immediately; stop it first");
         }
         struct record record = {.kind = RECORD_PLACE, .place = *p};
         record.place.state = PLACE_RELEASED;

@@ -379,7 +379,7 @@ static bool build_write_alarm(const struct control *control, const struct server
                             .alarm = {.kind = ALARM_LOCAL_WRITE, .since = now, .until = now}};
     struct gtid gtid;
     if (!servers_is_guarded(state, &s) || !state->executed) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "this server may take writes");
+        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "this server may accept writes");
     }
     if (!gtid_parse(&gtid, gtid_set_flavour(state->executed), change->gtid, NULL) &&
         gtid_set_contains(state->executed, &gtid)) {
@@ -431,7 +431,7 @@ static bool build_server(struct control *control, const void *what, struct reply
     struct record_server *s = &e.server;
     if (!cluster_leading(control->cluster)) {
         return reply_fail_as(reply, ADMIN_NO_LEADER,
-                             "this node is not the leader any more; try again");
+                             "this node is no longer the leader; try again");
     }
     if (!has_room(state, &record)) {
         return reply_fail(reply, "the cluster knows %d servers already", SERVERS_MAX);

@@ -424,7 +424,7 @@ static void warn_commits_will_wait(struct control *control, const struct source_
         reply_ok(reply);
         reply_note(
             reply, "Warning", 1105,
-            "semi-sync is on at %s:%u: each commit there now waits until the cluster follows it again, or until its semi-sync timeout. To switch semi-sync off: holdfast source release",
+            "semi-sync is on at %s:%u: each commit there now waits until the cluster follows it again, or until its semi-sync timeout. To disable semi-sync: holdfast source release",
             source->host, (unsigned)source->port);
     }
 }

@@ -3,7 +3,7 @@
  *
  * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
  * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
- * a stale answer could name the wrong source, or make somebody cut acknowledged transactions. */
+ * a stale answer could name the wrong source, or make a caller cut acknowledged transactions. */
 #include "node/admin/handler.h"
 #include "node/failover/failover.h"
 #include "raft/state/servers.h"
@@ -17,7 +17,8 @@ static const char *doubt_about_end(const struct cluster *cluster, const struct e
 {
     const struct state *state = cluster_state(cluster);
     if (end->era && strcmp(end->cluster, cluster_name(cluster)) != 0) {
-        return "the cluster went through --force-new-cluster, and may lack acknowledged commits";
+        return "the cluster went through --force-new-cluster, and may be missing acknowledged "
+               "commits";
     }
     if (end->era && end->era <= state->era_floor) {
         return "the cluster has forgotten that history (holdfast source reset)";
@@ -29,7 +30,7 @@ static const char *doubt_about_end(const struct cluster *cluster, const struct e
     }
     for (size_t i = 0; end->era && i < state->n_alarms; i++) {
         if (state->alarms[i].kind == ALARM_COMMITS_LOST && !state->alarms[i].acknowledged) {
-            return "the cluster may lack acknowledged commits (alarm commits_lost)";
+            return "the cluster may be missing acknowledged commits (alarm commits_lost)";
         }
     }
     return end->doubt;
@@ -106,7 +107,7 @@ static bool build_source_change(struct control *control, const void *what, struc
     const char *obstacle = source_change_obstacle(state, &e);
     if (!cluster_leading(control->cluster)) {
         return reply_fail_as(reply, ADMIN_NO_LEADER,
-                             "this node is not the leader any more; try again");
+                             "this node is no longer the leader; try again");
     }
     if (h && h->runner == e.with.runner &&
         (e.verb != SOURCE_CHANGE_STEP || h->step == e.with.step)) {
@@ -115,7 +116,7 @@ static bool build_source_change(struct control *control, const void *what, struc
         return false;
     }
     if (!obstacle && e.with.kind == SOURCE_CHANGE_AUTO && !failover_is_due(control->failover)) {
-        obstacle = "a failover is not due any more";
+        obstacle = "a failover is no longer due";
     }
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.to_id == servers_source_id(state)) {
         obstacle = "that server is the source already";

@@ -1,8 +1,8 @@
 /* problems.h: the one list of all that an operator should know about or act on.
  *
- * The list is not stored. It is computed from the node's state whenever somebody asks, so a problem
- * ends by itself when its cause is gone. Each node finds its own part, and SHOW PROBLEMS puts the
- * parts together (sql_problems.c):
+ * The list is not stored. It is computed from the node's state on each request, so a problem
+ * ends automatically when its cause is gone. Each node finds its own part, and SHOW PROBLEMS puts
+ * the parts together (sql_problems.c):
  *
  *     node/monitor/verdict.c   why commits are not protected      } on the leader; on every node
  *     problems_cluster.c       members, failover, stored alarms   } while there is no leader

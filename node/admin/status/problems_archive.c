@@ -48,10 +48,10 @@ static void find_lag(const struct control *control, const struct uploaders *u,
         snprintf(why, sizeof why, "; node %" PRIu64 ": %s", failed->id, failed->error);
     }
     bool is_stalled = idle > interval + STALLED_S || idle > STALLED_INTERVALS * interval;
-    struct problem *p =
-        problem_add(list, is_stalled ? PROBLEM_archive_stalled : PROBLEM_archive_behind, SUBJECT,
-                    "the archive lacks the binlog of the last %" PRIu64 " s (%" PRIu64 " KiB)%s",
-                    lag.seconds, (lag.bytes + 1023) >> 10, why);
+    struct problem *p = problem_add(
+        list, is_stalled ? PROBLEM_archive_stalled : PROBLEM_archive_behind, SUBJECT,
+        "the archive is missing the binlog of the last %" PRIu64 " s (%" PRIu64 " KiB)%s",
+        lag.seconds, (lag.bytes + 1023) >> 10, why);
     problem_advise(p, "Check the storage, the errors of the members, and archive_rate",
                    "holdfast archive show");
 }
@@ -81,7 +81,7 @@ void problems_find_of_archive(const struct control *control, struct problem_list
         problem_advise(
             problem_add(list, PROBLEM_archive_paused, SUBJECT,
                         "nothing is archived since holdfast recover"),
-            "If the old cluster is gone for good, set the archive again, with the files that holdfast archive show names",
+            "If the old cluster is permanently lost, set the archive again, with the files that holdfast archive show names",
             "holdfast archive set URL");
     }
     if (!u || !a->running) {

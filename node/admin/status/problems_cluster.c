@@ -72,7 +72,7 @@ static void find_sick_disk(const struct control *control, const struct cluster_m
         p->since = env_wall(control->loop) - m->age / 1000 - m->speed.stalled_ms * 1000;
         problem_advise(
             p,
-            "Check the storage of that machine; the node goes on when its disk does. Only "
+            "Check the storage of that machine; the node resumes when its disk does. Only "
             "if the disk is lost",
             "holdfast member replace %" PRIu64, m->id);
     } else if (m->up && m->reported && m->speed.disk_us >= DISK_SLOW_MS * 1000) {
@@ -112,7 +112,7 @@ static void find_damaged_logs(const struct control *control,
                             "the Raft log of %s is damaged, so an election could lose commits%s",
                             node.text, buf_cstr(&missing)),
                 missing.len
-                    ? "Start the missing node. Only if it is lost for good, accept the loss by running on the damaged node"
+                    ? "Start the missing node. Only if it is permanently lost, accept the loss by running on the damaged node"
                     : "No other node can supply the lost entries. To accept the loss, run on the damaged node",
                 "holdfast member accept-loss");
         } else {
@@ -292,7 +292,7 @@ static void find_risky_settings(const struct control *control, const char *addre
     if (setting_checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
         problem_advise(
             problem_add(list, PROBLEM_short_timeout, address,
-                        "commits go on without protection when no ACK arrives for %" PRIu64 " s",
+                        "commits continue without protection when no ACK arrives for %" PRIu64 " s",
                         timeout),
             "Let commits wait for the cluster without a timeout",
             "holdfast source protect %s --db-user USER", address);
@@ -341,7 +341,7 @@ static void add_server_for_operator(const struct record_server *s, enum server_s
         problem_advise(
             problem_add(list, PROBLEM_server_detached, s->address, "%s: %s", s->address,
                         SERVER_STATE_MEANINGS[state]),
-            "Keep clients away from it. If it is lost for good, run holdfast replica remove. Otherwise make it a replica once it runs",
+            "Keep clients away from it. If it is permanently lost, run holdfast replica remove. Otherwise make it a replica once it runs",
             "holdfast replica rejoin %s --db-user USER", s->address);
         return;
     }
@@ -403,7 +403,8 @@ static void find_server_problems(const struct state *state, struct problem_list 
             problem_advise(
                 problem_add(list, PROBLEM_second_source, failed.server.address, "%s: %s",
                             failed.server.address, failed.text),
-                "Run SET GLOBAL read_only = ON there at once. Then list what only that server has",
+                "Run SET GLOBAL read_only = ON there immediately. Then list what only that server "
+                "has",
                 "holdfast check %s --db-user USER", failed.server.address);
             continue;
         }

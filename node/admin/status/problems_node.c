@@ -89,7 +89,7 @@ static void find_old_certificates(const struct control *control, const char *nod
 static void find_unreadable_passwords(const struct control *control, const char *node,
                                       struct problem_list *list)
 {
-    static const char why[] = "encrypted with another [raft] secret_file";
+    static const char why[] = "encrypted with a different [raft] secret_file";
     const struct state *state = cluster_state(control->cluster);
     const struct user_account *first = NULL;
     uint32_t key = cluster_seal_key(control->cluster)->id;

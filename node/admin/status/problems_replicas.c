@@ -19,7 +19,7 @@ static void find_absent_replica(const struct control *control, const struct reco
             problem_add(list, PROBLEM_replica_stopped, s->address,
                         "%s has not been connected to any node for %" PRIu64 " s", s->address,
                         seconds),
-            "Start the server if it is down. Unless its replication was stopped or moved on purpose, repair and restart that",
+            "Start the server if it is down. Unless its replication was stopped or moved intentionally, repair and restart it",
             "holdfast replica rejoin %s --db-user USER", s->address);
     }
 }
@@ -74,7 +74,7 @@ static void find_stopped_replicas(const struct control *control, struct problem_
             }
             p->action =
                 may_be_wanted
-                    ? "Somebody may have stopped it on purpose, to save data from a mistake such as a DROP. Find that out first: once it runs again, it applies the mistake too"
+                    ? "An operator may have stopped it intentionally, to save data from a mistake such as a DROP. Check that first: once it runs again, it applies the mistake too"
                     : "Its data is getting old. Read SHOW REPLICA STATUS there, remove the cause, and run START REPLICA";
         }
     }

@@ -243,7 +243,7 @@ static void put_gates(const struct status_facts *f, struct table *t)
         snprintf(text, sizeof text, "on %u of %u servers%s", gates, known,
                  gates == known
                      ? ""
-                     : "; without it a failover is slower, and the old source needs a person");
+                     : "; without it a failover is slower, and the old source needs an operator");
     }
     TABLE_ROW(t, NAME(gate), text);
 }

@@ -273,7 +273,7 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
     held = Held(shop, spare, points[4])
     server.sql("CREATE DATABASE mine")
     held.release()
-    assert held.process.wait() == 1 and "somebody else has written" in held.process.output
+    assert held.process.wait() == 1 and "another client has written" in held.process.output
     check_clean()
 
     world.note("the server crashes")

@@ -129,7 +129,7 @@ def test_a_far_node_does_not_take_the_lead(world, distance, far_id, slack):
     wait_settled(busy)
     answer = cluster.leader().holdfast("member", "lead", far_id)
     began = now()
-    assert f"Node {far_id} leads" in answer.out and "the lead will move on" in answer.err
+    assert f"Node {far_id} leads" in answer.out and "leadership will move to" in answer.err
     wait_until(lambda: cluster.leader() is not far)
     check_times("a near node leads again", [now() - began], 10 * slack)
     busy.check_nothing_lost()

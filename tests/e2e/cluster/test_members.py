@@ -399,7 +399,7 @@ def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
         assert node.wait_exit() != 0 and "has replaced the source" in node.log_text()
     new.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
     wait_for(replica.content, new.content())
-    assert "takes writes again" not in topology.cluster.log_text()
+    assert "accepts writes again" not in topology.cluster.log_text()
 
 
 @flavours(full=MARIADB, soak=MYSQL)

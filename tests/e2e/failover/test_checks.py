@@ -50,7 +50,7 @@ def test_a_candidate_that_has_lost_rows_in_a_crash_is_repaired_or_left_out(world
 
     if not heir.is_mariadb:  # its GTIDs cannot show the loss
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-        topology.refused("may lack rows", "failover", heir)
+        topology.refused("may be missing rows", "failover", heir)
     topology.promote(*[heir] if heir.is_mariadb else [])
     assert count(topology.source) == 50
     assert (topology.source is heir) == heir.is_mariadb

@@ -206,7 +206,7 @@ def test_writes_as_the_source_never_count(topology):
     wait_until(lambda: not any(server.closed for server in topology.servers))
 
     gate = {"user": f"gate_{topology.source.port}", "password": PASSWORD}
-    for server, error in (topology.source, "may take writes"), (topology.heir, "denied|role"):
+    for server, error in (topology.source, "may accept writes"), (topology.heir, "denied|role"):
         with pytest.raises(SqlError, match=error):
             topology.cluster.leader().sql(f"ALTER SERVER {server.port} WROTE '' 'rows'", **gate)
     assert not alarms(topology)

@@ -112,7 +112,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     guard.signal(signal.SIGSTOP)  # or it would kill the replaced server
     topology.promote(topology.heir)
     topology.rewind_refused("a server is running", old)
-    topology.refused("wait for an ACK that nobody sends", "rejoin", old)
+    topology.refused("wait for an ACK that will not arrive", "rejoin", old)
 
     waiting = world.background(topology.rewind, old, "--dry-run")  # it waits for a server that is about to end
     time.sleep(1)

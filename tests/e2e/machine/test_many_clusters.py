@@ -369,7 +369,7 @@ def test_a_machine_stays_up_if_no_other_voter_could_lead(world):
     network.cut(busy.source, one, other)
     wait_until(lambda: "does not reach the source" in answer(), 10)
     network.heal()
-    wait_until(lambda: "can do without" in answer())
+    wait_until(lambda: "can run without" in answer())
 
     network.cut(one, other)
     wait_until(lambda: "reaches too few other voters" in answer(), 15)

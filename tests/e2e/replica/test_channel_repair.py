@@ -140,7 +140,7 @@ def test_a_direct_replica_and_a_stopped_one_wait_for_the_operator(world):
     for replica in (direct, stopped):
         crash(replica, INDEX)
     check_is_reported(topology, direct, "does not read from a node")
-    check_is_reported(topology, stopped, "on purpose")
+    check_is_reported(topology, stopped, "intentionally")
     if direct.is_mariadb:
         crash(direct, MASTER_INFO)
         check_is_reported(topology, direct, "are lost")

@@ -467,7 +467,7 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
     start_writable()
     commit = world.background(old.sql, "INSERT INTO hf_load.commits VALUES (1, 1, '')", user="app", password=PASSWORD)
     wait_until(lambda: old.semi_sync()["wait_sessions"])
-    cluster.refused("wait for an ACK that nobody sends", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
+    cluster.refused("wait for an ACK that will not arrive", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
     holds_for(lambda: not commit.done(), 1)
     old.kill()
     assert isinstance(commit.exception(), SqlError)

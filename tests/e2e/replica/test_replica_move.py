@@ -130,7 +130,7 @@ def test_protect_moves_the_replicas_of_an_idle_source_if_a_person_agrees(world):
         world.cleanup.callback(os.close, end)
     protect = world.start(*shop.cluster.any().command(*shop.words("source", "protect", shop.source)),
                           log="protect.log", stdin=terminal)
-    wait_until(lambda: "move them below the nodes?" in protect.output)
+    wait_until(lambda: "move them to the nodes?" in protect.output)
     os.write(keyboard, b"y\n")
     assert protect.wait() == 0 and "protected: yes" in protect.output
     assert shop.is_below_a_node(replica)
@@ -163,7 +163,7 @@ def test_a_move_respects_what_a_dba_has_set_up(world):
         entry = f"'', '{source.host}', {source.port}, ''"
         replica.sql(f"SELECT asynchronous_connection_failover_add_source({entry}, 90)")
         change(replica, "SOURCE_CONNECTION_AUTO_FAILOVER=1")
-        shop.refused("list of sources of its own", replica)
+        shop.refused("its own list of sources", replica)
         replica.sql(f"SELECT asynchronous_connection_failover_delete_source({entry})")
 
     replica.sql("STOP REPLICA SQL_THREAD")

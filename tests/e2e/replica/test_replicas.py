@@ -272,7 +272,7 @@ def test_the_lag_is_that_of_what_is_applied(world, protected):
     assert (ask(node, other).status, ask(node, other, "?lag=1000").status) == (503, 200)
     [stopped] = problems(cluster, "replica_stopped")
     assert stopped["subject"] == replica.address
-    assert "on purpose" in stopped["action"] and "START REPLICA" not in stopped["action"]
+    assert "intentionally" in stopped["action"] and "START REPLICA" not in stopped["action"]
     assert f'holdfast_replica_delay_seconds{{replica="{other.port}"}} 600' in node.get("/metrics").text
     assert min(row["lag_seconds"] for row in node.json("replica", "list")["replicas"]) > 6
     tree = node.holdfast("topology").out

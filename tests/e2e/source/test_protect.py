@@ -353,7 +353,7 @@ def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(worl
     last = site.last_gtid_number()
 
     node.resume()
-    wait_until(lambda: "switched semi-sync on" in node.log_text(), 30)
+    wait_until(lambda: "enabled semi-sync" in node.log_text(), 30)
     assert [source.semi_sync()["status"], site.timeout()] == ["ON", ENDLESS]
     site.commit()
     site.wait_alarm_names(before, last)
@@ -376,7 +376,7 @@ def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source
     site.protect_and_configure()
     site.node.holdfast("setting", "set", "give_up_after=60")  # not even to this value
     site.source.kill()
-    runs = site.node.log_text().count("switched semi-sync on")
+    runs = site.node.log_text().count("enabled semi-sync")
     # The node has seen a writable source without semi-sync. That changes before its statement arrives.
     statement = cable.hold(matching="enabled = ON", user="holdfast")
     site.source.start()
@@ -385,7 +385,7 @@ def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source
     statement.release()
 
     timeouts = set()
-    wait_until(lambda: timeouts.add(site.timeout()) or site.node.log_text().count("switched semi-sync on") > runs)
+    wait_until(lambda: timeouts.add(site.timeout()) or site.node.log_text().count("enabled semi-sync") > runs)
     assert timeouts | {site.timeout()} == {ENDLESS}
     site.commit()
     site.check_acknowledged()
@@ -465,7 +465,7 @@ def test_status_names_the_way_out_when_commits_hang(world):
     commit = world.background(site.commit, 120)
 
     wait_until(lambda: site.problem("commits_waiting"), 30)
-    site.node.refused("1 commit on .* waits for an .* that nobody sends",
+    site.node.refused("1 commit on .* waits for an .* that will not arrive",
                       "check", site.source.address, "--db-user", "ops")
     site.take_the_way_out(commit)
 

@@ -76,7 +76,7 @@ def test_each_fault_of_the_only_candidate_is_one_problem(world):
     cluster, candidate = topology.cluster, topology.heir
 
     candidate.sql("STOP REPLICA")
-    expect_one_problem(cluster, "replica_stopped", "on purpose")
+    expect_one_problem(cluster, "replica_stopped", "intentionally")
     candidate.sql("START REPLICA")
     wait_for(lambda: cluster.json("status")["problems"], [])
 

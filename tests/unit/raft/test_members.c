@@ -323,7 +323,7 @@ static void only_what_is_committed_is_the_last_word(void)
     UNIT_INT(raft_configuration_add(&c->core->raft.configuration, 5, "b:1/000200000000004d",
                                     RAFT_STANDBY),
              0);
-    UNIT_INT(refusal_of(c, "c1", 1, true, "was taken in again"), REFUSAL_OTHER);
+    UNIT_INT(refusal_of(c, "c1", 1, true, "was readmitted"), REFUSAL_OTHER);
     UNIT_INT(refusal_of(c, "c1", 3, true, "does not know yet"), REFUSAL_UNHEARD);
     cluster_end(c);
     c = cluster_of_one();

@@ -588,7 +588,7 @@ static void member_remove_names_its_replicas(void)
           {"ALTER CLUSTER REMOVE", "OK"});
     struct ran r = cli_run("", "-S", node.socket, "member", "remove", "3", "--no-wait", NULL);
     UNIT_TRUE(!strstr(buf_cstr(&r.err), "server 22") && !strstr(buf_cstr(&r.err), "server 23"));
-    EXPECT(r, 0, "The cluster continues by itself.",
+    EXPECT(r, 0, "The cluster continues automatically.",
            "server 21 at 10.0.0.9:4711 (account repl) reads from node 3; point it at another node");
     fake_node_stop(&node);
 }

@@ -743,10 +743,10 @@ static void a_secret_comes_and_changes(void)
     };
     static const char *const other[][2] = {
         {"SHOW PROBLEMS",
-         "*the password for the source was encrypted with another [raft] secret_file, so node 1 "
+         "*the password for the source was encrypted with a different [raft] secret_file, so node 1 "
          "cannot log in there,Set the password again,holdfast source set password=-,1,~"},
-        {"SHOW PROBLEMS", "*2 accounts have a password that was encrypted with another"},
-        {"SHOW CREATE USER old", "1105 the password of 'old'@'%' was encrypted with another"},
+        {"SHOW PROBLEMS", "*2 accounts have a password that was encrypted with a different"},
+        {"SHOW CREATE USER old", "1105 the password of 'old'@'%' was encrypted with a different"},
         {"SHOW CREATE USER repl",
          "*`repl`@`%` IDENTIFIED WITH 'caching_sha2_password' AS 0x2441243030352"},
         {"GRANT REPLICATION CLIENT ON *.* TO old", "OK"},

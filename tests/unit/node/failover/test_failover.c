@@ -163,7 +163,7 @@ static void errors_and_unknown_names_cause_no_failover(void)
         end_connections_to_master();
         UNIT_TRUE(!world_until(&w, is_due, 60 * ENV_S));
     }
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "not due");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "no longer due");
     world_free(&w);
 }
 
@@ -226,7 +226,7 @@ static void a_crashed_source_is_replaced_first_or_waited_for(void)
     tell_of_source("STARTS AFTER CRASH", "ask again");
     world_run(&w, 3 * ENV_S); /* no candidate has caught up in time */
     tell_of_source("STARTS AFTER CRASH", "OK");
-    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "not due");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "no longer due");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' 2", "is starting");
     status_says("waiting: the source is starting");
     for (int s = 0; s < 110; s += 10) {
@@ -313,7 +313,8 @@ static void only_one_runner_takes_the_steps_in_their_order(void)
     begin();
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2' 2", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2' 2", "OK");
-    ask("ALTER SOURCE CHANGE 1 RUNNER 2 BEGIN promote 'db3' 3 FORCE", "somebody else");
+    ask("ALTER SOURCE CHANGE 1 RUNNER 2 BEGIN promote 'db3' 3 FORCE",
+        "another source change has begun");
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN promote 'db3' 3 FORCE", "is not finished");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "not possible");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");

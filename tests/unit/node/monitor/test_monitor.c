@@ -600,7 +600,7 @@ static void the_verdict_says_why(void)
     UNIT_TRUE(verdict(&facts, reason, sizeof reason));
     report.unseen_s = 10;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
-    UNIT_STR(reason, "the source's settings cannot be checked any more");
+    UNIT_STR(reason, "the source's settings can no longer be checked");
     report.unseen_s = 0;
     checks.results[0].state = GRADE_UNKNOWN;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));

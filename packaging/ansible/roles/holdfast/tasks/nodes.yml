@@ -9,7 +9,7 @@
     state: started
   when: inventory_hostname in holdfast_members
 
-- name: Restart outdated nodes, each when its cluster can do without it
+- name: Restart outdated nodes, each when its cluster can run without it
   ansible.builtin.command: holdfast --format json restart --all --outdated
   throttle: 1
   when: inventory_hostname in holdfast_members
