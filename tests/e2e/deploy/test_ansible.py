@@ -74,6 +74,9 @@ def test_the_role_protects_manages_and_upgrades_and_a_second_run_changes_nothing
     need_program("ansible-playbook")
     machines = {name: Machine(world, name) for name in ADDRESSES}
     wire(world, machines)
+    for name, role in ("db1", "master"), ("db2", "slave"):  # the shop already uses semi-sync
+        machines[name].write("/etc/mysql/mariadb.conf.d/70-shop.cnf", "[mysqld]\nsync_binlog = 0\n"
+                             f"rpl_semi_sync_master_timeout = 1000\nrpl_semi_sync_{role}_enabled = ON\n")
     db1, db2 = start_servers(machines)
     db1.sql(f"CREATE USER ops IDENTIFIED BY '{OPS_PASSWORD}'; GRANT ALL ON *.* TO ops WITH GRANT OPTION; "
             "CREATE DATABASE hf_load; CREATE TABLE hf_load.commits (id BIGINT PRIMARY KEY, client INT, filler TEXT); "
@@ -96,7 +99,7 @@ def test_the_role_protects_manages_and_upgrades_and_a_second_run_changes_nothing
             before = our_pids()
             assert playbook.run(mode) == 0
             assert our_pids() == before
-        assert "--sync_binlog=1" in db1.machine.run("mariadbd", "--print-defaults").out
+            assert re.findall(r"--sync_binlog=(\d)", db1.machine.run("mariadbd", "--print-defaults").out)[-1] == "1"
 
         began, without_ack = now(), db1.sql(WITHOUT_ACK)
         playbook.use_package("2")

@@ -25,9 +25,8 @@ holdfast_manage_options: []
 holdfast_gate_options: []
 
 # MariaDB and MySQL 5.7 cannot persist the settings of protected mode. The source must read this file,
-# and no later file may override it.
-holdfast_server_options_file: >-
-  {{ '/etc/mysql/conf.d' if holdfast_package.endswith('.deb') else '/etc/my.cnf.d' }}/zz-holdfast-{{ holdfast_name }}.cnf
+# and no later file may override it, except the gate's. By default it is in the server's last !includedir.
+holdfast_server_options_file: "{{ holdfast_include_dir.stdout or '/etc/my.cnf.d' }}/zy-holdfast-{{ holdfast_name }}.cnf"
 
 # Set these for each host, in the inventory:
 #   holdfast_address    where the other hosts reach it (default: its inventory name)

@@ -12,9 +12,10 @@
   throttle: 1
   no_log: true
   failed_when: false
+  changed_when: "'--dry-run' not in holdfast_step"
   register: holdfast_result
 
 - name: Report a failure of holdfast {{ holdfast_step }}
   ansible.builtin.fail:
-    msg: "{{ holdfast_result.stdout_lines | default([]) + holdfast_result.stderr_lines | default([]) }}"
-  when: holdfast_result.rc | default(1) != 0
+    msg: "{{ holdfast_output }}"
+  when: holdfast_result.rc | default(1) != 0 and holdfast_may_fail is undefined

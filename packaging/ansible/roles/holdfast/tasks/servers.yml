@@ -5,37 +5,34 @@
       address: "{{ holdfast_own_address }}:{{ holdfast_db_port | default(3306) }}"
       candidate: "{{ holdfast_candidate | default(true) | bool }}"
 
-- name: Install the package for the gates
-  ansible.builtin.import_tasks: package.yml
-  when: holdfast_mode == 'managed' and inventory_hostname in holdfast_server_hosts
-
 - name: Read the state of the cluster
   ansible.builtin.import_tasks: state.yml
 
-- name: Enter protected mode
-  when: holdfast_mode == 'protected' and holdfast_status.mode == 'copy'
-  block:
-    - name: Protect the source
-      ansible.builtin.import_tasks: secret_command.yml
-      vars:
-        holdfast_step: source protect
-        holdfast_argv: >-
-          {{ holdfast_cli + ['source', 'protect', holdfast_source, '--yes'] + holdfast_login + holdfast_protect_options }}
-        holdfast_on: "{{ holdfast_first }}"
-        holdfast_password: "{{ holdfast_db_password }}"
-      run_once: true
+- name: Install the package for the gates
+  ansible.builtin.import_tasks: package.yml
+  when:
+    - inventory_hostname in holdfast_server_hosts
+    - holdfast_mode == 'managed' or holdfast_server.address in holdfast_known | selectattr('gate') | map(attribute='address')
 
-    - name: Write the settings that the source cannot persist
-      ansible.builtin.copy:
-        dest: "{{ holdfast_server_options_file }}"
-        mode: "0644"
-        content: |
-          # The settings of holdfast source protect.
-          [mysqld]
-          {% for name, value in holdfast_answer.configuration.items() %}
-          {{ name }} = {{ value }}
-          {% endfor %}
-      when: holdfast_server.address == holdfast_source and holdfast_answer.configuration is truthy
+- name: Enter protected mode
+  ansible.builtin.import_tasks: secret_command.yml
+  vars:
+    holdfast_step: source protect
+    holdfast_argv: "{{ holdfast_protect }}"
+    holdfast_on: "{{ holdfast_first }}"
+    holdfast_password: "{{ holdfast_db_password }}"
+    holdfast_may_fail: true # it reports semi-sync replicas, which are moved below
+  run_once: true
+  when: holdfast_mode == 'protected' and holdfast_status.mode == 'copy'
+
+- name: Read the resulting mode
+  ansible.builtin.import_tasks: state.yml
+
+- name: Report a failure of holdfast source protect
+  ansible.builtin.fail:
+    msg: "{{ holdfast_output }}"
+  run_once: true
+  when: holdfast_mode == 'protected' and holdfast_status.mode == 'copy'
 
 - name: Enter managed mode, or add candidates
   ansible.builtin.import_tasks: secret_command.yml
@@ -62,6 +59,10 @@
     holdfast_password: "{{ holdfast_db_password }}"
   run_once: true
   when: holdfast_new_replicas is truthy
+
+- name: Keep the source's settings across restarts
+  ansible.builtin.import_tasks: server_options.yml
+  when: holdfast_status.mode == 'protected' and holdfast_server.address == holdfast_source
 
 - name: Install the missing gates
   when:

@@ -11,6 +11,7 @@ holdfast_node_options: >-
   {{ ['--name', holdfast_name, '--address', holdfast_own_address]
      + (['--site', holdfast_site] if holdfast_site is defined else []) }}
 
+holdfast_output: "{{ holdfast_result.stdout_lines | default([]) + holdfast_result.stderr_lines | default([]) }}"
 holdfast_answer: "{{ holdfast_result.stdout | from_json }}"
 holdfast_status: "{{ holdfast_status_result.stdout | from_json }}"
 holdfast_known: "{{ holdfast_known_result.stdout | from_json }}"
@@ -20,6 +21,8 @@ holdfast_wanted: >-
 holdfast_source: >-
   {{ holdfast_status.source.address if holdfast_status.source
      else hostvars[holdfast_server_hosts[0]].holdfast_server.address }}
+holdfast_protect: >-
+  {{ holdfast_cli + ['source', 'protect', holdfast_source, '--yes'] + holdfast_login + holdfast_protect_options }}
 holdfast_candidates: "{{ holdfast_wanted | selectattr('candidate') | map(attribute='address') | list }}"
 holdfast_new_candidates: >-
   {{ holdfast_candidates | difference(holdfast_known | selectattr('candidate') | map(attribute='address') | list) }}
