@@ -10,7 +10,7 @@ image:
 nodes: 3
 
 storage:
-  size: 100Gi
+  size: 100Gi # fixed after the installation; to grow a volume, edit its claim
   className: "" # every commit waits for a sync on these volumes
 
 resources:
@@ -31,6 +31,7 @@ clusterDomain: cluster.local
 external:
   addresses: [] # one HOST:PORT for each node
   type: LoadBalancer
+  sourceRanges: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16] # the clients that a load balancer admits
   annotations: {}
 
 placement:
@@ -44,8 +45,8 @@ placement:
 update:
   # The pause after a pod has caught up. It lets DNS caches forget the pod's previous address.
   minReadySeconds: 30
-  # Allow "helm upgrade" while a pod is not ready. Commits may stop during that update.
-  force: false
+  # Allow the upgrade to this one revision while a pod is not ready. Commits may stop during that update.
+  forceRevision: 0
 
 podMonitor:
   enabled: false # requires the Prometheus Operator

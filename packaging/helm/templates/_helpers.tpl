@@ -29,8 +29,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
     {{- fail "nodes cannot be changed: the chart does not add or remove members" }}
   {{- end }}
   {{- /* A StatefulSet ignores the disruption budget, and waits only for the pods that it has already updated. */}}
-  {{- if and (lt (int .status.readyReplicas) $nodes) (not $.Values.update.force) }}
-    {{- fail "a pod is not ready, so restarting another one could stop commits; see holdfast status, or set update.force=true" }}
+  {{- if and (lt (int .status.readyReplicas) $nodes) (ne (int $.Values.update.forceRevision) $.Release.Revision) }}
+    {{- fail (printf "a pod is not ready, so restarting another one could stop commits; see holdfast status, or set update.forceRevision=%d" $.Release.Revision) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -35,6 +35,9 @@ metadata:
   annotations: {{- toYaml $.Values.external.annotations | nindent 4 }}
 spec:
   type: {{ $.Values.external.type }}
+  {{- if eq $.Values.external.type "LoadBalancer" }}
+  loadBalancerSourceRanges: {{ toJson $.Values.external.sourceRanges }}
+  {{- end }}
   publishNotReadyAddresses: true
   selector:
     statefulset.kubernetes.io/pod-name: {{ $.Release.Name }}-{{ $i }}

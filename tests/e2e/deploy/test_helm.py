@@ -66,6 +66,8 @@ def replace_a_volume(release, upgrade):
     holds_for(lambda: not release.containers("ready")[2], 15)
 
     assert "a pod is not ready" in release.type(upgrade, fails=True)
+    assert "forceRevision=2" in release.type(upgrade._replace(line=f"{upgrade.line},update.forceRevision=1"), fails=True)
+    release.type(upgrade._replace(line=f"{upgrade.line},update.forceRevision=2 --dry-run=server"))
     assert "disruption budget" in release.kubectl(
         "create", "--raw", "/api/v1/namespaces/default/pods/shop-0/eviction", "-f", "-", check=False,
         input=json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "shop-0"}})).err
