@@ -55,3 +55,13 @@ def test_the_unpacked_tarball_serves_https(world):
     cluster[1].program = unpack(world, "*-linux-x86_64.tar.gz") / "usr/sbin/holdfastd"
     cluster.start()
     assert cluster[1].get("/livez").status == 200
+
+
+def test_the_tarball_leaves_a_merged_sbin_alone(world):
+    """On Fedora 42 and later, /usr/sbin is a link."""
+    usr = world.dir / "root/usr"
+    (usr / "bin").mkdir(parents=True)
+    (usr / "sbin").symlink_to("bin")
+    words = printed_line("install.md", "tar -C /").replace("-C /", f"-C {usr.parent}").split()
+    world.run(*words[:-1], released("*-linux-x86_64.tar.gz"))
+    assert (usr / "sbin").is_symlink() and (usr / "bin/holdfastd").exists()
