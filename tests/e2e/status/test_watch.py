@@ -203,7 +203,7 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
         wait_until(lambda: has_ack_sample(other))
         scene(browser, "healthy", other, r"\|Protected\|Every commit is on the disks.*nothing to do",
               r"acknowledged\|[0-9.,]+ ms", rf"\|{other.id} \(this one\) follower", rf"\|{leader.id} leader",
-              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected, (all commits sent|.* not sent yet)", absent="What to do")
+              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected, (nothing left to send|.* not sent yet)", absent="What to do")
 
         third.kill()
         scene(browser, "dead-node", other, r"\|Protected, with a warning\|.*the next failure stops commits",
