@@ -3,7 +3,7 @@ import time
 
 import pytest
 
-from harness import BOTH, MYSQL_8_0, SickDisk, flavours, now
+from harness import BOTH, MARIADB, MYSQL_8_0, SickDisk, flavours, now
 from harness.bench import Results, room_for_load
 
 ROWS = 200
@@ -25,8 +25,10 @@ def test_appliers(world):
     variable = "slave_parallel_threads" if source.is_mariadb else "replica_parallel_workers"
     results = Results()
     disk.slow(0.001)
-    for tracking in ["COMMIT_ORDER", "WRITESET"] if world.flavour == "mysql-8.0" else [""]:
-        if tracking:
+    for tracking in {MYSQL_8_0: ["COMMIT_ORDER", "WRITESET"], MARIADB: ["optimistic", "conservative"]}.get(world.flavour, [""]):
+        if source.is_mariadb:
+            replica.sql(f"STOP REPLICA; SET GLOBAL slave_parallel_mode = {tracking}; START REPLICA")
+        elif tracking:
             source.sql(f"SET GLOBAL binlog_transaction_dependency_tracking = {tracking}")
         for name, statement in STATEMENTS.items():
             for workers in [0] * source.is_mariadb + [4, 16, 32]:

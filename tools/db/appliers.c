@@ -92,7 +92,10 @@ void appliers_tune(struct run *r, struct server *s, struct policy policy)
         server_change(r, s, "SET GLOBAL " TRACKING " = WRITESET");
     }
     if (server_look(r, s) && appliers_are_too_few(r, s, &policy)) {
-        LOCAL_STR(sql) = mem_printf("SET GLOBAL %s = %d", s->dialect.applier_threads, APPLIERS);
+        bool sets_mode = s->dialect.applies_optimistically &&
+                         appliers_may_set(r, s, "slave_parallel_mode", "1");
+        LOCAL_STR(sql) = mem_printf("SET GLOBAL %s = %d%s", s->dialect.applier_threads, APPLIERS,
+                                    sets_mode ? ", GLOBAL slave_parallel_mode = conservative" : "");
         if (!s->channels) {
             server_change(r, s, "%s", sql);
         } else if (appliers_can_stop_quickly(r, s) && run_read_status_and_gtids(r)) {

@@ -14,6 +14,8 @@ def test_they_outlast_restarts_and_source_changes_but_yield_to_the_operator(worl
 
     def check():
         wait_for(lambda: [workers(t.heir), workers(t.third)], [16, 16])
+        if t.heir.is_mariadb:
+            assert t.heir.value("SELECT @@slave_parallel_mode") == "conservative"
         if world.flavour == "mysql-8.0":
             assert t.source.value("SELECT @@binlog_transaction_dependency_tracking") == "WRITESET"
         t.wait_whole()
