@@ -102,6 +102,9 @@ static bool admit_still_has_log(const struct cluster *c, const struct message_he
     if ((h->last_stored >= log.held && h->term >= log.term) || MUTATED(LOST)) {
         return true;
     }
+    /* Its last report may be older than the entries that it has acknowledged. */
+    uint64_t held_term = rio_term_at(c->rio, log.held);
+    log.term = held_term > log.term ? held_term : log.term;
     if (h->term >= log.term && h->level >= LEVEL_REPAIR) {
         return message_refuse(
             why, REFUSAL_SHORT_LOG,
