@@ -84,6 +84,10 @@ class Soak:
         topology.check_one_source()
 
     def footprint(self, node):
+        """The node is always measured as the leader, which has more connections than a follower."""
+        cluster = self.topology.cluster
+        wait_until(lambda: cluster.leader() is node or cluster.holdfast("member", "lead", str(node.id)), limit(30))
+        self.topology.wait_whole()
         usage = collections.Counter(kilobytes=own_memory(node.process.pid) >> 10, descriptors=len(os.listdir(f"/proc/{node.process.pid}/fd")))
         for top in *self.topology.power.disks, self.world.dir / "staging":
             for folder, _, names in os.walk(top):
