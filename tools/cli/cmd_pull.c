@@ -18,7 +18,7 @@ int cmd_archive_pull(struct cli *cli)
         return report_usage("give --data-dir DIR and --cache-size SIZE");
     }
     if (cli->options.run.unattended) {
-        end_with_parent(getppid(), SIGKILL);
+        end_with_node(SIGKILL);
     }
     access.url = cli->words[0];
     (void)archive_pull(&access, cli->options.archive.cluster, data_dir, bytes, &em);

@@ -317,11 +317,10 @@ void watch_replicas(struct run *r)
         return;
     }
     if (r->options.unattended) {
-        end_with_parent(getppid(), SIGTERM);
+        end_with_node(SIGTERM);
     }
     r->connect_quickly = true;
     r->node->timeout = ANSWER_S;
-    /* This also notices a node that died before end_with_parent. */
     while (run_connect(r)) {
         struct attempt attempt = run_attempt(r);
         if (known_servers_read(r) && run_read_status(r)) {

@@ -218,7 +218,7 @@ int upload_push(struct node *node, const char *data_dir)
     static struct push push;
     struct push *p = &push;
     *p = (struct push){.node = node, .data_dir = data_dir, .state = UPLOADER_CHECKING};
-    end_with_parent(getppid(), SIGKILL);
+    end_with_node(SIGKILL);
     int outcome = read_node_id(p);
     while (!outcome) {
         double began = clock_seconds();

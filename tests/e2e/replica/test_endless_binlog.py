@@ -4,6 +4,7 @@ import os
 import random
 import signal
 import struct
+import subprocess
 import time
 import uuid
 from pathlib import Path
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness import ALL, BOTH, MARIADB, PASSWORD, SmallDisk, flavours, holds_for, limit, now, wait_for, wait_until
+from harness.programs import built
 
 RELAXED = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0"]
 
@@ -297,3 +299,12 @@ def test_ten_thousand_archived_files_are_entered_and_read_fast(world):
     world.note(f"the first event came after {min(waits):.3f} to {max(waits):.3f} s; reading on: "
                f"{', '.join(f'{speed:.0f}' for speed in speeds)} MB/s, and {rate:.0f} small files a second")
     assert max(waits) <= limit(2) and 1 / sorted(speeds)[1] <= limit(1 / 100)
+
+
+@pytest.mark.full
+def test_a_downloader_ends_if_its_node_died_while_starting_it(world):
+    nodes_end, output = os.pipe()
+    os.close(nodes_end)
+    subprocess.run([built("holdfast"), "--unattended", "archive", "pull", f"file://{world.dir}", "--data-dir", world.dir,
+                    "--cache-size", "256M"], stdout=output, timeout=limit(5), check=True)
+    os.close(output)
