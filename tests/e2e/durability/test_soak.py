@@ -38,6 +38,14 @@ def fill_ballast(topology, megabytes):
             replica.catch_up(source)
 
 
+def descriptors_by_kind(pid):
+    kinds = collections.Counter()
+    for entry in os.scandir(f"/proc/{pid}/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            kinds[re.split(r"[-:.\d]", os.path.basename(os.readlink(entry)))[0]] += 1
+    return kinds
+
+
 class Soak:
     def __init__(self, world, minutes, megabytes):
         self.world, self.topology, self.rows = world, Relaxed(world, backups=True), megabytes * 1000
@@ -88,11 +96,12 @@ class Soak:
         cluster = self.topology.cluster
         wait_until(lambda: cluster.leader() is node or cluster.holdfast("member", "lead", str(node.id)), limit(30))
         self.topology.wait_whole()
-        usage = collections.Counter(kilobytes=own_memory(node.process.pid) >> 10, descriptors=len(os.listdir(f"/proc/{node.process.pid}/fd")))
+        descriptors = descriptors_by_kind(node.process.pid)
+        usage = collections.Counter(kilobytes=own_memory(node.process.pid) >> 10, descriptors=descriptors.total())
         for top in *self.topology.power.disks, self.world.dir / "staging":
             for folder, _, names in os.walk(top):
                 usage[f"files of {top.name}"] += sum(not EXPECTED_FILES.search(f"{folder}/{name}") for name in names)
-        self.world.note("the footprint:", dict(usage))
+        self.world.note("the footprint:", dict(usage), dict(descriptors))
         return usage
 
     def ids_read(self):
@@ -140,5 +149,5 @@ def test_everything_under_random_faults(world):
         soak.play_round()
     print(f"HOLDFAST_SEED={soak.seed}: {world.flavour}, {dict(soak.counts)}, {soak.topology.power.cuts} power cuts, "
           f"{soak.topology.number} source changes, {len(world.ledger.commits())} commits")
-    check_growth(samples)
     soak.check_the_end()
+    check_growth(samples)
