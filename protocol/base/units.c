@@ -54,7 +54,8 @@ struct size_text units_size_text(uint64_t bytes)
         return size;
     }
     double amount = (double)bytes / 1024;
-    for (; amount >= 1024 && letters[unit + 1]; unit++) {
+    /* Anything from 1023.95 up would be printed as "1024.0". */
+    for (; amount >= 1023.95 && letters[unit + 1]; unit++) {
         amount /= 1024;
     }
     snprintf(size.text, sizeof size.text, "%.1f %ciB", amount, letters[unit]);

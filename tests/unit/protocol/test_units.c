@@ -33,6 +33,9 @@ static void sizes_are_printed(void)
     struct size_text small = units_size_text(157), large = units_size_text(3ull << 29);
     UNIT_STR(small.text, "157 bytes");
     UNIT_STR(large.text, "1.5 GiB");
+    struct size_text below = units_size_text(1048524), rounded = units_size_text((1 << 30) - 1);
+    UNIT_STR(below.text, "1023.9 KiB");
+    UNIT_STR(rounded.text, "1.0 GiB");
 }
 
 UNIT_MAIN("units", UNIT_TEST(sizes_are_read), UNIT_TEST(durations_are_read),
