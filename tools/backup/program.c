@@ -216,25 +216,9 @@ bool program_wait(struct run *r, struct program *p)
     return run_ok(r);
 }
 
-bool program_run(struct run *r, const struct program_options *options)
-{
-    LOCAL_PROGRAM(p) = program_start(r, options);
-    return program_wait(r, p);
-}
-
 bool program_has_exited(const struct program *p)
 {
     return p && p->has_exited;
-}
-
-void program_signal(const struct program *p, int signal)
-{
-    (void)kill(p->pid, signal);
-}
-
-pid_t program_pid(const struct program *p)
-{
-    return p->pid;
 }
 
 static void kill_and_reap(pid_t pid)

@@ -36,10 +36,7 @@ struct program *program_start(struct run *r, const struct program_options *optio
  * then fails with the end of the log. */
 bool program_poll(struct run *r, struct program *p, int ms);
 bool program_wait(struct run *r, struct program *p); /* until it ends, or the run is interrupted */
-bool program_run(struct run *r, const struct program_options *options); /* start, wait and free */
-bool program_has_exited(const struct program *p); /* it has run, and no signal has ended it */
-void program_signal(const struct program *p, int signal);
-pid_t program_pid(const struct program *p); /* also the id of its process group */
+bool program_has_exited(const struct program *p);    /* it has run, and no signal has ended it */
 
 /* The next complete line of the log, valid until the next call. NULL: there is none yet. */
 const char *program_read_line(struct program *p);

@@ -304,11 +304,6 @@ int service_start(const struct service *s)
     return s->dir[0] ? detached_start(s) : systemctl(s, "start");
 }
 
-int service_stop(const struct service *s)
-{
-    return s->dir[0] ? detached_stop(s) : systemctl(s, "stop");
-}
-
 int service_restart(const struct service *s)
 {
     return s->dir[0] ? detached_restart(s) : systemctl(s, "restart");

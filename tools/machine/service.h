@@ -36,7 +36,6 @@ bool service_is_current(const struct service *s);
 int service_enable(const struct service *s);
 /* Returns when the program accepts connections. A service that runs already is left alone. */
 int service_start(const struct service *s);
-int service_stop(const struct service *s); /* returns when the process has ended */
 int service_restart(const struct service *s);
 
 /* The path of DIR/NAME/file for a detached process, as a new string. */
