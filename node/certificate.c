@@ -53,7 +53,7 @@ static int make_self_signed(struct env *loop, const struct config *config, struc
                                em);
     if (!rv) {
         env_log(loop, ENV_INFO,
-                "tls: made a self-signed certificate for clients file=%s/server-cert.pem",
+                "tls: generated a self-signed certificate for clients file=%s/server-cert.pem",
                 config->data_dir);
     }
     return rv;

@@ -104,11 +104,11 @@ bool child_has_ended(struct child *child, bool *ok)
     child->pid = 0;
     *ok = status == 0;
     if (WIFSIGNALED(status)) {
-        snprintf(child->result, sizeof child->result, "the program was ended by signal %d",
+        snprintf(child->result, sizeof child->result, "the program was terminated by signal %d",
                  WTERMSIG(status));
     } else if (!*ok && !child->result[0]) {
         snprintf(child->result, sizeof child->result,
-                 "the program has ended with status %d; see the leader's log", WEXITSTATUS(status));
+                 "the program exited with status %d; see the leader's log", WEXITSTATUS(status));
     }
     return true;
 }

@@ -172,7 +172,7 @@ static void show_loss(const struct recover *r)
             majority, v.n);
     } else {
         printf(
-            "  Everything that node%s %s had and this node lacks. An ACK needs %zu of %zu voters, and this node may not have been one of them%s:\n"
+            "  Everything that node%s %s had and this node is missing. An ACK needs %zu of %zu voters, and this node may not have been one of them%s:\n"
             "  everything after entry %" PRIu64
             " is lost, even if clients of the source were told that it was committed. If the\n"
             "  source still runs, it sends these transactions again.\n",
@@ -217,7 +217,7 @@ static int force_new_cluster(struct recover *r, const char *dir, bool yes)
     char before[UUID_TEXT_SIZE];
     if (r->formation.phase == FORMATION_ALONE) {
         printf("An earlier --force-new-cluster of node %" PRIu64
-               " was interrupted; it is completed now.\n",
+               " was interrupted; completing it now.\n",
                r->formation.self);
     } else {
         show_node(r, dir);

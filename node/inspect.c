@@ -431,7 +431,7 @@ static int print_by_kind(struct env *env, const char *path, const struct buf *b)
     }
     fprintf(
         stderr,
-        "holdfastd: %s: unknown kind of file; known are raft/wal-*, raft/snapshot, binlog/checkpoint, binlog/files.* and index/*/*.idx%s\n",
+        "holdfastd: %s: unknown kind of file; expected raft/wal-*, raft/snapshot, binlog/checkpoint, binlog/files.* and index/*/*.idx%s\n",
         path,
         begins_with(b, "\376bin", 4) ? ". This is a binlog file: use mysqlbinlog or mariadb-binlog"
                                      : "");

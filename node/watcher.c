@@ -85,8 +85,7 @@ static void watcher_timer_fired(struct env_timer *timer)
 {
     int status;
     if (watcher.pid && waitpid(watcher.pid, &status, WNOHANG) == watcher.pid) {
-        env_log(watcher.loop, ENV_WARN,
-                "watch: holdfast-watch has ended, and is started again status=%d",
+        env_log(watcher.loop, ENV_WARN, "watch: holdfast-watch exited, restarting it status=%d",
                 WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
         watcher.pid = 0;
     }

@@ -233,7 +233,7 @@ static int check_config_complete(const char *name, struct config *c, struct errm
     if (c->n_initial && c->n_join) {
         return err_set(
             em, E_INVALID,
-            "%s: [raft] initial_cluster and join exclude each other; keep initial_cluster for a new cluster, or join for an existing one",
+            "%s: [raft] initial_cluster and join are mutually exclusive; keep initial_cluster for a new cluster, or join for an existing one",
             name);
     }
     if (c->n_join && !c->raft_listen.port) {

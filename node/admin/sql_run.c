@@ -387,7 +387,7 @@ static bool reply_must_wait(struct sql_call *call)
         if (request->current < 0) {
             reply_note(
                 &request->reply, "Warning", ADMIN_NO_MAJORITY,
-                "no majority of the cluster answered in time: the newest transactions may be missing in this result");
+                "no majority of the cluster answered in time: the newest transactions may be missing from this result");
         }
         return false;
     }

@@ -147,7 +147,7 @@ static void source_answered(void *arg, const struct source_answer *a)
     } else if (!a->rows) {
         reply_error(reply, a->code, "", "the source says: %.400s", a->error);
     } else if (!table) {
-        reply_fail(reply, "invalid answer of the source: it has no columns");
+        reply_fail(reply, "invalid answer from the source: it has no columns");
     } else if (!has_rows && q->expected.must_exist[0]) {
         reply_error(reply, 1146, "42S02", "Table '%s' doesn't exist at the source",
                     q->expected.must_exist);

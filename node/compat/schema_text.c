@@ -36,7 +36,7 @@ void schema_refuse_token(struct sql_call *call)
 {
     sql_error(
         call, 1235, "42000",
-        "a node has no tables. The source answers simple questions about them, which compare columns with values, but '%.64s' is not supported in those",
+        "a node has no tables. The source answers simple queries about them, which compare columns with values, but '%.64s' is not supported in those",
         sql_peek(call)->text);
 }
 
@@ -45,7 +45,7 @@ static bool is_within(struct sql_call *call, size_t n, size_t max, const char *u
     return !call->failed &&
            (n <= max ||
             sql_error(call, 1235, "42000",
-                      "a question about the source's tables may have at most %zu %s", max, unit));
+                      "a query about the source's tables may have at most %zu %s", max, unit));
 }
 
 /* ---- names and values ---- */

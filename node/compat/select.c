@@ -302,5 +302,5 @@ void sql_refuse_lock(struct sql_call *call)
     sql_expect_end(call);
     sql_error(
         call, 1235, "42000",
-        "a node gives no locks and no consistent snapshots; take them on the source or a replica (Debezium: snapshot.locking.mode=none)");
+        "a node provides no locks and no consistent snapshots; take them on the source or a replica (Debezium: snapshot.locking.mode=none)");
 }

@@ -74,7 +74,7 @@ static const char *failover_profile_fault(const struct state *state)
 static const struct failover_obstacle OBSTACLES[] = {
     [BLOCKER_MODE] = {"the cluster is not in managed mode", "Enter that mode", MANAGE_COMMAND},
     [BLOCKER_NO_CANDIDATE] = {"there is no candidate", "Name a replica that may take over", "holdfast replica set HOST --candidate --db-user USER"},
-    [BLOCKER_CHANGE] = {"a source change is in progress", "Wait. To see how far it is", "holdfast history"},
+    [BLOCKER_CHANGE] = {"a source change is in progress", "Wait. To see its progress", "holdfast history"},
     [BLOCKER_NOT_FOLLOWING] = {"the cluster does not follow a source", "Protect the source", PROTECT_COMMAND},
     [BLOCKER_ADDRESS_LIST] = {"the cluster does not follow exactly one address", "Protect the source under one address", PROTECT_COMMAND},
     [BLOCKER_GATE] = {NULL, "Install the gate; this prints the command for the database hosts", MANAGE_COMMAND},
@@ -133,7 +133,7 @@ struct failover_obstacle failover_unready(struct failover *f)
                      reason);
         }
     }
-    return (struct failover_obstacle){f->obstacle, "See what speaks against each candidate",
+    return (struct failover_obstacle){f->obstacle, "See why each candidate is not ready",
                                       "holdfast check --db-user USER"};
 }
 

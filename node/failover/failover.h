@@ -112,7 +112,7 @@ void failover_ask_check(struct failover *f); /* the next one starts without a pa
 /* Why do the jobs of this lane keep failing? NULL: they do not. */
 const char *failover_job_error(const struct failover *f, enum job_lane lane);
 #define FAILOVER_JOB_ACTION \
-    "Remove the cause that the text names. The leader uses the failover account (holdfast source account), and retries automatically"
+    "Remove the reported cause. The leader uses the failover account (holdfast source account), and retries automatically"
 
 /* Call these when the runner of the unfinished source change gives a sign of life, or gives up. */
 void failover_runner_lives(struct failover *f);

@@ -198,7 +198,7 @@ enum fence failover_fence(struct failover *f, const char **reason)
         snprintf(f->obstacle, sizeof f->obstacle, "two sources could commit, because of %s: %s",
                  other.server.address, other.text);
     } else {
-        *reason = "the source's semi-sync timeout is not endless, so two sources could commit";
+        *reason = "the source's semi-sync timeout is not infinite, so two sources could commit";
     }
     return fence;
 }

@@ -89,7 +89,7 @@ static void begin_loss_window(struct monitor *m)
                  "transactions committed without protection: %" PRIu64 " so far", m->loss.lost);
     } else {
         snprintf(a.text, sizeof a.text,
-                 "transactions commit without protection: the source's semi-sync is OFF");
+                 "transactions are committing without protection: the source's semi-sync is OFF");
     }
     monitor_propose_alarm(m, ALARM_BEGIN, &a,
                           before ? before : cluster_state(m->cluster)->executed);
@@ -105,7 +105,7 @@ void monitor_begin_probe_window(struct monitor *m)
     }
     struct alarm a = {.kind = ALARM_LOSS_WINDOW, .since = p->proved_wall};
     snprintf(a.text, sizeof a.text,
-             "transactions commit without protection: a probe returned before its ACK%s",
+             "transactions are committing without protection: a probe returned before its ACK%s",
              p->proved_at
                  ? ""
                  : "; this leader has seen no good probe, so the window may have begun earlier");

@@ -107,7 +107,7 @@ static void gtid_request_answered(void *owner, int status, const struct result *
                                                  : gtid_set_of_owned(second);
     if (!has || !more || (dialect.has_gtid_sets && gtid_set_union(has, more))) {
         monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_SENT,
-                              "the source did not say which transactions it has");
+                              "the source did not report which transactions it has");
     } else {
         monitor_answer_requests(m, MONITOR_GTIDS, REQUEST_SENT,
                                 &(struct monitor_answer){

@@ -89,12 +89,12 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
     if (reported) {
         struct problem *p = problem_add(
             list, PROBLEM_settings_unchecked, link->address, "the source's settings %s%s%s",
-            checks->n ? "can no longer be checked" : "were not checked yet",
+            checks->n ? "can no longer be checked" : "have not been checked yet",
             report->error[0] ? ": " : "", report->error);
         if (report->error[0] && report->error_code == ER_ACCESS_DENIED) {
             advise_password(p);
         } else {
-            problem_advise(p, "If this lasts, run the checks now", "holdfast check");
+            problem_advise(p, "If this persists, run the checks now", "holdfast check");
         }
     }
     for (size_t i = 0; i < checks->n; i++) {
@@ -105,7 +105,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
             problem_advise(problem_add(list, PROBLEM_settings_unchecked, link->address,
                                        "the source's %s could not be checked: %s", c->name,
                                        c->value),
-                           "If this lasts, run the checks now", "holdfast check");
+                           "If this persists, run the checks now", "holdfast check");
         }
         if (c->state != GRADE_CRITICAL) {
             continue;
@@ -180,16 +180,16 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
     } else if (is_password_expired(code)) {
         verdict_advise_protect(
             p,
-            "The password of the cluster's account has expired. If you have made that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For the account holdfast",
+            "The password of the cluster's account has expired. If you created that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For the account holdfast",
             link->address);
     } else if (kind == PROBLEM_source_login_refused) {
         advise_password(p);
     } else if (kind == PROBLEM_source_rejected) {
-        problem_advise(p, "Remove the cause that the text names. Then let the cluster try again",
+        problem_advise(p, "Remove the reported cause. Then let the cluster try again",
                        "holdfast source start");
     } else {
-        p->action = "Wait: the leader reconnects automatically. If this lasts, read the source's "
-                    "log";
+        p->action =
+            "Wait: the leader reconnects automatically. If this persists, read the source's log";
     }
 }
 
@@ -226,8 +226,7 @@ static void find_waiting_commits(struct problem_list *list, const struct verdict
     if (source_change_unfinished(facts->state)) {
         problem_advise(
             p,
-            "Let them wait: the source is being replaced, so commits that returned there "
-            "now would be lost. To see how far the change is",
+            "Let them wait: the source is being replaced, so commits that returned there now would be lost. To see the progress",
             "holdfast history");
     } else {
         /* Not the plain SET GLOBAL: somebody may run it later, when a failover has begun. The
@@ -261,8 +260,7 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
                         facts->source->address);
         problem_advise(
             p,
-            "Start the nodes that are down, or ask one that this node does not reach. Only if "
-            "commits hang and cannot wait, let them continue without protection",
+            "Start the nodes that are down, or ask one that this node cannot reach. Only if commits hang and cannot wait, let them continue without protection",
             "holdfast source release --db-user USER");
     } else {
         p = problem_add(list, PROBLEM_no_leader, "cluster", "%s", why);
@@ -290,7 +288,7 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
     } else if (!state->source.running && source_change_owns_source(state)) {
         problem_advise(
             problem_add(list, PROBLEM_source_changing, "cluster", "the source is being changed"),
-            "Wait. To see how far the change is", "holdfast history");
+            "Wait. To see the progress", "holdfast history");
     } else if (!state->source.running) {
         verdict_advise_protect(
             problem_add(list, PROBLEM_source_stopped, address, "following %s is stopped", address),

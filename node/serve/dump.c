@@ -456,7 +456,7 @@ void dump_current(struct dump *d, int status)
     /* Send no error packet: it would make the client conclude that the requested position does
      * not exist. */
     if (status) {
-        (void)err_set(&em, status, "timed out: this node does not reach a majority of the cluster");
+        (void)err_set(&em, status, "timed out: this node cannot reach a majority of the cluster");
         dump_drop(d, status, &em);
     } else {
         dump_enter(d, DUMP_OPENING);

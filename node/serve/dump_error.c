@@ -208,7 +208,7 @@ void dump_fail_limit(struct dump *d)
 {
     fail_with_text(
         d, PLACE_NONE,
-        "The point of the restore is reached: this account gets nothing after the transaction at %llu/%s:%llu",
+        "The recovery target has been reached: this account gets nothing after the transaction at %llu/%s:%llu",
         (unsigned long long)d->limit.era, d->limit.file, (unsigned long long)d->limit.offset);
 }
 

@@ -39,7 +39,7 @@ bool dump_limit_withholds(struct dump *d, const struct reader_event *ev)
         if (!filelist_find(files, limit->era, limit->file, &last) ||
             !filelist_find(files, ev->era, ev->file, &at)) {
             dump_drop(d,
-                      err_set(&em, E_NOTFOUND, "the account ends in %s, which this node lacks",
+                      err_set(&em, E_NOTFOUND, "the account ends in %s, which this node is missing",
                               limit->file),
                       &em);
             return true;

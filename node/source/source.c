@@ -334,9 +334,10 @@ void source_reconnect(struct source *s)
     source_get_status(s, &now);
     if (now.phase == SOURCE_STREAMING && !now.catching_up && !now.waits_for_room &&
         now.acked == now.received && !strcmp(now.acked_file, now.file)) {
-        env_log(s->loop, ENV_WARN,
-                "source: commits wait on the source, but it sends nothing; reconnecting source=%s",
-                s->status.address);
+        env_log(
+            s->loop, ENV_WARN,
+            "source: commits are waiting on the source, but it sends nothing; reconnecting source=%s",
+            s->status.address);
         source_prepare(s);
     }
 }

@@ -687,7 +687,7 @@ static void ask_next_query(struct source *s)
         } else if (must_short_dump_before(s)) {
             source_failed(
                 s, 0,
-                "it did not list the binlog files before %s, which may have transactions that the cluster lacks; grant the cluster's account there REPLICATION CLIENT for SHOW BINARY LOGS",
+                "it did not list the binlog files before %s, which may have transactions that the cluster is missing; grant the cluster's account there REPLICATION CLIENT for SHOW BINARY LOGS",
                 s->found_file);
             return;
         } else {

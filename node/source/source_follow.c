@@ -75,7 +75,7 @@ static bool holds_all_of_ours(struct source *s)
 {
     const struct gtid_set *held = cluster_state(s->cluster)->executed;
     if (!s->peer.has) {
-        return source_failed(s, 0, "it did not say which transactions it has");
+        return source_failed(s, 0, "it did not report which transactions it has");
     }
     LOCAL_GTIDS(missing) = gtid_lacking(held, s->peer.has, s->peer.applied);
     bool all = gtid_set_is_empty(missing) || MUTATED(FOLLOW_RULE);
@@ -89,7 +89,7 @@ static bool holds_all_of_ours(struct source *s)
         uint64_t n = gtid_lacking_count(missing, common);
         source_refused_for_now(
             s,
-            "it lacks %llu transaction%s held here (%s). If this is the right server, run: holdfast compensate %s",
+            "it is missing %llu transaction%s held here (%s). If this is the right server, run: holdfast compensate %s",
             (unsigned long long)n, n == 1 ? "" : "s", buf_cstr(&named), s->status.address);
     }
     return all;

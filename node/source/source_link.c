@@ -188,7 +188,7 @@ static void retry_after_delay(struct source *s, bool full_round)
         s->backoff_ms = s->backoff_ms * 2 > SOURCE_BACKOFF_MAX_MS ? SOURCE_BACKOFF_MAX_MS
                                                                   : s->backoff_ms * 2;
     }
-    env_log(s->loop, ENV_WARN, "source: %s; next try in %llu ms source=%s", s->status.error,
+    env_log(s->loop, ENV_WARN, "source: %s; retrying in %llu ms source=%s", s->status.error,
             (unsigned long long)ms, s->status.address);
     source_phase(s, SOURCE_WAITING);
     env_timer_start(&s->timer, ms * ENV_MS);

@@ -287,7 +287,7 @@ void source_short_dump_packet(struct source *s, const struct packet *p)
         if (s->short_dump == SHORT_DUMP_FIND && source_permanent(&sp) && source_is_another(s)) {
             source_refused(
                 s,
-                "it does not have all transactions that follow those held here any more, so some would be missing forever. It says: %s",
+                "it no longer has all transactions that follow those held here, so some would be missing forever. It says: %s",
                 sp.message);
         } else if (s->short_dump == SHORT_DUMP_FIND && source_permanent(&sp)) {
             source_refused(s, "it cannot send the binlog from start=%s on: %s", s->settings.start,

@@ -112,7 +112,7 @@ static void report_failed_proposal(struct env_msg *msg)
     if (here && c->status == E_CONTRADICTION) {
         source_refused(
             c->source,
-            "its binlog does not continue the history held here: a file begins with other GTIDs, its name is invalid or used already, or a GTID is used a second time. Was it reset, or did it lose the end of its binlog in a crash? To start over with its new history, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start (replicas must be rebuilt then)");
+            "its binlog does not continue the history held here: a file begins with different GTIDs, its name is invalid or already used, or a GTID is used a second time. Was it reset, or did it lose the end of its binlog in a crash? To start over with its new history, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start (replicas must be rebuilt then)");
     } else if (here && c->status == E_TOOBIG) {
         source_refused(c->source, "its GTID state is too large for a log entry (at most %u bytes)",
                        (unsigned)ENTRY_MAX);

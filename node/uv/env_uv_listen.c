@@ -180,7 +180,8 @@ static int remove_stale_socket(const struct sockaddr_un *un, struct errmsg *em)
     int error = errno;
     close(fd);
     if (rv == 0 || error == EAGAIN) { /* EAGAIN: somebody listens, and the backlog is full */
-        return err_set(em, E_BUSY, "cannot listen on %s: another process listens there already",
+        return err_set(em, E_BUSY,
+                       "cannot listen on %s: another process is already listening there",
                        un->sun_path);
     }
     if (error != ECONNREFUSED) {

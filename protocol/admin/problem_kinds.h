@@ -37,9 +37,9 @@ enum problem_scope {
  * alarm hook runs. It is not 0 for problems that an election, a restart or a switchover causes for
  * a moment. Problems are listed in this order, the critical ones first. */
 #define PROBLEM_KINDS(K) \
-    K(not_a_member, UNPROTECTED, NODE, 15, "this node is empty, and waits for member add or member replace") \
+    K(not_a_member, UNPROTECTED, NODE, 15, "this node is empty, and is waiting for member add or member replace") \
     K(single_voter, UNPROTECTED, CLUSTER, 15, "the cluster has one voter, so each commit is on one node's disk only") \
-    K(no_leader, UNPROTECTED, CLUSTER, 10, "this node reaches no leader; without a leader no ACKs are sent, and commits wait") \
+    K(no_leader, UNPROTECTED, CLUSTER, 10, "this node cannot reach a leader; without a leader no ACKs are sent, and commits wait") \
     K(no_source, UNPROTECTED, CLUSTER, 15, "no source is set") \
     K(source_changing, UNPROTECTED, LINK, 15, "a switchover or a failover is in progress") \
     K(source_stopped, UNPROTECTED, LINK, 15, "an operator has told the cluster to stop following the source") \
@@ -47,18 +47,18 @@ enum problem_scope {
     K(source_login_refused, UNPROTECTED, LINK, 10, "the source refuses the cluster's account") \
     K(source_rejected, UNPROTECTED, LINK, 0, "the cluster refuses to follow the source, for example because it is missing transactions") \
     K(source_disconnected, UNPROTECTED, LINK, 15, "the leader is connecting to the source, or its connection has failed for another reason") \
-    K(catching_up, UNPROTECTED, SOURCE, 15, "the cluster copies old binlog files; commits do not wait for it until it has caught up") \
+    K(catching_up, UNPROTECTED, SOURCE, 15, "the cluster is copying old binlog files; commits do not wait for it until it has caught up") \
     K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for an ACK") \
-    K(settings_unchecked, UNPROTECTED, LINK, 15, "a setting of the source that protects commits is unknown") \
-    K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a setting of the source lets a commit return before the cluster has it") \
+    K(settings_unchecked, UNPROTECTED, LINK, 15, "a source setting that protects commits is unknown") \
+    K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a source setting lets a commit return before the cluster has it") \
     K(commits_return_early, UNPROTECTED, SOURCE, 0, "a probe returned before the cluster's ACK, so commits do not wait for it, whatever the settings say") \
-    K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits wait for an ACK, and no semi-sync replica is registered at the source") \
+    K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits are waiting for an ACK, and no semi-sync replica is registered at the source") \
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
-    K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster reads the binlog") \
+    K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster is reading the binlog") \
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can continue") \
-    K(source_lost_writes, URGENT, CLUSTER, 10, "the machine of a relaxed source has crashed, and no other server has taken over yet") \
-    K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and waits for no ACK, so clients can commit on two servers (split brain)") \
+    K(source_lost_writes, URGENT, CLUSTER, 10, "the host of a relaxed source crashed, and no other server has taken over yet") \
+    K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and does not wait for ACKs, so clients can commit on two servers (split brain)") \
     K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; remains until acknowledged") \
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
     K(failover_ended, URGENT, CLUSTER, 0, "failover=auto is set, but the cluster is only in protected mode, as after an upgrade from version 0.2 without gates") \
@@ -70,7 +70,7 @@ enum problem_scope {
     K(damaged_file, URGENT, NODE, 60, "a node's disk returned wrong data for a binlog file; replicas get none of that data until the node has repaired the file") \
     K(archive_gap, URGENT, CLUSTER, 0, "binlog files were purged before they were archived, so older backups cannot be restored beyond them; remains until acknowledged") \
     K(archive_differs, URGENT, CLUSTER, 0, "the archive differs from the cluster in the same binlog file, so nothing more is archived") \
-    K(archive_paused, URGENT, CLUSTER, 0, "the cluster was recovered from one node, and only reads its archive until that is set again") \
+    K(archive_paused, URGENT, CLUSTER, 0, "the cluster was recovered from one node, and only reads its archive until the archive is set again") \
     K(archive_stalled, URGENT, CLUSTER, 0, "the archive is missing transactions, and has received nothing for ten minutes, or for 60 times archive_interval if that is shorter") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
     K(no_proof, WEAKENED, SOURCE, 0, "no probe has succeeded for 30 seconds, so only the source's settings and counters show that commits wait") \
@@ -79,12 +79,12 @@ enum problem_scope {
     K(member_behind, WEAKENED, CLUSTER, 15, "a voter has not kept up with the binlog for five seconds or more; a commit that needs it has to wait") \
     K(member_repairing, WEAKENED, CLUSTER, 60, "a member's Raft log is damaged, and the member is repairing it") \
     K(two_voters, WEAKENED, CLUSTER, 15, "the cluster has two voters, so the failure of either one stops commits") \
-    K(voters_cut_off, WEAKENED, CLUSTER, 5, "the other voters reach the leader but not each other, so commits stop if the leader fails") \
-    K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it has to lead") \
+    K(voters_cut_off, WEAKENED, CLUSTER, 5, "the other voters can reach the leader but not each other, so commits stop if the leader fails") \
+    K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it becomes leader") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
     K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
-    K(source_stays_relaxed, OTHER, SOURCE, 0, "the source has had to sync its commits for ten seconds, but its guard has not confirmed that it does") \
+    K(source_stays_relaxed, OTHER, SOURCE, 0, "the source has been required to sync its commits for ten seconds, but its guard has not confirmed that it does") \
     K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \
     K(server_detached, OTHER, CLUSTER, 0, "a source change has left a server behind, and an operator has to make it a replica") \
     K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
@@ -95,7 +95,7 @@ enum problem_scope {
     K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica keeps failing, or has to omit a table") \
     K(replica_stopped, OTHER, CLUSTER, 15, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
     K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not moved to another one") \
-    K(risky_setting, OTHER, SOURCE, 15, "a setting of the source is risky, although commits are protected") \
+    K(risky_setting, OTHER, SOURCE, 15, "a source setting is risky, although commits are protected") \
     K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; remains until acknowledged") \
     K(loss_accepted, OTHER, CLUSTER, 0, "an operator has overridden a refusal with --accept-data-loss; remains until acknowledged") \
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; remains until acknowledged") \

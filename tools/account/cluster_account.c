@@ -202,7 +202,7 @@ static void account_show_columns(struct run *r, struct server *s, const char *us
         r->failure.number == ER_ACCESS_DENIED) {
         run_recover(
             r, attempt,
-            "holdfast log show may lack column names until the cluster's account has REFERENCES");
+            "holdfast log show may be missing column names until the cluster's account has REFERENCES");
     }
 }
 

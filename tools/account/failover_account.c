@@ -104,7 +104,8 @@ static void put_missing_privileges(struct run *r, const struct server *version, 
     privileges_put_missing(version, &r->rows, NEEDED_BY_LEADER, &lines);
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
     for (char *rest = missing, *line; run_ok(r) && (line = strsep(&rest, "\n"))[0];) {
-        buf_printf(faults, "%sthe account %s lacks %s there", faults->len ? "; " : "", name, line);
+        buf_printf(faults, "%sthe account %s is missing %s there", faults->len ? "; " : "", name,
+                   line);
     }
 }
 
@@ -339,7 +340,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     if (old[0] && all->unreachable.len) {
         run_fail(
             r,
-            "%s\nEvery candidate has to get the new failover account, or the cluster could no longer log in there. If one is permanently lost: holdfast replica remove HOST",
+            "%s\nEvery candidate must receive the new failover account, or the cluster could no longer log in there. If one is permanently lost: holdfast replica remove HOST",
             buf_cstr(&all->unreachable));
     }
     account_find_hosts(r, source, &hosts);
@@ -440,7 +441,7 @@ void failover_account_say_left(struct run *r)
     if (user && user[0]) {
         run_say(
             r,
-            "The account %s stays on the servers, and the cluster keeps its password. To end that: holdfast source account --remove",
+            "The account %s stays on the servers, and the cluster keeps its password. To remove it: holdfast source account --remove",
             user);
     }
 }

@@ -60,7 +60,7 @@ int archive_open(const struct archive_access *access, const char *cluster, struc
 {
     *out = NULL;
     if (cluster && !layout_cluster_ok(cluster)) {
-        return err_set(em, E_INVALID, "invalid name of a cluster; it is a folder below the URL");
+        return err_set(em, E_INVALID, "invalid cluster name; it is a folder below the URL");
     }
     struct archive *a = MEM_NEW(struct archive, .cluster = mem_str(cluster),
                                 .stored.max = OBJECT_MAX);
@@ -181,10 +181,10 @@ static int archive_read_object(struct archive *a, struct object_request q, struc
     }
     const char *url = remote_url(a->remote);
     if (rv == E_CORRUPT && varies) {
-        return err_set(em, E_IO,
-                       "cannot read %s/%s: the network or the service returns wrong bytes, and "
-                       "other ones each time",
-                       url, q.key);
+        return err_set(
+            em, E_IO,
+            "cannot read %s/%s: the network or the service returns corrupt data that differs on each attempt",
+            url, q.key);
     }
     if (!rv || !q.has_bad_bytes) {
         return rv;
@@ -271,10 +271,10 @@ int archive_get_note(struct archive *a, const char *name, struct buf *text, stru
 
 static int archive_contradiction(struct archive *a, const char *key, struct errmsg *em)
 {
-    return err_set(em, E_CONTRADICTION,
-                   "%s/%s exists with other content, and was left alone; does a copy of this "
-                   "cluster write to the same archive?",
-                   remote_url(a->remote), key);
+    return err_set(
+        em, E_CONTRADICTION,
+        "%s/%s exists with different content, and was left unchanged; does a copy of this cluster write to the same archive?",
+        remote_url(a->remote), key);
 }
 
 /* Both return E_EXISTS as remote_put does. */

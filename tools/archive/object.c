@@ -146,7 +146,7 @@ static int object_open_label(struct cur c, struct object_label *label, struct er
     }
     const uint8_t *magic = cur_bytes(&c, 4);
     if (!magic || memcmp(magic, "HFAR", 4) != 0 || cur_u8(&c) != OBJECT_VERSION) {
-        return err_set(em, E_VERSION, "a newer version of Holdfast has written it");
+        return err_set(em, E_VERSION, "it was written by a newer version of Holdfast");
     }
     char id[CIPHER_ID_SIZE], name[ERRMSG_MAX];
     size_t id_len, name_len;

@@ -15,9 +15,9 @@ int remote_open(const struct archive_access *access, struct remote **out, struct
     *out = NULL;
     /* No message repeats an invalid URL: it may contain a password. */
     if (!is_s3 && strncmp(url, "file:///", 8) != 0) {
-        return err_set(em, E_INVALID,
-                       "invalid URL of an archive; valid: s3://BUCKET/PREFIX, "
-                       "s3://BUCKET/PREFIX?endpoint=https://HOST:PORT, file:///DIRECTORY");
+        return err_set(
+            em, E_INVALID,
+            "invalid archive URL; valid: s3://BUCKET/PREFIX, s3://BUCKET/PREFIX?endpoint=https://HOST:PORT, file:///DIRECTORY");
     }
     size_t n = is_s3 ? strcspn(url, "?") : strlen(url);
     while (url[n - 1] == '/' && n > 1) {

@@ -257,7 +257,7 @@ static int s3_transfer_failed(struct s3_request *q, CURLcode code, const char *r
         return err_set(em, E_TIMEOUT, "no answer for %u s", q->remote->s3->url.timeout);
     }
     if (rv == E_UNSUPPORTED) {
-        return err_set(em, rv, "the service has sent more than the range that was asked for");
+        return err_set(em, rv, "the service sent more than the requested range");
     }
     if (rv) {
         q->answer.may_pass = false;
@@ -424,7 +424,7 @@ static int s3_get_once(struct s3_request *q, struct errmsg *em)
         ok = first == q->from && got == q->n;
     }
     q->answer.may_pass = true;
-    return ok ? 0 : err_set(em, E_IO, "the service has not sent the range that was asked for");
+    return ok ? 0 : err_set(em, E_IO, "the service did not send the requested range");
 }
 
 static int s3_get(struct remote *r, const char *key, uint64_t from, size_t n, struct buf *out,
@@ -496,7 +496,7 @@ static int s3_list(struct remote *r, const struct remote_listing *asked, struct 
         }
         s3_read_page((struct span){page.data, page.len}, s3_list_key, &listing, next);
         if (next[0] && strcmp(next, token) == 0) {
-            return err_set(em, E_IO, "the service sends the same page again");
+            return err_set(em, E_IO, "the service sent the same page again");
         }
         memcpy(token, next, strlen(next) + 1);
     } while (token[0]);

@@ -98,7 +98,7 @@ static int credentials_from_file(const char *path, const char *profile, struct s
     if (rv == E_NOTFOUND) {
         err_set(
             em, rv,
-            "the credentials file %s lacks aws_access_key_id or aws_secret_access_key in the section [%s]",
+            "the credentials file %s is missing aws_access_key_id or aws_secret_access_key in the section [%s]",
             path, profile);
     }
     return rv;

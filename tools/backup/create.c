@@ -88,7 +88,7 @@ static bool create_check_server(struct creation *c, bool is_copied)
     server_look(r, s);
     run_read_cluster(r);
     if (run_ok(r) && server_is_source(r, s) != c->manifest.is_of_source) {
-        return run_fail(r, "the role of the server has changed during the backup");
+        return run_fail(r, "the server's role changed during the backup");
     }
     if (!is_copied) {
         run_check_no_change(r);

@@ -187,8 +187,7 @@ static void staging_run_clone(struct creation *c, const char *dir, bool *is_dead
     progress_clear();
     if (rv && create_watch(c)) {
         run_fail(
-            r,
-            "CLONE has failed: %s\nThe server itself has to be able to write to %s; see --staging-dir",
+            r, "CLONE failed: %s\nThe server itself must be able to write to %s; see --staging-dir",
             em.text, staging_parent(c));
     }
 }

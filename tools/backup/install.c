@@ -121,6 +121,6 @@ void backup_install(struct run *r, const char *dir, const struct token *token,
             "No timer was enabled. Run this every five minutes: holdfast%s%s backup create --if-due",
             dir ? " --dir " : "", dir ? dir : "");
     } else {
-        run_done(r, "This host can restore and verify backups. It makes none.");
+        run_done(r, "This host can restore and verify backups, but does not create them.");
     }
 }

@@ -79,7 +79,7 @@ static void restorable_check_hidden_folders(struct creation *c)
             restorable_is_folder_without_files(path)) {
             run_fail(
                 c->r,
-                "a backup could not be restored, because mariadb-backup takes %s for a database. Remove that directory, or create an empty file in it",
+                "a backup could not be restored, because mariadb-backup mistakes %s for a database. Remove that directory, or create an empty file in it",
                 path);
         }
     }
@@ -106,7 +106,7 @@ static void restorable_check_encryption(struct creation *c)
     if (c->manifest.method == BACKUP_CLONE) {
         run_fail(
             c->r,
-            "the server has encrypted data (%s), and a clone would lack its keyring. Use XtraBackup: --command xtrabackup",
+            "the server has encrypted data (%s), and a clone would not include its keyring. Use XtraBackup: --command xtrabackup",
             encrypted);
         return;
     }

@@ -147,7 +147,7 @@ static bool unpack_check_position(struct run *r, const struct unpack_options *o,
                  buf_cstr(&text), buf_cstr(&stated));
     } else if (m->method == BACKUP_CLONE && !gtid_set_subset(m->gtids, data)) {
         u->is_damaged = true;
-        run_fail(r, "the data lacks transactions of the manifest, which says %.500s",
+        run_fail(r, "the data is missing transactions listed in the manifest, which says %.500s",
                  buf_cstr(&stated));
     }
     return run_ok(r);

@@ -115,7 +115,7 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, const 
     LOCAL_TRANSFER(t) = transfer_download(r, o->access, o->cluster, m, dup(ends[1]));
     while (run_check_interrupt(r) && !transfer_poll(r, t, POLL_MS)) {
         if (program_poll(r, p, 0) && run_ok(r)) {
-            run_fail(r, "%s has not read the whole backup", path);
+            run_fail(r, "%s did not read the whole backup", path);
             program_explain(r, p);
         }
         progress_show(transfer_bytes(t), m->stream.size, "%s of %s unpacked",

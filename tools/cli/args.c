@@ -314,7 +314,7 @@ static int args_find_command(struct cli *cli, const struct given_options *given)
     if (!cli->help && (cli->nwords < c->min_words || cli->nwords > c->max_words)) {
         LOCAL_BUF(usage, CLI_STATEMENT_MAX);
         help_usage(&usage, c);
-        return report_usage("%s: too %s arguments\n%sholdfast %s --help says more", c->name,
+        return report_usage("%s: too %s arguments\n%sholdfast %s --help shows the details", c->name,
                             cli->nwords < c->min_words ? "few" : "many", buf_cstr(&usage), c->name);
     }
     return OUTCOME_OK;
@@ -420,10 +420,10 @@ static void args_override_file(struct cli *cli, const struct way_to_node *file)
 static int args_find_addresses(struct cli *cli)
 {
     if (cli->hosts && cli->socket) {
-        return report_usage("--host and --socket exclude each other");
+        return report_usage("--host and --socket are mutually exclusive");
     }
     if (cli->has_port && cli->socket) {
-        return report_usage("--port and --socket exclude each other");
+        return report_usage("--port and --socket are mutually exclusive");
     }
     if (cli->cluster && (cli->hosts || cli->socket || cli->has_port)) {
         return report_usage(
@@ -437,7 +437,7 @@ static int args_find_addresses(struct cli *cli)
                            : args_choose_local_node(cli);
     for (size_t i = 0; !rv && !cli->node.user && i < cli->node.naddrs; i++) {
         if (!cli->node.addrs[i].is_path) {
-            rv = report_usage("--user is missing: over the network a node wants an account");
+            rv = report_usage("--user is missing: a network connection requires an account");
         }
     }
     return rv;

@@ -26,7 +26,7 @@ int cli_change(struct cli *cli, const char *sql)
          */
         return report_numbered(
             rv, number,
-            "the source is being followed. Run first: holdfast source release; or holdfast source stop, if commits there may wait");
+            "the source is being followed. First run: holdfast source release; or holdfast source stop, if commits there may wait");
     }
     if (rv) {
         return node_report(&cli->node, rv);

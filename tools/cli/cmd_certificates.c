@@ -42,7 +42,7 @@ static int certificates_check_member(const struct result *r, size_t row, const c
     struct errmsg em;
     if (!tls_cert_describe(pem, 0, &names)) {
         return report_error(
-            "node %s is missing in the file: %s.\nRun this command again when the node is back; see holdfast member list",
+            "node %s is missing from the file: %s.\nRun this command again when the node is back; see holdfast member list",
             id, rows_cell(r, row, "Note"));
     }
     if (!tls_cert_verify(pem, file, &em)) {
@@ -50,7 +50,7 @@ static int certificates_check_member(const struct result *r, size_t row, const c
     }
     if (!names.self_signed) {
         return report_error(
-            "node %s is missing in the file: its certificate is from the CA '%s'.\nGive clients the certificate of that CA",
+            "node %s is missing from the file: its certificate is from the CA '%s'.\nGive clients the certificate of that CA",
             id, names.issuer);
     }
     return report_error(

@@ -313,7 +313,7 @@ int cmd_log_purge(struct cli *cli)
             cli->options.purge.force
                 ? cli_confirm_on_terminal(
                       cli,
-                      "a replica that needs a purged file must be built again, and no restore can pass a file that is not archived")
+                      "a replica that needs a purged file must be rebuilt, and no restore can pass a file that is not archived")
                 : OUTCOME_OK;
         rv = rv ? rv : log_run_purge(cli, buf_cstr(&sql));
     }

@@ -372,6 +372,6 @@ int cmd_member_lead(struct cli *cli)
         usleep(TRANSFER_LOOK_US);
     }
     return report_error(
-        "member lead: node %s still leads after %d s; holdfast status shows whether the other node is reachable and has caught up",
+        "member lead: node %s is still the leader after %d s; holdfast status shows whether the other node is reachable and has caught up",
         before, TRANSFER_S);
 }

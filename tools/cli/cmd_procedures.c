@@ -117,7 +117,7 @@ int cmd_source_resume(struct cli *cli)
 int cmd_source_manage(struct cli *cli)
 {
     if (cli->options.manage.automatic && cli->options.manage.manual) {
-        return report_usage("source manage: --auto and --manual exclude each other");
+        return report_usage("source manage: --auto and --manual are mutually exclusive");
     }
     struct run *r = procedure_begin(cli);
     cli->options.manage.named = procedure_servers(cli);
@@ -136,7 +136,7 @@ int cmd_replica_set(struct cli *cli)
 {
     struct manage_options *options = &cli->options.manage;
     if (options->candidate && options->no_candidate) {
-        return report_usage("replica set: --candidate and --no-candidate exclude each other");
+        return report_usage("replica set: --candidate and --no-candidate are mutually exclusive");
     }
     if (!options->candidate && !options->no_candidate && !options->has_priority) {
         return report_usage("replica set: give --candidate, --no-candidate or --priority");

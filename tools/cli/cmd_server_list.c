@@ -42,7 +42,7 @@ int cmd_server_list(struct cli *cli)
         server_list_put_json(cli, &r);
     } else if (!r.nrows) {
         buf_str(&cli->out,
-                "The cluster knows no server. Begin with: holdfast source protect HOST\n");
+                "The cluster has no known servers. Begin with: holdfast source protect HOST\n");
     } else {
         out_named_columns(&cli->out, &r,
                           "Server_id Address Role State Data Candidate Priority Gate Refusal",

@@ -38,7 +38,7 @@ static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
                         rows_cell(&r, 0, "Recovery_fault"));
     }
     LOCAL_STR(text) = mem_printf(
-        "The setting is changed; holdfast status shows when the source has stopped syncing.\nAfter a crash of its machine a candidate takes over, and the old source is %s.",
+        "The setting is changed; holdfast status shows when the source has stopped syncing.\nIf its host crashes, a candidate takes over, and the old source is %s.",
         !strcmp(rows_cell(&r, 0, "Way_back"), "recovery") ? "recovered from the cluster's binlog"
                                                           : "rebuilt from the newest backup");
     return cli_done(cli, rv, text);

@@ -47,7 +47,7 @@ static void setup_print(struct cli *cli, const struct setup_result *r)
     env_addr_format(&r->cluster.raft, members, sizeof members);
     env_addr_format(&r->cluster.mysql, clients, sizeof clients);
     if (r->existed) {
-        buf_printf(out, "%s exists already, and stays as it is.\n", r->cluster.config);
+        buf_printf(out, "%s already exists, and was left unchanged.\n", r->cluster.config);
     }
     if (cli->options.run.dry_run) {
         buf_printf(out, "The node of %s would have these addresses:\n", r->cluster.name);

@@ -178,8 +178,7 @@ int cmd_source_reset(struct cli *cli)
     sql_literal(&sql, "RESET REPLICA KEEP OLD ", cli->options.reset.keep_old);
     buf_str(&sql, cli->options.reset.force ? " FORCE" : "");
     int rv = cli_confirm_on_terminal(
-        cli,
-        "the cluster forgets all GTIDs, and the replicas of the old history must be built again");
+        cli, "the cluster forgets all GTIDs, and the replicas of the old history must be rebuilt");
     return cli_done(cli, rv ? rv : cli_change(cli, buf_cstr(&sql)),
                     "The old binlog files were moved away.");
 }

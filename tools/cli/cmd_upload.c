@@ -69,7 +69,7 @@ static void show_archive_text(struct buf *out, const struct result *archive,
                                            {"lag in bytes", "Lag_bytes"},
                                            {"lag in seconds", "Lag_seconds"}};
     if (!rows_cell(archive, 0, "Url")[0]) {
-        buf_str(out, "There is no archive. To begin one: holdfast archive set URL\n");
+        buf_str(out, "There is no archive. To create one: holdfast archive set URL\n");
         return;
     }
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
@@ -117,7 +117,7 @@ int cmd_archive_off(struct cli *cli)
             url);
     }
     if (!rv && url[0] && !cli->options.run.yes && !input_confirm("Stop archiving?")) {
-        return report_error("nothing was changed; --yes stops archiving without a question");
+        return report_error("nothing was changed; --yes stops archiving without a prompt");
     }
     return cli_done(cli, rv ? rv : cli_change(cli, "ALTER ARCHIVE OFF"),
                     url[0] ? "Archiving is off. The objects stay." : "There is no archive.");

@@ -143,7 +143,7 @@ static int user_read_options(const struct cli *cli, struct buf *sql)
     const char *tables = cli->options.user.tables;
     struct errmsg em;
     if (cli->options.user.unpack && cli->options.user.no_unpack) {
-        return report_usage("--unpack and --no-unpack exclude each other");
+        return report_usage("--unpack and --no-unpack are mutually exclusive");
     }
     if (user_read_hold(cli, sql)) {
         return OUTCOME_USAGE;

@@ -8,14 +8,14 @@
 #define WAIT(help) OPTION("wait", "DURATION", help, SECONDS(options.run.wait))
 
 #define READER_OPTIONS \
-    OPTION("tables", "LIST", "its readers get only these tables: 'shop.*,crm.people', or all", \
+    OPTION("tables", "LIST", "limit its readers to these tables: 'shop.*,crm.people', or all", \
            TEXT(options.user.tables)), \
-        OPTION("unpack", NULL, "its readers get compressed events as plain ones", \
-               FLAG(options.user.unpack)), \
+        OPTION("unpack", NULL, "decompress events for its readers", FLAG(options.user.unpack)), \
         OPTION("hold", "DURATION", \
-               "keep files for a reader that is away for so long: 36h, 7d, or off", \
+               "keep files for a disconnected reader for this long: 36h, 7d, or off", \
                TEXT(options.user.hold)), \
-        OPTION("hold-max", "SIZE", "give the hold up when its files are larger: 500M, 2T (50G)", \
+        OPTION("hold-max", "SIZE", \
+               "release the hold when its files exceed this size: 500M, 2T (50G)", \
                TEXT(options.user.hold_max))
 
 #define MEMBER_WAIT \
@@ -28,7 +28,7 @@
     OPTION("server-config", "FILE", \
            "configuration file of the database server (/etc/my.cnf, /etc/mysql/my.cnf)", \
            TEXT(options.gate.server.server_config)), \
-        OPTION("data-dir", "DIR", "its data directory (the one of that file)", \
+        OPTION("data-dir", "DIR", "its data directory (as set in that file)", \
                TEXT(options.gate.server.data_dir))
 
 #define SYSTEMD_UNIT OPTION("unit", "NAME", "its systemd unit", TEXT(options.gate.unit))
@@ -47,8 +47,10 @@
         OPTION("waive", "CHECK,...", \
                "ignore these checks from now on; holdfast status shows the waiver", \
                TEXT(options.run.waive)), \
-        OPTION("priority", "N", "a failover prefers the candidate with the highest (0)", \
-               .set = option_set_priority)
+        OPTION( \
+            "priority", "N", \
+            "failover priority, 0-1000 (default 0); higher wins, but version and verification rank first", \
+            .set = option_set_priority)
 
 #define WAIVE_ONCE \
     OPTION("waive", "CHECK,...", "ignore these checks for this source change", \

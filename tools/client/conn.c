@@ -530,7 +530,7 @@ const char *conn_advice(const struct env_addr *addr, int code)
         return "Is this the address of [mysql] listen, and not that of [raft] or of another program?";
     }
     if (code == E_PEER) {
-        return "The node runs, but does not accept the connection now. Try again in a moment.";
+        return "The node is running, but is not accepting connections. Try again in a moment.";
     }
     if (addr->is_path) {
         return code == E_DENIED

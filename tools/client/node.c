@@ -133,7 +133,7 @@ int node_try(struct node *node, const char *sql, struct result *result)
     node->unanswered = true;
     env_addr_format(&node->conn_addr, name, sizeof name);
     snprintf(node->error, sizeof node->error,
-             "%s: %s\nIt is unknown whether the node did what was asked.", name, em.text);
+             "%s: %s\nIt is unknown whether the node carried out the request.", name, em.text);
     return OUTCOME_UNREACHABLE;
 }
 

@@ -116,14 +116,14 @@ int token_try_redeem(const struct env_addr *member, const struct token *token,
         if (rv == E_TLS && spent > UNKNOWN_S) {
             (void)err_set(
                 why, E_DENIED,
-                "%s does not accept the token (%s)\nThe token is mistyped, revoked, expired or of another cluster, or this is not the members' port. On a member run: holdfast token create",
+                "%s does not accept the token (%s)\nThe token is mistyped, revoked, expired or from another cluster, or this is not the members' port. On a member run: holdfast token create",
                 name, em.text);
             return OUTCOME_FAILED;
         }
         if (rv == E_REFUSED || rv == E_NOTFOUND || (rv && spent > seconds)) {
             (void)err_set(
                 why, rv,
-                "cannot ask %s: %s\nDoes the node run, and does a firewall let this port through? Any other member will do, too.",
+                "cannot ask %s: %s\nIs the node running, and does a firewall let this port through? Any other member will do, too.",
                 name, em.text);
             return OUTCOME_UNREACHABLE;
         }

@@ -199,7 +199,7 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
             "the copy is complete, and %s has shut down. Nothing restarts it, so start it now",
             c->recipient->name);
     } else if (rv && run_ok(r)) {
-        run_fail(r, "CLONE on %s has failed: %s\nThat server must be able to connect to %s",
+        run_fail(r, "CLONE on %s failed: %s\nThat server must be able to connect to %s",
                  c->recipient->name, em.text, c->donor->name);
     }
 }
@@ -212,7 +212,7 @@ static void clone_cancel(struct copy *c)
     struct cleanup cleanup = run_cleanup_begin(r);
     LOCAL_STR(holds_lock) = mem_printf("ID = IS_USED_LOCK(%s)",
                                        server_lock_name(r, SESSION_LOCK).sql);
-    for (bool is_running = true; is_running && run_wait(r, &w, "the CLONE has not ended yet");) {
+    for (bool is_running = true; is_running && run_wait(r, &w, "the CLONE has not finished yet");) {
         is_running = clone_kill_one(r, c->recipient, holds_lock);
         is_running |= clone_kill_one(r, c->donor, "USER = " ACCOUNT " ORDER BY COMMAND = 'Killed'");
         usleep(POLL_MS * 1000);

@@ -76,7 +76,7 @@ static bool dump_on_inexact(void *arg)
     struct copy *c = ((struct dumped_table *)arg)->c;
     return run_fail(
         c->r,
-        "no dump can copy %s exactly: it has a JSON document with a value that its text does not give, such as a date or a DECIMAL. Build the replica with XtraBackup",
+        "no dump can copy %s exactly: it has a JSON document with a value that text cannot represent, such as a date or a DECIMAL. Build the replica with XtraBackup",
         c->locked_table);
 }
 

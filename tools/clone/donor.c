@@ -37,7 +37,7 @@ static void donor_open_memory_tables(struct run *r, struct server *d)
         } else if (!server_value(r, d, "SHOW OPEN TABLES FROM %s", buf_cstr(&where))[0]) {
             run_fail(
                 r,
-                "%s has the MEMORY table %s, and may write an errant transaction when it opens that. Read the table there once",
+                "%s has the MEMORY table %s, and may write an errant transaction when it opens the table. Read the table there once",
                 d->name, buf_cstr(&name));
         }
     }
@@ -85,7 +85,7 @@ static void donor_confirm_source(struct copy *c)
     const char *harm = NULL;
     if (!c->clones && !d->dialect.has_binlog_snapshot) {
         harm =
-            "Its commits wait for up to a second while the dump begins, or until a long statement ends that starts just then";
+            "Its commits wait for up to a second while the dump begins, or until the end of a long statement that starts at that moment";
     } else if (c->clones &&
                (!d->dialect.clone_allows_ddl ||
                 value_is_yes(server_value(

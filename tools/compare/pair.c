@@ -267,7 +267,7 @@ static bool pair_has_applied(struct run *r, struct server *s, struct gtid_set *t
     bool has_all = replica_has_caught_up(r, s, state);
     r->held = held;
     if (!s->applies || !s->receives) {
-        run_fail(r, "%s does not replicate, so it cannot be compared with the source", s->name);
+        run_fail(r, "%s is not replicating, so it cannot be compared with the source", s->name);
     } else if (!has_all && missing_rows_put_imported(r, s, &imported)) {
         run_fail(r, "%s " MISSING_ROWS_IMPORTED " (%s)", s->name, buf_cstr(&imported));
     }
@@ -295,7 +295,7 @@ bool pair_await(struct comparison *c)
     struct waiting w = run_begin_wait(c->r, CATCH_UP_S);
     LOCAL_GTIDS(target) = pair_source_gtids(c);
     while (target && !pair_has_applied(c->r, s, target, &state) && pair_tick(c, 0)) {
-        run_wait(c->r, &w, "%s lacks %" PRIu64 " transactions%s%s", s->name, state.lacks,
+        run_wait(c->r, &w, "%s is missing %" PRIu64 " transactions%s%s", s->name, state.lacks,
                  s->io_error[0] ? "; " : "", s->io_error);
     }
     c->lag_s = clock_seconds() - w.began;

@@ -227,7 +227,7 @@ static void rows_settle_batch(struct comparison *c, struct doubts *doubts)
     if (rows_have(doubts, DOUBT_OPEN)) {
         pair_omit_rows(
             c, t,
-            "some rows never rest, and the replica's lag or other transactions prevent a comparison at one GTID");
+            "some rows change constantly, and the replica's lag or other transactions prevent a comparison at one GTID");
     }
     if (rows_have(doubts, DOUBT_DIFFERS) && pair_check_source(c)) {
         blame_rows(c, doubts);

@@ -60,7 +60,7 @@ bool window_await_log(struct run *r, struct log_place *end)
         if (log_place_compare(&held, end) >= 0) {
             break;
         }
-        run_wait(r, &w, "the node lacks the source's last transactions");
+        run_wait(r, &w, "the node is missing the source's last transactions");
     }
     return run_ok(r);
 }

@@ -198,7 +198,7 @@ static bool channel_check_reset(struct run *r, const struct server *s, uint32_t 
     }
     return consent_loss(
         r,
-        "the replication files of %s are damaged, and %s. holdfast replica rejoin %s resets them, but its relay log may have transactions that the cluster lacks",
+        "the replication files of %s are damaged, and %s. holdfast replica rejoin %s resets them, but its relay log may have transactions that the cluster is missing",
         s->name,
         s->channels
             ? "it does not read from a node by GTID"
@@ -255,7 +255,7 @@ static void channel_restart(struct run *r, struct server *s, const char *thread,
     if (stops_both && !(channel_can_refetch(r, s) && gtid_set_subset(unapplied, r->held))) {
         run_fail(
             r,
-            "its relay log would be deleted, and the nodes lack transactions that it has not applied yet");
+            "its relay log would be deleted, and the nodes are missing transactions that it has not applied yet");
     }
     if (!channel_begin_change(r, s)) {
         return;

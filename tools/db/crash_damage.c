@@ -68,7 +68,7 @@ void crash_damage_contain(struct run *r, struct server *s)
     const char *evidence = server_look(r, s) ? crash_damage_find(r, s) : NULL;
     /* The cluster rejects the refusal of a server that is being promoted. */
     if (evidence) {
-        LOCAL_STR(refusal) = mem_printf(REFUSAL_DAMAGED "a crash has damaged it: %.250s", evidence);
+        LOCAL_STR(refusal) = mem_printf(REFUSAL_DAMAGED "a crash damaged it: %.250s", evidence);
         known_server_alter_text(r, s->server_id, "REFUSED", refusal);
         run_say(r, "Take %s offline: %s", s->name, refusal);
         read_only_close(r, s);

@@ -28,7 +28,7 @@ bool demotion_has_prepared_xa(struct run *r, struct server *s)
 const char *demotion_obstacle(struct run *r, struct server *s)
 {
     static const char *const clauses[] = {
-        [OFFLINE_FOR_HOOK] = "the failover hook has succeeded",
+        [OFFLINE_FOR_HOOK] = "the failover hook succeeded",
         [OFFLINE_FOR_XA] =
             "its prepared XA transactions are committed or rolled back on the source"};
     struct policy policy = run_policy(r);
@@ -60,7 +60,8 @@ bool demotion_finish(struct run *r, struct server *s, double seconds)
     for (const char *obstacle; read_only_is_closed(r, s) && (obstacle = demotion_obstacle(r, s));) {
         if (clock_seconds() >= end) {
             known_server_mark(r, s->server_id, UNFINISHED_DEMOTION, 0);
-            run_say(r, "%s stays offline until %s. The leader then opens it.", s->name, obstacle);
+            run_say(r, "%s stays offline until %s. The leader then brings it online.", s->name,
+                    obstacle);
             return false;
         }
         clock_nap();

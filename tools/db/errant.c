@@ -203,7 +203,7 @@ static int own_read_files(struct reading *g, struct errmsg *em)
         rv = is_needed[i] ? own_read_dump(g, rows_cell(&files, i, "Log_name"), em) : 0;
     }
     if (!rv && !g->enough && !gtid_set_is_empty(left)) {
-        return err_set(em, E_NOTFOUND, "the binlog files with the first of them are purged");
+        return err_set(em, E_NOTFOUND, "the binlog files with the first of them were purged");
     }
     return rv;
 }
@@ -231,7 +231,8 @@ int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
     if (!own_is_done(&g)) {
         rv = s->dialect.has_gtid_sets ? own_read_dump(&g, "", em) : own_read_files(&g, em);
     }
-    return rv || own_is_done(&g) ? rv : err_set(em, E_NOTFOUND, "its binlog lacks some of them");
+    return rv || own_is_done(&g) ? rv
+                                 : err_set(em, E_NOTFOUND, "its binlog is missing some of them");
 }
 
 /* ---- GTIDs ---- */

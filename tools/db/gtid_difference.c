@@ -67,7 +67,7 @@ void difference_say(const struct run *r, const struct difference *d)
     LOCAL_BUF(text, RUN_TEXT_MAX);
     struct buf *b = &text;
     const char *name = d->server->name;
-    difference_put_set(b, name, "lacks", d->n_lacking, d->lacking, d->common,
+    difference_put_set(b, name, "is missing", d->n_lacking, d->lacking, d->common,
                        " that the cluster holds");
     if (d->n_errant && !gtid_lacking_is_known(d->errant, r->held)) {
         /* MariaDB: the cluster holds no GTID with this server_id. So the sequence number at which

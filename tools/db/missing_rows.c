@@ -208,7 +208,7 @@ void missing_rows_mark_replicas_of(struct run *r, struct server *old)
         }
         struct attempt attempt = run_attempt(r);
         if (!server_open(r, &s, k->address)) {
-            run_recover(r, attempt, "cannot see whether a server reads from the old source");
+            run_recover(r, attempt, "cannot determine whether a server reads from the old source");
             /* Assume that it does, unless the server profile rules that out. */
             struct policy policy = run_policy(r);
             if (!k->candidate || !policy_excludes(&policy, CHECK_upstream)) {

@@ -27,7 +27,7 @@ enum own_id_gap {
 bool own_id_prepare(struct run *r, struct server *s);
 
 #define OWN_ID_WOULD_SKIP_TEXT \
-    "lacks transactions that have its own server_id, and as a replica it would skip them without an error"
+    "is missing transactions that have its own server_id, and as a replica it would skip them without an error"
 #define OWN_ID_MAY_HAVE_SKIPPED_TEXT \
     "may have skipped transactions that have its own server_id, because its binlog never had them"
 

@@ -91,7 +91,7 @@ static bool replica_confirm_relay_log(struct run *r, struct server *s)
     gtid_lacking_print(only, r->held, NAMED_MAX, &named);
     return consent_loss(
         r,
-        "the relay log of %s has transactions that the cluster lacks (%s), and would be deleted.\n"
+        "the relay log of %s has transactions that the cluster is missing (%s), and would be deleted.\n"
         "If the old source was protected, none of these commits has returned to a client. Otherwise save the relay log first",
         s->name, buf_cstr(&named));
 }
@@ -219,7 +219,7 @@ static bool replica_check_gtids_complete(struct run *r, const struct server *s)
     if (gtid_set_equal(lacking, r->held) || gtid_lacking_is_gap(lacking, s->has)) {
         run_fail(
             r,
-            "%s reads by file and position, and its gtid_executed lacks older transactions, so by GTID it might apply them twice.\nIf it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first",
+            "%s reads by file and position, and its gtid_executed is missing older transactions, so by GTID it might apply them twice.\nIf it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first",
             s->name);
     }
     return run_ok(r);
@@ -427,7 +427,7 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
     }
     if (!run_ok(r) || s->apply_failed ||
         (!c->may_point && s->stop_error[0] && !gtid_set_is_empty(d.lacking))) {
-        return run_fail(r, "the replication of %s has stopped: %s", s->name, s->stop_error);
+        return run_fail(r, "replication on %s has stopped: %s", s->name, s->stop_error);
     }
     if (c->may_point && applying && !s->applies) {
         return replica_start_applier(r, s) && r->options.dry_run;
@@ -458,7 +458,7 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
                 " (%s).\nLoad the same dump there, or rebuild it. If it has that data, add the GTIDs to its gtid_purged",
                 s->name, buf_cstr(&finding));
         }
-        run_wait(r, w, "%s lacks %" PRIu64 " transactions%s%s", s->name, c.lacks,
+        run_wait(r, w, "%s is missing %" PRIu64 " transactions%s%s", s->name, c.lacks,
                  s->io_error[0] ? "; " : "", s->io_error);
     }
     return run_ok(r);
@@ -483,7 +483,7 @@ bool replica_await_running(struct run *r, struct server *s, double seconds)
 {
     struct waiting w = run_begin_wait(r, seconds);
     while (server_look(r, s) && !s->running) {
-        run_wait(r, &w, "%s does not replicate yet. %s", s->name, s->io_error);
+        run_wait(r, &w, "%s is not replicating yet. %s", s->name, s->io_error);
     }
     return run_ok(r);
 }

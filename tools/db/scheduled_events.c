@@ -240,7 +240,7 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
     events_alter(r, source, which, wanted);
     if (events_count_missing_of(r, source, list)) {
         report_warn(
-            "%s lacks scheduled events of the old source. Was it built from a dump without --events?",
+            "%s is missing scheduled events of the old source. Was it built from a dump without --events?",
             source->name);
     }
     return events_start_scheduler(r, source);

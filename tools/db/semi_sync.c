@@ -158,7 +158,7 @@ bool semi_sync_check_no_waiting(struct run *r, struct server *s)
     } else if (waits) {
         run_fail(
             r,
-            "commits on %s wait for an ACK that will not arrive.\n"
+            "commits on %s are waiting for an ACK that will not arrive.\n"
             "Do not disable semi-sync there, and do not KILL them: their clients would be told that they succeeded.\n"
             "Kill the server with SIGKILL (not SIGTERM). If it has the gate, then start it again.\n"
             "Otherwise start it with read_only = ON and event_scheduler = OFF, and rebuild it: holdfast replica add HOST --replace",
@@ -186,7 +186,7 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
         if (strcmp(run_status(r, STATUS_source_lag), "0") != 0) {
             w.timeout = clock_seconds() - w.began + FOLLOW_S;
         }
-        run_wait(r, &w, "the cluster does not follow %s yet (%s)", s->name,
+        run_wait(r, &w, "the cluster is not following %s yet (%s)", s->name,
                  error[0] ? error : SOURCE_PHASE_NAMES[phase]);
     }
     return run_ok(r);

@@ -48,7 +48,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
         return run_fail(r,
                         s->channels
                             ? "%s cannot become the source: it has the same server_id as the source"
-                            : "%s is the source already",
+                            : "%s is already the source",
                         s->name);
     }
     if (!inspect_server(r, s, &in) || !missing_rows_store(r, in.suspect)) {
@@ -129,7 +129,7 @@ static void candidate_rank(struct run *r, const char *address, void *arg)
         return;
     }
     if (k->options->best) {
-        run_say(r, "  %s lacks %" PRIu64 " transactions%s", c.server.name, c.lacks,
+        run_say(r, "  %s is missing %" PRIu64 " transactions%s", c.server.name, c.lacks,
                 c.extra ? ", and has read more from the source than the cluster" : "");
     }
     for (k->list->n++; at && candidate_is_better(&c, &k->list->all[at - 1]); at--) {

@@ -74,7 +74,8 @@ static bool change_reach(struct change_runner *c, struct server *s)
         struct known_server k = known_server_find(r, wanted);
         server_open(r, s, old && k.address[0] ? k.address : old ? c->from : c->to);
         if (run_ok(r) && s->server_id != wanted) {
-            run_fail(r, "%s leads to another server now (server_id %" PRIu32 ", not %" PRIu32 ")",
+            run_fail(r,
+                     "%s now points to a different server (server_id %" PRIu32 ", not %" PRIu32 ")",
                      s->name, s->server_id, wanted);
             server_close(s);
         }
@@ -317,7 +318,8 @@ static void change_say_result(struct change_runner *c)
         run_say(r, "%s has the gate, so it rejoins automatically when it starts.", c->from);
     } else if (!c->planned) {
         run_say(
-            r, "Keep clients away from %s. If it runs with commits that hang, end it with SIGKILL.",
+            r,
+            "Keep clients away from %s. If it is running with hung commits, kill it with SIGKILL.",
             c->from);
         run_say(
             r,
@@ -389,7 +391,7 @@ void change_runner_undo(struct change_runner *c)
         change_restore_new(c);
     }
     run_recover(r, attempt,
-                "the chosen server does not replicate; holdfast replica rejoin fixes that");
+                "the chosen server is not replicating; holdfast replica rejoin fixes that");
     if (!writable) {
         run_fail(r, "if %s is lost: holdfast failover %s", c->from, c->to);
     }
@@ -428,7 +430,7 @@ void change_runner_drive(struct change_runner *c)
     }
     r->must_finish = true;
     if (change_is_at(c, SOURCE_CHANGE_FINAL) && run_ok(r)) {
-        run_say(r, "Let the clients in; from here on there is no way back:");
+        run_say(r, "Admit clients; from here on, the change cannot be undone:");
         change_open_replica(r, &c->new);
         run_record(r, SOURCE_CHANGE_WRITABLE);
         c->pause = clock_seconds() - c->stopped_at;

@@ -37,9 +37,10 @@ void drill_failover(struct run *r)
     }
     if (strcmp(term, run_status(r, STATUS_term)) != 0) {
         run_fail(
-            r, "the leader has changed meanwhile; holdfast history shows what became of the drill");
+            r,
+            "the leader changed in the meantime; holdfast history shows the outcome of the drill");
     } else if (drill_state(r) != DRILL_PASSED) {
-        run_fail(r, "the drill has failed: %s", run_status(r, STATUS_drill_result));
+        run_fail(r, "the drill failed: %s", run_status(r, STATUS_drill_result));
     }
     json_number(&r->json, "node_id", run_status(r, STATUS_node_id));
     json_str(&r->json, "source", run_status(r, STATUS_source));

@@ -81,11 +81,11 @@ static void failover_confirm_unfenced(struct failover_run *p)
     if (!p->fenced) {
         consent_loss(
             r,
-            "%s. It may have commits that the cluster lacks, and the new source would lack them too.\nMake sure that %s is down, and cannot restart or be reached by clients",
+            "%s. It may have commits that the cluster is missing, and the new source would be missing them too.\nMake sure that %s is down, and cannot restart or be reached by clients",
             reason, p->from);
     } else if (may_return && run_ok(r)) {
         report_warn(
-            "%s has no gate, so keeping clients away from it is your job. After a restart it may accept writes, and the new source will not have them",
+            "%s has no gate, so you must keep clients away from it. After a restart it may accept writes, and the new source will not have them",
             p->from);
     }
 }
@@ -105,7 +105,7 @@ static bool failover_check_source_is_gone(struct failover_run *p)
     } else if (run_source_phase(r) == SOURCE_STREAMING && !p->options->force) {
         run_fail(
             r,
-            "%s still answers. For a switchover: holdfast switchover. If it hangs, --force promotes all the same",
+            "%s still answers. For a switchover: holdfast switchover. If it hangs, --force promotes anyway",
             p->from);
     }
     return run_ok(r);
@@ -175,7 +175,7 @@ static void failover_unblock_best(struct failover_run *p)
     if (!has_advanced) {
         struct attempt attempt = run_attempt(p->r);
         read_only_unblock_applier(p->r, &p->candidates.all[0].server);
-        run_recover(p->r, attempt, "cannot look for clients that block the applier");
+        run_recover(p->r, attempt, "cannot check for clients that block the applier");
     }
     p->lacked = p->progress[0].lacks;
     p->lacked_at = clock_seconds();
@@ -202,8 +202,8 @@ static bool failover_await_candidate(struct failover_run *p, struct server *chos
         }
         failover_unblock_best(p);
         const struct server *best = &p->candidates.all[0].server;
-        run_wait(r, &w, "%s lacks %" PRIu64 " transactions%s%s", best->name, p->progress[0].lacks,
-                 best->io_error[0] ? "; " : "", best->io_error);
+        run_wait(r, &w, "%s is missing %" PRIu64 " transactions%s%s", best->name,
+                 p->progress[0].lacks, best->io_error[0] ? "; " : "", best->io_error);
         run_read_status(r);
         failover_check_source_is_gone(p);
         if (p->fenced && !failover_source_has_waited(r)) {
@@ -228,7 +228,7 @@ static bool failover_attempt(struct failover_run *p)
         return false;
     }
     struct failure failure = r->failure;
-    run_recover(r, attempt, "the next candidate is tried");
+    run_recover(r, attempt, "trying the next candidate");
     if (!run_check_interrupt(r)) { /* it was a signal */
         r->failure = failure;
         return false;

@@ -58,7 +58,7 @@ static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
         "@@GLOBAL.rpl_semi_sync_master_enabled, 0, @@GLOBAL.rpl_semi_sync_master_timeout)) AS UNSIGNED)",
         wanted);
     if (!run_status_is_yes(r, STATUS_source_registered)) {
-        run_fail(r, "the cluster does not acknowledge the commits of %s yet, so they would wait",
+        run_fail(r, "the cluster is not acknowledging the commits of %s yet, so they would wait",
                  s->name);
     }
     semi_sync_apply(r, s, &settings, false);

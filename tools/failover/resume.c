@@ -16,7 +16,7 @@ static void resume_unfinished(struct run *r)
     enum source_change_step step = r->change.step;
     bool final = step == SOURCE_CHANGE_FINAL || step == SOURCE_CHANGE_WRITABLE;
     bool undoing = step == SOURCE_CHANGE_UNDOING;
-    run_say(r, "Change %" PRIu64 " from %s to %s was left at the step \"%s\".", r->change.number,
+    run_say(r, "Change %" PRIu64 " from %s to %s was interrupted at step \"%s\".", r->change.number,
             c.from, c.to, SOURCE_CHANGE_STEP_NAMES[step]);
     if ((final || undoing) && strcmp(run_status(r, STATUS_source), final ? c.to : c.from) != 0) {
         run_record(r, final ? SOURCE_CHANGE_DONE : SOURCE_CHANGE_UNDONE);

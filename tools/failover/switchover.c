@@ -37,7 +37,7 @@ static void switchover_check_cluster(struct run *r, const char *from)
     if (run_check_no_change(r) && run_source_phase(r) != SOURCE_STREAMING) {
         run_fail(
             r,
-            "the cluster does not get the binlog of %s. If that server is lost: holdfast failover",
+            "the cluster is not receiving the binlog of %s. If that server is lost: holdfast failover",
             from);
     } else if (run_mode(r) != MODE_MANAGED) {
         run_fail(
@@ -129,9 +129,9 @@ static void switchover_await_caught_up(struct run *r, struct server *s)
     do {
         began = clock_seconds();
     } while (run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false) &&
-             clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s does not keep up", s->name));
+             clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s is not keeping up", s->name));
     if (run_recover(r, attempt, "the new source has not caught up")) {
-        run_fail(r, "%s lags; --wait DURATION waits longer for it", s->name);
+        run_fail(r, "%s is lagging; --wait DURATION waits longer for it", s->name);
     }
 }
 
@@ -140,7 +140,7 @@ static void switchover_await_caught_up(struct run *r, struct server *s)
 static void switchover_check_disk(struct run *r, struct server *s)
 {
     if (run_ok(r) && !r->options.dry_run && !server_ask(r, s, "FLUSH LOCAL RELAY LOGS")) {
-        run_explain(r, "It cannot begin a new relay log. Does its disk hang?");
+        run_explain(r, "It cannot start a new relay log. Is its disk hung?");
     }
 }
 

@@ -169,14 +169,14 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
     r->failure = refusal;
     run_explain(
         r,
-        "The server is not started, because %s. To start it once anyway, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
+        "The server was not started, because %s. To start it once anyway, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
         g->mark.stage ? "its data may be incomplete" : "a start would commit these transactions",
         g->s->dir);
 }
 
 /* ---- a server that has lost writes ---- */
 
-#define LOST "its machine crashed while it did not sync its commits"
+#define LOST "its host crashed while it was not syncing its commits"
 
 /* Returns why the server cannot be recovered from the log; "": it can. */
 static char *gate_judge_loss(const struct gate *g, const struct standing *state,
@@ -190,7 +190,7 @@ static char *gate_judge_loss(const struct gate *g, const struct standing *state,
         .may_have_only_copy = doubt[0] || g->mark.stage == UNSYNCED_DIVERGED,
         .has_waited_long = clock_seconds() >= g->lost_at + SOURCE_WAIT_S};
     if (doubt[0]) {
-        return mem_printf("it may have commits that the cluster lacks: %s", doubt);
+        return mem_printf("it may have commits that the cluster is missing: %s", doubt);
     }
     return mem_str(g->mark.stage >= UNSYNCED_FAILED ? g->mark.reason
                    : facts->can_replay              ? ""
@@ -354,7 +354,7 @@ void gate_pass(struct run *r, struct local_server *s)
         [START_CLOSED] = "read-only and closed; the cluster opens it",
         [START_READABLE] = "read-only",
         [START_REPLICA] = "read-only",
-        [START_WRITABLE] = "writable and unprotected, as holdfast gate override has asked",
+        [START_WRITABLE] = "writable and unprotected, as requested by holdfast gate override",
         [START_CONFIGURED] = "as its configuration says"};
     LOCAL_ASKER(asker, r, s->server_id);
     struct gate g = {.r = r, .s = s, .asker = &asker};

@@ -63,7 +63,8 @@ static void guard_obey(struct asker *a, const struct local_server *s, const stru
     }
     if ((state->role == SERVER_SOURCE || state->role == SERVER_REPLICA) &&
         local_marker_read(s) != MARKER_NONE) {
-        run_say(a->r, "A majority answers again, so holdfast gate override no longer applies.");
+        run_say(a->r,
+                "A majority is reachable again, so holdfast gate override no longer applies.");
         local_marker_set(a->r, s, MARKER_NONE);
     }
 }
@@ -110,8 +111,10 @@ static bool guard_answer_write(struct asker *a, const struct local_server *s, st
     if (!has_session) {
         return false;
     }
-    run_say(r, "This server is not the source, but has logged the transaction %s (%s). Closing it:",
-            write->gtid, write->text);
+    run_say(
+        r,
+        "This server is not the source, but has logged the transaction %s (%s). Taking it offline:",
+        write->gtid, write->text);
     bool is_closed = read_only_close(r, &session) && read_only_end_clients(r, &session);
     /* Administrators can still log in. */
     server_change(r, &session, "SET GLOBAL %s = %s", session.dialect.strictest_read_only,
@@ -170,7 +173,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
         struct attempt attempt = run_attempt(a->r);
         if (ask_state(a, &state)) {
             if (failures > a->n) {
-                run_say(a->r, "The guard reaches a majority of the nodes again.");
+                run_say(a->r, "The guard can reach a majority of the nodes again.");
             }
             if (state.is_guarded) {
                 guard_check_writes(a, s, &writes);
@@ -191,7 +194,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
             failures = 0;
             heard_at = clock_seconds();
         } else if (failures++ == a->n) {
-            report_warn("the guard reaches no majority of the nodes: %s", a->error);
+            report_warn("the guard cannot reach a majority of the nodes: %s", a->error);
         }
         run_recover(a->r, attempt, "the guard continues");
         if (!failures || (failures > 1 && clock_seconds() >= heard_at + SILENCE_S)) {

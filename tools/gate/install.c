@@ -75,9 +75,9 @@ static bool install_check_cluster_account(struct run *r, struct server *session,
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
     read_only_check_cluster_login(r, session, user, "\n", &remedy);
     if (remedy.len) {
-        run_fail(r,
-                 "the cluster's account could not log in to a closed server. Run on the source:%s",
-                 buf_cstr(&remedy));
+        run_fail(
+            r, "the cluster's account could not log in to an offline server. Run on the source:%s",
+            buf_cstr(&remedy));
     }
     return run_ok(r);
 }
@@ -227,7 +227,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     }
     enrol_finish(r, &e);
     install_local_account(r, s, &session);
-    run_say(r, "Put the gate into the server's unit:");
+    run_say(r, "Add the gate to the server's unit:");
     /* This init file is only for a start by hand: systemd runs the gate, which writes its own. */
     run_say(r, "  write %s/" GATE_INIT_FILE, s->dir);
     if (!r->options.dry_run) {
@@ -263,7 +263,7 @@ static void uninstall_tell_cluster(struct run *r, const struct installation *in)
     if (run_ok(r) && !r->options.dry_run &&
         (!ask_state_of_any(&a, &state) || !ask_alter(&a, "GATE OFF"))) {
         report_warn(
-            "cannot tell the cluster: %s\nIf it comes back: holdfast sql 'ALTER SERVER %s GATE OFF'",
+            "cannot notify the cluster: %s\nIf it comes back: holdfast sql 'ALTER SERVER %s GATE OFF'",
             a.error, in->server_id);
     }
 }
@@ -280,7 +280,7 @@ static void uninstall_remove(struct run *r, const struct installation *in)
             in->unit);
         return;
     }
-    run_say(r, "Take the gate out of %s:", in->unit);
+    run_say(r, "Remove the gate from %s:", in->unit);
     systemd_remove_options(r, in);
     systemd_remove_units(r, in);
     uninstall_tell_cluster(r, in); /* only now: the guard would say GATE ON again */
@@ -328,6 +328,6 @@ void gate_uninstall(struct run *r, const struct local_options *options, const ch
     } else if (!r->options.dry_run) {
         run_done(
             r,
-            "A running server stays as it is. From its next start on, only its own configuration counts: a replica needs read_only there.");
+            "A running server is not affected. From its next start on, only its own configuration applies: a replica needs read_only there.");
     }
 }

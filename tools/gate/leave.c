@@ -55,7 +55,7 @@ static bool leave_tell_cluster(struct run *r, const struct local_server *s, stru
         heard_at = known ? clock_seconds() : heard_at;
         usleep(POLL_US);
     }
-    report_warn("%s", known ? "the switchover takes too long" : a.error);
+    report_warn("%s", known ? "the switchover is taking too long" : a.error);
     return known;
 }
 
@@ -81,7 +81,7 @@ static bool leave_stop_commits(struct run *r, const struct local_server *s)
      * commit that waits for its ACK must not be killed, because it would take effect. */
     if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, attempt, NULL)) {
         if (semi_sync_count(r, &session).waiting) {
-            return run_fail(r, "commits wait for an ACK");
+            return run_fail(r, "commits are waiting for an ACK");
         }
         read_only_end_sessions(r, &session, LOCAL_S - 1);
         leave_set_read_only(r, &session);
@@ -89,7 +89,7 @@ static bool leave_stop_commits(struct run *r, const struct local_server *s)
     /* On MariaDB, administrators commit in spite of read_only. */
     struct waiting w = run_begin_wait(r, LOCAL_S);
     while (semi_sync_count(r, &session).waiting) {
-        run_wait(r, &w, "commits wait for an ACK");
+        run_wait(r, &w, "commits are waiting for an ACK");
     }
     return run_ok(r);
 }
@@ -116,15 +116,16 @@ void gate_leave(struct run *r, const struct local_server *s)
     } else if (known && (state.role == SERVER_REPLICA || state.role == SERVER_UNMANAGED)) {
         run_done(r, "The server may stop (role: %s).", SERVER_ROLE_NAMES[state.role]);
     } else if (leave_stop_commits(r, s)) {
-        run_done(r, "The server may stop: no commit waits for an ACK.");
+        run_done(r, "The server may stop: no commit is waiting for an ACK.");
     } else if (run_recover(r, attempt, "cannot stop the server's commits") &&
                leave_is_harmless(s, known ? &state : NULL)) {
         run_done(r, "The server may stop: it has written nothing since it last replicated.");
     } else {
         killed = local_process_kill(r, &p);
         local_process_has_ended(&p, KILLED_MS);
-        run_done(r,
-                 "The server got SIGKILL, because SIGTERM could answer commits that have no ACK.");
+        run_done(
+            r,
+            "The server was killed with SIGKILL, because SIGTERM could answer commits that have no ACK.");
     }
     json_str(&r->json, "role", known ? SERVER_ROLE_NAMES[state.role] : NULL);
     json_bool(&r->json, "killed", killed);

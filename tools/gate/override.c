@@ -33,7 +33,7 @@ static bool override_confirm_writable(struct run *r, const struct local_server *
     return consent_loss(
         r,
         "commits on server %" PRIu32
-        " will return without an ACK, including those that wait now. If the cluster has promoted another server, there will be two sources",
+        " will return without an ACK, including those that are waiting now. If the cluster has promoted another server, there will be two sources",
         s->server_id);
 }
 
@@ -64,7 +64,7 @@ void gate_override(struct run *r, const struct local_server *s, bool writable)
     if (local_server_locker(s) && unsynced_read(s).stage > UNSYNCED_RELAXED) {
         run_fail(
             r,
-            "the server has lost writes in a crash of its machine. Wait for its recovery, or stop it and repeat this command");
+            "the server lost writes when its host crashed. Wait for its recovery, or stop it and repeat this command");
         return;
     }
     if (writable && !override_confirm_writable(r, s)) {

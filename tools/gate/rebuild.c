@@ -127,7 +127,7 @@ static bool rebuild_request(struct run *r, const struct local_server *s, uint64_
     }
     return unlink(path)
                ? run_ok(r)
-               : run_fail(r, "no service has taken the request; repeat holdfast gate install");
+               : run_fail(r, "no service has picked up the request; repeat holdfast gate install");
 }
 
 bool rebuild_server(struct run *r, const struct local_server *s, struct asker *asker,
@@ -160,9 +160,9 @@ bool rebuild_server(struct run *r, const struct local_server *s, struct asker *a
         local_server_write(r, s, REBUILD_RECORD, &text);
     }
     if (!result || strcmp(result, RESTORED) != 0) {
-        return run_fail(
-            r, "the attempt has failed (to allow another, delete %s/" REBUILD_RECORD "): %s",
-            s->dir, result && result[0] ? result : INTERRUPTED);
+        return run_fail(r,
+                        "the attempt failed (to allow another, delete %s/" REBUILD_RECORD "): %s",
+                        s->dir, result && result[0] ? result : INTERRUPTED);
     }
     /* The restore may have taken hours. */
     return rebuild_await_permission(r, asker) && swap_commit(r, s);

@@ -101,7 +101,7 @@ static bool recovery_check_server(struct recovery_run *c)
     LOCAL_BUF(table, RUN_TEXT_MAX);
     LOCAL_GTIDS(errant) = gtid_lacking(c->s->has, r->held, NULL);
     c->has_diverged = !gtid_set_is_empty(errant);
-    recovery_require_none(c, errant, "it has committed transactions that the cluster lacks");
+    recovery_require_none(c, errant, "it has committed transactions that the cluster is missing");
     durability_put_other_engine(r, c->s, &table);
     if (table.len) {
         return recovery_give_up(c, "%s", buf_cstr(&table));
@@ -199,9 +199,12 @@ static bool recovery_fill_gaps(struct recovery_run *c)
     (void)gtid_set_subtract(lacking, rest);
     (void)gtid_set_intersect(with_rows, gaps);
     recovery_require_none(c, lacking, "it needs transactions that the nodes have purged");
-    recovery_require_none(c, with_rows, "InnoDB lacks transactions from before its last commit");
+    recovery_require_none(c, with_rows,
+                          "InnoDB is missing transactions from before its last commit");
     recovery_require_none(c, orphans, "InnoDB has only the second phase of an XA transaction");
-    run_say(r, "Replay %" PRIu64 " transactions; %" PRIu64 " earlier ones lack only their GTIDs.",
+    run_say(r,
+            "Replay %" PRIu64 " transactions; %" PRIu64
+            " earlier ones are missing only their GTIDs.",
             gtid_set_count(rest), gtid_set_count(gaps));
     return recovery_add_gtids(c, gaps);
 }

@@ -16,7 +16,7 @@
 
 #define RECOVERY_CHANNEL "holdfast_recovery"
 
-#define RECOVERY_BYPASSED "the server was started without its gate after the crash of its machine"
+#define RECOVERY_BYPASSED "the server was started without its gate after its host crashed"
 
 /* Has the server started more often than its gate knows? It may then have taken writes. */
 bool recovery_was_bypassed(const struct unsynced *mark);

@@ -117,7 +117,7 @@ void relax_end_after_exit(struct run *r, const struct local_server *s, pid_t end
     if (lock >= 0) {
         struct unsynced mark = unsynced_read(s);
         if (!local_server_locker(s) && unsynced_is_cached(s, &mark, ended) && unsynced_end(r, s)) {
-            run_say(r, "Synced everything that the server wrote before it ended.");
+            run_say(r, "Synced everything that the server wrote before it exited.");
         }
         close(lock);
     }

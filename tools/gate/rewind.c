@@ -238,7 +238,7 @@ static bool rewind_find_change(struct rewind *w)
         return run_fail(
             w->r,
             "this cluster has not promoted another server in place of this one (server_id %" PRIu32
-            "). Is it the right cluster? holdfast history lists what it knows",
+            "). Is it the right cluster? holdfast history lists its source changes",
             h.server_id);
     }
     /* Only the gate keeps clients and replicas away from the server until it has been compared. */
@@ -253,13 +253,13 @@ static bool rewind_find_change(struct rewind *w)
     if (w->running) {
         return run_fail(
             w->r,
-            "a server is running on %s.\nIf it is an old source whose commits hang, end it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\nIf it has been restarted, try: holdfast replica rejoin HOST",
+            "a server is running on %s.\nIf it is an old source whose commits hang, kill it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\nIf it has been restarted, try: holdfast replica rejoin HOST",
             w->dir);
     }
     return !w->change->doubt[0] ||
            run_fail(
                w->r,
-               "cannot rewind, because the server may have committed what the cluster lacks: %s." REBUILD,
+               "cannot rewind, because the server may have committed what the cluster is missing: %s." REBUILD,
                w->change->doubt);
 }
 
@@ -302,7 +302,7 @@ static bool rewind_check_not_released(struct rewind *w)
             return run_fail(
                 w->r,
                 "cannot rewind: " RELEASED_FINDING
-                ", so this server has commits that returned to clients, and that the new source lacks. Save them before a rebuild." REBUILD);
+                ", so this server has commits that returned to clients, and that the new source is missing. Save them before a rebuild." REBUILD);
         }
     }
     return run_ok(w->r);
@@ -516,7 +516,8 @@ static void rewind_finish(struct rewind *w)
     if (w->tail.found) {
         rewind_cut(w);
     } else {
-        run_say(r, "The binlog has nothing that the cluster lacks, so there is nothing to cut.");
+        run_say(r,
+                "The binlog has nothing that the cluster is missing, so there is nothing to cut.");
     }
     if (!w->options->gate_config) {
         run_done(r, "Start the server through its gate.");

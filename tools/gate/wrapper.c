@@ -85,7 +85,7 @@ static void wrapper_start_guard(struct wrapper *w, unsigned pause_s)
         if (local_server_enter(w->r, w->s, true)) {
             gate_guard(w->r, w->s, w->server.fd);
         }
-        _exit(run_recover(w->r, attempt, "the guard has failed"));
+        _exit(run_recover(w->r, attempt, "the guard failed"));
     }
 }
 

@@ -315,14 +315,14 @@ bool check_servers(struct run *r)
     blocking += fit ? 0 : unfit;
     json_bool(&r->json, "blocked", blocking != 0);
     if (!checked) {
-        run_fail(r, "the cluster knows no server. Begin with holdfast source protect");
+        run_fail(r, "the cluster has no known servers. Begin with holdfast source protect");
     }
     bool is_known = is_live || !check_judges_all_replicas(r);
     run_done(r, blocking    ? "Correct the checks marked \"blocks\", and check again."
                 : !is_known ? "To see which replicas could be promoted, add --db-user USER."
                 : checked == 1
-                    ? "The cluster knows no replica; holdfast replica move makes one known."
-                : unfit ? "A failover is possible to the replicas without a check that blocks."
+                    ? "The cluster has no known replicas; holdfast replica move makes one known."
+                : unfit ? "A failover is possible to any replica that has no blocking check."
                         : "No check blocks a failover.");
     return blocking != 0;
 }

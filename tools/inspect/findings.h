@@ -11,20 +11,20 @@
     F(NOT_BUILT, "it is not built yet (holdfast replica add $H)") \
     F(CLOSED, "it is closed to clients (holdfast replica rejoin $H)") \
     F(SAME_UUID, "it has the same server_uuid as $1") \
-    F(COMMITS_WAIT, "commits there wait for an ACK that will not arrive") \
-    F(APPLIER_WAITS, "commits there wait for an ACK that will not arrive (it is a replica: remove the semi-sync lines from its configuration file first)") \
+    F(COMMITS_WAIT, "commits there are waiting for an ACK that will not arrive") \
+    F(APPLIER_WAITS, "commits there are waiting for an ACK that will not arrive (it is a replica: remove the semi-sync lines from its configuration file first)") \
     F(NAMED_CHANNEL, "it replicates over several channels, or a named channel") \
     F(DELAYED, "it replicates with a delay") \
     F(CHANNEL_FILTERS, "it replicates with filters") \
     F(GLOBAL_FILTERS, "it has replication filters") \
-    F(APPLIER_FAILED, "it does not replicate: $1") \
+    F(APPLIER_FAILED, "it is not replicating: $1") \
     F(WOULD_SKIP_OWN, "it " OWN_ID_WOULD_SKIP_TEXT " (holdfast replica add $H --replace rebuilds it)") \
     F(SKIPS, "it may skip or alter changes without an error: $1") \
     F(SUSPECT, KNOWN_SERVER_FILTERED " (holdfast verify $H compares it)") \
     F(UNKNOWN_UPSTREAM, "it replicates from $1, which is neither a node nor the source (holdfast replica rejoin $H moves and compares it)") \
     F(DIFFERS, "it differs from the source in $1 (holdfast verify $H shows how)") \
-    F(STOPPED, "it does not replicate") \
-    F(STOPPED_BY_ERROR, "it does not replicate: $1") \
+    F(STOPPED, "it is not replicating") \
+    F(STOPPED_BY_ERROR, "it is not replicating: $1") \
     F(LAGS, "it lags by more than $1 s") \
     F(HAS_CUT, "it has transactions that were cut from an old source") \
     F(ERRANT, "it has errant transactions ($1): holdfast check $H lists them") \
@@ -42,16 +42,16 @@
     F(OTHER_DOMAIN, "its gtid_domain_id is $1, which is not the source's (run there: SET GLOBAL gtid_domain_id = $2)") \
     F(GTIDS_WENT_BACK, MISSING_ROWS_GTIDS_WENT_BACK " (the highest was $1). If the source is lost, wait until this server has applied all that it can read") \
     F(LACKS_IMPORTED, "it " MISSING_ROWS_IMPORTED " ($1); if it has that data, add them to its gtid_purged") \
-    F(NO_PLUGIN, "it lacks the semi-sync plugin (holdfast replica set $H --candidate)") \
+    F(NO_PLUGIN, "it is missing the semi-sync plugin (holdfast replica set $H --candidate)") \
     F(MANY_ACKS, "its commits would wait for more than one ACK ($1)") \
     F(HAS_SEMI_SYNC_REPLICA, "it has a semi-sync replica") \
-    F(NO_PRIVILEGE, "the account $1 lacks $2 there") \
+    F(NO_PRIVILEGE, "the account $1 is missing $2 there") \
     F(FAULTY_ACCOUNT, "$1") \
     F(LOGIN_FAILS, "the cluster cannot log in there: $1. Has its account been replicated yet?") \
-    F(MAY_NOT_REPLICATE, "the cluster's account $1 lacks REPLICATION SLAVE there") \
+    F(MAY_NOT_REPLICATE, "the cluster's account $1 is missing REPLICATION SLAVE there") \
     F(NO_NODE_ADDRESS, "$1") \
     F(CANNOT_MONITOR, "the cluster's account could not check it as a source. It needs: GRANT REPLICATION CLIENT$1 ON *.* TO $2") \
-    F(LOCKED_OUT, "the cluster's account could not log in while the server is closed. It needs:$1") \
+    F(LOCKED_OUT, "the cluster's account could not log in while the server is offline. It needs:$1") \
     F(BACKUP_LOCK, "a backup holds LOCK INSTANCE FOR BACKUP") \
     F(READ_LOCK, "a session holds FLUSH TABLES WITH READ LOCK") \
     F(NEWER, "its version $1 is newer than that of $2") \
@@ -68,12 +68,12 @@
     F(DEFINERS, "read_only does not stop these stored routines, because their definer is an administrator: $1") \
     F(READ_ONLY_TRANSACTIONS, "it runs with $1 = ON") \
     F(RELEASED, RELEASED_FINDING) \
-    F(SECOND_SOURCE, "it was replaced as the source, but is writable, and its commits wait for no ACK") \
+    F(SECOND_SOURCE, "it was replaced as the source, but is writable, and its commits do not wait for an ACK") \
     F(OFFLINE, "it stays offline until $1") \
     F(WRITABLE, "it is writable, but is not the source") \
     F(PREPARED_XA, "it has prepared XA transactions, which prevent a switchover") \
     F(PERSISTED_READ_ONLY, "its persisted variables make it read-only at each start") \
-    F(MISSING_EVENTS, "it lacks $1 of the source's scheduled events, as after a dump without --events") \
+    F(MISSING_EVENTS, "it is missing $1 of the source's scheduled events, as after a dump without --events") \
     F(IDLE_EVENT, "the event $1 has not run since this server became the source") \
     F(WRONG_VALUE, "its $C is $1, not $2") \
     F(UNKNOWN_VALUE, "its $C is unknown: $1")

@@ -231,11 +231,9 @@ static bool examine_has_tail(const struct run *r, const struct difference *d)
 
 static void examine_say_cannot_rejoin(const struct run *r, bool refused)
 {
-    run_say(
-        r, "It cannot rejoin as it is: it has transactions that no other server has, %s.",
-        refused
-            ? "so the nodes refuse it"
-            : "so its tables differ. The nodes would serve it all the same, as the source would");
+    run_say(r, "It cannot rejoin as it is: it has transactions that no other server has, %s.",
+            refused ? "so the nodes refuse it"
+                    : "so its tables differ. The nodes would serve it anyway, as the source would");
     run_say(
         r,
         "Check these transactions. Repeat those that you need on the source, and rebuild this server: holdfast replica add HOST --replace");
@@ -249,12 +247,12 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
 {
     const char *user = r->options.user, *via = r->options.via;
     if (!needs_rejoin) {
-        run_say(r, "It replicates from the node %s already, so it need not rejoin.",
+        run_say(r, "It already replicates from the node %s, so it need not rejoin.",
                 d->server->source);
     } else if (d->n_errant || d->doubt[0]) {
         run_say(r, "It can rejoin as a replica; the nodes serve it.");
     } else if (d->n_lacking) {
-        run_say(r, "It can rejoin as a replica: it has nothing that the others lack.");
+        run_say(r, "It can rejoin as a replica: it has nothing that the others are missing.");
     } else {
         run_say(
             r,

@@ -59,7 +59,7 @@ bool enrol_ask(struct run *r, struct enrolment *e)
     if (env_addr_parse(e->token.member, PORT_MEMBERS, &e->member, NULL) || e->member.is_path) {
         return run_fail_usage(
             r,
-            "this token is not for a %s: it lacks @HOST:PORT. On a node run: holdfast token create --for %s",
+            "this token is not for a %s: it is missing @HOST:PORT. On a node run: holdfast token create --for %s",
             kind, kind);
     }
     if (!enrol_send(r, e, &e->holder)) {
@@ -139,8 +139,7 @@ static void enrol_use_token(struct run *r, struct enrolment *e, struct buf *firs
     hex_write(r->node->password, request.claim, sizeof request.claim);
     enrol_write_credentials(r, e, UNFINISHED);
     if (!enrol_send(r, e, &request) && r->node->error[0]) {
-        run_explain(r, "The login with the password on this machine has failed: %s",
-                    r->node->error);
+        run_explain(r, "The login with the password on this machine failed: %s", r->node->error);
     }
     double end = clock_seconds() + LOGIN_S;
     while (run_ok(r) && !enrol_try_login(r, e, request.claim, first, all)) {
@@ -188,7 +187,7 @@ bool enrol_finish(struct run *r, struct enrolment *e)
     node->tls = (struct tls_choice){.has_mode = true, .mode = TLS_VERIFY_CA, .ca = new_list};
     node->naddrs = node_list_addresses(buf_cstr(&first), node->addrs);
     if (!node->naddrs) {
-        run_fail(r, "the member that the token names has no port for clients");
+        run_fail(r, "the member named in the token has no port for clients");
     }
     if (!enrol_try_stored(r, e, "", &first, &all) &&
         !enrol_try_stored(r, e, UNFINISHED, &first, &all)) {

@@ -224,7 +224,7 @@ static bool torn_check_unacked(struct run *r, const struct local_server *s, cons
             return true;
         }
     }
-    return run_fail(r, "it is torn, and lacks %s:%" PRIu64 ", where the cluster's copy ends",
+    return run_fail(r, "it is torn, and is missing %s:%" PRIu64 ", where the cluster's copy ends",
                     acked_file, acked_position);
 }
 

@@ -167,7 +167,7 @@ static bool check_caught_up(struct run *r)
     while (run_read_status(r) && (run_source_phase(r) != SOURCE_STREAMING ||
                                   strcmp(run_status(r, STATUS_source_lag), "0") != 0)) {
         if (clock_seconds() > end) {
-            return run_fail(r, "the cluster may lack its latest DDL; see holdfast status");
+            return run_fail(r, "the cluster may be missing its latest DDL; see holdfast status");
         }
         clock_nap();
     }
@@ -221,7 +221,7 @@ static char *describe_table(struct log_columns *c, struct known_table *t,
     char name[LOG_NAME_SIZE];
     t->is_unanswered = !ask_source(c, t);
     if (t->is_unanswered) {
-        return mem_printf("the source cannot tell them%s: %s",
+        return mem_printf("the source cannot provide them%s: %s",
                           c->r->options.user ? "" : " through the node (try --db-user)",
                           c->trouble);
     }
@@ -255,13 +255,12 @@ static bool is_up_to_date(const struct log_columns *c, const struct known_table 
 static void warn_of_table(const struct table_map *map, const char *why)
 {
     if (!(map->logged & TABLE_MAP_NAMES)) {
-        report_warn("the columns of %s.%s are numbered: the binlog lacks their names, and %s",
+        report_warn("the columns of %s.%s are numbered: the binlog is missing their names, and %s",
                     map->db, map->table, why);
     }
     if (table_map_lacks_old_digits(map)) {
         report_warn(
-            "%s.%s has times in the format of MariaDB 5.3. If they have fractions of a "
-            "second, its rows are misread: the binlog lacks the sizes of these columns, and %s",
+            "%s.%s has times in the format of MariaDB 5.3. If they have fractions of a second, its rows are misread: the binlog is missing the sizes of these columns, and %s",
             map->db, map->table, why);
     }
 }

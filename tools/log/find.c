@@ -386,7 +386,7 @@ static void end_search(struct search *s)
     write_lines(s);
     bool is_read = !s->out.len;
     if (!run_ok(s->r) && s->found && !s->r->options.json) {
-        buf_str(&s->out, LOG_INCOMPLETE " the search has failed here\n");
+        buf_str(&s->out, LOG_INCOMPLETE " the search failed here\n");
         write_lines(s);
     }
     if (!run_ok(s->r) || !is_read) {

@@ -181,7 +181,7 @@ static void add_line(struct run *r, struct txn_names *names, char *line)
         name = line + strlen(json) + strspn(line + strlen(json), " \"");
         name[strcspn(name, "\"")] = 0;
     } else if (line[0] == '{' || !strncmp(line, LOG_INCOMPLETE, strlen(LOG_INCOMPLETE))) {
-        run_fail(r, "the input is not the whole output of a holdfast log find that has succeeded");
+        run_fail(r, "the input is not the complete output of a successful holdfast log find");
     } else if (strncmp(line, "TIME ", 5) != 0) {
         name = line;
     }

@@ -252,7 +252,7 @@ static int take_content(struct log_reader *reader, const struct event_format *f,
     struct cur body;
     uint8_t type = event.data[4];
     if (reader->joiner.previous && type != EVENT_ROWS_FRAGMENT) {
-        return err_set(em, E_MALFORMED, "a row event lacks its last fragment");
+        return err_set(em, E_MALFORMED, "a row event is missing its last fragment");
     }
     switch (type) {
     case EVENT_ROWS_FRAGMENT: return take_fragment(reader, *f, event, item, em);
@@ -274,7 +274,7 @@ static int take_content(struct log_reader *reader, const struct event_format *f,
         return take_rows(reader, f, event, item, em);
     }
     if (!event_type_is_known(type) && !(le_u16(event.data + 17) & EVENT_FLAG_IGNORABLE)) {
-        return err_set(em, E_UNSUPPORTED, "an event of the unknown type %u, which may change rows",
+        return err_set(em, E_UNSUPPORTED, "an event of unknown type %u, which may change rows",
                        type);
     }
     return 0;
@@ -346,7 +346,7 @@ bool log_reader_next(struct log_reader *reader, struct log_item *item)
             }
         } else {
             if (txn_is_open(&reader->tracker)) {
-                run_fail(s->r, "the node has ended the binlog in the middle of a transaction");
+                run_fail(s->r, "the node ended the binlog in the middle of a transaction");
             }
             break;
         }

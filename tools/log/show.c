@@ -172,7 +172,7 @@ static void take_incident(struct show *s, const struct log_txn *txn)
         json_end(&j, '}');
     } else {
         buf_str(&s->out,
-                "  INCIDENT: the source says that changes are missing in its binlog here\n");
+                "  INCIDENT: the source reports that changes are missing from its binlog here\n");
     }
 }
 

@@ -79,7 +79,7 @@ static void find_names(struct log_stream *s, const struct txn_names *names)
         find_place(s, &place);
     }
     if (gtids.err) {
-        run_fail_usage(s->r, "the GTIDs that are named are of too many servers");
+        run_fail_usage(s->r, "the given GTIDs come from too many servers");
     } else if (gtids.len) {
         sql_literal(&clause, " OF ", buf_cstr(&gtids));
         find_start(s, buf_cstr(&clause));
@@ -129,7 +129,8 @@ static void lose_connection(struct log_stream *s, bool is_final, const char *why
                     "cannot read the binlog beyond %" PRIu64 "/%s:%" PRIu64 ": %s", s->next.era,
                     s->next.file, s->next.offset, why);
         if (!is_final) {
-            run_explain(s->r, "A node has to run, and to reach a majority: see holdfast status");
+            run_explain(s->r,
+                        "A node must be running and able to reach a majority: see holdfast status");
         }
         return;
     }
@@ -247,7 +248,7 @@ bool log_stream_next(struct log_stream *s, struct span *event)
                 s->lost_since = 0;
                 return false;
             }
-            rv = rv == 0  ? err_set(&em, E_CLOSED, "the node has ended the connection")
+            rv = rv == 0  ? err_set(&em, E_CLOSED, "the node closed the connection")
                  : rv > 0 ? take_event(s, *event, &em)
                           : rv;
             if (rv > 0) {

@@ -105,7 +105,7 @@ static void put_statement(struct buf *out, const struct summary *s)
             text[n++] = isspace(c) ? ' ' : (char)c;
         }
     }
-    buf_str(out, s->is_incident ? "[incident: the source has not logged some changes] " : "");
+    buf_str(out, s->is_incident ? "[incident: the source did not log some changes] " : "");
     buf_str(out, s->xa == XA_PREPARES ? "[XA, prepared] " : "");
     buf_str(out, s->has_rollback ? "[with a rollback] " : "");
     out_plain(out, text, n);

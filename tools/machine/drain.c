@@ -71,7 +71,7 @@ static void confirm_stopped(const struct maintenance *m, const struct local_clus
     struct service service = service_of_node(m->dir, cluster);
     if (r->state == READINESS_STOPPED && service_runs(&service)) {
         r->state = READINESS_UNKNOWN;
-        snprintf(r->text, sizeof r->text, "the node runs, but does not listen at %s",
+        snprintf(r->text, sizeof r->text, "the node is running, but is not listening on %s",
                  cluster->socket.host);
     }
 }

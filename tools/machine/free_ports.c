@@ -150,7 +150,7 @@ int free_ports_choose(const char *dir, const char *except, struct env_addr *addr
         return report_error("port %u at %s is in use, or is named in a file in %s; choose another",
                             (unsigned)addr->port, addr->host, dir);
     }
-    return failure ? report_error("cannot listen at port %u of %s: %s", (unsigned)addr->port,
+    return failure ? report_error("cannot listen on port %u of %s: %s", (unsigned)addr->port,
                                   addr->host, strerror(failure))
                    : OUTCOME_OK;
 }

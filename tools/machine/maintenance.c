@@ -16,7 +16,7 @@ int maintenance_lock(const struct maintenance *m)
         return report_error(
             "cannot lock %s: %s", path,
             errno == EWOULDBLOCK
-                ? "another holdfast command is changing this machine; wait for its end"
+                ? "another holdfast command is changing this machine; wait for it to finish"
                 : strerror(errno));
     }
     return OUTCOME_OK;

@@ -136,12 +136,12 @@ static int wait_for_role(const struct new_node *n, struct node *node)
             lacks_leader(n, node)) {
             has_advised = true;
             report_warn(
-                "the node runs, but %s has no leader without a majority of its %u voters. Start the other nodes too: repeat their holdfast init or holdfast join",
+                "the node is running, but %s has no leader without a majority of its %u voters. Start the other nodes too: repeat their holdfast init or holdfast join",
                 n->cluster->name, (unsigned)n->result->voters);
         }
         if (!node->conn && !service_runs(&n->result->service)) {
-            return report_error("the node of %s has ended; for the reason see: %s",
-                                n->cluster->name, log);
+            return report_error("the node of %s exited; for the reason see: %s", n->cluster->name,
+                                log);
         }
         if (strcmp(state, before) != 0) {
             memcpy(before, state, sizeof before);

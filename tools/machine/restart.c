@@ -126,7 +126,7 @@ static int restart_wait_until_back(struct restart *r, const struct service *serv
             return OUTCOME_OK;
         }
         if (r->readiness.state == READINESS_STOPPED && !service_runs(service)) {
-            return report_error("%s was restarted, but its process has ended again; see: %s",
+            return report_error("%s was restarted, but its process exited again; see: %s",
                                 r->cluster->name, log);
         }
         progress_show(r->done, r->total, "%s is catching up", r->cluster->name);

@@ -102,7 +102,7 @@ static int systemctl(const struct service *s, const char *verb)
     LOCAL_STR(log) = service_log_command(s);
     return systemctl_succeeds(s, verb)
                ? OUTCOME_OK
-               : report_error("systemctl %s %s has failed; see: %s", verb, s->unit, log);
+               : report_error("systemctl %s %s failed; see: %s", verb, s->unit, log);
 }
 
 /* 0: the service does not run, or systemd does not answer. */
@@ -185,7 +185,7 @@ static int detached_report_end(const struct service *s, int log, off_t from)
     off_t end = lseek(log, 0, SEEK_END);
     ssize_t n = pread(log, text, LOG_END, end - from > LOG_END ? end - LOG_END : from);
     text[n > 0 ? n - 1 : 0] = 0;
-    return report_error("%s has ended during its start; %s/%s/log says:\n%s",
+    return report_error("%s exited during startup; %s/%s/log says:\n%s",
                         s->listens.is_path ? "holdfastd" : "holdfast-watch", s->dir, s->name, text);
 }
 
@@ -200,7 +200,7 @@ static int detached_wait_ready(const struct service *s, pid_t child, int log, of
             return OUTCOME_OK;
         }
     }
-    return report_error("%s has not started within %d s; see %s/%s/log", s->name, START_S, s->dir,
+    return report_error("%s did not start within %d s; see %s/%s/log", s->name, START_S, s->dir,
                         s->name);
 }
 
@@ -253,7 +253,7 @@ static int detached_stop(const struct service *s)
     }
     for (double begin = clock_seconds(); pid && detached_pid(s) == pid; usleep(LOOK_US)) {
         if (clock_seconds() - begin > STOP_S) {
-            return report_error("%s (pid %d) has not stopped within %d s; see %s/%s/log", s->name,
+            return report_error("%s (pid %d) did not stop within %d s; see %s/%s/log", s->name,
                                 (int)pid, STOP_S, s->dir, s->name);
         }
     }

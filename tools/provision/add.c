@@ -83,7 +83,7 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
         run_fail(r, "%s replicates over several channels, so it has data that no donor has",
                  s->name);
     } else if (s->filters || missing_rows_has_global_filters(r, s)) {
-        run_fail(r, "%s has replication filters, so it would not stay equal to the source",
+        run_fail(r, "%s has replication filters, so it would not stay identical to the source",
                  s->name);
     }
     if (!value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_bin"))) {
@@ -168,7 +168,7 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
     buf_printf(&loss, "This destroys on %s:\n  the databases: %s\n  its accounts and its binlog\n",
                s->name, databases.len ? buf_cstr(&databases) : "none");
     if (!gtid_set_is_empty(own)) {
-        buf_str(&loss, "  transactions that the cluster lacks: ");
+        buf_str(&loss, "  transactions that the cluster is missing: ");
         errant_put_gtids(s, own, NAMED_MAX, &loss);
         buf_str(&loss, "\n");
     }
@@ -405,7 +405,7 @@ static void add_copy_backup(struct copy *c, const struct add_options *options,
         if (!gtid_set_subset(errant, before)) {
             run_fail(
                 r,
-                "a client has written on %s during the restore, so its data was not replaced; see holdfast check %s",
+                "a client wrote to %s during the restore, so its data was not replaced; see holdfast check %s",
                 s->name, s->name);
         }
     }
@@ -478,7 +478,8 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     }
     /* Without the performance schema, MySQL shows its filters only with a channel. */
     if (s->filters) {
-        report_warn("%s has replication filters, so it will not stay equal to the source", s->name);
+        report_warn("%s has replication filters, so it will not stay identical to the source",
+                    s->name);
     }
 }
 
@@ -514,7 +515,7 @@ void add_replica(struct run *r, const struct add_options *options)
          is_copied = is_ours && k.unfinished & UNFINISHED_PROOF &&
                      !(options->replace && options->donor);
     if (is_copied) {
-        run_say(r, "An earlier run has copied the data to %s.", s.name);
+        run_say(r, "An earlier run copied the data to %s.", s.name);
     } else {
         uses_backup = !add_can_clone(r, &s) && provision_can_use_backup(r, options, &s, &local);
         if (uses_backup) {

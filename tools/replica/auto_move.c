@@ -117,7 +117,7 @@ static void move_to_node(struct run *r, struct server *s, const struct env_addr 
 {
     const char *p = s->dialect.source;
     LOCAL_BUF(options, RUN_TEXT_MAX);
-    run_say(r, "The node of %s (%s) is gone, or its disk hangs:", s->name, s->source);
+    run_say(r, "The node of %s (%s) is gone, or its disk is hung:", s->name, s->source);
     buf_printf(&options, "%s_HOST=", p);
     sql_literal(&options, "", node->host);
     buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port, s->dialect.keep_gtid_option);
@@ -130,7 +130,7 @@ static void move_to_node(struct run *r, struct server *s, const struct env_addr 
 static void move_end_list(struct run *r, struct server *s)
 {
     LOCAL_BUF(options, RUN_TEXT_MAX);
-    run_say(r, "%s reads from %s now, which is not a node:", s->name, s->source);
+    run_say(r, "%s now reads from %s, which is not a node:", s->name, s->source);
     source_list_clear(r, s);
     if (s->retry_count == SOURCE_LIST_RETRY_COUNT && move_may_restart(s)) {
         source_list_put_options(s, SOURCE_LIST_UNTOUCHED, &options);
@@ -171,7 +171,7 @@ void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, s
         } else if (task == MOVE_TO_OTHER_NODE) {
             move_to_node(r, s, &node);
         } else if (task == MOVE_RECONNECT) {
-            run_say(r, "The node of %s (%s) does not know its connection:", s->name, s->source);
+            run_say(r, "The node of %s (%s) has no record of its connection:", s->name, s->source);
             channel_restart_receiver(r, s, NULL);
             m->unseen_since = 0;
             m->reconnects += m->reconnects < DOUBLINGS;

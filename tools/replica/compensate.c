@@ -81,7 +81,7 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
                    "compensate %s\n",
                    best, best);
     } else {
-        buf_printf(b, "\n%s lacks nothing.\n", best);
+        buf_printf(b, "\n%s is missing nothing.\n", best);
     }
     for (size_t i = 0; i < n; i++) {
         if (d[i].doubt[0]) {
@@ -183,8 +183,9 @@ static void compensate_check_replica(struct run *r, const struct server *s)
             "%s replicates over several channels, or a named channel; point the right one at the cluster manually",
             s->name);
     } else if (s->delay && run_ok(r)) {
-        report_warn("%s applies transactions with a delay of %lu s, also those that it lacks",
-                    s->name, s->delay);
+        report_warn(
+            "%s applies transactions with a delay of %lu s, including those that it is missing",
+            s->name, s->delay);
     }
 }
 
@@ -199,7 +200,7 @@ static void compensate_check_complete(struct run *r, struct server *s)
             run_fail(
                 r,
                 "%s has everything that the cluster held at the beginning; meanwhile %" PRIu64
-                " transactions came from the source.\nThe source is still followed (to stop that: holdfast source stop). Run this command again",
+                " transactions arrived from the source.\nThe source is still being followed (to stop that: holdfast source stop). Run this command again",
                 s->name, d.n_lacking);
         }
     }
@@ -235,7 +236,7 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
         run_explain(r, "It stays a replica of %s. To keep waiting, run this command again",
                     node.host);
     }
-    run_say(r, "and when it lacks nothing:");
+    run_say(r, "and when it has caught up:");
     replica_stop(r, s);
     if (!dry) {
         compensate_check_complete(r, s);
@@ -291,7 +292,7 @@ static void compensate_one(struct run *r, struct server *s)
     if (own_id_find_gap(r, s) == OWN_ID_MAY_HAVE_SKIPPED) {
         report_warn(
             "%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
-            ". If it was restored from a backup that is older than these, it lacks their rows: choose another server",
+            ". If it was restored from a backup that is older than these, it is missing their rows: choose another server",
             s->name);
     }
     if (s->dialect.has_gtid_sets && d.n_errant) {

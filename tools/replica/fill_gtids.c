@@ -47,7 +47,7 @@ void fill_gtids(struct run *r, struct server_list named)
         json_str(&r->json, "filled", "");
         run_done(
             r,
-            "Nothing has to be filled in: a MariaDB replica never asks for transactions before its position.");
+            "Nothing needs to be filled in: a MariaDB replica never asks for transactions before its position.");
         return;
     }
     LOCAL_GTIDS(all) = gtid_set_new(FLAVOUR_MYSQL);
@@ -65,6 +65,6 @@ void fill_gtids(struct run *r, struct server_list named)
     if (gtid_set_is_empty(all)) {
         run_done(r, "There is nothing to fill in.");
     } else if (!r->options.dry_run) {
-        run_done(r, "The source has an empty transaction for each of these GTIDs now.");
+        run_done(r, "The source now has an empty transaction for each of these GTIDs.");
     }
 }

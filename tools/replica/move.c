@@ -97,7 +97,7 @@ static struct gtid_set *moving_gtids_at(struct moving *m, const char *file, uint
                                     "SELECT IFNULL(BINLOG_GTID_POS(%s, %" PRIu64 "), '?')",
                                     buf_cstr(&literal), position);
     if (text[0] == '?') {
-        run_fail(m->r, "%s does not have %s:%" PRIu64 " any more", m->source->name, file, position);
+        run_fail(m->r, "%s no longer has %s:%" PRIu64 "", m->source->name, file, position);
     }
     return moving_parse_gtids(m, text);
 }
@@ -131,7 +131,7 @@ static bool moving_was_stopped_by_us(struct moving *m)
     if (!s->applies && !s->io_errno && !m->r->options.dry_run) {
         consent_continue(
             m->r,
-            "the replication of %s is stopped, by an interrupted move or by an operator. This command starts it",
+            "replication on %s was stopped by an interrupted move or by an operator. This command starts it",
             s->name);
     }
     return true;
@@ -152,15 +152,16 @@ static void moving_check_server(struct moving *m)
     own_id_check_may_replicate(r, s);
     bool is_marked = missing_rows_check_before_move(r, s);
     if (m->known.unfinished & UNFINISHED_BUILD) {
-        run_fail(r, "%s is not built yet. Finish that: holdfast replica add %s", s->name, s->name);
+        run_fail(r, "%s is not built yet. To finish building it: holdfast replica add %s", s->name,
+                 s->name);
     } else if (m->known.status.replaced_by || m->known.refusal[0]) {
         run_fail(r, "%s may differ from the source. Check it: holdfast replica rejoin %s", s->name,
                  s->name);
     } else if (s->channels && known_server_find(r, s->source_id).status.data == DATA_SUSPECT) {
-        run_fail(r, "%s replicates from a server that may be missing tables; point it manually",
+        run_fail(r, "%s replicates from a server that may be missing tables; repoint it manually",
                  s->name);
     } else if (moving_account_is_limited(m, is_marked)) {
-        run_fail(r, "%s reads through an account that is limited to tables; point it manually",
+        run_fail(r, "%s reads through an account that is limited to tables; repoint it manually",
                  s->name);
     } else if (!s->channels) {
         run_fail(r, "%s is not a replica. To make it one: holdfast replica add %s", s->name,
@@ -175,11 +176,14 @@ static void moving_check_server(struct moving *m)
                  "%s has its own list of sources, and would go back to them. Empty that list first",
                  s->name);
     } else if (s->has_until) {
-        run_fail(r, "the replication of %s was started with UNTIL, and a move would end that",
+        run_fail(r,
+                 "replication on %s was started with UNTIL, and a move would cancel that condition",
                  s->name);
     } else if (!s->receives && !s->io_errno && !was_stopped_by_us) {
-        run_fail(r, "the receiver of %s is stopped. If it may run, start it: START %s IO_THREAD",
-                 s->name, s->dialect.replica);
+        run_fail(
+            r,
+            "the receiver of %s is stopped. If it is safe to do so, start it: START %s IO_THREAD",
+            s->name, s->dialect.replica);
     }
 }
 
@@ -223,7 +227,7 @@ static void moving_check_position(struct moving *m)
             if (!gtid_set_newest(s->applied, wanted.domain, &applied) || applied.gno < wanted.gno) {
                 run_fail(
                     r,
-                    "the gtid_slave_pos of %s is before its position, so it would apply transactions twice.\nStop its replication, and set it to BINLOG_GTID_POS() of that position on the source. Now that is '%s'",
+                    "the gtid_slave_pos of %s is behind its position, so it would apply transactions twice.\nStop its replication, and set it to BINLOG_GTID_POS() of that position on the source. That is currently '%s'",
                     s->name, buf_cstr(&text));
             }
         }
@@ -240,12 +244,12 @@ static void moving_check_position(struct moving *m)
     if (!first.file[0]) {
         run_fail(
             r,
-            "the gtid_executed of %s lacks transactions that cannot be read on the source: %s\nIf they are from before its position, it would apply them twice. Then add them to its gtid_purged",
+            "the gtid_executed of %s is missing transactions that cannot be read on the source: %s\nIf they are from before its position, it would apply them twice. In that case, add them to its gtid_purged",
             s->name, em.text);
     } else if (order < 0 || (order == 0 && first.end <= position)) {
         run_fail(
             r,
-            "the gtid_executed of %s lacks transactions from before its position, so it would apply them twice.\nAdd them to its gtid_purged",
+            "the gtid_executed of %s is missing transactions from before its position, so it would apply them twice.\nAdd them to its gtid_purged",
             s->name);
     }
 }
@@ -356,7 +360,7 @@ static void moving_check_not_ahead(struct moving *m)
     LOCAL_BUF(named, RUN_TEXT_MAX);
     double end = clock_seconds() + AHEAD_S;
     if (gtid_set_is_empty(got)) {
-        run_fail(r, "%s has no transaction of the cluster's source", s->name);
+        run_fail(r, "%s has no transactions from the cluster's source", s->name);
     }
     while (m->to_source ? moving_open_source(m) : run_read_status_and_gtids(r)) {
         const struct gtid_set *there = m->to_source ? m->source->has : r->held;
@@ -368,7 +372,7 @@ static void moving_check_not_ahead(struct moving *m)
             gtid_lacking_print(ahead, there, NAMED_MAX, &named);
             run_fail(
                 r,
-                "%s has received transactions that %s lacks (%s).\nIf the cluster is still catching up, try again later. After a failover: holdfast replica rejoin %s",
+                "%s has received transactions that %s is missing (%s).\nIf the cluster is still catching up, try again later. After a failover: holdfast replica rejoin %s",
                 s->name, moving_target_name(m), buf_cstr(&named), s->name);
         }
         clock_nap();
@@ -394,7 +398,7 @@ static void moving_check_acks(struct moving *m)
     } else if (!run_status_is_yes(r, STATUS_source_registered)) {
         run_fail(
             r,
-            "commits on %s may depend on the ACKs of %s, because the cluster sends none now. See holdfast status",
+            "commits on %s may depend on the ACKs of %s, because the cluster is not sending any. See holdfast status",
             m->source->name, m->s->name);
     }
 }
@@ -417,7 +421,8 @@ static void moving_find_target(struct moving *m)
     m->s->lacks_tls |= r->rows.nrows && !value_is_yes(rows_cell(&r->rows, 0, "Value"));
     /* While CREATE USER waits for its ACK, nobody can log in. */
     if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
-        run_fail(r, "the new account would wait for an ACK on %s, and the cluster sends none now",
+        run_fail(r,
+                 "the new account would wait for an ACK on %s, and the cluster is not sending any",
                  m->source->name);
     }
 }
@@ -508,7 +513,7 @@ static void moving_try_address(struct moving *m)
         run_fail(r, "%s cannot reach %s", s->name, name);
     }
     if (s->has_ca) {
-        run_explain(r, "%s accepts only a certificate that its CA has signed.", s->name);
+        run_explain(r, "%s accepts only a certificate signed by its CA.", s->name);
     }
 }
 
@@ -530,12 +535,13 @@ static void moving_clean_source(struct moving *m)
         server_value(r, m->source, "SELECT 1 FROM mysql.user WHERE User = '%s' AND Host = '%%'",
                      user)[0]) {
         if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
-            run_fail(r, "the cluster sends no ACKs now");
+            run_fail(r, "the cluster is not sending ACKs");
         }
         server_change(r, m->source, "DROP USER IF EXISTS '%s'", user);
     }
-    run_recover(r, attempt,
-                "an account of an earlier --to-source may stay on the source until the next move");
+    run_recover(
+        r, attempt,
+        "an account from an earlier --to-source may remain on the source until the next move");
 }
 
 static void moving_set_account(struct moving *m, const char *user)
@@ -581,7 +587,7 @@ static void moving_await_replicating(struct moving *m)
             run_fail(r, "%s was moved, but its replication has stopped: %s", s->name,
                      s->stop_error);
         }
-        run_wait(r, &w, "%s does not replicate yet. %s", s->name, s->io_error);
+        run_wait(r, &w, "%s is not replicating yet. %s", s->name, s->io_error);
     }
 }
 
@@ -657,7 +663,7 @@ static void moving_report(struct moving *m)
     }
     run_say(r, "%s reads from %s now.", s->name, target);
     if (!m->applies) {
-        report_warn("the applier of %s was stopped, and stays so", s->name);
+        report_warn("the applier of %s was stopped, and remains stopped", s->name);
     }
     if (s->acknowledges) {
         report_warn("remove %s from the configuration file of %s, if it is there", s->acknowledges,
@@ -665,7 +671,7 @@ static void moving_report(struct moving *m)
     }
     if (m->keeps_relay_log) {
         report_warn(
-            "%s keeps its relay log, because the oldest transactions in it are purged on the source or the nodes. Move it again when it has applied them: then it can also get the list of the nodes",
+            "%s keeps its relay log, because the oldest transactions in it have been purged on the source or the nodes. Move it again when it has applied them: then it can also get the list of the nodes",
             s->name);
     }
 }

@@ -145,7 +145,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
                 "%s has cut transactions in its relay log. Do not start its replication; holdfast replica rejoin %s discards them",
                 s.name, s.name);
         }
-        run_recover(r, attempt, "the replication of a server is stopped");
+        run_recover(r, attempt, "replication is stopped on a server");
         json_str(&r->json, NULL, s.name);
     }
 }
@@ -172,10 +172,8 @@ static void rejoin_check_cluster(struct run *r, const struct server *s)
     }
     run_check_no_change(r);
     if (known_server_find(r, s->server_id).durability == SYNC_LOST) {
-        run_fail(
-            r,
-            "%s has lost writes in a crash of its machine, and its gate has not recovered it yet",
-            s->name);
+        run_fail(r, "%s lost writes when its host crashed, and its gate has not recovered it yet",
+                 s->name);
     }
     known_server_check_uuid(r, s);
     if (s->has_named_channel) {
@@ -192,7 +190,7 @@ static void rejoin_check_unattended(struct rejoining *j)
 {
     if (strcmp(j->known.address, j->s->name) != 0 || j->known.status.state == STATE_DEPOSED ||
         j->known.status.state == STATE_DETACHED) {
-        run_fail(j->r, "%s is not the server that waits for a rejoin", j->s->name);
+        run_fail(j->r, "%s is not the server that is waiting to rejoin", j->s->name);
     }
 }
 
@@ -274,7 +272,7 @@ static void rejoin_choose_scope(struct rejoining *j)
         j->differs = run_ok(r);
         run_fail(
             r,
-            "%s may be missing rows, so all tables have to be compared. That loads the source, so an operator has to start it",
+            "%s may be missing rows, so all tables have to be compared. That puts load on the source, so an operator has to start it",
             j->s->name);
     }
 }
@@ -498,7 +496,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
     } else if (s->delay) {
         run_done(
             r,
-            "%s is a replica of %s. It is delayed by %lu s, so this command has not waited for it to catch up.",
+            "%s is a replica of %s. It is delayed by %lu s, so this command did not wait for it to catch up.",
             s->name, s->source, s->delay);
     } else {
         run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s->name,

@@ -119,7 +119,7 @@ static void warn_of_temporary_tables(struct run *r, struct server *s)
     if (server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%%\\_open\\_temp\\_tables'") &&
         strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10) > 0) {
         report_warn(
-            "sessions of the source had temporary tables at this point, which %s now loses.\nDo not continue from here to a later point: load the backup again for that",
+            "sessions on the source had temporary tables at the recovery target, which %s now loses.\nDo not continue from here to a later target: load the backup again for that",
             s->name);
     }
 }
@@ -145,7 +145,7 @@ void channel_close(struct restore *x)
     run_cleanup_end(r, &cleanup);
     cleanup = run_cleanup_begin(r);
     if (x->user[0] && !x->from && !run_change(r, "DROP USER IF EXISTS '%s'", x->user)) {
-        run_recover(r, attempt, "cannot remove the account of the restore");
+        run_recover(r, attempt, "cannot remove the restore account");
         report_note("remove it later: holdfast user drop %s", x->user);
     }
     x->user[0] = 0;
@@ -154,8 +154,8 @@ void channel_close(struct restore *x)
     run_explain(
         r,
         x->has_channel
-            ? "%s cannot pass the point, but it still has the channel and the settings of the restore. The same command resumes it, and then removes them"
-            : "%s keeps what it has applied, and its settings are as before. The same command continues",
+            ? "%s cannot go past the recovery target, but it still has the channel and the settings of the restore. Repeating the command resumes the restore, and then removes them"
+            : "%s keeps what it has applied, and its settings have been restored. Repeat the command to continue",
         s->name);
 }
 
@@ -184,11 +184,11 @@ bool channel_close_leftover(struct restore *x)
     if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(
             r,
-            "%s has crashed during a restore (without a binlog: or was restarted), while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
+            "%s has crashed during a restore (or, if it has no binlog, was restarted), while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
             "Load the backup again, after STOP %s and RESET %s ALL%s",
             s->name, s->dialect.replica, s->dialect.replica,
             may_accept
-                ? ". If only the server has crashed, and its machine kept running, nothing is lost: give --accept-crash"
+                ? ". If only the server crashed, and its host kept running, nothing is lost: give --accept-crash"
                 : "");
     }
     if (tuning_restart_may_reorder(x, note_of(user)) && server_start_time(r, s) != started) {
@@ -198,7 +198,7 @@ bool channel_close_leftover(struct restore *x)
             "Load the backup again, after STOP SLAVE and RESET SLAVE ALL",
             s->name);
     }
-    run_say(r, "An earlier restore of %s was interrupted. This one continues it.", s->name);
+    run_say(r, "An earlier restore of %s was interrupted. Resuming it.", s->name);
     x->has_channel = true;
     if (!r->options.dry_run && run_ok(r)) {
         snprintf(x->user, sizeof x->user, "%.96s", user);
@@ -328,9 +328,9 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
     struct server *s = x->server;
     double now = clock_seconds();
     if (!s->receives && !s->io_error[0]) {
-        run_fail(r, "another session has stopped the replication of %s", s->name);
+        run_fail(r, "another session has stopped replication on %s", s->name);
     } else if ((!s->receives && ++w->refusals >= w->nodes.n) || now > w->connected_at + GIVE_UP_S) {
-        run_fail(r, "%s gets no binlog from %s: %s", s->name, s->source, s->io_error);
+        run_fail(r, "%s is not receiving the binlog from %s: %s", s->name, s->source, s->io_error);
         if (s->receives) {
             run_explain(r, "If it reaches that address under another name, give --via HOST:PORT.");
         }
@@ -340,7 +340,7 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
         if (node == nodes_find(&w->nodes, s->source)) {
             node = &w->nodes.all[w->next_node++ % w->nodes.n];
         }
-        run_say(r, "%s gets nothing from %s, so it tries %s.", s->name, s->source, node->name);
+        run_say(r, "%s is receiving nothing from %s; trying %s.", s->name, s->source, node->name);
         (void)(replica_stop(r, s) && channel_point(x, &node->addr, password) &&
                replica_start(r, s));
         w->pointed_at = clock_seconds();
@@ -376,9 +376,10 @@ static bool channel_await_point(struct restore *x, struct watch *w, const char *
         if (s->apply_failed) {
             fail_to_apply(r, s);
         } else if (!s->applies) {
-            run_fail(r, "another session has stopped the replication of %s", s->name);
+            run_fail(r, "another session has stopped replication on %s", s->name);
         } else if (r->options.wait && clock_seconds() > w->began + r->options.wait) {
-            run_fail(r, "after %u s: %s has not reached the point", r->options.wait, s->name);
+            run_fail(r, "after %u s: %s has not reached the recovery target", r->options.wait,
+                     s->name);
         } else if (s->running) {
             w->connected_at = clock_seconds();
         } else if (unsent) {
@@ -423,11 +424,11 @@ bool channel_run(struct restore *x)
         channel_point(x, &node, password) && server_look_at_replication(r, s) && s->filters) {
         run_fail(
             r,
-            "%s would leave out changes without an error: it has replication filters. Start it without them",
+            "%s would skip changes without an error: it has replication filters. Start it without them",
             s->name);
     }
     if (run_ok(r) && strcmp(s->source_user, x->user) != 0) {
-        run_fail(r, "%s has not stored the whole name of the account %s", s->name, x->user);
+        run_fail(r, "%s did not store the full name of the account %s", s->name, x->user);
     }
     LOCAL_STR(lines) = mem_str(buf_cstr(&settings));
     for (char *rest = lines; rest[0];) {

@@ -132,7 +132,7 @@ static void choose_history(struct restore *x)
     if (wanted ? !n : histories > 1 && !x->usual_era) {
         run_fail_usage(
             x->r,
-            "say with --era N from which history the backup is. The archive has one for each source reset: eras %s.\nholdfast archive list shows their times",
+            "use --era N to specify which history the backup belongs to. The archive has one for each source reset: eras %s.\nholdfast archive list shows their times",
             buf_cstr(&eras));
     } else if (n) {
         memmove(f->names, f->names + chosen, n * sizeof *f->names);
@@ -241,7 +241,7 @@ static int write_bytes(void *arg, struct span bytes, struct errmsg *em)
     progress_show(d->done, d->size, "downloading the newest file");
     return fwrite(bytes.data, 1, bytes.len, d->to) == bytes.len
                ? 0
-               : err_errno(em, errno, "cannot write the newest file (TMPDIR says where)");
+               : err_errno(em, errno, "cannot write the newest file (TMPDIR sets the location)");
 }
 
 static int download_newest(struct from_archive *f, struct errmsg *em)

@@ -67,7 +67,8 @@ static bool from_backup_await_archive(struct backup_restore *b)
         if (named_gtid(o) && run_recover(r, attempt, NULL)) {
             return true; /* only a gap between the backup and the point matters */
         }
-        if (!run_wait(r, &w, "the archive does not have the binlog up to the point yet")) {
+        if (!run_wait(r, &w,
+                      "the archive does not have the binlog up to the recovery target yet")) {
             run_explain(
                 r,
                 "See holdfast archive show. With --from URL, the command uses what the archive has.");
@@ -110,7 +111,7 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
         return run_fail_usage(r, "%s", b->hopeless.text); /* ends the search */
     }
     if (from_backup_is_past(&b->options, m->gtids)) {
-        return run_fail(r, "backup %s is newer than the point", m->id);
+        return run_fail(r, "backup %s is newer than the recovery target", m->id);
     }
     from_backup_forget(b);
     b->planned = (struct server){.name = "The backup",
@@ -137,7 +138,7 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
     if (version[0] && dialect_is_older_series(&b->planned.dialect, &writer)) {
         consent_fact(
             r, FACT_INEXACT_OK, "Is an inexact result sufficient?",
-            "backup %s is of version %s, but the source had been upgraded to %s at the point. The older server may apply that binlog differently, for example with other default collations",
+            "backup %s is from version %s, but the source had been upgraded to %s as of the recovery target. The older server may apply that binlog differently, for example with other default collations",
             m->id, m->server_version, version);
     }
     return run_ok(r);
@@ -261,7 +262,7 @@ void restore_into(struct run *r, const struct restore_options *o)
             from_backup_name_settings(r, &b->unpacked.manifest);
             run_done(
                 r,
-                "%s was restored to the point in %.1f s. Start a server on it, with a new server_id and without old binlog files.",
+                "%s was restored to the recovery target in %.1f s. Start a server on it, with a new server_id and without old binlog files.",
                 o->into, clock_seconds() - began);
             if (b->planned.dialect.has_gtid_domains) { /* only binlog files can store that state */
                 LOCAL_BUF(state, RUN_TEXT_MAX);

@@ -64,7 +64,7 @@ static void walk_report_gap(struct restore *x)
     char text[2 * LOG_NAME_SIZE];
     snprintf(
         text, sizeof text,
-        "binlog has a gap: %s is lost. Restore to a point before it, or load a backup from after it",
+        "binlog has a gap: %s is lost. Restore to a target before the gap, or load a backup taken after it",
         x->gap);
     if (x->gap[0] && run_ok(x->r)) {
         run_fail(x->r, "the %s", text);
@@ -139,7 +139,7 @@ static void walk_check_complete(struct walk *w)
     if (w->hole[0]) {
         run_fail(
             w->x->r,
-            "the binlog has a gap: %s is an incident, at which the source has not logged some changes, or a transaction without a GTID.\nRestore to a point before it, or load a backup from after it",
+            "the binlog has a gap: %s is an incident, at which the source did not log some changes, or a transaction without a GTID.\nRestore to a target before the gap, or load a backup taken after it",
             w->hole);
     }
 }
@@ -265,7 +265,7 @@ static bool point_check_backup(struct restore *x)
     (void)gtid_set_subtract(related, imported);
     if (missing_rows_put_imported(x->r, x->server, &text)) {
         report_warn("%s " MISSING_ROWS_IMPORTED
-                    " (%s). If the point is after that import, its data will be missing",
+                    " (%s). If the recovery target is after that import, its data will be missing",
                     x->server->name, buf_cstr(&text));
         buf_reset(&text);
     }
@@ -275,8 +275,8 @@ static bool point_check_backup(struct restore *x)
         gtid_set_print(related, &text);
         if (!x->server->dialect.has_gtid_sets || !point_are_all_empty(x->r, buf_cstr(&text))) {
             x->needs_other_backup = true;
-            return run_fail(x->r, "%s is newer than the point: it has %.*s. %s", x->backup_name,
-                            GTIDS_SHOWN, buf_cstr(&text),
+            return run_fail(x->r, "%s is newer than the recovery target: it has %.*s. %s",
+                            x->backup_name, GTIDS_SHOWN, buf_cstr(&text),
                             gtid_set_subset(x->r->held, x->point.gtids)
                                 ? "The binlog ends there, so it has nothing to add to this backup"
                                 : "Load an older backup");
@@ -336,7 +336,7 @@ static void point_check_times_rise(struct walk *w)
     if (earlier > 1 && earlier > seen / 2) {
         run_fail(
             r,
-            "the times in the binlog do not rise: %s has %s UTC, but %u of the next %u transactions are not later than --until.\nFind the point with holdfast log find, and give it with --before-gtid or --until-gtid",
+            "the timestamps in the binlog are out of order: %s has %s UTC, but %u of the next %u transactions are not later than --until.\nFind the recovery target with holdfast log find, and give it with --before-gtid or --until-gtid",
             name, time, earlier, seen);
     } else if (earlier) {
         report_warn(
@@ -358,11 +358,11 @@ static void point_check_time(struct walk *w)
         if (point_check_backup(w->x)) {
             run_fail(
                 r,
-                "the binlog begins at %s UTC, after --until. Give a later time, or load a backup of that time",
+                "the binlog begins at %s UTC, after --until. Give a later time, or load a backup from that time",
                 time);
         }
     } else if (!p->has_last) {
-        run_fail(r, "the binlog has no transaction, so it cannot tell how old the backup is");
+        run_fail(r, "the binlog has no transactions, so the age of the backup is unknown");
     } else if (p->has_next) {
         point_check_times_rise(w);
     } else if (!w->is_current) {
@@ -370,7 +370,7 @@ static void point_check_time(struct walk *w)
         log_time_text(p->last.time, time);
         run_fail(
             r,
-            "the binlog ends at %s UTC, and the source may have committed more up to --until.\nTo restore all that there is: --until-gtid %s",
+            "the binlog ends at %s UTC, and the source may have committed more up to --until.\nTo restore everything available: --until-gtid %s",
             time, name);
     }
 }
@@ -406,9 +406,10 @@ bool point_find(struct restore *x)
     if (run_ok(r) && walk_read_named(&w) && walk_open(&w)) {
         if (w.named.flavour && gtid_set_contains(x->point.gtids, &w.named)) {
             x->needs_other_backup = true;
-            run_fail(r,
-                     "%s is newer than the point, or ends there: it has %s. Load an older backup",
-                     x->backup_name, o->until_gtid ? o->until_gtid : o->before_gtid);
+            run_fail(
+                r,
+                "%s is newer than the recovery target, or ends there: it has %s. Load an older backup",
+                x->backup_name, o->until_gtid ? o->until_gtid : o->before_gtid);
         }
         walk_to_point(&w);
         walk_check_complete(&w);
@@ -459,7 +460,7 @@ static void point_print_around(struct restore *x)
     for (size_t i = 0; i <= p->n_shown && strchr(after, '\n'); i++) { /* the titles come first */
         after = strchr(after, '\n') + 1;
     }
-    buf_printf(&text, "%.*s---- the point: %s ----\n%s\n", (int)(after - all), all,
+    buf_printf(&text, "%.*s---- recovery target: %s ----\n%s\n", (int)(after - all), all,
                after[0]    ? "nothing below is restored"
                : x->gap[0] ? "a gap follows"
                            : "the binlog ends here",
@@ -482,6 +483,7 @@ void point_show(struct restore *x)
     if (!r->options.json && !x->options->is_rehearsal && (p->has_last || p->has_next)) {
         point_print_around(x);
     }
-    run_say(r, "The point is %s. %s lacks %" PRIu64 " transaction%s up to there.", buf_cstr(&gtids),
-            x->server->name, p->lacking, p->lacking == 1 ? "" : "s");
+    run_say(r,
+            "The recovery target is %s. %s is missing %" PRIu64 " transaction%s up to that target.",
+            buf_cstr(&gtids), x->server->name, p->lacking, p->lacking == 1 ? "" : "s");
 }

@@ -29,10 +29,10 @@ static bool restore_check_options(struct run *r, const struct restore_options *o
         run_fail_usage(r, "restore: give one of --until, --until-gtid and --before-gtid");
     } else if (!o->from.url && (o->cluster || o->era || o->from.credentials_file ||
                                 o->from.ca_file || o->from.key_file)) {
-        run_fail_usage(r, "restore: the options of an archive need --from URL");
+        run_fail_usage(r, "restore: archive options require --from URL");
     } else if (o->backup || o->scratch_dir || o->server_user || o->server_program ||
                o->server_config) {
-        run_fail_usage(r, "restore: the options of a private server need --into or --table");
+        run_fail_usage(r, "restore: private server options require --into or --table");
     }
     return run_ok(r);
 }
@@ -47,7 +47,7 @@ static bool restore_remove_old_channel(struct restore *x)
     }
     if (!consent_continue(
             r,
-            "%s has a stopped replication channel to %s, which would take it past the point. The restore removes that channel, with its relay log",
+            "%s has a stopped replication channel to %s, which would take it past the recovery target. The restore removes that channel, with its relay log",
             s->name, s->source)) {
         return false;
     }
@@ -85,15 +85,15 @@ bool restore_prove(struct restore *x, const struct gtid_set *logged)
     const struct gtid_set *has = s->applied ? s->applied : s->has;
     if (s->channels || channel_count_missing(x, has)) {
         gtid_set_print(has, &text);
-        return run_fail(r, "%s is not at the point: its GTIDs are '%s'%s", s->name, buf_cstr(&text),
-                        s->channels ? ", and it has a replication channel" : "");
+        return run_fail(r, "%s is not at the recovery target: its GTIDs are '%s'%s", s->name,
+                        buf_cstr(&text), s->channels ? ", and it has a replication channel" : "");
     }
     LOCAL_GTIDS(surplus) = restore_surplus(x, logged);
     gtid_set_print(surplus, &text);
     return gtid_set_is_empty(surplus) ||
            run_fail(
                r,
-               "%s has reached the point, but another client has written there meanwhile: %s.\nKeep clients away from it, and load the backup again",
+               "%s reached the recovery target, but another client wrote to it during the restore: %s.\nKeep clients away from it, and load the backup again",
                s->name, buf_cstr(&text));
 }
 
@@ -104,14 +104,14 @@ void restore_warn_of_leftovers(struct restore *x)
     struct server *s = x->server;
     struct attempt attempt = run_attempt(r);
     if (!server_ask(r, s, "XA RECOVER")) {
-        run_recover(r, attempt, "cannot look for prepared XA transactions");
+        run_recover(r, attempt, "cannot check for prepared XA transactions");
         json_str(&r->json, "prepared_xa", NULL);
     } else {
         json_u64(&r->json, "prepared_xa", r->rows.nrows);
     }
     if (r->rows.nrows) {
         report_warn(
-            "%zu XA transactions were prepared at the point, and not committed yet. They hold their locks on %s.\nXA RECOVER lists them; end each with XA COMMIT or XA ROLLBACK",
+            "%zu XA transactions were prepared but not yet committed at the recovery target. They hold their locks on %s.\nXA RECOVER lists them; end each with XA COMMIT or XA ROLLBACK",
             r->rows.nrows, s->name);
     }
     if (server_value(
@@ -130,7 +130,7 @@ void restore_warn_of_leftovers(struct restore *x)
             "scheduled events are disabled on %s. If it is to become a source, find them in information_schema.EVENTS, and run ALTER EVENT ... ENABLE",
             s->name);
     }
-    run_recover(r, attempt, "cannot look for scheduled events");
+    run_recover(r, attempt, "cannot check for scheduled events");
 }
 
 static void restore_apply(struct restore *x)
@@ -148,7 +148,7 @@ static void restore_apply(struct restore *x)
         restore_warn_of_leftovers(x);
         run_done(
             r,
-            "%s is at the point: it has every transaction up to it, and none after it. %" PRIu64
+            "%s is at the recovery target: it has every transaction up to it, and none after it. %" PRIu64
             " were applied in %.1f s.",
             s->name, x->point.lacking, clock_seconds() - began);
     }
@@ -174,7 +174,7 @@ static bool restore_ask_any_cluster(struct restore *x)
     if (run_read_cluster(r)) {
         spare_check_unknown(x);
     } else {
-        run_recover(r, attempt, "the cluster does not say which servers it knows");
+        run_recover(r, attempt, "the cluster did not report its known servers");
     }
     gtid_set_free(r->held);
     r->held = archived;

@@ -39,7 +39,7 @@ bool spare_check_unknown(struct restore *x)
     } else if (missing_rows_is_marked(r, s)) {
         run_fail(r,
                  "%s cannot be restored to: " KNOWN_SERVER_FILTERED
-                 ".\nIf it was loaded from a complete backup since, give it another server_id",
+                 ".\nIf it has since been loaded from a complete backup, give it another server_id",
                  s->name);
     }
     return run_ok(r);
@@ -55,8 +55,9 @@ static void spare_check_unused(struct restore *x)
             "%s has %zu replication channels. If it is a spare server, run there: STOP %s; RESET %s ALL",
             s->name, s->channels, s->dialect.replica, s->dialect.replica);
     } else if (!x->has_channel && (s->receives || s->applies)) {
-        run_fail(r, "%s replicates from %s. If it is a spare server, run STOP %s there immediately",
-                 s->name, s->source, s->dialect.replica);
+        run_fail(
+            r, "%s is replicating from %s. If it is a spare server, run STOP %s there immediately",
+            s->name, s->source, s->dialect.replica);
     } else if (server_has_readers(r, s)) {
         run_fail(r, "%s has replicas, or readers of its binlog. A restore needs a spare server",
                  s->name);
@@ -121,7 +122,7 @@ bool spare_read_backup(struct restore *x)
     if (s->uuid[0] && strstr(buf_cstr(&text), s->uuid)) {
         return run_fail(
             r,
-            "%s has the server_uuid of a source, so its own writes could not be told from that source's.\nIf it is a copy, start it without the file auto.cnf",
+            "%s has the server_uuid of a source, so its own writes could not be distinguished from that source's.\nIf it is a copy, start it without the file auto.cnf",
             s->name);
     }
     LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
@@ -132,7 +133,7 @@ bool spare_read_backup(struct restore *x)
                      " LIMIT 1")[0]) {
         run_fail(
             r,
-            "%s has tables, but no GTID of this binlog, so the position of its backup is unknown.\nSet it there: SET GLOBAL %s = '...'",
+            "%s has tables, but no GTID from this binlog, so the position of its backup is unknown.\nSet it there: SET GLOBAL %s = '...'",
             s->name, s->applied ? "gtid_slave_pos" : "gtid_purged");
     }
     return run_ok(r);

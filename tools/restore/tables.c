@@ -121,7 +121,7 @@ static void tables_warn_of_unmatched(const struct table_restore *x, bool ignores
                                      x->tables[i].name);
         }
         if (!matches) {
-            report_warn("no table matches %s at that point", pattern);
+            report_warn("no table matches %s at the recovery target", pattern);
         }
     }
 }
@@ -150,7 +150,7 @@ static bool tables_choose(struct table_restore *x)
         }
     }
     if (!x->n) {
-        return run_fail(r, "no table matches %s at that point", wanted.patterns);
+        return run_fail(r, "no table matches %s at the recovery target", wanted.patterns);
     }
     if (x->table && x->n > 1) {
         return run_fail(r, "%zu tables match %s, so --as needs the name of a new database", x->n,
@@ -338,7 +338,7 @@ static void tables_report(struct table_restore *x)
     }
     json_close(&r->json, ']');
     if (r->options.dry_run) {
-        run_say(r, "The tables that match %s at that point would be restored to %s.",
+        run_say(r, "The tables that match %s at the recovery target would be restored to %s.",
                 x->options->tables, where);
     } else {
         run_done(r, "Restored %zu table%s to %s%s%s.", x->n, x->n == 1 ? "" : "s", where,

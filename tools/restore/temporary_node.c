@@ -130,7 +130,7 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
          run_check_interrupt(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
         if (waitpid(t->pid, NULL, WNOHANG)) {
             t->pid = 0;
-            run_fail(r, "the temporary node has ended");
+            run_fail(r, "the temporary node exited");
         } else if (clock_seconds() > end) {
             run_fail(r, "the temporary node does not answer: %s", r->node->error);
         }

@@ -215,7 +215,7 @@ static bool run_query(struct run *r, const char *sql, struct result *result)
         } else {
             run_fail_as(r, rv, node->error_number, "%s", node->error);
             if (unanswered && !node->unanswered) {
-                run_explain(r, "It is unknown whether the node did what was asked.");
+                run_explain(r, "It is unknown whether the node carried out the request.");
             }
         }
         unanswered = unanswered || node->unanswered || node->error_number == ADMIN_OUTCOME_UNKNOWN;

@@ -38,7 +38,7 @@ static bool server_failed(struct run *r, struct server *s, int rv, const struct 
 static bool server_is_usable(struct run *r, const struct server *s)
 {
     return run_check_interrupt(r) &&
-           (s->conn || run_fail(r, "%s: the connection is lost", s->name));
+           (s->conn || run_fail(r, "%s: the connection was lost", s->name));
 }
 
 /* In seconds. During a source change clients wait, and the replica has applied all that is
@@ -465,8 +465,7 @@ bool server_check_skips_nothing(struct run *r, struct server *s, bool is_tuned)
 {
     LOCAL_BUF(settings, RUN_TEXT_MAX);
     if (server_put_skipping(r, s, is_tuned, &settings)) {
-        run_fail(r,
-                 "%s would leave out changes without an error: %s. Start it without that setting",
+        run_fail(r, "%s would skip changes without an error: %s. Start it without that setting",
                  s->name, buf_cstr(&settings));
     }
     return run_ok(r);
@@ -626,7 +625,7 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
     }
     return run_fail(
         r,
-        "%s: %s did not get its lock within %d ms, in %d tries. SHOW PROCESSLIST there shows what holds it up",
+        "%s: %s did not get its lock within %d ms, in %d attempts. SHOW PROCESSLIST there shows what is blocking it",
         s->name, sql, LOCK_MS, LOCK_TRIES);
 }
 
@@ -642,7 +641,7 @@ bool server_check_clients_go_on(struct run *r, struct server *s, const char *tab
         run_recover(r, attempt, NULL);
         run_fail(
             r,
-            "%s was ended, because a statement on the source waits for it, and so do all clients of %s",
+            "%s was ended, because a statement on the source is waiting for it, and so are all clients of %s",
             work, table);
     }
     return run_ok(r);

@@ -333,7 +333,7 @@ bool server_authenticate(struct run *r, struct server *s)
         run_fail(
             r,
             refused && !server_key_changed(&t->trust.pin, &seen)
-                ? "%s refuses the login: %s. A replica that is delayed or has stopped may not have a new account or password yet"
+                ? "%s refused the login: %s. A replica that is delayed or has stopped may not have a new account or password yet"
                 : "cannot connect to %s: %s",
             s->name, em.text);
     }

@@ -101,7 +101,7 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
         return;
     }
     run_say(r, "%s", "");
-    run_say(r, "These replicas read from %s itself:", source->name);
+    run_say(r, "These replicas read directly from %s:", source->name);
     for (size_t i = 0; i < left->n; i++) {
         run_say(r, "  %s", addresses[i]);
     }

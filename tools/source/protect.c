@@ -524,7 +524,7 @@ static void protect_say_configuration(struct protection *p, const struct semi_sy
         run_say(r, "The cluster enables semi-sync when it follows again.");
         run_say(
             r,
-            "To let no commit through before that: add read_only = ON, and run holdfast source reopen after each start. Managed mode does both automatically.");
+            "To block commits until then: add read_only = ON, and run holdfast source reopen after each start. Managed mode does both automatically.");
     }
 }
 
@@ -560,7 +560,7 @@ static void protect_run_steps(struct protection *p)
         replica_continue_numbers(r, s);
         run_recover(
             r, attempt,
-            "if RESET MASTER has run on this server, restart it before it writes to a GTID domain that its binlog lacks");
+            "if RESET MASTER has run on this server, restart it before it writes to a GTID domain that its binlog is missing");
     }
     cluster_account_end_expiry_here(r, s, &p->account, &expiring);
     cluster_account_create(r, s, &p->account);

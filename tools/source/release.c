@@ -147,7 +147,7 @@ static void release_check_is_source(struct run *r, struct server *s, bool has_le
     const char *followed = rows_either(&r->rows, "Source_Server_Id", "Master_Server_Id"),
                *host = rows_either(&r->rows, "Source_Host", "Master_Host");
     if (r->rows.nrows && !followed[0]) {
-        run_fail(r, "nothing was changed: the cluster does not tell the server_id of its source");
+        run_fail(r, "nothing was changed: the cluster did not report the server_id of its source");
     } else if (followed[0] && strcmp(followed, "0") != 0 && strcmp(followed, id) != 0) {
         run_fail(
             r,
@@ -165,8 +165,8 @@ static void release_check_no_acks(struct run *r, struct server *s)
     if (semi_sync_count(r, s).acknowledged > before) {
         run_fail(
             r,
-            "nothing was changed: commits on %s are being acknowledged, so only this node lacks a leader.\n"
-            "To end the protection all the same, run this command on another node",
+            "nothing was changed: commits on %s are being acknowledged, so only this node has no leader.\n"
+            "To end the protection anyway, run this command on another node",
             s->name);
     }
 }
@@ -182,7 +182,7 @@ static void release_without_majority(struct run *r, struct server *s)
     json_bool(&r->json, "still_followed", true);
     if (run_ok(r) && unmarked.len) {
         report_warn(
-            "the release is not marked on %s. If the other nodes return without this one, and do not reach the source, they may promote such a server. It would lack the new commits.\nSo keep this node running, and start the other nodes where they reach it",
+            "the release is not marked on %s. If the other nodes return without this one, and do not reach the source, they may promote such a server. It would be missing the new commits.\nSo keep this node running, and start the other nodes where they reach it",
             buf_cstr(&unmarked));
     }
     if (r->options.dry_run) {
@@ -256,7 +256,9 @@ static void release_by_cluster(struct run *r)
     }
     run_hold_signals();
     if (run_ok(r) && !run_change(r, "RELEASE REPLICATION SOURCE") && r->failure.number) {
-        run_explain(r, "Use an account that may do it: holdfast source release --db-user USER");
+        run_explain(
+            r,
+            "Use an account with the required privileges: holdfast source release --db-user USER");
         run_explain(
             r,
             "If no login works there, first prevent a failover: holdfast setting set mode=copy\nThen make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");

@@ -294,7 +294,7 @@ int tap_run(const char *listen, const char *target, const struct tap_options *op
         return rv;
     }
     if (!env_host_is_loopback(own.host)) {
-        report_warn("the server takes every client of the tap for a client on this machine");
+        report_warn("the server sees every client of the tap as a client on this machine");
     }
     report_note("listening at %s for clients of %s; Ctrl-C ends the tap and its connections",
                 listen, target);
@@ -306,5 +306,5 @@ int tap_run(const char *listen, const char *target, const struct tap_options *op
     (void)tap_output_flush(tap.terminal);
     return !tap.file || tap_output_flush(tap.file)
                ? OUTCOME_OK
-               : report_error("lines are missing in %s", options->write);
+               : report_error("lines are missing from %s", options->write);
 }

@@ -120,7 +120,7 @@ static void affected_follow_cascades(struct undo *u)
     }
     if (!account_has(u, u->source.dialect.foreign_key_privileges, NULL) && run_ok(u->r)) {
         report_warn(
-            "the list of affected tables may lack cascades: the account needs REFERENCES ON *.* to see all foreign keys");
+            "the list of affected tables may be missing cascades: the account needs REFERENCES ON *.* to see all foreign keys");
     }
     server_query(
         u->r, &u->source,

@@ -137,7 +137,7 @@ static bool send_events(struct undo *u, const struct buf *events)
         u->refusal = "constraint";
         run_explain(
             r,
-            "The old values of a row do not go together with later changes. Correct the row that the server names, and run the command again");
+            "The old values of a row conflict with later changes. Correct the row that the server names, and run the command again");
         break;
     case ER_CACHE_FULL: run_explain(r, "Use --batch"); break;
     case ER_UNKNOWN:
@@ -322,7 +322,7 @@ bool apply_check_settings(struct undo *u)
     } settings[] = {
         {"slave_exec_mode", "STRICT", "it would overwrite conflicting rows"},
         {"replica_exec_mode", "STRICT", "it would overwrite conflicting rows"},
-        {"slave_run_triggers_for_rbr", "NO", "triggers would act a second time"},
+        {"slave_run_triggers_for_rbr", "NO", "triggers would fire a second time"},
         {"sql_log_bin", "ON", "replicas would not get the undo"},
     };
     LOCAL_BUF(names, RUN_TEXT_MAX);
@@ -358,7 +358,7 @@ static void check_row_image(struct undo *u)
                 undo_refuse(
                     u, "setting",
                     "%s has generated columns, which need binlog_row_image=FULL while row events are applied, and the account may not set that for its session.\n"
-                    "Set it globally for the time of the undo, or use --sql",
+                    "Set it globally for the duration of the undo, or use --sql",
                     t->label);
             }
         }

@@ -40,10 +40,10 @@ static const char *statement_text(const struct event_query *q)
 
 static void refuse_xa(struct undo *u, const struct log_txn *txn)
 {
-    undo_refuse(u, "xa",
-                "%s is a part of an XA transaction, whose other parts are not in this binlog. "
-                "Revert it through the application; holdfast log show prints its rows",
-                txn_name(txn));
+    undo_refuse(
+        u, "xa",
+        "%s is part of an XA transaction, whose other parts are not in this binlog. Revert it through the application; holdfast log show prints its rows",
+        txn_name(txn));
 }
 
 static void take_own_query(struct undo *u, const struct log_item *item)
@@ -83,8 +83,9 @@ static void check_keys_stay(struct undo *u, const struct log_item *item)
                                  t->schema.columns[t->key.at[i]].name)) {
                 undo_refuse(
                     u, "statement_format",
-                    "a statement has changed primary keys of %s since, and the binlog does not show of which rows:\n"
-                    "  %s: %s\nholdfast log show prints the old rows",
+                    "a statement has since changed primary keys of %s, and the binlog does not show in which rows:\n"
+                    "  %s: %s\n"
+                    "holdfast log show prints the old rows",
                     t->label, txn_name(item->txn), statement_text(&item->query));
             }
         }
@@ -116,8 +117,9 @@ static void take_later_query(struct undo *u, const struct log_item *item)
         if (t->is_undone && query_may_alter(q, t->db, t->name)) {
             undo_refuse(
                 u, "ddl",
-                "DDL has changed %s since, so old values could land in wrong rows or columns:\n"
-                "  %s: %s\nholdfast log show prints the old rows",
+                "DDL has since changed %s, so old values could end up in the wrong rows or columns:\n"
+                "  %s: %s\n"
+                "holdfast log show prints the old rows",
                 t->label, txn_name(item->txn), statement_text(q));
         }
     }
@@ -185,7 +187,7 @@ static struct table *find_table(struct undo *u, const struct log_item *item)
     if (!t->refusal &&
         (logged->map.n != t->map.n || schema_describe(&t->schema, &logged->map, &em))) {
         table_note_refusal(t, "schema",
-                           "the columns of %s have changed since, by DDL that was not logged",
+                           "the columns of %s have since been changed by DDL that was not logged",
                            t->label);
     }
     return logged->known = t;
@@ -256,7 +258,7 @@ static void take_item(struct undo *u, struct log_item *item)
         if (u->n_transactions) {
             undo_refuse(
                 u, "incident",
-                "the source says in %s that changes are missing in its binlog, so it is unknown what became of the rows",
+                "the source reports in %s that changes are missing from its binlog, so it is unknown what became of the rows",
                 item->txn->place.file);
         }
         break;
@@ -313,7 +315,7 @@ static bool wait_for_node(struct undo *u)
         if (run_ok(r) &&
             !run_wait(r, &w, "the node has not yet read the binlog of %s up to %s:%" PRIu64,
                       u->source.name, file, position)) {
-            run_explain(r, "Later changes of the rows would be missed. See holdfast status");
+            run_explain(r, "Later changes to the rows would be missed. See holdfast status");
         }
     }
     return run_ok(r);

@@ -22,7 +22,7 @@ static const struct {
 } REASONS[] = {
     [CONFLICT_CHANGED] = {"changed", "", " was changed again"},
     [CONFLICT_DELETED] = {"deleted", "", " no longer exists"},
-    [CONFLICT_MOVED] = {"moved", "", " has another primary key now"},
+    [CONFLICT_MOVED] = {"moved", "", " now has a different primary key"},
     [CONFLICT_DUPLICATE] = {"duplicate", "another row has its old values in the key ", ""},
     [CONFLICT_NO_PARENT] = {"no_parent", "its parent row is missing (foreign key ", ")"},
     [CONFLICT_HAS_CHILDREN] = {"has_children", "other rows refer to it (foreign key ", ")"},

@@ -328,8 +328,7 @@ bool constraints_check(struct undo *u, struct range range, bool lock)
     if (has_new) {
         undo_refuse(
             u, "constraint",
-            "a long chain of rows stand in each other's way, through a unique key or a foreign key. "
-            "Resolve the first conflict that is listed, and run the command again");
+            "a long chain of rows block each other through a unique key or a foreign key. Resolve the first conflict that is listed, and run the command again");
     }
     for (size_t i = 0; i < (size_t)CHUNK_ROWS * KEY_COLUMNS_MAX; i++) {
         buf_free(&c->probes[i / KEY_COLUMNS_MAX].values[i % KEY_COLUMNS_MAX].text);

@@ -281,7 +281,7 @@ static void read_constraints_of(struct undo *u, struct table *t)
     if (may_have_cascaded && u->dropped_by[0] && !u->options->without_cascades) {
         undo_refuse(
             u, "cascade",
-            "%s may have dropped a foreign key since. If it referred to %s, the mistake has run a cascade that the binlog does not show.\n"
+            "%s may have since dropped a foreign key. If it referred to %s, the mistake triggered a cascade that the binlog does not show.\n"
             "If it did not, give --without-cascades. Otherwise the table that had the key is affected too, and is not listed below",
             u->dropped_by, t->label);
     }

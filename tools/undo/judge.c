@@ -167,7 +167,7 @@ static bool is_restored(struct undo *u, const struct chunk *chunk, size_t i)
             if (!value_equal(&u->scratch, &c->old)) {
                 return undo_refuse(
                     u, "constraint",
-                    "the server computes another value for the generated column %s of %s than it had. Was the row written in another time zone than the server's default?",
+                    "the server computes a different value for the generated column %s of %s than the original. Was the row written in a time zone other than the server's default?",
                     t->schema.columns[column].name, t->label);
             }
         }
@@ -194,8 +194,7 @@ static void read_back(struct undo *u, struct table *t, struct range range)
             if (!is_restored(u, chunk, i)) {
                 undo_refuse(
                     u, "setting",
-                    "%s has accepted the row events, but a row of %s does not have its old values. "
-                    "Replication filters and slave_skip_errors also apply to row events. Remove them, or use --sql",
+                    "%s accepted the row events, but a row of %s does not have its old values. Replication filters and slave_skip_errors also apply to row events. Remove them, or use --sql",
                     u->source.name, t->label);
             }
         }

@@ -82,8 +82,7 @@ static void follow_row(struct undo *u, const struct table *t, const struct log_i
             log_txn_name(item->txn, name);
             undo_refuse(
                 u, "cascade",
-                "%s has given a row of %s a %s that another row had. ON UPDATE CASCADE may have done the same to primary keys of %s, "
-                "and the binlog does not show that.\nholdfast log show prints the old rows",
+                "%s gave a row of %s a %s that another row had. ON UPDATE CASCADE may have done the same to primary keys of %s, and the binlog does not show that.\nholdfast log show prints the old rows",
                 name, t->label, t->schema.columns[i].name, t->moves[i]->label);
         }
         u->parent_key_changed = u->parent_key_changed || is_update;

@@ -186,7 +186,8 @@ static void say_table(struct undo *u, const struct table *t, bool is_done)
                 t->label);
     }
     if (counts->changed_later && !is_done) {
-        run_say(u->r, "  %" PRIu64 " of them changed again later; values of other columns stay.",
+        run_say(u->r,
+                "  %" PRIu64 " of them changed again later; values of other columns are kept.",
                 counts->changed_later);
     }
     if (n[ROWS_INSERT]) {
@@ -408,9 +409,9 @@ static void say_result(struct undo *u)
     if (report_conflicts(u) && n == 0) {
         run_done(r, "There is nothing to restore.");
     } else if (n == 1) {
-        run_done(r, "The undo is committed as %s.", first);
+        run_done(r, "The undo was committed as %s.", first);
     } else {
-        run_done(r, "The undo is committed in %zu transactions, from %s on.", n,
+        run_done(r, "The undo was committed in %zu transactions, starting with %s.", n,
                  first ? first : "");
     }
     if (u->is_commit_unknown) {
@@ -430,9 +431,8 @@ static void undo_steps(struct undo *u)
         return;
     }
     if (!u->n_changes) {
-        run_fail(r, options->tables
-                        ? "the transactions have changed no rows of the tables in --table"
-                        : "the transactions have changed no rows");
+        run_fail(r, options->tables ? "the transactions changed no rows of the tables in --table"
+                                    : "the transactions changed no rows");
     }
     table_check_ignored_columns(u);
     if (!options->sql) {

@@ -113,7 +113,7 @@ int place_check(struct push *p)
                ? rv
                : err_wrap(
                      &p->em, rv,
-                     "this is not the place that holdfast archive set has prepared, or its objects were deleted");
+                     "this is not the location that holdfast archive set prepared, or its objects were deleted");
 }
 
 static void reach_archive(struct push *p)
@@ -142,7 +142,7 @@ static int do_chosen_work(struct push *p, bool *more)
         rv = pieces_list(p);
         p->may_be_ahead = true;
         if (!rv) {
-            puts("this member uploads from now on");
+            puts("this member is now the uploader");
             fflush(stdout);
         }
         rv = rv ? rv : pieces_sweep(p);
@@ -210,7 +210,7 @@ static int read_node_id(struct push *p)
     LOCAL_STR(sql) = mem_printf("SHOW STATUS LIKE '%s'", STATUS_NAMES[STATUS_node_id]);
     int outcome = node_query(p->node, sql, &rows);
     p->node_id = strtoull(rows_cell(&rows, 0, "Value"), NULL, 10);
-    return outcome || p->node_id ? outcome : report_error("the node does not tell its id");
+    return outcome || p->node_id ? outcome : report_error("the node did not report its id");
 }
 
 int upload_push(struct node *node, const char *data_dir)

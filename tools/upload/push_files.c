@@ -203,7 +203,7 @@ static int upload_file(struct push *p, struct row_reader *in, struct progress *g
     uint64_t stored = row_number(in, "Stored");
     read_description(in, &file);
     if (in->bad) {
-        return err_set(&p->em, E_MALFORMED, "the node does not report %s", in->bad);
+        return err_set(&p->em, E_MALFORMED, "the node did not report %s", in->bad);
     }
     /* The turns are a second apart, so a piece that is almost due does not wait for the next. */
     double now = clock_seconds();

@@ -73,7 +73,7 @@ int push_report(struct push *p)
     snprintf(o.to_check.text, BACKUP_ID_SIZE, "%s", rows_cell(&rows, 0, "Backup_to_check"));
     snprintf(o.to_delete.text, BACKUP_ID_SIZE, "%s", rows_cell(&rows, 0, "Backup_to_delete"));
     if (in.bad) {
-        return err_set(&p->em, E_VERSION, "the leader does not report %s", in.bad);
+        return err_set(&p->em, E_VERSION, "the leader did not report %s", in.bad);
     }
     p->orders = o;
     return 0;

@@ -97,7 +97,7 @@ static int verify_piece(struct push *p, struct known_piece *known, struct span s
     if (!rv && (bytes.len != piece->to - piece->from ||
                 memcmp(bytes.data, segment.data + piece->from % ARCHIVE_SEGMENT, bytes.len) != 0)) {
         rv = err_set(&p->em, E_CONTRADICTION,
-                     "the archive has other bytes from %" PRIu64 " to %" PRIu64 " of %" PRIu64
+                     "the archive has different bytes from %" PRIu64 " to %" PRIu64 " of %" PRIu64
                      "/%s",
                      piece->from, piece->to, piece->name.era, piece->name.file);
     }

@@ -85,10 +85,11 @@ static int pass_step(struct setting_up *s, enum trial_step step)
             return report_error("another holdfast archive set has taken over");
         }
         if (row_number(&in, "Trial_step") != step) {
-            outcome = report_error(row_is_yes(&in, "Up")
-                                       ? "node %s: no result in time; see the log of that node"
-                                       : "node %s is unreachable; start it, or remove the member",
-                                   node);
+            outcome = report_error(
+                row_is_yes(&in, "Up")
+                    ? "node %s: timed out waiting for a result; see the log of that node"
+                    : "node %s is unreachable; start it, or remove the member",
+                node);
         } else if (error[0]) {
             outcome = report_error("node %s: %s", node, error);
         }
@@ -112,12 +113,12 @@ static int check_keys(struct setting_up *s, bool force)
     if (outcome || force || !rows_cell(&now, 0, "Url")[0] || !strcmp(old, key)) {
         return outcome;
     }
-    return report_error("key mismatch: the present archive %s. %s, or begin a new archive with "
-                        "--force",
-                        !old[0]   ? "is not encrypted"
-                        : !key[0] ? "is encrypted"
-                                  : "has another key",
-                        old[0] ? "Name its key with --key-file" : "Leave out --key-file");
+    return report_error(
+        "key mismatch: the current archive %s. %s, or start a new archive with --force",
+        !old[0]   ? "is not encrypted"
+        : !key[0] ? "is encrypted"
+                  : "has another key",
+        old[0] ? "Name its key with --key-file" : "Leave out --key-file");
 }
 
 static int accept_place(struct setting_up *s, bool force, bool dry_run)

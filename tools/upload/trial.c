@@ -56,7 +56,7 @@ static int write_own_note(struct push *p)
     rv = archive_get_note(p->trial.archive, PLACE_NOTE, &note, &p->em);
     return rv == E_NOTFOUND || !rv
                ? 0
-               : err_wrap(&p->em, rv, "cannot read what this cluster has archived there before");
+               : err_wrap(&p->em, rv, "cannot read what this cluster previously archived there");
 }
 
 static int read_other_notes(struct push *p)
@@ -70,11 +70,11 @@ static int read_other_notes(struct push *p)
         rv = archive_get_note(p->trial.archive, name, &note, &p->em);
         if (rv == E_NOTFOUND) {
             err_set(&p->em, rv,
-                    "it does not see what node %" PRIu64 " has written; the members must share one "
-                    "storage",
+                    "it cannot see what node %" PRIu64
+                    " wrote; the members must share the same storage",
                     node);
         } else if (rv) {
-            err_wrap(&p->em, rv, "cannot read what node %" PRIu64 " has written", node);
+            err_wrap(&p->em, rv, "cannot read what node %" PRIu64 " wrote", node);
         }
     }
     return rv;

@@ -402,7 +402,7 @@ bool verify_replicas(struct run *r, const struct verify_options *o)
         }
     }
     if (!addresses.len) {
-        return run_fail(r, "the cluster knows no replica; name one: holdfast verify HOST");
+        return run_fail(r, "the cluster has no known replicas; name one: holdfast verify HOST");
     }
     run_hold_signals();
     json_open(&r->json, "servers", '[');

@@ -78,7 +78,7 @@ static const char *find_voter_trouble(const struct result *members)
             committed = row_number(&in, "Applied");
         }
     }
-    return in.bad               ? "has sent an invalid answer"
+    return in.bad               ? "sent an invalid answer"
            : trouble[0]         ? trouble
            : !has_leader        ? "has no working leader; see holdfast status"
            : stored < committed ? "has not caught up"

@@ -68,7 +68,7 @@ static bool hook_start(struct hook *hook, const struct seen_problem *p, const ch
         run++;
     }
     if (run == hook->running + HOOK_RUNNING_MAX) {
-        report_note("%s waits: %d hooks are running already", hook->program, HOOK_RUNNING_MAX);
+        report_note("%s is waiting: %d hooks are already running", hook->program, HOOK_RUNNING_MAX);
         return false;
     }
     /* a process group of its own, which can be killed as a whole */
@@ -281,7 +281,7 @@ void hook_look(struct hook *hook, struct node *node)
     const char *node_id = status_value(&status, STATUS_node_id);
     double now = clock_seconds();
     if (!node_id) {
-        report_note("the node does not tell %s", STATUS_NAMES[STATUS_node_id]);
+        report_note("the node did not report %s", STATUS_NAMES[STATUS_node_id]);
         return;
     }
     for (size_t row = 0; row < problems.nrows; row++) {

@@ -191,7 +191,7 @@ static void answer_node(struct MHD_Connection *c, struct watch *watch, const cha
     } else {
         respond(
             r, HTTP_NOT_FOUND,
-            "there are: / /status.json /topology.json /metrics /protected /livez /readyz /voter /leader /source /source/NAME /replica/NAME /replicas\n");
+            "available paths: / /status.json /topology.json /metrics /protected /livez /readyz /voter /leader /source /source/NAME /replica/NAME /replicas\n");
     }
 }
 
@@ -256,7 +256,7 @@ static void answer_machine(struct MHD_Connection *c, const char *url, struct res
     } else {
         respond(
             r, HTTP_NOT_FOUND,
-            "there are: / /clusters.json /metrics /livez, and the paths of each cluster below /cluster/NAME/\n");
+            "available paths: / /clusters.json /metrics /livez, and the paths of each cluster below /cluster/NAME/\n");
     }
 }
 

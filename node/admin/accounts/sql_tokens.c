@@ -131,7 +131,7 @@ static bool build_new_token(struct control *control, const void *what, struct re
     r.token.slot = find_token_slot(control);
     if (r.token.slot >= TOKENS_MAX) {
         return reply_fail(
-            reply, "there are %d tokens already; revoke one: holdfast token revoke ID", TOKENS_MAX);
+            reply, "there are already %d tokens; revoke one: holdfast token revoke ID", TOKENS_MAX);
     }
     entry_put_record(entry, &r);
     return true;

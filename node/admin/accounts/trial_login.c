@@ -63,7 +63,7 @@ static void trial_failed(void *owner, uint16_t code, const char *why)
         return;
     }
     reply_fail(&r->request->reply, "%s%s",
-               r->build ? "nothing was changed: the source refuses the new login: " : "", why);
+               r->build ? "nothing was changed: the source refused the new login: " : "", why);
     control_reply(r->request);
     trial_free(r);
 }
@@ -72,7 +72,7 @@ static void trial_lock_answered(void *owner, int status, const struct result *re
 {
     struct trial_login *r = owner;
     if (status || !result->nrows) {
-        reply_fail(&r->request->reply, "%s does not tell who holds a lock", r->address);
+        reply_fail(&r->request->reply, "%s does not report who holds a lock", r->address);
     } else if (result_value(result, 0, 0, NULL)) {
         reply_ok(&r->request->reply);
     } else {

@@ -101,11 +101,11 @@ static bool resume_archive(const struct state *state, const struct trial_change 
     filelist_walk_begin(&w, state->files, at);
     while (filelist_walk_next(&w) && w.file.place != FILE_LOCAL) {
         if (w.file.place == FILE_ARCHIVED) {
-            return reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                                 "the new location is missing %" PRIu64
-                                 "/%.100s, which only the present archive has. Copy "
-                                 "the archive there first, or give up such files with --force",
-                                 w.file.era, w.file.name);
+            return reply_fail_as(
+                reply, ADMIN_STEP_REFUSED,
+                "the new location is missing %" PRIu64
+                "/%.100s, which only the current archive has. Copy the archive there first, or give up such files with --force",
+                w.file.era, w.file.name);
         }
     }
     if (at < next) {

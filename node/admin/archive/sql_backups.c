@@ -79,7 +79,7 @@ bool sql_archive_is_running(const struct state *state, struct reply *reply)
 {
     const struct record_archive *a = state_archive(state);
     return a->running || reply_fail(reply, "%s; run holdfast archive set first",
-                                    a->url[0] ? "the archive is paused since holdfast recover"
+                                    a->url[0] ? "the archive has been paused since holdfast recover"
                                               : "there is no archive");
 }
 
@@ -169,7 +169,7 @@ static bool build_keep(struct control *control, const void *what, struct reply *
                 reply, "the base backup '%s' exists with other GTIDs; forget it first", b->name);
         }
     } else if (!find_backup_slot(state, "", &b->slot) && b->slot >= BACKUPS_MAX) {
-        return reply_fail(reply, "there are %d base backups already; forget one first",
+        return reply_fail(reply, "there are already %d base backups; forget one first",
                           BACKUPS_MAX);
     }
     if (!find_needed_file(state, asked->gtids, &file, reply)) {

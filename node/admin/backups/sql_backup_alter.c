@@ -90,7 +90,7 @@ static bool backup_new_record(struct backup_change *c)
     return c->b->slot < BASE_BACKUPS_MAX ||
            reply_fail(
                c->reply,
-               "there are %d backups already; shorten archive_expire, or run holdfast backup delete",
+               "there are already %d backups; shorten archive_expire, or run holdfast backup delete",
                BASE_BACKUPS_MAX);
 }
 
@@ -136,7 +136,7 @@ static bool backup_apply_start(struct backup_change *c)
 static bool backup_check_running(struct backup_change *c)
 {
     if (c->b->state != BACKUP_RUNNING) {
-        return reply_fail(c->reply, "the cluster has given up backup %s%s%s", c->step->id,
+        return reply_fail(c->reply, "the cluster has abandoned backup %s%s%s", c->step->id,
                           c->b->error[0] ? ": " : "", c->b->error);
     }
     if (!c->old->has_binlog) {

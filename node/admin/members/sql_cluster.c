@@ -45,7 +45,7 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
         table_printf(table, "fetching missing files: %llu of %llu MiB%s",
                      (unsigned long long)(m->fetched >> 20),
                      (unsigned long long)(m->to_fetch >> 20),
-                     m->fetch_waits_for_room ? "; waits for disk space" : "");
+                     m->fetch_waits_for_room ? "; waiting for disk space" : "");
     } else if (!m->wait[0] && m->up && m->drain) {
         table_text(table, DRAIN_STATE_NAMES[m->drain]);
     } else {
@@ -132,7 +132,7 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_b
                  status == E_NOTFOUND ? "it is not a reachable voter"
                  : status == E_AGAIN  ? "leadership cannot be rebalanced at the moment"
                  : status == E_IO     ? "its disk hangs"
-                 : status == E_BUSY   ? "the leader is being changed already"
+                 : status == E_BUSY   ? "the leader is already being changed"
                                       : err_text(status));
     } else {
         call->request->move.from = cluster_id(cluster);
@@ -162,7 +162,7 @@ static void leader_transfer_failed(struct sql_call *call, uint64_t to)
     } else if (lacks) {
         sql_fail(
             call,
-            "the leader did not change: node %llu did not catch up in time (it lacked %llu log entries at its last report); node %llu still leads",
+            "the leader did not change: node %llu did not catch up in time (it was missing %llu log entries at its last report); node %llu still leads",
             (unsigned long long)to, lacks, from);
     } else {
         sql_fail(

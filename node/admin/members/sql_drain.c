@@ -49,8 +49,8 @@ static const char *member_trouble(const struct cluster_member_info *m, uint64_t 
 {
     return !m->up || !m->reported               ? "is unreachable"
            : !m->self && m->answered < round    ? "does not answer"
-           : m->speed.stalled_ms                ? "has a disk that hangs"
-           : m->need.disk.is_out_of_room        ? "has no room on its disk"
+           : m->speed.stalled_ms                ? "has a hung disk"
+           : m->need.disk.is_out_of_room        ? "is out of disk space"
            : m->log_health != LOG_INTACT        ? "is repairing its Raft log"
            : m->to_fetch                        ? "is fetching missing files"
            : m->goal && m->goal != MEMBER_VOTER ? "is being removed or demoted"
@@ -75,7 +75,7 @@ static const char *member_lead_trouble(const struct cluster_member_info *m,
 {
     return m->self                        ? NULL
            : !m->does_without_us          ? "reaches too few other voters"
-           : has_lost_source(m, infos, n) ? "does not reach the source"
+           : has_lost_source(m, infos, n) ? "cannot reach the source"
                                           : NULL;
 }
 

@@ -180,7 +180,7 @@ static void errant_alarm_proposed(void *arg, int status)
     struct judge_run *c = arg;
     MEM_UNLINK(c->control->judging, c);
     if (status) {
-        judge_end(c, "this node no longer leads");
+        judge_end(c, "this node is no longer the leader");
     } else {
         /* The cluster may have committed some of these transactions meanwhile. */
         (void)gtid_set_subtract(c->what.set, held_by_cluster(c));
@@ -283,7 +283,7 @@ static void judge_here(struct control *control, const struct judge_case *what, j
                                   .arg = arg);
     c->what.set = gtid_set_copy(what->set);
     if (!held || !cluster_leading(control->cluster)) {
-        judge_end(c, "this node does not lead, or the cluster holds no transactions yet");
+        judge_end(c, "this node is not the leader, or the cluster holds no transactions yet");
         return;
     }
     (void)gtid_set_subtract(c->what.set, held);

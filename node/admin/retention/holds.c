@@ -447,25 +447,25 @@ static void find_place_problem(const struct control *control, const struct user_
                             held_file(state, p) >= state_archive_first(state);
     if (bytes > holds_max_bytes(a) / 4 * 3) {
         found = problem_add(list, PROBLEM_hold_at_risk, name.text,
-                            "the files that are held for this reader have %" PRIu64
-                            " MiB; above %" PRIu64 " MiB they are given up",
+                            "the files that are held for this reader take %" PRIu64
+                            " MiB; above %" PRIu64 " MiB they are released",
                             bytes >> 20, holds_max_bytes(a) >> 20);
     } else if (away > a->hold.seconds / 2 + seen_step(a)) {
         char until[SQL_TIME_SIZE];
         sql_time_text(p->seen_at + a->hold.seconds * SECOND_US, until);
         found = problem_add(
             list, PROBLEM_hold_at_risk, name.text,
-            "this reader has been away for half of its hold; its files are given up after %s",
+            "this reader has been away for half of its hold; its files are released after %s",
             until);
     } else if (bytes && !archive_keeps_it && disk_cluster_need(control).wanted) {
         found = problem_add(
             list, PROBLEM_hold_at_risk, name.text,
-            "a node's disk is almost full; the files that are held for this reader are given up before it fills");
+            "a node's disk is almost full; the files that are held for this reader are released before it fills");
     }
     if (found) {
         problem_advise(
             found,
-            "Let the reader catch up. Or give it more with holdfast user set, or end its hold with holdfast user release",
+            "Let the reader catch up. Or raise its limits with holdfast user set, or end its hold with holdfast user release",
             "holdfast user holds");
     }
 }
@@ -485,10 +485,10 @@ void holds_find_problems(const struct control *control, struct problem_list *lis
         }
         if (n >= HOLD_READERS_MAX) {
             problem_advise(
-                problem_add(list, PROBLEM_hold_at_risk, holds_name(a, NULL).text,
-                            "the account holds files for %zu readers; a further one gets no hold",
-                            n),
-                "Give each reader a fixed server_id, and release the places that are not needed",
+                problem_add(
+                    list, PROBLEM_hold_at_risk, holds_name(a, NULL).text,
+                    "the account holds files for %zu readers; additional readers get no hold", n),
+                "Give each reader a fixed server_id, and release the holds that are not needed",
                 "holdfast user holds");
         }
     }

@@ -507,7 +507,7 @@ static void age_search_done(void *arg)
     }
     if (r->older.em.text[0]) {
         env_log(r->control->loop, ENV_ERROR,
-                "retention: cannot find out the age of binlog files why=\"%s\"", r->older.em.text);
+                "retention: cannot determine the age of binlog files why=\"%s\"", r->older.em.text);
     }
     if (r->older.name[0]) {
         (void)filelist_find(state_of(r)->files, r->older.era, r->older.name, &old);

@@ -155,7 +155,7 @@ static void purge_search_done(void *arg)
         return;
     }
     if (find->older.em.text[0]) {
-        reply_fail(&find->request->reply, "cannot find out which files are older: %s",
+        reply_fail(&find->request->reply, "cannot determine which files are older: %s",
                    find->older.em.text);
         end_find(find);
         return;

@@ -34,7 +34,7 @@ static const char *const SYNC_REASON_TEXTS[SYNC_REASONS] = {
     [SYNCS_NO_BACKUP_HOST] = NEEDS_REBUILD "its host cannot read backups; run holdfast backup install there",
     [SYNCS_REBUILD_BLOCKED] = NEEDS_REBUILD "an alarm or a difference between servers prevents that; resolve it first",
     [SYNCS_NO_CANDIDATE] = "no candidate is healthy and durable",
-    [SYNCS_NO_GUARD] = "the source's guard does not report",
+    [SYNCS_NO_GUARD] = "the source's guard is not reporting",
     [SYNCS_UNCHECKED] = "the leader cannot check the servers",
     [SYNCS_SETTLING] = "the leader is checking the requirements",
 };

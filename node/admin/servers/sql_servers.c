@@ -434,7 +434,7 @@ static bool build_server(struct control *control, const void *what, struct reply
                              "this node is no longer the leader; try again");
     }
     if (!has_room(state, &record)) {
-        return reply_fail(reply, "the cluster knows %d servers already", SERVERS_MAX);
+        return reply_fail(reply, "the cluster already knows %d servers", SERVERS_MAX);
     }
     switch (change->verb) {
     case VERB_STARTS:

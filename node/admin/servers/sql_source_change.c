@@ -119,7 +119,7 @@ static bool build_source_change(struct control *control, const void *what, struc
         obstacle = "a failover is no longer due";
     }
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.to_id == servers_source_id(state)) {
-        obstacle = "that server is the source already";
+        obstacle = "that server is already the source";
     }
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_SWITCHOVER &&
         state_mode(state) != MODE_MANAGED) {

@@ -46,7 +46,7 @@ static bool build_verification(struct control *control, const void *what, struct
     }
     if (others >= VERIFIER_REPLICAS_MAX &&
         !servers_get(state, record->verification.server_id).address[0]) {
-        return reply_fail(reply, "the cluster has the results of %zu servers already", others);
+        return reply_fail(reply, "the cluster already has the results of %zu servers", others);
     }
     if (!verifications_may_store(state, &record->verification)) {
         return reply_fail_as(reply, ADMIN_STEP_REFUSED,

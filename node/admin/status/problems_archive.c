@@ -80,7 +80,7 @@ void problems_find_of_archive(const struct control *control, struct problem_list
     if (a->url[0] && !a->running && state->has_source) {
         problem_advise(
             problem_add(list, PROBLEM_archive_paused, SUBJECT,
-                        "nothing is archived since holdfast recover"),
+                        "nothing has been archived since holdfast recover"),
             "If the old cluster is permanently lost, set the archive again, with the files that holdfast archive show names",
             "holdfast archive set URL");
     }
@@ -91,7 +91,7 @@ void problems_find_of_archive(const struct control *control, struct problem_list
     if (differs) {
         problem_advise(problem_add(list, PROBLEM_archive_differs, SUBJECT,
                                    "the archive contradicts the cluster: %s", differs->error),
-                       "Keep that archive as it is, and begin a new one in another place",
+                       "Keep that archive as it is, and start a new one in another location",
                        "holdfast archive set NEW_URL");
     } else {
         find_lag(control, u, list);

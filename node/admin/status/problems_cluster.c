@@ -32,7 +32,7 @@ static void describe_margin(size_t voters, size_t missing, char *text, size_t si
 {
     size_t majority = voters / 2 + 1, up = voters - missing;
     if (up > majority) {
-        snprintf(text, size, ": the cluster survives %zu more failure%s", up - majority,
+        snprintf(text, size, ": the cluster can survive %zu more failure%s", up - majority,
                  up - majority == 1 ? "" : "s");
     } else {
         snprintf(text, size, "%s", up == majority ? ": the next failure stops commits" : "");
@@ -72,8 +72,7 @@ static void find_sick_disk(const struct control *control, const struct cluster_m
         p->since = env_wall(control->loop) - m->age / 1000 - m->speed.stalled_ms * 1000;
         problem_advise(
             p,
-            "Check the storage of that machine; the node resumes when its disk does. Only "
-            "if the disk is lost",
+            "Check the storage of that host; the node resumes when its disk does. Only if the disk is lost",
             "holdfast member replace %" PRIu64, m->id);
     } else if (m->up && m->reported && m->speed.disk_us >= DISK_SLOW_MS * 1000) {
         problem_advise(
@@ -94,7 +93,7 @@ static void find_damaged_logs(const struct control *control,
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         if (m->role == CLUSTER_VOTER && !m->up) {
             buf_printf(&missing, "%s%" PRIu64,
-                       missing.len ? " and node " : "; the cluster waits for node ", m->id);
+                       missing.len ? " and node " : "; the cluster is waiting for node ", m->id);
         }
     }
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
@@ -144,8 +143,8 @@ static void find_member_problems(const struct control *control, struct problem_l
         } else if (m->role == CLUSTER_INVITED) {
             problem_advise(
                 problem_add(list, PROBLEM_member_awaited, node.text,
-                            "%s is awaited at %s, and has not joined", node.text, m->address),
-                "Start its node at that address, or run holdfast join there. If it will not come",
+                            "%s is expected at %s, but has not joined", node.text, m->address),
+                "Start its node at that address, or run holdfast join there. If it will never join",
                 "holdfast member remove %" PRIu64, m->id);
         } else if (m->up && m->reported && m->fetch_waits_for_room) {
             problem_advise(
@@ -166,7 +165,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                 problem_add(list, PROBLEM_member_behind, node.text,
                             "%s has not kept up for %" PRIu64 " s", node.text,
                             (uint64_t)(m->behind_for / ENV_S)),
-                "If this lasts, its network or its disk is too slow for the binlog. To see its lag",
+                "If this persists, its network or its disk is too slow for the binlog. To see its lag",
                 "holdfast member list");
         }
         find_sick_disk(control, m, margin, list);
@@ -178,7 +177,7 @@ static void find_member_problems(const struct control *control, struct problem_l
         if (quorum_is_shut_out(infos, n, i)) {
             verdict_advise_protect(
                 problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
-                            "%s cannot log in to the source: commits stop if it has to lead",
+                            "%s cannot log in to the source: commits stop if it becomes leader",
                             node.text),
                 "Check the firewall. If the source has no account for this node's address, create it",
                 "HOST");
@@ -190,19 +189,19 @@ static void find_member_problems(const struct control *control, struct problem_l
             problem_add(list, PROBLEM_majority_cannot_write, "cluster",
                         "commits cannot be acknowledged: only %zu of %zu voters can write",
                         voters - missing - hung, voters),
-            "Repair the disks that hang. Only if commits cannot wait, let them continue without protection",
+            "Repair the hung disks. Only if commits cannot wait, let them continue without protection",
             "holdfast source release --db-user USER");
     }
     if (quorum_depends_on_leader(infos, n)) {
         problem_add(
             list, PROBLEM_voters_cut_off, "cluster",
-            "the other voters reach the leader, but not each other: commits stop if the leader fails")
+            "the other voters can reach the leader, but not each other: commits stop if the leader fails")
             ->action =
             "Check the network and the firewalls between those nodes. Their logs say which node they cannot reach";
     }
     if (voters == 2 && !missing) {
         problem_advise(problem_add(list, PROBLEM_two_voters, "cluster",
-                                   "with two voters the failure of either stops commits"),
+                                   "with two voters, the failure of either stops commits"),
                        "Add a third node: this prints the command to run on its machine",
                        "holdfast token create");
     }
@@ -240,12 +239,12 @@ static void find_stalled_commits(const struct control *control, const struct sou
             "Commits wait until there is room. Enlarge the disks, or see what keeps old files from being purged",
             "holdfast log purge --to %s --dry-run", newest);
     } else if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
-        problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
-                                   "commits on %s have been waiting for an ACK for %" PRIu64 " s",
-                                   link->address, seconds),
-                       "A very large transaction does this while it is copied. Otherwise look for "
-                       "members that are slow or behind",
-                       "holdfast member list");
+        problem_advise(
+            problem_add(list, PROBLEM_commits_stalled, link->address,
+                        "commits on %s have been waiting for an ACK for %" PRIu64 " s",
+                        link->address, seconds),
+            "A very large transaction causes this while it is being copied. Otherwise look for members that are slow or behind",
+            "holdfast member list");
     }
 }
 
@@ -341,7 +340,7 @@ static void add_server_for_operator(const struct record_server *s, enum server_s
         problem_advise(
             problem_add(list, PROBLEM_server_detached, s->address, "%s: %s", s->address,
                         SERVER_STATE_MEANINGS[state]),
-            "Keep clients away from it. If it is permanently lost, run holdfast replica remove. Otherwise make it a replica once it runs",
+            "Keep clients away from it. If it is permanently lost, run holdfast replica remove. Otherwise make it a replica once it is running",
             "holdfast replica rejoin %s --db-user USER", s->address);
         return;
     }
@@ -362,7 +361,7 @@ static void add_server_for_operator(const struct record_server *s, enum server_s
     } else {
         problem_advise(
             p,
-            "It may have correct data that the source lacks, so rebuild it (replica add --replace) only when you know. To see the details, or to try again",
+            "It may have correct data that the source is missing, so rebuild it (replica add --replace) only when you are sure. To see the details, or to try again",
             "holdfast replica rejoin %s --db-user USER", s->address);
     }
 }
@@ -380,11 +379,10 @@ static void find_read_only_source(const struct control *control, const struct so
     if (link->phase == SOURCE_STREAMING && report.checks->read_only && policy.mode != MODE_COPY &&
         !policy.waived.has[CHECK_read_only] && !source_change_unfinished(state) &&
         decide_reopening(policy.mode, startup, servers_account(state), false) != REOPEN_WRITES) {
-        problem_advise(
-            problem_add(list, PROBLEM_source_read_only, link->address, "the source %s is read-only",
-                        link->address),
-            "If that is intended, waive the check read_only. Otherwise let the clients write",
-            "holdfast source reopen --db-user USER");
+        problem_advise(problem_add(list, PROBLEM_source_read_only, link->address,
+                                   "the source %s is read-only", link->address),
+                       "If that is intended, waive the check read_only. Otherwise make it writable",
+                       "holdfast source reopen --db-user USER");
     }
 }
 
@@ -411,7 +409,7 @@ static void find_server_problems(const struct state *state, struct problem_list 
         if (failed.row->id == CHECK_administrators) {
             problem_advise(
                 problem_add(list, PROBLEM_privileged_account, "cluster", "%s", failed.text),
-                "Revoke the privilege on the source. If the accounts belong to operators, add them to the present list",
+                "Revoke the privilege on the source. If the accounts belong to operators, add them to the current list",
                 "holdfast setting set administrators=NAME,...");
             continue;
         }
@@ -454,8 +452,7 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
     if (errant) {
         problem_advise(
             p,
-            "Look at what the transactions contain, and acknowledge the alarm afterwards "
-            "(holdfast alarm list). HOST is the replica's address",
+            "Check what the transactions contain, and acknowledge the alarm afterwards (holdfast alarm list). HOST is the replica's address",
             "holdfast check HOST --db-user USER");
     } else if (a->kind == ALARM_LOCAL_WRITE) {
         problem_advise(
@@ -474,7 +471,7 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
     } else if (a->kind == ALARM_KEY_CHANGED) {
         problem_advise(
             p,
-            "Compare the fingerprint with the key on that host (holdfast server trust --help). If they are equal, trust the key",
+            "Compare the fingerprint with the key on that host (holdfast server trust --help). If they match, trust the key",
             "holdfast server trust %s %s", a->source, a->to);
     } else if (a->kind == ALARM_HOLD_GIVEN_UP) {
         problem_advise(
@@ -482,8 +479,9 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             "Start the reader before these files are purged; after that it needs a new snapshot. Then acknowledge the alarm",
             "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->until) {
-        problem_advise(p, "It is over. When you have dealt with it, acknowledge the alarm",
-                       "holdfast alarm ack %" PRIu64, a->id);
+        problem_advise(
+            p, "The condition has cleared. When you have dealt with it, acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->kind == ALARM_FILES_HELD) {
         problem_advise(
             p, "Let the replica catch up. Or stop it, purge the files, and rebuild it later",

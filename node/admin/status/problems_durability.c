@@ -15,7 +15,7 @@ static void find_source_staying_relaxed(const struct control *control, const cha
     if (report.reason[0] && link.phase == SOURCE_STREAMING &&
         env_now(control->loop) - control->durability.obeyed_at >= OVERDUE_S * ENV_S) {
         problem_add(list, PROBLEM_source_stays_relaxed, address,
-                    "the source %s does not sync its commits, although %s%s%s", address,
+                    "the source %s is not syncing its commits, although %s%s%s", address,
                     report.reason, note[0] ? "; " : "", note)
             ->action =
             "Check that holdfast gate guard is running on its host, and read its log. Meanwhile run on the source: SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1";
@@ -81,18 +81,18 @@ void problems_find_of_durability(const struct control *control, struct problem_l
         const char *why = s->refusal[0] ? s->refusal : d.note;
         struct problem *p =
             problem_add(list, is_source ? PROBLEM_source_lost_writes : PROBLEM_server_lost_writes,
-                        s->address, "%s has lost unsynced writes in a crash of its machine%s%s",
-                        s->address, why[0] ? ": " : "", why);
+                        s->address, "%s lost unsynced writes when its host crashed%s%s", s->address,
+                        why[0] ? ": " : "", why);
         if (is_source) {
             advise_on_lost_source(control, why, p);
         } else if (why[0]) {
             problem_advise(
                 p,
-                "Unless its gate is still at work, remove the cause and start the server. Or run holdfast gate override on its machine, start it, and rebuild it",
+                "Unless its gate is still working, remove the cause and start the server. Or run holdfast gate override on its machine, start it, and rebuild it",
                 "holdfast replica add %s --replace --db-user USER", s->address);
         } else {
             p->action =
-                "Wait while its gate recovers or rebuilds it. If this lasts, read the gate's log on its host";
+                "Wait while its gate recovers or rebuilds it. If this persists, read the gate's log on its host";
         }
     }
 }

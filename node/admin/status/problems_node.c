@@ -26,7 +26,7 @@ static void find_damaged_files(const struct control *control, const char *node,
             problem_add(list, PROBLEM_damaged_file, node,
                         "binlog file %s of era %" PRIu64 " is damaged%s", damages[0].name,
                         damages[0].era, more),
-            "The node repairs the file automatically from a member with an intact copy. If this lasts, read the node's log, and check the other copies by running on each node",
+            "The node repairs the file automatically from a member with an intact copy. If this persists, read the node's log, and check the other copies by running on each node",
             "holdfast log verify");
     }
 }
@@ -148,7 +148,7 @@ static void find_starved_replicas(const struct control *control, const char *nod
         filelist_first_local(cluster_state(control->cluster)->files) > 0) {
         problem_advise(
             problem_add(list, PROBLEM_replica_waits_for_archive, node,
-                        "a replica of %s waits for a binlog file from the archive", node),
+                        "a replica of %s is waiting for a binlog file from the archive", node),
             "Read the reason in that node's log, at \"dump waits for the archive\". To look for damage",
             "holdfast archive verify URL");
     }

@@ -65,7 +65,7 @@ static void find_stopped_replicas(const struct control *control, struct problem_
             bool may_be_wanted = seen->state != REPLICATION_DISCONNECTED &&
                                  (seen->delay || !seen->error[0]);
             struct problem *p = problem_add(
-                list, PROBLEM_replica_stopped, s->address, "%s does not replicate: %s%s%s",
+                list, PROBLEM_replica_stopped, s->address, "%s is not replicating: %s%s%s",
                 s->address, what[seen->state], seen->error[0] ? ": " : "", seen->error);
             if (seen->state == REPLICATION_DISCONNECTED) {
                 p->detail = DETAIL_DISCONNECTED;
@@ -75,7 +75,7 @@ static void find_stopped_replicas(const struct control *control, struct problem_
             p->action =
                 may_be_wanted
                     ? "An operator may have stopped it intentionally, to save data from a mistake such as a DROP. Check that first: once it runs again, it applies the mistake too"
-                    : "Its data is getting old. Read SHOW REPLICA STATUS there, remove the cause, and run START REPLICA";
+                    : "Its data is becoming stale. Read SHOW REPLICA STATUS there, remove the cause, and run START REPLICA";
         }
     }
 }

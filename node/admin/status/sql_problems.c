@@ -78,7 +78,7 @@ static void problems_gathered(void *arg, const struct gathered *all)
     /* A leader that has lost the lead meanwhile may have answered with its own problems only. */
     const char *unknown = q->leader && q->leader != cluster_id(control->cluster) &&
                                   q->leader != cluster_leader(control->cluster)
-                              ? "it no longer leads"
+                              ? "it is no longer the leader"
                               : NULL;
     for (size_t i = 0; i < all->n_silent; i++) {
         unknown = all->silent[i].id == q->leader ? all->silent[i].why : unknown;

@@ -126,7 +126,7 @@ def test_set_names_the_member_and_the_cause_and_changes_nothing(world):
         assert not s3.keys() and not list(world.dir.glob("node*/own/**/*.zst"))
         return result.text
 
-    refused("node 1: it does not see what node 2 has written", f"file://{own}")
+    refused("node 1: it cannot see what node 2 wrote", f"file://{own}")
     assert "node 1" not in refused("node 2: .*own/credentials", s3.url, "--credentials-file", own / "credentials")
     refused("node 1 and node 2 have different key files", s3.url, *s3.options, "--key-file", own / "key")
     assert "s3cret" not in refused("invalid URL", "s3://user:s3cret@bucket/prefix")
@@ -171,11 +171,11 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
     uploads.wait_caught_up()
     files, first = uploads.files(), uploads.show()["archive"]["first_recoverable"]
 
-    cluster.refused("has archived there before", "archive", "set", uploads.url, "--key-file", other_key, "--force")
-    cluster.refused("has archived there before", "archive", "set", uploads.url)
-    cluster.refused("the present archive is encrypted", "archive", "set", f"file://{empty}")
+    cluster.refused("previously archived there", "archive", "set", uploads.url, "--key-file", other_key, "--force")
+    cluster.refused("previously archived there", "archive", "set", uploads.url)
+    cluster.refused("the current archive is encrypted", "archive", "set", f"file://{empty}")
     for dry_run in ([], ["--dry-run"]):
-        cluster.refused("lacks 1/mysql-bin.000001", "archive", "set", f"file://{empty}", "--key-file", key, *dry_run)
+        cluster.refused("is missing 1/mysql-bin.000001", "archive", "set", f"file://{empty}", "--key-file", key, *dry_run)
     assert uploads.show()["archive"]["url"] == uploads.url
 
     stale = cluster.leader().rows("REPORT ARCHIVE 0 9 'checking' ''")[0]["Epoch"]
@@ -389,7 +389,7 @@ def test_a_copy_that_lacks_a_segment_does_not_become_the_archive(world):
     purge(cluster)
     copy = shutil.copytree(uploads.dir, world.dir / "copy")
     next(copy.glob("*/segments/*/*000002/*.zst")).unlink()
-    cluster.refused("lacks 1/mysql-bin.000002", "archive", "set", f"file://{copy}")
+    cluster.refused("is missing 1/mysql-bin.000002", "archive", "set", f"file://{copy}")
 
 
 @flavours(full=MARIADB)

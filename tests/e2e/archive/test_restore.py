@@ -37,7 +37,7 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     # the commands at the top of the page, as they are printed
     dry_run, real = [line.replace("14:03:10", utc(second)).replace("--db-user ops", "").split()[3:]
                      for _, line in printed("roll-forward.md", "holdfast restore db4 --until")]
-    shown = spare.restore(*dry_run).out.split("---- the point")
+    shown = spare.restore(*dry_run).out.split("---- recovery target")
     assert "DROP TABLE" in shown[1] and "DROP TABLE" not in shown[0] and fifth not in shown[1]
     assert orders(spare) == 2
 
@@ -49,9 +49,9 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     assert orders(spare) == 8
     spare.restore("--until", utc(second))  # there is nothing to do
 
-    spare.refused("newer than the point", "--until-gtid", third)
-    spare.refused("newer than the point", "--before-gtid", fifth)
-    spare.refused("newer than the point", "--until", utc(second - 3600))
+    spare.refused("newer than the recovery target", "--until-gtid", third)
+    spare.refused("newer than the recovery target", "--before-gtid", fifth)
+    spare.refused("newer than the recovery target", "--until", utc(second - 3600))
     assert set(spare.settings().items()) == set(settings.items())
     assert (spare.server.replica_status(), shop.accounts()) == ({}, [])
     assert shop.cluster.any().sql("SHOW CLUSTER REPLICAS") == shop.cluster.any().sql("SHOW ALARMS") == []
@@ -71,7 +71,7 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
         cluster.refused(reason, "restore", server.address, *point, "--db-user", "ops", "--yes")
 
     refused("is the source", source)
-    refused("replicates from", replica)
+    refused("is replicating from", replica)
     replica.catch_up(source)
     cluster.holdfast("replica", "set", "--candidate", replica.address, "--db-user", "ops", "--yes")
     replica.sql("STOP REPLICA")
@@ -122,7 +122,7 @@ def test_a_server_that_would_leave_out_changes_is_refused(world):
     server = spare.server
     point = ["--until-gtid", shop.order(2)]
     skip = "slave" if server.has_old_words else "replica"
-    for option, reason in [(f"--{skip}-skip-errors=1062", "skip_errors"), ("--replicate-ignore-db=shop", "leave out changes")]:
+    for option, reason in [(f"--{skip}-skip-errors=1062", "skip_errors"), ("--replicate-ignore-db=shop", "would skip changes")]:
         server.stop()
         server.start(option)
         spare.refused(reason, *point)
@@ -168,7 +168,7 @@ def test_a_time_is_refused_unless_the_log_vouches_for_it(world):
         shop.order(4)
         source.sql("FLUSH BINARY LOGS")
         last = shop.order()
-        spare.refused("do not rise", "--until", "0s")
+        spare.refused("are out of order", "--until", "0s")
         spare.restore("--until-gtid", last)
     else:
         shop.order(6, before="SET binlog_transaction_compression = ON;")
@@ -273,7 +273,7 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
     held = Held(shop, spare, points[4])
     server.sql("CREATE DATABASE mine")
     held.release()
-    assert held.process.wait() == 1 and "another client has written" in held.process.output
+    assert held.process.wait() == 1 and "another client wrote" in held.process.output
     check_clean()
 
     world.note("the server crashes")
@@ -308,7 +308,7 @@ def test_a_restore_goes_on_with_another_node(world):
     serving.kill()
     held.release()
     assert held.process.wait(120) == 0, held.process.output
-    assert "so it tries" in held.process.output and (orders(spare), shop.accounts()) == (5, [])
+    assert "; trying " in held.process.output and (orders(spare), shop.accounts()) == (5, [])
 
 
 @flavours(full=MARIADB)
@@ -434,7 +434,7 @@ def test_a_replicas_backup_stays_usable_after_its_own_transaction_was_filled_in(
     spare = shop.spare(copy_of=replica, options=["--skip-replica-start"])
     point, _ = shop.order(2), shop.order()
     shop.cluster.holdfast("replica", "fill", replica.address, "--db-user", "ops", "--assume=trusted-host")
-    spare.refused("newer than the point", "--until-gtid", too_early, "--yes")
+    spare.refused("newer than the recovery target", "--until-gtid", too_early, "--yes")
     spare.restore("--until-gtid", point, "--yes")
     assert orders(spare) == 4
 
@@ -465,7 +465,7 @@ def test_probes_do_not_shift_the_line_of_the_preview(world):
     wait_proofs(cluster)
     mistake = source.value("DROP TABLE hf_load.t; SELECT @@last_gtid")
     above, below = cluster.holdfast("restore", spare.address, "--before-gtid", mistake, "--dry-run",
-                                    "--db-user", "ops").out.split("---- the point")
+                                    "--db-user", "ops").out.split("---- recovery target")
     assert "CREATE TABLE hf_load.t" in above and "DROP TABLE" in below
 
 
@@ -484,5 +484,5 @@ def test_the_position_that_a_promoted_source_has_kept_is_not_trusted(protected):
         spare.refused("may be stale", *point, "--yes")
     spare.restore("--until-gtid", stale, "--assume", "exact-position")
     spare.server.sql(f"SET GLOBAL gtid_slave_pos = '{true}'")
-    spare.refused("newer than the point", "--until-gtid", stale)
+    spare.refused("newer than the recovery target", "--until-gtid", stale)
     spare.restore("--until-gtid", true)

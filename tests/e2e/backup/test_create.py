@@ -295,7 +295,7 @@ def test_the_position_comes_from_the_log_of_a_configured_command(world):
     logged = f"0-{shop.source.port}-1" if shop.source.is_mariadb else gtids.replace(",", ",\n")
     log = world.file("tool.log", f"MySQL binlog position: filename '{file}', position '{offset}', GTID of the last change '{logged}'\n"
                      + f"MySQL slave binlog position: gtid_slave_pos '{logged}'\n" * shop.source.is_mariadb)
-    shop.refused("not reported a GTID position", "--command", "echo")
+    shop.refused("not report a GTID position", "--command", "echo")
     shop.refused("exit status 1", "--command", f"cat {log} >&2; echo data; false")
     assert shop.create("--command", f"cat {log} >&2; echo")["gtids"] == gtids
 

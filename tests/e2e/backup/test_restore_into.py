@@ -102,7 +102,7 @@ def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world
     machine.holdfast("--dir", host, "backup", "install", cluster.json("token", "create", "--for", "backup")["token"], "--spare")
     values = {"/var/lib/mysql": new.dir / "data", "14:03:10": utc(second), "s3://backups/shop": uploads.url}
     dry_run, real, without_cluster = [[*substitute(line, values).split()[1:], *AS_ME] for _, line in printed("point-in-time-recovery.md", "holdfast restore --into")]
-    assert "---- the point" in machine.holdfast("--dir", host, *dry_run).out and not (new.dir / "data").exists()
+    assert "---- recovery target" in machine.holdfast("--dir", host, *dry_run).out and not (new.dir / "data").exists()
     advice = machine.holdfast("--dir", host, *real, env=no_password).out.splitlines()[-1]
     machine.refused("is not empty", *without_cluster)
     assert not [path for pattern in ("holdfast*", "*info", "*relay*") for path in new.dir.glob(f"data/{pattern}")]
@@ -149,8 +149,8 @@ def test_the_backup_is_chosen_by_gtids_and_its_manifest_is_not_trusted(world):
     assert [site.restore("--dry-run", *point) for point in (
         [], ["--until-gtid", third], ["--before-gtid", third], ["--until", utc(moment)], ["--until-gtid", first],
     )] == [of_source, of_source, old, old, old]
-    site.refused("(?s)none of the 3 backups.*newer than the point", "--before-gtid", first)
-    site.refused("newer than the point", "--backup", new, "--until-gtid", second)
+    site.refused("(?s)none of the 3 backups.*newer than the recovery target", "--before-gtid", first)
+    site.refused("newer than the recovery target", "--backup", new, "--until-gtid", second)
     site.refused("^holdfast: the binlog has no transaction", "--until-gtid", f"{third}000")
 
     site.forge(new, utc(moment).replace("-", "").replace(":", "") + "Z-ffffffff")

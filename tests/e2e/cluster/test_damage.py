@@ -41,7 +41,7 @@ def check_nothing_is_lost(world, how, seconds):
         restart()
         holder.start()
     blocked = wait_until(lambda: problem(third, "election_blocked"))
-    assert f"waits for node {leader.id}" in blocked["text"] and blocked["command"] == "holdfast member accept-loss"
+    assert f"is waiting for node {leader.id}" in blocked["text"] and blocked["command"] == "holdfast member accept-loss"
     holds_for(lambda: problem(third, "no_leader"), seconds)
     leader.start()
     site.cluster.leader()

@@ -256,7 +256,7 @@ def test_the_last_node_of_three_goes_on_as_a_new_cluster(world, site):
     assert "recover" not in last.holdfast("status").out.splitlines()[0]
     check_recover_fails(last, "is in use by another holdfastd", "--yes")
     last.stop()
-    assert f"Everything that nodes {lost[0].id} and {lost[1].id} had and this node lacks" in check_recover_fails(
+    assert f"Everything that nodes {lost[0].id} and {lost[1].id} had and this node is missing" in check_recover_fails(
         last, "is not a terminal")
     assert recover_at_a_terminal("no").wait() != 0
     recover = recover_at_a_terminal("yes")

@@ -186,7 +186,7 @@ def test_a_missing_commit_before_innodbs_last_prevents_the_recovery(world):
     old.locally(f"DELETE FROM hf_load.a WHERE id = 1; DELETE FROM mysql.gtid_executed WHERE source_uuid = '{other}'; FLUSH LOCAL ENGINE LOGS")
     topology.power.cut(old)
     topology.power.restore(old)
-    check_blocked(topology, old, f"InnoDB lacks transactions from before its last commit ({other}:1)")
+    check_blocked(topology, old, f"InnoDB is missing transactions from before its last commit ({other}:1)")
 
 
 @flavours(full=MYSQL_8_4)
@@ -197,7 +197,7 @@ def test_a_server_with_a_commit_that_the_cluster_lacks_is_not_rebuilt(world):
     old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; INSERT INTO hf_load.a VALUES (1); FLUSH LOCAL ENGINE LOGS")
     topology.power.cut(old)
     topology.power.restore(old, *topology.cluster)
-    check_blocked(topology, old, "committed transactions that the cluster lacks")
+    check_blocked(topology, old, "committed transactions that the cluster is missing")
 
 
 @flavours(full=BOTH)
@@ -354,7 +354,7 @@ def test_a_server_is_left_alone_after_a_loss_window(world):
     topology.power.restore(old)
     wait_until(lambda: "may have commits" in topology.record(old)["Durability_note"])
     topology.promote(topology.heir, "--accept-data-loss", "a test")
-    check_blocked(topology, old, "may have commits that the cluster lacks")
+    check_blocked(topology, old, "may have commits that the cluster is missing")
     assert not was_recovered(old)
 
 

@@ -99,7 +99,7 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
         topology.refused(f"its {name} is", "switchover", heir, "--yes")
         heir.sql(f"SET GLOBAL {name} = DEFAULT")
 
-    topology.refused("may lack changes.*holdfast verify", "switchover", heir, "--yes")
+    topology.refused("may be missing changes.*holdfast verify", "switchover", heir, "--yes")
     topology.ops("rejoin", heir)
 
     topology.third.sql(f"SET GLOBAL {word}_type_conversions = 'ALL_NON_LOSSY'")
@@ -124,7 +124,7 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
     leaf.replicate_from(middle, tls=False)
     wait_until(leaf.replicates)
     protected.cluster.holdfast("replica", "remove", middle.address)
-    protected.refused("neither a node nor the source|may lack changes", "set", "--candidate", leaf)
+    protected.refused("neither a node nor the source|may be missing changes", "set", "--candidate", leaf)
     protected.ops("set", "--candidate", middle)
 
     set_filter("hf_load.commits")
@@ -137,7 +137,7 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
     middle.catch_up(source)
     set_filter("")
     for server in leaf, middle:
-        protected.refused("may lack changes", "set", "--candidate", server)
+        protected.refused("may be missing changes", "set", "--candidate", server)
         protected.refused("commits. differs", "rejoin", server)
     leaf.locally("INSERT INTO hf_load.commits VALUES (1, 0, '')")
     protected.ops("rejoin", leaf)
@@ -191,7 +191,7 @@ def test_a_server_that_ignores_its_persisted_variables_is_reported(protected):
 def test_a_lowered_timeout_is_noticed_within_seconds(topology):
     topology.enable_failover()
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 10000")
-    topology.cluster.wait_variable("failover_reason", "timeout is not endless", 4)
+    topology.cluster.wait_variable("failover_reason", "timeout is not infinite", 4)
 
 
 # ---- other semi-sync replicas
@@ -488,7 +488,7 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     insert(new, 2)
     direct.catch_up(new)
     assert count(direct) == 1
-    topology.refused("may lack changes", "switchover", direct)
+    topology.refused("may be missing changes", "switchover", direct)
 
 
 @flavours(full=MARIADB)

@@ -131,7 +131,7 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     assert accounts(topology.source) == [f"{name}@127.0.0.1"]
     topology.third.sql("START REPLICA SQL_THREAD")
     topology.cables[topology.third].cut()
-    topology.refused("Every candidate has to get the new failover account", "account", "--renew", "--timeout", "2")
+    topology.refused("Every candidate must receive the new failover account", "account", "--renew", "--timeout", "2")
     topology.cables[topology.third].mend()
 
     # Both accounts exist, and the cluster has the new one.
@@ -153,7 +153,7 @@ def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(wo
     topology.enable_failover()
     heir.locally(f"REVOKE TRIGGER ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
-    assert "lacks TRIGGER" in cluster.holdfast("check", "--servers", "--db-user", "ops", check=False).out
+    assert "is missing TRIGGER" in cluster.holdfast("check", "--servers", "--db-user", "ops", check=False).out
     heir.locally(f"REVOKE RELOAD ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account", "privileges"])
     topology.ops("set", "--candidate", heir)
@@ -178,8 +178,8 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     source.add_user("weak", "SELECT, SUPER, REPLICATION CLIENT ON *.*")
     for replica in (topology.heir, topology.third):
         replica.catch_up(source)
-    cluster.refused("weak lacks RELOAD", "source", "account", "--existing", "--db-user", "weak")
-    cluster.refused("refuses the new login", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
+    cluster.refused("weak is missing RELOAD", "source", "account", "--existing", "--db-user", "weak")
+    cluster.refused("refused the new login", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
     source.lock_failover_account()
     topology.refused("cannot log in to the source", "account")
 

@@ -111,7 +111,7 @@ def compensate(site, heir):
     assert (site.held(), heir.gtids()) == (held, had)
 
     assert "has every transaction that the cluster holds" in site.compensate(heir, "--wait", "60")
-    assert f"{heir.address} lacks nothing" in site.compensate(heir)
+    assert f"{heir.address} is missing nothing" in site.compensate(heir)
     site.ledger.check(heir)
     heir.sql("STOP REPLICA; RESET REPLICA ALL")
 
@@ -162,7 +162,7 @@ def old_source_is_refused(site, old):
 
     site.commit_some(10)  # MySQL may have caught up while it replicated, and would then lack nothing
     site.follow(old)
-    cluster.wait_variable("source_error", r"it lacks \d+ transactions? held here")
+    cluster.wait_variable("source_error", r"it is missing \d+ transactions? held here")
     site.follow(site.source)
     cluster.wait_protected()
     old.kill()
@@ -173,7 +173,7 @@ def fail_over(site, number, by_itself):
     lose_the_source(site, heir, rotate=number % 3 != 0)
     if not by_itself:  # the cluster follows no server that lacks something, and says what to do
         site.follow(heir)
-        site.cluster.wait_variable("source_error", rf"it lacks \d+ .* run: holdfast compensate {heir.address}")
+        site.cluster.wait_variable("source_error", rf"it is missing \d+ .* run: holdfast compensate {heir.address}")
     compensate(site, heir)
 
     if by_itself:  # the cluster has two addresses, and takes the server that is writable and waits for ACKs
@@ -222,7 +222,7 @@ def test_the_steps_of_the_page_make_a_protected_source(world):
     site.commit_some(200)
     check_all_hold_all(site)
     old.start()
-    assert "lacks" in reader.follow(printed("failover-by-hand.md", "## 6. Check the old source"))
+    assert "is missing" in reader.follow(printed("failover-by-hand.md", "## 6. Check the old source"))
     old.kill()
     old_source_is_refused(site, old)
 

@@ -36,7 +36,7 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
         insert(source, 1)
         topology.cluster.wait_variable("failover_reason", "no candidate is ready.*lags")
         source.pause()
-        wait_until(lambda: "lacks 1 transactions" in topology.cluster.log_text(), 20)
+        wait_until(lambda: "is missing 1 transactions" in topology.cluster.log_text(), 20)
         source.resume()
         insert(source, 2, timeout=limit(10))
         wait_until(lambda: "is back, so it stays the source" in topology.cluster.log_text(), 20)
@@ -44,7 +44,7 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
 
         # The second time, the candidate that is free first takes over.
         source.kill()
-        wait_until(lambda: "lacks 2 transactions" in topology.cluster.log_text(), 20)
+        wait_until(lambda: "is missing 2 transactions" in topology.cluster.log_text(), 20)
         other_dump.sql("UNLOCK TABLES")
         wait_for(lambda: [topology.change()[part] for part in ("to", "step")], [topology.third.address, "done"], 15)
     assert count(topology.third) == 2

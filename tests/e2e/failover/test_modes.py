@@ -66,7 +66,7 @@ def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world
         world.ledger.wait_commits()
     old.kill()
 
-    assert "is your job" in shop.obey("source_unreachable").text
+    assert "you must keep clients away" in shop.obey("source_unreachable").text
     new, other = sorted(shop.replicas, key=lambda server: server.address != cluster.variable("source"))
     with world.load(new):
         world.ledger.wait_commits()

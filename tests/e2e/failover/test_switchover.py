@@ -36,7 +36,7 @@ def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world):
 @flavours(full=MARIADB)
 def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world, topology):
     topology.cluster.holdfast("source", "stop", "--yes")
-    topology.refused("does not get the binlog", "switchover", topology.heir)
+    topology.refused("is not receiving the binlog", "switchover", topology.heir)
     switchover = world.background(topology.switch, topology.heir)
     holds_for(lambda: not switchover.done(), 0.5)
     topology.cluster.holdfast("source", "start")
@@ -49,18 +49,18 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     source, heir, account = topology.source, topology.heir, "holdfast@'127.0.0.1'"
     topology.ops("manage", "--manual", topology.third)
     if not source.is_mariadb:
-        topology.refused("lacks the semi-sync plugin", "switchover", heir)
+        topology.refused("is missing the semi-sync plugin", "switchover", heir)
     topology.prepare()
     before = topology.change()
     topology.load()
 
     topology.ops("switchover", heir, "--dry-run")
-    topology.refused("is the (master|source) already", "switchover", source)
+    topology.refused("is already the source", "switchover", source)
     topology.refused("is the (master|source)", "rejoin", source)
     topology.refused("still answers", "failover", heir)
 
     heir.sql("STOP REPLICA")
-    topology.refused("does not replicate", "switchover", heir)
+    topology.refused("is not replicating", "switchover", heir)
     heir.sql("START REPLICA")
 
     heir.locally(f"ALTER USER {account} ACCOUNT LOCK")
@@ -68,7 +68,7 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     heir.locally(f"ALTER USER {account} ACCOUNT UNLOCK")
 
     heir.locally(f"REVOKE REPLICATION SLAVE ON *.* FROM {account}; REVOKE RELOAD ON *.* FROM ops")
-    topology.refused("(?s)lacks (RELOAD|ALL).*lacks REPLICATION SLAVE", "switchover", heir)
+    topology.refused("(?s)is missing (RELOAD|ALL).*is missing REPLICATION SLAVE", "switchover", heir)
     heir.locally(f"GRANT REPLICATION SLAVE ON *.* TO {account}; GRANT RELOAD ON *.* TO ops")
 
     with heir.connect() as blocker:
@@ -78,7 +78,7 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
             "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%' AND TIME >= 3"))
         topology.refused("a statement has been running", "switchover", heir)
         source.kill_sessions("INFO LIKE 'DO SLEEP%'")
-        topology.refused(" lags; ", "switchover", heir, "--wait", "1", "--yes")
+        topology.refused(" is lagging; ", "switchover", heir, "--wait", "1", "--yes")
 
     assert topology.change() == before
     topology.check_all_equal()
@@ -123,7 +123,7 @@ def test_scheduled_events_move_to_the_new_source(topology, from_a_dump):
 def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old_one(topology):
     old = topology.source
     old.locally("CREATE EVENT hf_load.only_here ON SCHEDULE EVERY 1 DAY DO DO 1")
-    assert "lacks scheduled events" in topology.switch(topology.heir).err
+    assert "is missing scheduled events" in topology.switch(topology.heir).err
     assert old.value("SELECT STATUS FROM information_schema.EVENTS") == "SLAVESIDE_DISABLED"
 
 
@@ -248,7 +248,7 @@ def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, top
         blocker.sql("LOCK TABLES hf_load.commits READ")
         source.sql("INSERT INTO hf_load.commits VALUES (7, 0, 'waits on the replica')")
         before = source.gtids()
-        topology.refused(" lags; ", "switchover", heir, "--wait", "1", "--yes")
+        topology.refused(" is lagging; ", "switchover", heir, "--wait", "1", "--yes")
         assert source.gtids() == before
 
 
@@ -274,7 +274,7 @@ def test_a_target_whose_disk_hangs_leaves_the_source_writable(world, when):
         wait_until(lambda: source.read_only)
         wait_until(lambda: not source.read_only, 15)
     said = switch.result(60)
-    assert said.status and ("Does its disk hang?" if when == "before" else "no answer within 3 s") in said.err
+    assert said.status and ("Is its disk hung?" if when == "before" else "no answer within 3 s") in said.err
     source.sql("CREATE DATABASE goes_on")
     disk.heal()
 

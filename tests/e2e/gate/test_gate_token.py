@@ -214,7 +214,7 @@ def test_a_gate_is_installed_only_on_a_server_that_the_cluster_knows_and_could_o
 
     source.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0" if source.is_mariadb else
                "REVOKE CONNECTION_ADMIN ON *.* FROM holdfast@'127.0.0.1'")
-    site.refused("could not log in to a closed server", token)
+    site.refused("could not log in to an offline server", token)
     assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
 
 

@@ -79,7 +79,7 @@ def lose_sources_under_load(world, topology, count):
             rejoined = topology.ops("rejoin", old)
             returns.append(spent + now() - began)
 
-        if "replication of a server is stopped" in rejoined.text:  # it has read what was cut
+        if "replication is stopped on a server" in rejoined.text:  # it has read what was cut
             topology.refused("were cut", "rejoin", direct)
             topology.rebuild(direct, old)
         elif direct is not topology.source:
@@ -112,7 +112,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     guard.signal(signal.SIGSTOP)  # or it would kill the replaced server
     topology.promote(topology.heir)
     topology.rewind_refused("a server is running", old)
-    topology.refused("wait for an ACK that will not arrive", "rejoin", old)
+    topology.refused("are waiting for an ACK that will not arrive", "rejoin", old)
 
     waiting = world.background(topology.rewind, old, "--dry-run")  # it waits for a server that is about to end
     time.sleep(1)

@@ -63,7 +63,7 @@ def ids(server):
 def wait_fenced(cluster):
     """The leader stores the settings that protect has made a moment after that command has ended."""
     cluster.wait_variable("source_rewindable", "^yes$")
-    wait_until(lambda: "not endless" not in cluster.variable("source_fenced_reason"))
+    wait_until(lambda: "not infinite" not in cluster.variable("source_fenced_reason"))
 
 
 def crash_with_waiting(cluster, source, *statements):

@@ -101,7 +101,7 @@ class Topology:
         """Makes the replicas candidates. With gates that is managed mode, with manual failover."""
         self.ops(*["manage", "--manual"] if self.has_gates else ["set", "--candidate"], self.heir, self.third)
         # The leader stores the settings that protect has made a moment after that command has ended.
-        not_stored = re.compile("not endless|not been checked")
+        not_stored = re.compile("not infinite|not been checked")
         wait_until(lambda: not not_stored.search(self.cluster.variable("source_fenced_reason")))
         return self
 

@@ -367,7 +367,7 @@ def test_a_machine_stays_up_if_no_other_voter_could_lead(world):
         return machine.json("drain", "--dry-run", check=False)["clusters"][0]["text"]
 
     network.cut(busy.source, one, other)
-    wait_until(lambda: "does not reach the source" in answer(), 10)
+    wait_until(lambda: "cannot reach the source" in answer(), 10)
     network.heal()
     wait_until(lambda: "can run without" in answer())
 
@@ -466,7 +466,7 @@ def test_a_restart_says_that_the_node_has_ended_again(world):
     first, second, third = make_clusters(world, "shop")
     for host in (first, second, third):
         host.kill("shop")
-    restart = world.background(first.refused, "has ended again", "restart")
+    restart = world.background(first.refused, "exited again", "restart")
     holds_for(lambda: not restart.done(), 1)
     wait_until(lambda: first.holdfast("member", "list", check=False).status == 0)
     first.kill("shop")

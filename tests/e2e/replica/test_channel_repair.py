@@ -233,7 +233,7 @@ def test_replicas_reconnect_soon_after_all_nodes_have_lost_power(world):
     power = Power(world)
     topology = make_topology(world, network=power.network)
     power.sync()
-    assert "does not know its connection" not in topology.cluster.log_text()
+    assert "has no record of its connection" not in topology.cluster.log_text()
     power.cut(*topology.cluster)
     power.restore(*topology.cluster)
     began = now()

@@ -60,7 +60,7 @@ def test_mariadb_finds_errant_transactions_in_any_of_its_files(protected):
     report = examine(protected, heir)
     assert report["harmless"] and [event["type"] for event in report["events"]] == ["Gtid", "Query"] * 4
     assert not examine(protected, third)["harmless"]
-    assert "Nothing has to be filled in" in protected.ops("fill", heir).out
+    assert "Nothing needs to be filled in" in protected.ops("fill", heir).out
     protected.ops("rejoin", heir)
 
     purge(heir)

@@ -213,6 +213,6 @@ def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves
         replica.locally(back)
     for server in source, replica:  # an account that sees nothing finds no difference
         server.locally("REVOKE SELECT ON *.* FROM ops; GRANT SELECT ON mysql.* TO ops")
-        site.cluster.refused(f"lacks the privilege SELECT on {server.address}", *rejoin)
+        site.cluster.refused(f"is missing the privilege SELECT on {server.address}", *rejoin)
         server.locally("REVOKE SELECT ON mysql.* FROM ops; GRANT SELECT ON *.* TO ops")
     assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache", "the index on shop.days.d"]

@@ -97,4 +97,4 @@ def test_the_gtids_of_mysql_show_what_it_has_skipped(topology):
     assert topology.cluster.json(*topology.ops_words("check", server))["lacks"] > 0
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("lacks", "failover", server, "--wait", "3")
+    topology.refused("is missing", "failover", server, "--wait", "3")

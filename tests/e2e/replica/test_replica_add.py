@@ -134,7 +134,7 @@ def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_
         second.locally("SET sql_log_bin = 1; CREATE DATABASE stray; CREATE TABLE stray.t (id INT); "
                        "DELETE FROM shop.orders; CREATE USER intruder")
         cluster.refused("is not empty.*--replace", *words(second))
-        cluster.refused(r"(?s)destroys.*stray \(1 table\).*transactions that the cluster lacks.*--yes",
+        cluster.refused(r"(?s)destroys.*stray \(1 table\).*transactions that the cluster is missing.*--yes",
                         *words(second, "--replace"))
         assert second.sql("SHOW TABLES FROM stray")
         cluster.refused("--accept-data-loss", *words(second, "--replace", "--yes"))
@@ -177,16 +177,16 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
 
     privilege = "CREATE VIEW" if source.has_old_words else "CLONE_ADMIN"
     new.sql(f"REVOKE {privilege} ON *.* FROM ops")
-    cluster.refused(f"lacks the privilege {privilege}", *words(new))
+    cluster.refused(f"is missing the privilege {privilege}", *words(new))
     new.sql(f"GRANT {privilege} ON *.* TO ops; REVOKE SELECT ON *.* FROM ops")
-    cluster.refused("lacks the privilege SELECT", *words(new))  # it would seem to be empty
+    cluster.refused("is missing the privilege SELECT", *words(new))  # it would seem to be empty
     new.sql("GRANT SELECT ON *.* TO ops")
 
     if source.has_old_words:  # the new server gets this account
         donor.locally("REVOKE CREATE VIEW ON *.* FROM ops")
-        cluster.refused(f"lacks the privilege CREATE VIEW on {donor.address}", *words(new))
+        cluster.refused(f"is missing the privilege CREATE VIEW on {donor.address}", *words(new))
         donor.locally("GRANT CREATE VIEW ON *.* TO ops; REVOKE TRIGGER ON *.* FROM ops")
-        cluster.refused(f"lacks the privilege TRIGGER on {donor.address}", *words(new))
+        cluster.refused(f"is missing the privilege TRIGGER on {donor.address}", *words(new))
         donor.locally("GRANT TRIGGER ON *.* TO ops")
 
     def check_no_donor(reason):
@@ -197,10 +197,10 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     set_filter(donor, "shop.ticks")
     check_no_donor("with filters")
     set_filter(donor, "")
-    check_no_donor("may lack changes")
+    check_no_donor("may be missing changes")
     cluster.holdfast("replica", "rejoin", donor.address, "--db-user", "ops")
     donor.sql("STOP REPLICA")
-    check_no_donor("does not replicate")
+    check_no_donor("is not replicating")
     donor.sql("CHANGE REPLICATION SOURCE TO SOURCE_DELAY=60; START REPLICA")
     check_no_donor("with a delay")
     donor.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY=0; START REPLICA")
@@ -379,7 +379,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
         assert new.sql("SHOW TABLES FROM shop LIKE 'restored'")
     said = add(cluster, new, "--yes")
     assert new.value("SELECT @@event_scheduler") == "ON"
-    assert new.has_old_words or "An earlier run has copied" in said
+    assert new.has_old_words or "An earlier run copied" in said
     assert traces(donor) == before
     check_is_copy(new, site.source)
     assert [server["Unfinished"] % 128 for server in cluster.any().rows("SHOW SERVERS")] == [0] * 3  # without notes
@@ -467,7 +467,7 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
     start_writable()
     commit = world.background(old.sql, "INSERT INTO hf_load.commits VALUES (1, 1, '')", user="app", password=PASSWORD)
     wait_until(lambda: old.semi_sync()["wait_sessions"])
-    cluster.refused("wait for an ACK that will not arrive", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
+    cluster.refused("are waiting for an ACK that will not arrive", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
     holds_for(lambda: not commit.done(), 1)
     old.kill()
     assert isinstance(commit.exception(), SqlError)

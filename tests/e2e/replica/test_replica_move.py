@@ -264,7 +264,7 @@ def test_a_replica_that_is_ahead_of_the_cluster_stays(world):
     shop.protect()
     shop.cluster.holdfast(*shop.words("source", "release"))
     shop.check_replicates(replica)
-    shop.refused("transactions that the cluster lacks", replica)
+    shop.refused("transactions that the cluster is missing", replica)
     assert replica.replicates() and not shop.is_below_a_node(replica)
 
 
@@ -278,8 +278,8 @@ def test_the_source_keeps_the_acks_that_it_waits_for(world):
     shop.refused("wait for 2 ACKs", replica)
     source.sql("SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 1")
     shop.cluster.holdfast("source", "stop", "--yes")
-    shop.refused("the cluster sends none now", replica)
-    shop.refused("the cluster sends none now", replica, "--to-source")
+    shop.refused("the cluster is not sending any", replica)
+    shop.refused("the cluster is not sending any", replica, "--to-source")
     shop.check_replicates(replica)
 
 
@@ -338,7 +338,7 @@ def test_a_replica_that_verifies_its_source_is_not_made_to_trust_a_node(world):
     change(replica, f"SOURCE_SSL=1, SOURCE_SSL_CA='{source.dir}/data/ca.pem'")
     wait_until(replica.replicates)
     shop.protect()
-    shop.refused("only a certificate that its CA has signed", replica, "--wait", "2")
+    shop.refused("only a certificate signed by its CA", replica, "--wait", "2")
     assert replica.replica_status()["Source_SSL_CA_File"]
     shop.check_replicates(replica)
 

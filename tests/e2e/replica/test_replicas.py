@@ -282,7 +282,7 @@ def test_the_lag_is_that_of_what_is_applied(world, protected):
     wait_for(lambda: ask(node, replica).status, 200)
     assert problems(cluster, "replica_stopped") == []
     said = protected.ops("rejoin", other).text
-    assert "has not waited for it to catch up" in said and "agree" not in said
+    assert "did not wait for it to catch up" in said and "agree" not in said
     if not replica.is_mariadb:  # MariaDB can be closed only at its start
         replica.sql("SET GLOBAL offline_mode = ON")
         wait_for(lambda: ask(node, replica)[:2], (503, "no: its state is closed\n"))

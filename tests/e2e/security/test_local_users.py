@@ -169,7 +169,7 @@ def test_a_gate_that_root_starts_works_as_the_servers_user(world, victim):
         source.start()
         world.ledger.wait_commits()
     world.ledger.check(source)
-    assert source.stop() == 0 and "The server may stop: no commit waits" in source.log.read_text()
+    assert source.stop() == 0 and "The server may stop: no commit is waiting" in source.log.read_text()
 
 
 @flavours(full=BOTH)

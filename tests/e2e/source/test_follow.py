@@ -41,7 +41,7 @@ def check_tries_become_rarer(node):
     """The steps grow from 100 ms. Each wait is a random time between half of its step and the whole step."""
     def waits():
         since_connected = node.log_text().rpartition("source: connected")[2]
-        return [int(ms) for ms in re.findall(r"next try in (\d+) ms", since_connected)]
+        return [int(ms) for ms in re.findall(r"retrying in (\d+) ms", since_connected)]
 
     wait_until(lambda: len(waits()) >= 4, 10)
     first = waits()[:4]

@@ -254,7 +254,7 @@ def test_the_password_changes_while_the_source_is_followed(world):
     site = Site(world)
     site.protect()
     connections = site.node.log_text().count("source: connected")
-    site.node.refused("the source refuses the new login", "source", "set", "password=-", input="wrong")
+    site.node.refused("the source refused the new login", "source", "set", "password=-", input="wrong")
 
     site.source.sql("ALTER USER 'holdfast'@'127.0.0.1' IDENTIFIED BY 'rotated'")
     site.node.holdfast("source", "set", "password=-", input="rotated")

@@ -334,6 +334,6 @@ def test_a_truncate_is_found_by_its_size_and_in_any_case(world):
 def test_a_search_says_so_if_the_cluster_does_not_read_from_its_source(world):
     cluster, _ = shop(world)
     cluster.wait_variable("source_phase", "streaming")
-    assert "may be missing" not in cluster[1].holdfast("log", "find").err
+    assert "transactions may be missing" not in cluster[1].holdfast("log", "find").err
     cluster.holdfast("source", "stop", "--yes")
     wait_until(lambda: "may be missing" in cluster[1].holdfast("log", "find").err)

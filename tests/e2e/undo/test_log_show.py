@@ -330,7 +330,7 @@ def test_changed_rows_can_be_told_apart_after_the_standard_setup(world, may_gran
     if not may_grant:
         source.sql("REVOKE REFERENCES ON *.* FROM ops")
     setup = cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
-    assert ("may lack column names" in setup.err) != may_grant
+    assert ("may be missing column names" in setup.err) != may_grant
     source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, a INT, b INT); "
                "INSERT INTO shop.t VALUES (1, 2, 3); UPDATE shop.t SET b = 4")
     shown = cluster.holdfast("--format", "json", "log", "show", "--since", "1h", "--changed").out

@@ -607,7 +607,7 @@ static void it_says_what_may_be_lost_and_asks(void)
     says(text, "1  10.0.0.1:4307  voter\n");
     says(text, "3  10.0.0.3:4307  voter, this node\n");
     says(text, "ends with entry 5 of term ");
-    says(text, "Everything that nodes 1 and 2 had and this node lacks");
+    says(text, "Everything that nodes 1 and 2 had and this node is missing");
     says(
         text,
         "Node 1 had everything up to entry 9, which is more than this node has; it may have had more");

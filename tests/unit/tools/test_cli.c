@@ -47,7 +47,7 @@ static void wrong_use_is_2(void)
     r = cli_run("", "-h", "127.0.0.1", "status", NULL);
     EXPECT(r, 2, "", "--user");
     r = cli_run("", "-h", "x", "-S", "/y", "status", NULL);
-    EXPECT(r, 2, "", "exclude each other");
+    EXPECT(r, 2, "", "are mutually exclusive");
     r = cli_run("", "source", "set", "hots=db1", NULL);
     EXPECT(r, 2, "", "unknown key 'hots'");
     r = cli_run("", "source", "set", "port=65536", NULL);

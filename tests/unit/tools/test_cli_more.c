@@ -249,7 +249,7 @@ static void a_followed_source_is_stopped_by_a_command(void)
         {"CHANGE",
          "ERR 3021 This operation cannot be performed with a running replica io thread; run STOP REPLICA first."});
     struct ran r = cli_run("", "-S", node.socket, "source", "set", "host=db2", NULL);
-    EXPECT(r, 1, "", "is being followed. Run first: holdfast source release");
+    EXPECT(r, 1, "", "is being followed. First run: holdfast source release");
     fake_node_stop(&node);
 }
 
@@ -391,7 +391,7 @@ static void what_a_server_lacks_is_brought(void)
     static const char errant[] = HAS U1 ":1-100," U2 ":1-2\t1\tON";
     static const char lacks[] = HAS U1 ":1-100\t1\tON", all[] = HAS U1 ":1-120\t1\tON",
                       off[] = HAS "\t0\tOFF";
-    compensate(all, below, "--dry-run", 0, "lacks nothing that the cluster holds",
+    compensate(all, below, "--dry-run", 0, "is missing nothing that the cluster holds",
                "holdfast: warning: if ", LOOK PURGED "\n");
     compensate(all, below, "--wait=1", 0, ":\n  SET GLOBAL read_only = OFF;\n",
                "holdfast: warning: if ", LOOK PURGED "\n");
@@ -402,7 +402,8 @@ static void what_a_server_lacks_is_brought(void)
     compensate(all, below, "--format=json", 0, "\"errant_gtids\": \"" U1 ":118-120\"",
                "holdfast: warning: if ", LOOK PURGED "\n");
     compensate(lacks, below, "--dry-run", 0,
-               "lacks 17 transactions that the cluster holds: " U1 ":101-117", "", LOOK PLUGIN);
+               "is missing 17 transactions that the cluster holds: " U1 ":101-117", "",
+               LOOK PLUGIN);
     compensate(errant, below, "--dry-run", 0,
                "has 2 transactions that the cluster does not hold (errant): " U2 ":1-2",
                "holdfast: warning: if ", LOOK PURGED "\n" PLUGIN);
@@ -410,9 +411,9 @@ static void what_a_server_lacks_is_brought(void)
         lacks, below, "--dry-run", 0,
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307, SOURCE_AUTO_POSITION=1;",
         "", LOOK PLUGIN);
-    compensate(lacks, no_replica, "--wait=1", 1, "lacks 17 transactions", "is not a replica",
+    compensate(lacks, no_replica, "--wait=1", 1, "is missing 17 transactions", "is not a replica",
                POSITION IDENTIFY);
-    compensate(lacks, channels, "--wait=1", 1, "lacks 17 transactions",
+    compensate(lacks, channels, "--wait=1", 1, "is missing 17 transactions",
                "replicates over several channels", LOOK);
     /* the server has purged U2:1, which the cluster lacks, so the cluster could not follow it */
     gtid_purged = "@@GLOBAL.gtid_purged\n" U1 ":1-50," U2 ":1";
@@ -459,7 +460,7 @@ static void several_servers_are_ranked(void)
     snprintf(
         want, sizeof want,
         "%s         0         0  -\n%s        17         0  " U1
-        ":101-117\n%s         0         4  -\n\n%s lacks nothing.\n"
+        ":101-117\n%s         0         4  -\n\n%s is missing nothing.\n"
         "%s has transactions that no other server has. Check them before it follows another server: holdfast check %s\n",
         target[2], target[1], target[0], target[2], target[0], target[0]);
     EXPECT(r, 0, want, "");
@@ -521,21 +522,21 @@ static void the_account_on_the_server_has_a_password(void)
     snprintf(ca_option, sizeof ca_option, "--db-ssl-ca=%s", ca);
     struct ran r = cli_run("secret\n", "-S", cluster.socket, "compensate", target, "--db-user=ops",
                            "--via=node1:3307", "--dry-run", NULL);
-    EXPECT(r, 0, "lacks nothing", "");
+    EXPECT(r, 0, "is missing nothing", "");
     r = cli_run("wrong\n", "-S", cluster.socket, "compensate", target, "--db-user=ops",
                 "--via=node1:3307", "--dry-run", NULL);
     EXPECT(r, 1, "", "login");
     setenv("HOLDFAST_DB_PASSWORD", "wrong", 1);
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
                 "--dry-run", file_option, NULL);
-    EXPECT(r, 0, "lacks nothing", "");
+    EXPECT(r, 0, "is missing nothing", "");
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
                 "--dry-run", NULL);
     EXPECT(r, 1, "", "login");
     unsetenv("HOLDFAST_DB_PASSWORD");
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
                 "--dry-run", file_option, ca_option, NULL);
-    EXPECT(r, 0, "lacks nothing", "");
+    EXPECT(r, 0, "is missing nothing", "");
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--dry-run",
                 "--db-password-file=/nowhere", NULL);
     EXPECT(r, 2, "", "cannot read /nowhere");
@@ -570,7 +571,7 @@ static void a_purge_names_a_file_and_its_era(void)
     EXPECT(r, 0, "The purge is done", "");
     r = cli_run("", "-S", node.socket, "log", "purge", "--to", "12/mysql-bin.000007", "--force",
                 NULL);
-    EXPECT(r, 0, "The purge is done", "must be built again");
+    EXPECT(r, 0, "The purge is done", "must be rebuilt");
     r = cli_run("", "-S", node.socket, "log", "purge", "--to", "x/mysql-bin.000007", NULL);
     EXPECT(r, 0, "The purge is done", "");
     cli_expect_log(&node, "PURGE BINARY LOGS TO 'mysql-bin.000007'\n"

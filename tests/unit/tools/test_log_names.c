@@ -127,7 +127,7 @@ static void the_output_of_find_names_its_transactions(void)
         struct txn_names *names = read_input(buf_cstr(&out));
         UNIT_TRUE(names && txn_names_take(names, &txn) && txn_names_all_found(names));
         txn_names_free(names);
-        buf_str(&out, i % 2 ? "{\"ok\": false}\n" : LOG_INCOMPLETE " the search has failed\n");
+        buf_str(&out, i % 2 ? "{\"ok\": false}\n" : LOG_INCOMPLETE " the search failed\n");
         UNIT_TRUE(!read_input(buf_cstr(&out)) && run.failure.outcome == OUTCOME_FAILED);
     }
     UNIT_TRUE(!read_input(""));

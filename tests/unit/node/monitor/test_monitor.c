@@ -614,7 +614,7 @@ static void the_verdict_says_why(void)
     checks.n = 0;
     facts.voters = 3;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
-    UNIT_STR(reason, "the source's settings were not checked yet");
+    UNIT_STR(reason, "the source's settings have not been checked yet");
     checks.n = 1;
     checks.results[0].state = GRADE_OK;
     link.semi_sync = false;
