@@ -2,10 +2,10 @@
  *
  * Happy path: an entry (raft/cluster_propose.c) goes to libraft, and all nodes write it to their
  * logs at the same time. When a majority has it, libraft applies it here: the state changes,
- * storage is told what to write, and the proposer is told of its success. A leader's first entry is
- * a NOOP. When that is applied, so is everything before it, and leading(true) is called.
+ * storage is told what to write, and the proposer is notified of its success. A leader's first
+ * entry is a NOOP. When that is applied, so is everything before it, and leading(true) is called.
  *
- * Failure modes: an entry that this program cannot read, or a failure of libraft, ends the
+ * Failure modes: an entry that this program cannot read, or a failure of libraft, terminates the
  * process. */
 #include "raft/cluster_impl.h"
 

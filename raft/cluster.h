@@ -1,9 +1,9 @@
-/* cluster.h: what node/ needs of raft: propose an entry, learn its outcome, read the replicated
+/* cluster.h: what node/ needs from raft: propose an entry, learn its outcome, read the replicated
  * state.
  *
  * Owner: the daemon; everything runs on the loop env. A proposal has succeeded when our own state
- * machine applies it while we lead in the term in which it was proposed. libraft's own callbacks
- * cannot tell that (docs/internals/raft.md). A few proposals may be in flight at a time (given to
+ * machine applies it while we lead in the term in which it was proposed. libraft's own callbacks do
+ * not report that (docs/internals/raft.md). A few proposals may be in flight at a time (given to
  * libraft, but not applied yet), and further ones wait in a queue. All take effect in the order in
  * which they were proposed. */
 #ifndef HOLDFAST_RAFT_CLUSTER_H

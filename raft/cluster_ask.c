@@ -1,9 +1,9 @@
-/* cluster_ask.c: questions that this node asks the leader or a certain member, and its answers to
+/* cluster_ask.c: questions that this node asks the leader or a specific member, and its answers to
  * the questions of others.
  *
- * Happy path: a question is sent as soon as its receiver is known and reachable. It ends when the
- * answer comes. Failure: the question ends with an unknown outcome if the connection to the
- * receiver breaks or no answer comes in time. */
+ * Happy path: a question is sent as soon as its receiver is known and reachable. It completes when
+ * the answer arrives. Failure: the question ends with an unknown outcome if the connection to the
+ * receiver breaks or no answer arrives in time. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/check.h"

@@ -1,5 +1,5 @@
-/* cluster_cost.c: what a commit would cost if this node led. Each member tells the others in its
- * report.
+/* cluster_cost.c: what a commit would cost if this node were the leader. Each member tells the
+ * others in its report.
  *
  * An event travels from the source to the leader, and its ACK travels back. Between the two, the
  * leader writes the event while it waits for enough other voters to do the same:
@@ -9,8 +9,8 @@
  * Example: n1 and n2 are beside the source, n3 is 80 ms away, and each disk takes 1 ms. With n1 as
  * the leader a commit costs 1 ms. With n3 it costs 80 + 81 ms.
  *
- * A node that cannot lead now has no cost: it is not a voter, is about to end, or lacks a recent
- * answer of the source or of a majority. */
+ * A node that cannot lead now has no cost: it is not a voter, is about to shut down, or has no
+ * recent response from the source or from a majority. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mem.h"

@@ -1,16 +1,16 @@
-/* cluster_election.c: begins an election early when the leader is gone.
+/* cluster_election.c: starts an election early when the leader is gone.
  *
- * The leader's process has ended if both connections to it broke and a new one is refused. The
+ * The leader's process has exited if both connections to it broke and a new one is refused. The
  * voters then do not wait for an election timeout. The voter that would be the best leader asks for
  * votes first, the next one a little later, and so on, until a leader is heard. If the leader is
  * alive after all, the other voters refuse their votes, and its next heartbeat ends the attempt.
  *
  * A silent leader (cut off, or its process was stopped) is replaced in the same way, one election
- * timeout after its last message. By then, the other nodes have not heard it for that long either,
- * and grant their votes. So nobody has to wait for libraft's random delay in addition.
+ * timeout after its last message. By then, the other nodes have not heard from it for that long
+ * either, and grant their votes. So nobody has to wait for libraft's random delay in addition.
  *
- * If the first try fails, the next ones come after a random pause that grows. All these
- * times follow the measured round trips and disks. */
+ * If the first attempt fails, it is retried with randomized backoff. All these times follow the
+ * measured round trips and disks. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"

@@ -1,14 +1,14 @@
 /* cluster_fetch.c: how a follower installs a leader's snapshot, from the leader's offer until the
  * state machine continues from that snapshot.
  *
- * Happy path: the offer goes to raft/fetch/fetch.c, which says when all files are here. Then
+ * Happy path: the offer goes to raft/fetch/fetch.c, which reports when all files have arrived. Then
  * storage writes and syncs everything that was applied. If no further entry was applied meanwhile,
  * libraft gets the offer with its manifest. raft_io puts the files in place, and the state machine
  * is restored.
  *
  * Failure modes: if the leader has changed, or an entry was applied meanwhile, the hand-over to
- * libraft is tried again soon. If the node crashes after the snapshot was stored, but before the
- * last file was renamed, its next start finishes that. */
+ * libraft is retried soon. If the node crashes after the snapshot was stored, but before the last
+ * file was renamed, its next start finishes that. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/check.h"

@@ -1,5 +1,5 @@
-/* cluster_info.c: who the members are, by libraft's configuration, and which of them are reachable.
- * Their own reports are in cluster_report.c. */
+/* cluster_info.c: lists the members according to libraft's configuration, and which of them are
+ * reachable. Their own reports are in cluster_report.c. */
 #include "raft/cluster_impl.h"
 
 #include "raft/core/configuration.h"

@@ -1,5 +1,5 @@
-/* cluster_report.c: the reports that members send each other every second: how far their logs are,
- * and whether they reach the source.
+/* cluster_report.c: the reports that members send each other every second: how far their logs
+ * extend, and whether they reach the source.
  *
  * Some callers wait for new reports: for decisions that must not depend on reports that are a
  * second old (cluster_poll), and for answers that contain everything that was committed before the
@@ -8,8 +8,8 @@
  * Happy path of a poll: it begins a new round and immediately sends the number of the round to all
  * members, in a report of our own. A member that has not answered this round yet sends a report
  * immediately, with that number. When all reachable members have answered the newest round, all
- * callers are told, also those of earlier rounds. The numbers are times, so that a restarted node
- * does not use a number again.
+ * callers are told, including those of earlier rounds. The numbers are times, so that a restarted
+ * node does not use a number again.
  *
  * Happy path of a read: this node waits for the reports of a majority of the voters. At least one
  * member of every majority has stored each committed entry. So the highest index that they report
@@ -19,10 +19,10 @@
  * Example: n1 leads and acknowledges entry 80. A client asks n3, which has applied 79. n2 or n1
  * reports 80, so n3 answers after it has applied 80.
  *
- * Failure modes: a poll does not wait for a member that is not reachable, and for a silent one at
- * most CLUSTER_POLL_S. If a round's number is lost on its way, the next report brings it again, a
- * second later. A read fails after READ_MS if no majority answers, or if this node is far behind. A
- * malformed report is ignored. */
+ * Failure modes: a poll does not wait for a member that is not reachable, and waits at most
+ * CLUSTER_POLL_S for a silent one. If a round's number is lost on its way, the next report repeats
+ * it, a second later. A read fails after READ_MS if no majority answers, or if this node is far
+ * behind. A malformed report is ignored. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"

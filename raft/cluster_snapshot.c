@@ -1,13 +1,14 @@
-/* cluster_snapshot.c: when libraft takes a snapshot of the state, and how much of the log stays.
+/* cluster_snapshot.c: when libraft takes a snapshot of the state, and how much of the log is
+ * retained.
  *
  * Happy path: after SNAPSHOT_BYTES of log, libraft takes a snapshot: the state with the list of
- * binlog files (the manifest). Most of the log before it is dropped. More of it stays while members
- * are slow. During a large transaction, a snapshot only frees memory.
+ * binlog files (the manifest). Most of the log before it is dropped. More of it is retained while
+ * members are slow. During a large transaction, a snapshot only frees memory.
  *
  * A machine may have nodes of many clusters, most of them quiet. So when little has been written
  * for some seconds, the leader proposes a quiet NOOP. Each member that applies it takes a snapshot,
- * and drops nearly all of its log, from the memory and from the disk. This needs an entry, because
- * libraft takes a snapshot only after it has applied one.
+ * and drops nearly all of its log, from memory and from disk. This needs an entry, because libraft
+ * takes a snapshot only after it has applied one.
  *
  * A node that starts without a majority cannot know which entries are committed, so it has only the
  * state of its snapshot. It still admits replicas, and `source release` asks it for the source and

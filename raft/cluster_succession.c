@@ -7,18 +7,18 @@
  * - It has lost the source: another voter has had answers for a second in which this node had none.
  *   If the source is dead or stalls, no node has answers, and leadership stays.
  * - It is drained, because its machine is about to go down. A drained voter is the last choice for
- *   the two reasons above, and none for the others.
+ *   the two reasons above, and is never chosen for the others.
  * - Commits would clearly be faster with another voter (raft/cluster_cost.c). That covers a slow
- *   disk, a far leader, and a source that has moved to another site.
+ *   disk, a distant leader, and a source that has moved to another site.
  *
- * Only the last reason could make leadership flap. So the difference has to last, the longer the
- * smaller it is. And a node that received leadership keeps it for a time, which doubles whenever
- * the node gives up leadership for this reason.
+ * Only the last reason could make leadership flap. So the difference must persist, and a smaller
+ * difference must persist longer. And a node that received leadership keeps it for a time, which
+ * doubles whenever the node gives up leadership for this reason.
  *
  * A node does not know the other clusters of its machine. `holdfast balance` does, and asks the
  * leader whether leadership may move to spread the leaders (cluster_may_balance).
  *
- * Failure: the other voter does not take over. This node then leads on, and tries again. */
+ * Failure: the other voter does not take over. This node then remains the leader, and retries. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"

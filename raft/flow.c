@@ -1,12 +1,12 @@
 /* flow.c: the leader's entries go to each member once, and no faster than the member takes them.
  *
  * libraft offers the same entries again at each heartbeat until it hears that they are stored. On a
- * TCP connection that is useless: they are on their way. It also believes that all it offers is
- * sent, however much that is.
+ * TCP connection that is useless: they are already in transit. It also assumes that all it offers
+ * is sent, however much that is.
  *
  * Happy path: a run is a series of entries without a gap, sent on one connection. Of each append,
- * only the entries after the end of the run are sent, as far as there is room. If some had to be
- * left out, libraft is made to offer them again when an answer of the member has made room.
+ * only the entries after the end of the run are sent, as space permits. If some had to be left out,
+ * libraft is made to offer them again when an answer from the member has made room.
  *
  * Example: n3 is 80 ms away. n1 sends it entries 11 to 20. 20 ms later libraft offers 11 to 24, and
  * n1 sends 21 to 24.

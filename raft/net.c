@@ -2,13 +2,13 @@
  * members.
  *
  * Happy path: another node connects and sends a hello. It is admitted if it belongs to our cluster
- * and has the incarnation that we know. From then on its frames are decoded. Messages of libraft go
- * to our libraft, with the sender's current address and its incarnation. All other messages go to
- * the part of the cluster that they are for.
+ * and has the incarnation that we know. From then on its frames are decoded. Raft messages go to
+ * our libraft, with the sender's current address and its incarnation. All other messages go to the
+ * part of the cluster that they are for.
  *
- * Failure modes: a refused node gets the reason. If a member refuses this node for a lasting reason
- * (it was removed or replaced, has lost data, or its program is too old), this node ends. A message
- * that cannot be sent is dropped, because raft repeats it. */
+ * Failure modes: a refused node gets the reason. If a member refuses this node for a permanent
+ * reason (it was removed or replaced, has lost data, or its program is too old), this node exits. A
+ * message that cannot be sent is dropped, because raft retransmits it. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"

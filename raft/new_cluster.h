@@ -1,9 +1,9 @@
 /* new_cluster.h: a node becomes a new cluster, alone, after its old cluster has lost a majority of
  * the voters permanently.
  *
- * The node must not be running. Everything that it has stays; what only the other nodes had is
- * lost. The new cluster has another name, so that nodes of the old one are refused if they come
- * back. It also has another identity towards the source.
+ * The node must not be running. Everything that it has is kept; what only the other nodes had is
+ * lost. The new cluster has a different name, so that nodes of the old one are refused if they come
+ * back. It also presents a different identity to the source.
  *
  * The decision is stored in one file, which is replaced as a whole (raft/peers/formation.h, ALONE).
  * Before that the node belongs to the old cluster, after it to the new one, whatever happens. Then

@@ -1,6 +1,6 @@
 /* core.c: wraps libraft, so that no other file depends on its internal state.
  *
- * The callbacks of libraft's requests are not used, because they do not always come
+ * The callbacks of libraft's requests are not used, because they are not always invoked
  * (docs/internals/raft.md). */
 #include "raft/core/core_impl.h"
 

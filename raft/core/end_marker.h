@@ -2,7 +2,7 @@
  *
  * The marker is overwritten after each write to the log, without a sync. It is exact after a crash
  * of the process, and may be stale after a power cut, but it is never ahead of an intact log. It is
- * synced at a start and at a clean shutdown.
+ * synced at startup and at a clean shutdown.
  *
  * Owner: raft/core/io_open.c. The calls block; once libraft runs, they are made on the wal env. */
 #ifndef HOLDFAST_RAFT_END_MARKER_H

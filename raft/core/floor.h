@@ -2,8 +2,8 @@
  *
  * Raft is safe because a voter refuses a candidate whose log is behind its own. A node with a
  * damaged log therefore has to vote as if it still had the lost entries. The *floor* is the
- * position that its log may have reached. It is stored with term and vote (vote.h) until the log is
- * there again. docs/internals/raft.md has the reasoning. */
+ * position that its log may have reached. It is stored with term and vote (vote.h) until the log
+ * reaches it again. docs/internals/raft.md explains why. */
 #ifndef HOLDFAST_RAFT_FLOOR_H
 #define HOLDFAST_RAFT_FLOOR_H
 

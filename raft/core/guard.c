@@ -1,7 +1,7 @@
 /* guard.c: changes or holds back Raft messages that libraft would handle unsafely.
  *
  * Each rule is a separate function, apart from sending and receiving, so that it can be tested and
- * switched off alone (protocol/base/mutation.h). */
+ * disabled individually (protocol/base/mutation.h). */
 #include "raft/core/guard.h"
 
 #include "protocol/base/mutation.h"

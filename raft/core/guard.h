@@ -1,18 +1,18 @@
 /* guard.h: sits between libraft and the network, and changes or holds back messages where libraft
  * alone would do harm (docs/internals/raft.md has the reasons).
  *
- * - Own disk: nothing is applied before it is on this node's disk. A follower's libraft hears of no
- *   commit beyond that. A leader's libraft hears what the other members have stored only as far as
- *   its own disk has it too.
- * - Pre-votes: a node that is refused a pre-vote because its term is old hears of the newer term.
- * - Changes of members: a change leaves the leader only when it is on the leader's disk, and as the
+ * - Own disk: nothing is applied before it is on this node's disk. A follower's libraft is not told
+ *   of any commit beyond that. A leader's libraft hears what the other members have stored only as
+ *   far as its own disk has it too.
+ * - Pre-votes: a node that is refused a pre-vote because its term is old learns the newer term.
+ * - Membership changes: a change leaves the leader only when it is on the leader's disk, and as the
  *   first entry of its message. A follower that gets a change knows that the one before it is
  *   committed.
- * - Committed entries: entries that are committed here already are left out of a leader's message.
+ * - Committed entries: entries that are already committed here are left out of a leader's message.
  *   libraft would compare them with a log that may be compacted.
  * - Commit index: a short message never lowers libraft's commit index.
- * - Fetch: while the files of a leader's snapshot are being fetched, that leader hears signs of
- *   life instead of most refusals. A refusal makes it offer another snapshot.
+ * - Fetch: while the files of a leader's snapshot are being fetched, that leader receives
+ *   keepalives instead of most refusals. A refusal makes it offer another snapshot.
  *
  * Owner: raft/core/io.c; loop env. */
 #ifndef HOLDFAST_RAFT_GUARD_H

@@ -5,9 +5,9 @@
  * Messages from and to other members pass the guard. A TimeoutNow, the last message of a
  * leader transfer, waits until this node has stored all entries.
  *
- * Failures: any disk error ends the process, on the env where it happened. When raft_io closes,
- * queued writes are canceled, newest first; the other order would make libraft truncate twice.
- * Writes in progress are waited for. */
+ * Failures: any disk error terminates the process, on the env where it happened. When raft_io
+ * closes, queued writes are canceled, newest first; the other order would make libraft truncate
+ * twice. Writes in progress are waited for. */
 #include "raft/core/io_impl.h"
 
 #include "protocol/base/mutation.h"

@@ -3,7 +3,7 @@
  *
  * Owner: raft/cluster.c; loop env. The log is written on a separate env ("wal"), one write at a
  * time: entries that are appended during a write go into the next one. An I/O error is never
- * reported to libraft. The process ends instead, with the file and the reason. */
+ * reported to libraft. The process exits instead, with the file and the reason. */
 #ifndef HOLDFAST_RAFT_IO_H
 #define HOLDFAST_RAFT_IO_H
 

@@ -1,8 +1,8 @@
-/* io_floor.c: applies the floor (floor.h) to libraft's messages while the log lacks entries that
- * this node has acknowledged.
+/* io_floor.c: applies the floor (floor.h) to libraft's messages while the log is missing entries
+ * that this node has acknowledged.
  *
- * Happy path: the node hears a leader, makes it begin a new term, receives the lost entries like
- * any follower that is behind, and removes the floor.
+ * Happy path: the node hears from a leader, makes it start a new term, receives the lost entries
+ * like any follower that is behind, and removes the floor.
  *
  * Without a leader, the node votes only as floor_judge allows. It still asks for pre-votes, because
  * these requests tell the other voters where its log ends. If no candidate qualifies, the cluster

@@ -1,11 +1,11 @@
-/* io_log_terms.c: what raft_io itself remembers of the log: where each term begins, and the changes
- * of members.
+/* io_log_terms.c: what raft_io itself remembers of the log: where each term begins, and the
+ * membership changes.
  *
- * A leader's entries are compared with these terms before libraft gets them. If the leader has
- * another entry at some index than this node, ours was never committed by the cluster, and libraft
- * replaces it. But if ours is committed here, the cluster has lost commits, and this node ends.
+ * A leader's entries are compared with these terms before libraft gets them. If the leader and this
+ * node have different entries at some index, ours was never committed by the cluster, and libraft
+ * replaces it. But if ours is committed here, the cluster has lost commits, and this node exits.
  *
- * The changes of members tell at the start whether this node is the only voter. */
+ * The membership changes show at startup whether this node is the only voter. */
 #include "raft/core/io_impl.h"
 
 #include "protocol/base/mutation.h"

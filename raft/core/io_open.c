@@ -1,13 +1,13 @@
-/* io_open.c: reads snapshot, vote and log at the start, and decides whether the log has lost
- * entries.
+/* io_open.c: reads the snapshot, the vote and the log at startup, and decides whether the log has
+ * lost entries.
  *
  * Happy path: the log continues the snapshot, and reaches the end marker. A torn last write was
  * never acknowledged, and is removed.
  *
- * Failure modes: of a damaged log, the part that continues the snapshot is kept. If that may be
- * less than the node has acknowledged, a floor is stored before any file changes (floor.h). A
- * damaged copy of the snapshot is written again. Without a vote, or without both copies of the
- * snapshot, the node does not start. */
+ * Failure modes: if the log is damaged, the part that continues the snapshot is kept. If that may
+ * be less than the node has acknowledged, a floor is stored before any file changes (floor.h). A
+ * damaged copy of the snapshot is rewritten. The node does not start if the vote cannot be read, or
+ * if neither copy of the snapshot is intact. */
 #include "raft/core/io_impl.h"
 
 #include "protocol/base/mutation.h"

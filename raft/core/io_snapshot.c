@@ -1,12 +1,12 @@
 /* io_snapshot.c: implements the snapshot functions of raft_io.
  *
  * Happy path: storage writes its checkpoint first. Then both copies of the snapshot are stored, and
- * the log gives back its oldest segments. When libraft asks for the last snapshot, it gets a copy
+ * the log releases its oldest segments. When libraft asks for the last snapshot, it gets a copy
  * from memory. A leader's snapshot comes here only when all its files have been fetched
  * (raft/fetch/fetch.h).
  *
- * Failures: a disk error ends the process, on the wal env. The log may give back only what a stored
- * snapshot covers. */
+ * Failures: a disk error terminates the process, on the wal env. The log may release only what a
+ * stored snapshot covers. */
 #include "raft/core/configuration.h"
 #include "raft/core/io_impl.h"
 

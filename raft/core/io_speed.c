@@ -2,10 +2,10 @@
  *
  * Happy path: the writes to the log are timed on the wal env, so that a busy loop does not look
  * like a slow disk. Their mean over SAMPLE_MS is one measurement. While nothing is written to the
- * log, one block is written to the file raft/probe each second instead. So a disk that hangs is
- * found before a commit needs it.
+ * log, one block is written to the file raft/probe each second instead. So a hung disk is detected
+ * before a commit needs it.
  *
- * Failure: an error of the probe is only logged. If the log has it too, that ends the process. */
+ * Failure: a probe error is only logged. If a log write also fails, the process exits. */
 #include "raft/core/io_impl.h"
 
 #include "protocol/base/check.h"

@@ -1,14 +1,14 @@
 /* io_vote.c: raft_io's term and vote.
  *
- * Happy path: libraft sets a term or a vote, and believes that it is on disk when the call returns.
+ * Happy path: libraft sets a term or a vote, and assumes that it is on disk when the call returns.
  * In fact it is queued for the wal env, before any entry of that term. Until it is stored, no
- * message of libraft leaves this node, so nobody can rely on it too early.
+ * libraft message leaves this node, so nobody can rely on it too early.
  *
  * The loop must not wait for this write. Example: the disk of the leader n1 hangs, and n2 takes
  * over in a new term. If n1's loop waited for the disk, n1 could neither close its connection to
  * the source nor report that its disk hangs.
  *
- * Failure: a disk error ends the process, on the wal env (io_write.c). */
+ * Failure: a disk error terminates the process, on the wal env (io_write.c). */
 #include "raft/core/io_impl.h"
 
 #include "protocol/base/mutation.h"

@@ -5,8 +5,9 @@
  * called in order. Truncations, and changes of term and vote, are queued in the same way. Files for
  * later segments are zeroed on a separate env, so that an append does not wait for that.
  *
- * Failures: an error of the log ends the process, on the wal env. If no file could be made ahead,
- * that is only logged: the append that needs the file fails if there is still no room. */
+ * Failures: a log I/O error terminates the process, on the wal env. If no file could be
+ * preallocated, that is only logged: the append that needs the file fails if there is still no
+ * room. */
 #include "raft/core/io_impl.h"
 
 #include "protocol/base/check.h"

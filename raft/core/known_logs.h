@@ -3,8 +3,8 @@
  *
  * A member that comes back with less than it once acknowledged has an old image of its disk. The
  * other members must refuse it. While a node runs, it knows what the others have told it. This file
- * keeps that knowledge for the node's next start. It is written when the node ends normally, and
- * every few seconds if there is something new. After a crash of all nodes simultaneously, what was
+ * keeps that knowledge for the node's next start. It is written when the node shuts down cleanly,
+ * and every few seconds if there is something new. If all nodes crash simultaneously, what was
  * acknowledged in the last seconds is not remembered.
  *
  * Owner: raft/core/io.c; loop env. The file is written on the env `writer`. */

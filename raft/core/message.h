@@ -1,10 +1,10 @@
 /* message.h: encodes and decodes what members send to each other.
  *
  * A frame has a header (magic, version, kind, length of the body, checksums of both) and a body.
- * Nothing in a body is read before its checksum was compared, and every field is read through the
- * cursor. A frame does not name its sender: the first frame on each connection, the hello, does. A
- * frame of another version, of an unknown kind, or longer than MESSAGE_MAX ends the connection with
- * a reason. */
+ * Nothing in a body is read before its checksum has been verified, and every field is read through
+ * the cursor. A frame does not name its sender: the first frame on each connection, the hello,
+ * does. A frame of another version, of an unknown kind, or longer than MESSAGE_MAX ends the
+ * connection with a reason. */
 #ifndef HOLDFAST_RAFT_MESSAGE_H
 #define HOLDFAST_RAFT_MESSAGE_H
 

@@ -1,6 +1,6 @@
 /* snapshot.h: the last snapshot on disk: the file raft/snapshot, which is always replaced as a
- * whole. It has the manifest (raft/state/state.h), never binlog data. All calls block: the file is
- * written on the wal env and read at the start. */
+ * whole. It contains the manifest (raft/state/state.h), never binlog data. All calls block: the
+ * file is written on the wal env and read at startup. */
 #ifndef HOLDFAST_RAFT_SNAPSHOT_H
 #define HOLDFAST_RAFT_SNAPSHOT_H
 

@@ -1,9 +1,9 @@
-/* vote.h: the current term and the vote given in it, stored durably in one file. The file has two
+/* vote.h: the current term and the vote cast in it, stored durably in one file. The file has two
  * copies of them, called slots.
  *
  * Each change is written to both slots, one after the other. Each write is durable before the next
  * begins, so a torn write leaves the other slot valid. Each slot also has a sequence number, which
- * grows with each change. At open, the slot with the higher number counts.
+ * grows with each change. At open, the slot with the higher number is used.
  *
  * Owner: raft/core/io.c. All calls block. Once libraft runs, they are made on the wal env. */
 #ifndef HOLDFAST_RAFT_VOTE_H

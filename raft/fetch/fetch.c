@@ -1,22 +1,22 @@
-/* fetch.c: fetches the binlog files that a follower lacks from the other members.
+/* fetch.c: fetches a follower's missing binlog files from the other members.
  *
- * Happy path: a leader offers a snapshot. First its manifest is fetched, then the files that it
- * names and that are missing here, oldest first. They come in pieces from all members in turn; up
- * to WINDOW pieces are requested ahead. The pieces are written in order, and the files' indexes are
- * built as they come. When the last file is complete, fetch/ is marked as complete, and the owner
- * hands the offer to libraft. If a newer offer has come meanwhile, it is fetched first: little is
- * missing for it.
+ * Happy path: a leader offers a snapshot. The follower fetches the manifest, and then any listed
+ * files that it is missing, oldest first. The files are requested in pieces from all members in
+ * turn, with up to WINDOW requests outstanding. The pieces are written in order, and the files'
+ * indexes are built as the pieces arrive. When the last file is complete, fetch/ is marked as
+ * complete, and the owner hands the offer to libraft. If a newer offer has arrived in the meantime,
+ * it is fetched first, which takes little additional data.
  *
  * Failure modes:
- * - A member that does not have a piece, or does not answer, is not asked for a while.
- * - A member has purged a file, or no member has it any more as the manifest describes it, because
- *   its end was cut: the fetch waits for a newer offer.
- * - A file has a wrong checksum: it is fetched again, all of it from one member. If it is wrong
- *   again, another member is asked.
- * - The disk has no room: no more pieces are requested until it has. Newer offers are still taken,
- *   because less may be missing after a purge.
- * - This node's log has reached the snapshot without the fetch: the fetch is dropped. If the log
- *   has advanced less far, but has changed further files, these are fetched too. */
+ * - A member that does not have a piece, or does not answer, is skipped for a while.
+ * - A member has purged a file, or no member still has the version in the manifest, because the
+ *   file was truncated: the fetch waits for a newer offer.
+ * - A file fails its checksum: it is fetched again, entirely from one member. If it fails again,
+ *   another member is tried.
+ * - The disk is full: no more pieces are requested until space is available. Newer offers are still
+ *   accepted, because a purge may leave less to fetch.
+ * - This node's log has reached the snapshot without the fetch: the fetch is abandoned. If the log
+ *   has advanced only part of the way, but has changed additional files, those are fetched too. */
 #include "raft/fetch/fetch.h"
 
 #include "protocol/base/mutation.h"

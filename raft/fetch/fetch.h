@@ -1,5 +1,5 @@
-/* fetch.h: how a follower fetches binlog files from the other members, when it lacks more than the
- * leader's log still has.
+/* fetch.h: how a follower fetches binlog files from the other members, when it is too far behind to
+ * catch up from the leader's log.
  *
  * The leader offers it a snapshot, which is only the manifest. Before this node's libraft may see
  * the offer, the missing files are fetched, checked and made durable in fetch/

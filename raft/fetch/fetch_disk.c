@@ -6,8 +6,8 @@
  * and the file is synced.
  *
  * Failure modes: a file with a wrong checksum is removed, and the next attempt takes everything
- * from the members. A disk error ends the process, except for a file that another member asks for:
- * that member is told. */
+ * from the members. A disk error terminates the process, except for a file that another member asks
+ * for: that member is notified. */
 #include "raft/fetch/fetch_disk.h"
 
 #include "protocol/base/check.h"

@@ -3,7 +3,8 @@
  *
  * Owner: raft/fetch/fetch.c. All calls are made on the loop env. They are carried out in the order
  * of the calls, and answered on the loop env, never inside the call. After fetch_disk_close no
- * answer comes. A disk error ends the process, except while a file is read for another member. */
+ * callback is invoked. A disk error terminates the process, except while a file is read for another
+ * member. */
 #ifndef HOLDFAST_RAFT_FETCH_DISK_H
 #define HOLDFAST_RAFT_FETCH_DISK_H
 

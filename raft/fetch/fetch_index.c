@@ -1,7 +1,7 @@
 /* fetch_index.c: builds the indexes of binlog files while they are being fetched.
  *
  * Happy path: after each written piece, all complete events up to its end are read through. When
- * the file is complete and its checksum is right, its index is handed back, to be put beside the
+ * the file is complete and its checksum matches, its index is handed back, to be put beside the
  * file. The index of the newest file is kept in memory, and continued when the file grows.
  *
  * Failure modes: a file that cannot be read through gets no index here. That is logged. Its first

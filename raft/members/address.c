@@ -8,13 +8,14 @@
  * the member there, and tell the new address to nodes that join.
  *
  * A node that starts calls the others before it knows which entries of its log are committed. So it
- * uses the addresses in its log, committed or not. A wrong one does no harm, since members prove
- * who they are. A node that joins gets the old configuration first, and the record with the new
- * address much later. Until then it uses the addresses that it was told when it was taken in.
+ * uses the addresses in its log, committed or not. A wrong one does no harm, since members
+ * authenticate themselves. A node that joins gets the old configuration first, and the record with
+ * the new address much later. Until then it uses the addresses that it was told when it was
+ * admitted.
  *
  * Failure: while no leader hears the member, the cluster keeps the old address. The member can
- * still call the others, but only at addresses that it knows. So nodes have to move one after the
- * other. */
+ * still call the others, but only at addresses that it knows. So nodes have to move one at a
+ * time. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mem.h"

@@ -2,8 +2,8 @@
  *
  * Happy path: a member of the configuration is admitted if it still has the log that it once had.
  * An empty node that the operator has announced is noted when it asks to join; the leader then adds
- * it (raft/members/members.c). Failure modes: everybody else is refused, with the command that
- * helps, if there is one. */
+ * it (raft/members/members.c). Failure modes: any other node is refused, with a command that fixes
+ * the problem, if there is one. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"

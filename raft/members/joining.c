@@ -1,10 +1,10 @@
-/* joining.c: an empty node becomes a member of a cluster that exists.
+/* joining.c: an empty node becomes a member of an existing cluster.
  *
- * Happy path: it asks (raft/peers/join.h) until a member answers that it has been taken in. It
+ * Happy path: it asks (raft/peers/join.h) until a member answers that it has been admitted. It
  * stores the cluster's name and members, and starts libraft with an empty log. From then on the
- * leader sends it entries, as to any member. While its log is empty it continues to ask, to hear of
- * changes of members, or of its own removal. Failure: the answer "no" ends the node with the
- * reason. In all other cases the node asks again. */
+ * leader sends it entries, as to any member. While its log is empty it continues to ask, to learn
+ * of membership changes, or of its own removal. Failure: the answer "no" stops the node, which
+ * reports the reason. In all other cases the node asks again. */
 #include "raft/cluster_impl.h"
 
 #include "raft/peers/join.h"

@@ -1,8 +1,8 @@
 /* members.c: who is a member, and how that changes.
  *
- * The operator's orders are in the replicated state, as plans (raft/state/state_members.h). The
- * current members are in libraft's configuration. The leader changes the configuration until it is
- * as planned, one member at a time:
+ * The operator's requests are in the replicated state, as plans (raft/state/state_members.h). The
+ * current members are in libraft's configuration. The leader changes the configuration until it
+ * matches the plans, one member at a time:
  *
  * - New member: an empty node asks to join and names its data directory. It is added as a spare.
  *   Once the leader can reach it, it becomes a standby: it fetches the files that the log no longer
@@ -18,7 +18,7 @@
  * reachable and not drained.
  *
  * Rules for libraft: a change begins only after this term's NOOP has been applied, and while no
- * entry is in flight. The change is over when libraft has no uncommitted one any more. */
+ * entry is in flight. The change is complete when libraft no longer has an uncommitted change. */
 #include "raft/cluster_impl.h"
 
 #include "raft/core/configuration.h"

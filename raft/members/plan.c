@@ -1,6 +1,6 @@
-/* plan.c: checks whether a change of the members that an operator wants is possible, and
- * says what a plan waits for. raft/members/members.c carries the plans out. Failure: an impossible
- * change is refused with the reason, and with the command that helps. */
+/* plan.c: checks whether a requested membership change is possible, and reports what a plan is
+ * waiting for. raft/members/members.c carries the plans out. Failure: an impossible change is
+ * refused with the reason, and with a command that fixes the problem. */
 #include "raft/cluster_impl.h"
 
 #include <inttypes.h>

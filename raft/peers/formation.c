@@ -3,7 +3,7 @@
  * The file has: magic, version, phase, checksum of initial_cluster, the cluster's name, members,
  * the reason if the phase is REMOVED, CRC32C. It is always replaced as a whole.
  *
- * Failure: if the file cannot be written, the node ends. After a restart it would contradict what
+ * Failure: if the file cannot be written, the node exits. After a restart it would contradict what
  * it has told the others. */
 #include "raft/peers/formation.h"
 

@@ -8,12 +8,12 @@
  * 3. The other nodes store the same.
  * 4. When all nodes have done so, each one writes the first entry of its log (FORMED).
  *
- * A node that stopped in between continues where it was. If a node is still EMPTY when a member
- * says that the cluster is formed, it has lost its data. It must not vote: it ends, or asks to join
- * the cluster again.
+ * A node that stopped in between resumes where it left off. If a node is still EMPTY when a member
+ * says that the cluster is formed, it has lost its data. It must not vote: it exits, or asks to
+ * join the cluster again.
  *
  * Other phases:
- * - JOINED: the node was taken in by a cluster that exists. It asked (raft/peers/join.h), was told
+ * - JOINED: the node was admitted by an existing cluster. It asked (raft/peers/join.h), was told
  *   the cluster's name and members, and stored them before it took part.
  * - ALONE: the cluster has lost its majority permanently, and the operator has decided that this
  *   node becomes a new cluster.
@@ -24,7 +24,8 @@
  *   of the same cluster, or the node's own log, has the removal committed.
  *
  * An incarnation identifies one data directory of a member. It has a counter, which the cluster
- * gives (0 for the first members), and a random part, which the directory has from its first start.
+ * assigns (0 for the first members), and a random part, which the directory has from its first
+ * start.
  *
  * Owner: raft/cluster.c; loop env. Files are written on the loop env: during the formation it has
  * nothing else to do, and later they rarely change. */

@@ -1,5 +1,5 @@
-/* join.h: how an empty node asks to be taken in. It asks one member after the other, until one says
- * yes, or refuses permanently.
+/* join.h: how an empty node asks to be admitted. It asks each member in turn, until one accepts, or
+ * refuses permanently.
  *
  * The member that is asked need not be the leader: its answer names the leader and the other
  * members. Nothing is stored on disk here.

@@ -8,11 +8,11 @@
  * one answer, and counts as a connection without a hello meanwhile.
  *
  * Failure modes: a connection ends with a reason. The reason is kept for `status`, and logged when
- * it is new. An outgoing connection is given up if a step of its setup takes CONNECT_S. An incoming
- * connection must bring a hello within HELLO_S, or NEIGHBOUR_S if it comes from a member's address.
- * Only STRANGERS_MAX connections may be without a hello; one more closes the oldest one of the
- * address that has the most. Connections from members' addresses are counted apart, so that
- * strangers cannot keep a member out. */
+ * it is new. An outgoing connection is abandoned if a step of its setup takes CONNECT_S. An
+ * incoming connection must send a hello within HELLO_S, or NEIGHBOUR_S if it comes from a member's
+ * address. Only STRANGERS_MAX connections may be without a hello; one more closes the oldest one of
+ * the address that has the most. Connections from members' addresses are counted separately, so
+ * that strangers cannot keep a member out. */
 #include "raft/peers/peers.h"
 
 #include "protocol/base/check.h"

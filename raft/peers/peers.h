@@ -1,9 +1,9 @@
 /* peers.h: connections between members. There are two between each pair, one in each direction; the
- * node that opened a connection speaks on it.
+ * node that opened a connection sends on it.
  *
  * Owner: raft/net.c; loop env. A peer is known by its id; its address may change. A message to a
- * peer whose connection is not up is dropped, because raft repeats it. A connection that breaks is
- * opened again immediately. If that fails, further attempts follow after growing pauses. A
+ * peer whose connection is not up is dropped, because raft retransmits it. A connection that breaks
+ * is opened again immediately. If that fails, further attempts follow with increasing delays. A
  * connection is closed if the peer has not answered a report for some seconds. */
 #ifndef HOLDFAST_RAFT_PEERS_H
 #define HOLDFAST_RAFT_PEERS_H

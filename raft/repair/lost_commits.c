@@ -1,14 +1,16 @@
-/* lost_commits.c: makes sure that a loss of commits is never silent, and that their last copy
- * stays.
+/* lost_commits.c: makes sure that a loss of commits is never silent, and that their last copy is
+ * preserved.
  *
- * Happy path: the transactions that the start has saved (storage/salvage.h) are applied again, and
- * the saved file is deleted.
+ * Happy path: the transactions saved at startup (storage/salvage.h) are applied again, and the
+ * saved file is deleted.
  *
  * The leader raises the alarm commits_lost in three cases:
- * - A member has caught up, and the cluster still lacks its saved transactions. The file stays.
- * - A member's checkpoint has commits that the cluster lacks. The member reports that, and stops.
- * - The leader was elected although its log may lack commits: an operator accepted the loss, or a
- *   majority of the logs was damaged. */
+ * - A member has caught up, and the cluster is still missing its saved transactions. The file is
+ *   kept.
+ * - A member's checkpoint has commits that the cluster is missing. The member reports that, and
+ *   stops.
+ * - The leader was elected although its log may be missing commits: an operator accepted the loss,
+ *   or a majority of the logs was damaged. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"

@@ -5,7 +5,7 @@
  * again, because it may have grown, and the store rebuilds its index.
  *
  * Failure modes: if the member does not answer, or its copy is damaged too, the next member is
- * asked, after a pause that grows. The file stays in the list of problems until it is repaired. */
+ * asked, after an increasing delay. The file stays in the list of problems until it is repaired. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mem.h"

@@ -1,7 +1,7 @@
 /* scrub.c: reads the Raft log and the binlog files in the background, so that damage is found while
  * other copies still exist.
  *
- * Happy path: a minute after the start, and then every scrub_interval, each binlog file is compared
+ * Happy path: a minute after startup, and then every scrub_interval, each binlog file is compared
  * with the checksum in the replicated state, at 16 MiB/s. The log is small and matters more, so it
  * is checked every ten minutes, one segment each second.
  *

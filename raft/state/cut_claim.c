@@ -1,4 +1,5 @@
-/* cut_claim.c: decides whether to believe a gate that says it has cut transactions from its server.
+/* cut_claim.c: decides whether to trust a gate's claim that it has cut transactions from its
+ * server.
  *
  * Every replica with a cut transaction is refused. So the claim must not include a transaction that
  * the cluster holds, or one that another server has written or will write. */

@@ -1,4 +1,4 @@
-/* pins.c: decides which key a server may show, and what a login changes about that. */
+/* pins.c: decides which key a server may present, and how a login affects that. */
 #include "raft/state/pins.h"
 
 #include "raft/core/message.h"

@@ -2,7 +2,7 @@
  *
  * The first successful login to a MySQL server pins its key. A different key later raises the alarm
  * key_changed, and gets no password until an operator trusts it. MariaDB servers have no pins: they
- * may make a new key at each start, and their logins work by challenge-response.
+ * may generate a new key at each start, and their logins work by challenge-response.
  *
  * Pins need LEVEL_TRUST. Below that level, every login is a first contact. Pure functions. */
 #ifndef HOLDFAST_RAFT_STATE_PINS_H

@@ -1,12 +1,12 @@
 /* wal.c: the write-ahead log of raft entries, in segments on disk.
  *
- * Appends records in block-aligned writes, begins a new segment when one is full, and gives
- * segments back.
+ * Appends records in block-aligned writes, begins a new segment when one is full, and releases old
+ * segments.
  *
  * Happy path: wal_append copies records into an aligned buffer, fills it up to a whole block, and
- * writes it. The write is durable on return. The file for the next segment is there already: an old
- * one, or one that was zeroed ahead on another env. Failure: the caller gets the error with file
- * and offset, and ends the process. Recovery is in wal_recover.c. */
+ * writes it. The write is durable on return. The file for the next segment already exists: an old
+ * one, or one that was zeroed in advance on another env. Failure: the caller gets the error with
+ * file and offset, and terminates the process. Recovery is in wal_recover.c. */
 #include "raft/wal/wal.h"
 
 #include "protocol/base/mutation.h"

@@ -2,15 +2,16 @@
  *
  * Owner: raft/core/io.c. Calls before libraft is started run on the loop env, all later ones on the
  * wal env, one at a time. Records are on stable storage when wal_append returns. A failed write is
- * never repeated, because the page cache cannot be trusted after it: the caller ends the process.
+ * never retried, because the page cache cannot be trusted after it: the caller terminates the
+ * process.
  *
  * Layout: files raft/wal-EPOCH (16 hex digits, ascending) of WAL_SEGMENT bytes. They are zeroed
  * before their first use. A file for a later segment is called raft/spare-N. It is an old segment
- * that will be used again, or was made ahead. A quiet log has one of them. A log that grows makes
+ * that will be used again, or was preallocated. A quiet log has one of them. A log that grows makes
  * more, and keeps at most WAL_SPARES_MAX. Block 0 is the segment's header. Each write begins at a
  * new block, so it never touches a block with acknowledged records. A record has the epoch of its
  * segment, the number of its write, and the checksum of the record before it. So leftovers in a
- * recycled segment are never taken for records.
+ * recycled segment are never mistaken for records.
  *
  * Opening takes two steps, so that the caller can record a loss before anything is repaired.
  * wal_read changes no segment. Then wal_resume continues an intact log, and zeroes a torn last

@@ -1,4 +1,4 @@
-/* wal_recover.c: reads the log, at the start and for the scrubber. It changes no segment.
+/* wal_recover.c: reads the log, at startup and for the scrubber. It never modifies a segment.
  *
  * The segments are read in the order of their epochs. Where no valid record follows, the log ends
  * or is damaged. It is damaged if the missing write is known to have been synced: a later write or
