@@ -7,7 +7,7 @@
  *     ERA.NAME.N.error           for some seconds: why that could not be downloaded
  *     wanted/ERA.NAME.N.COUNT.SIZE.USE     an empty file: a request (struct cache_request)
  *
- * Nothing is synced, and any file may vanish at any time. The functions here only make and read
+ * Nothing is synced, and any file may vanish at any time. The functions here only build and parse
  * names. */
 #ifndef HOLDFAST_STORAGE_CACHE_H
 #define HOLDFAST_STORAGE_CACHE_H

@@ -1,9 +1,9 @@
 /* cache_file.c: reads an archived binlog file through the cache, like an ordinary file.
  *
  * Happy path: the block of a read is in the cache. Its checksum is compared once, and it stays open
- * while the reader is in it. A reader that goes from block to block asks for the next ones in
- * advance, also for those of the following files. One that only looks for its starting point gets
- * single blocks.
+ * while the reader is in it. A reader that goes from block to block prefetches the next ones,
+ * including those of the following files. One that only looks for its starting point gets single
+ * blocks.
  *
  * Failure modes: a block with a wrong checksum, such as after a power cut, is removed and
  * downloaded again. A file that expires in the archive meanwhile is READER_PURGED. */

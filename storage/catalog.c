@@ -4,7 +4,7 @@
  * `mail` of each subscriber with an atomic exchange, and releases an older catalog that the
  * subscriber has not taken yet. Then it moves the watermark and wakes the subscribers. The flag
  * `woken` is set while a wake-up is on its way, so that there is only one at a time. The subscriber
- * clears the flag before it looks for news, so a later change sends another wake-up.
+ * clears the flag before it checks for changes, so a later change sends another wake-up.
  *
  * To leave, a subscriber sends a message to the storage thread, which takes it off its list and
  * sends a message back. Messages between two threads keep their order. So a wake-up that is still

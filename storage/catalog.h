@@ -2,7 +2,7 @@
  *
  * A catalog is an immutable list of files, oldest first. It has a reference count and may be held
  * on any thread. A new file or a purge makes a new catalog, which shares most of its memory with
- * the old one (storage/filelist.h: some twenty bytes a file). The details of a file are unpacked
+ * the old one (storage/filelist.h: about twenty bytes per file). The details of a file are unpacked
  * on demand.
  *
  * The watermark is one atomic number in the store. It says how far the newest file may be read, and
@@ -11,7 +11,7 @@
  * The storage thread first writes the bytes, then sends a new catalog to all subscribers (struct
  * store_sub), then moves the watermark. So a subscriber that sees a watermark finds its file in the
  * newest catalog that it got. Before purged files are unlinked, each subscriber gets the catalog
- * without them. A reader that cannot open a file looks into its newest catalog to learn whether the
+ * without them. A reader that cannot open a file checks its newest catalog to learn whether the
  * file was purged or lost.
  *
  * A struct store_sub is in its owner's memory and belongs to one env (a serving worker, or the

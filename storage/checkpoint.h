@@ -1,4 +1,4 @@
-/* checkpoint.h: says durably which part of raft's applied log is in the binlog files.
+/* checkpoint.h: durably records which part of raft's applied log is in the binlog files.
  *
  * There are two files. DATA/binlog/checkpoint always has the same size, and each new checkpoint
  * replaces it as a whole. Little endian; the number after a colon is the size in bytes:

@@ -1,10 +1,10 @@
 /* filelist.c: a compact list of binlog files with names, sizes, checksums and GTID states.
  *
- * Happy path: the list is an array of parts. A part has some hundred files; its first record (KEY)
+ * Happy path: the list is an array of parts. A part has a few hundred files; its first record (KEY)
  * is complete, and the others say what changed. To find a file, the functions first look for its
  * part: by a binary search for the number of the file, or part by part for a name. Inside a part
- * they read the records in order. If the names of a part count up without a gap, the number in the
- * name tells the position in the part.
+ * they read the records in order. If the names of a part are numbered consecutively, the number in
+ * the name gives the position in the part.
  *
  * Failure modes: damaged records are E_CORRUPT when they are loaded, damaged patches and GTID sets
  * when they are used. */

@@ -1,7 +1,7 @@
 /* filelist.h: a compact list of binlog files with names, sizes, checksums and GTID states. The GTID
- * state of a file has the GTIDs of everything before that file. A file takes some twenty bytes in
- * the list if its name is the one before, counted up by one, and its GTID state differs from the
- * one before in a few numbers. The length of the state does not matter.
+ * state of a file has the GTIDs of everything before that file. A file takes about twenty bytes in
+ * the list if its name is the next in sequence, and its GTID state differs from the one before in a
+ * few numbers. The length of the state does not matter.
  *
  * The bytes are the same in memory, on disk (the list file, storage/checkpoint.h) and in the
  * manifest. Each file has one record (after a colon: the number of bytes, or lenenc for a number of

@@ -1,13 +1,13 @@
 /* index.c: reads an index: all records in order, or the last place that a reader can start from.
  *
  * Happy path: the walk checks the header, then the CRC and the fields of each record. A search by
- * GTIDs first tests whole groups. Only in the first group with something that the replica lacks
- * does it test single entries, so it decodes few sets.
+ * GTIDs first tests whole groups. Only in the first group with something that the replica is
+ * missing does it test single entries, so it decodes few sets.
  *
  * Failure modes: a wrong CRC, an invalid field or a record that ends too early is E_CORRUPT. A
  * search then returns the best place before the damage. This also happens in normal operation,
  * because the index of the newest file may be read while its end is being written. For a sealed
- * file, index_check_sealed decides whether the index must be made again. */
+ * file, index_check_sealed decides whether the index must be rebuilt. */
 #include "storage/index.h"
 
 #include "protocol/base/check.h"

@@ -28,14 +28,14 @@
  * All records describe bytes before the last transaction end. These bytes are never cut. There is
  * one exception: a checkpoint inside an open transaction also writes the hashes of that
  * transaction's blocks. They are removed if the transaction is cut. Otherwise an index becomes
- * shorter only at a start of the daemon, or when fetched files are put in place.
+ * shorter only at startup, or when fetched files are put in place.
  *
  * The records depend only on the bytes of the file, not on the pieces in which they arrived. So an
- * index that is made again is identical, byte for byte. A HASH is before the first ENTRY whose
- * place is at or after the end of the hashed block.
+ * index that is rebuilt is identical, byte for byte. A HASH is before the first ENTRY whose place
+ * is at or after the end of the hashed block.
  *
  * Readers do not trust an index. They check its checksums, its name and era, the tail of a place,
- * and the event that they find there. An index that fails a check is made again from its file
+ * and the event that they find there. An index that fails a check is rebuilt from its file
  * (storage/rebuild.c).
  *
  * The caller owns the structs and uses them on one thread at a time. Only index_check_place reads a

@@ -1,4 +1,4 @@
-/* index_builder.c: makes the index of a file from its bytes and the ends of its transactions.
+/* index_builder.c: builds the index of a file from its bytes and the ends of its transactions.
  *
  * Happy path: the builder hashes each block of the file and queues the hashes of full blocks. When
  * a transaction ends, it writes the hashes of the blocks that end at or before that place. If the
@@ -9,7 +9,7 @@
  * (index_builder_put_hashes), so that a restart need not read a huge open transaction again. A cut
  * returns to the state at the last transaction end.
  *
- * Failure modes: if GTIDs cannot describe the file (a transaction has none, numbers go back, two
+ * Failure modes: if GTIDs cannot describe the file (a transaction has none, numbers decrease, two
  * flavours are mixed), the records from there on are flagged as vague and have no GTIDs. GTID sets
  * that are too large set the error of the output buffer, which the caller checks. */
 #include "storage/index.h"

@@ -7,9 +7,9 @@
  * between other jobs. If all files of an era are purged, the text file with their names is unlinked
  * too. A reader that has a purged file open can read it to its end.
  *
- * Failure modes: every failed call ends the process. The list from before the purge says what to
- * unlink, and is unlinked last. So the next start continues the purge. Files that are gone already
- * are not an error. */
+ * Failure modes: every failed call terminates the process. The list from before the purge says what
+ * to unlink, and is unlinked last. So the next start continues the purge. Files that are gone
+ * already are not an error. */
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "storage/dirs.h"

@@ -2,8 +2,8 @@
  *
  * Happy path: large reads fill a window over the file. They never pass the limit, which is the
  * watermark or the size of a sealed file. The reader takes each event from the window, checks it,
- * gives it to the transaction tracker (protocol/binlog/txn.h), and returns it or leaves it out. At
- * the limit it reads the watermark again. If the watermark is in a later file, the current file is
+ * gives it to the transaction tracker (protocol/binlog/txn.h), and returns it or skips it. At the
+ * limit it reads the watermark again. If the watermark is in a later file, the current file is
  * sealed, and at its end the reader opens the next one.
  *
  * Starting point: the index of the file (storage/index.h) has places where a transaction ends. A
@@ -11,12 +11,12 @@
  * the events before the first transaction, then jumps over transactions that the replica has. The
  * bytes before the new place and the event at it must agree with the index.
  *
- * Leaving out: a reader by GTID leaves out whole transactions that the replica has.
+ * Skipping: a reader by GTID skips whole transactions that the replica has.
  * - MySQL: those in `have`. Each transaction that the reader returns is added to `have`, so that a
  *   replica does not get it again if a later era has it too.
  * - MariaDB: in each domain, everything up to the replica's position (storage/reader_position.c).
  *
- * A reader by position that came from an older era leaves out the transactions that the cluster had
+ * A reader by position that came from an older era skips the transactions that the cluster had
  * before the new era, by the same rules.
  *
  * A file that is only in the archive is read in the same way, but any read of it may have to be
@@ -27,9 +27,9 @@
  * them to the loop. It returns the events before the damage (if they have no checksums, those
  * before the damaged block), and never all of the damaged event.
  *
- * If an event is left out, the reader does not check its checksum (except for GTID events), and of
- * a large event it reads only the beginning. If an event is returned before its checksum is
- * checked, or has none, the reader checks the hashes in the index (storage/reader_window.c). */
+ * If an event is skipped, the reader does not check its checksum (except for GTID events), and of a
+ * large event it reads only the beginning. If an event is returned before its checksum is checked,
+ * or has none, the reader checks the hashes in the index (storage/reader_window.c). */
 #include "storage/reader_impl.h"
 
 #include "protocol/base/check.h"

@@ -1,4 +1,4 @@
-/* reader.h: reads the committed events of the binlog files in order, from a chosen place on.
+/* reader.h: reads the committed events of the binlog files in order, starting at a given position.
  *
  * A reader belongs to the env of its subscriber, and its file reads block that env. It returns
  * whole, checked events up to the watermark (large ones in pieces, after reader_cut_large), and

@@ -1,8 +1,8 @@
 /* reader_open.c: opens readers: by file and position, by GTID, and for the era that follows the one
- * of an older reader. Also finds out which GTIDs a binlog has up to a place.
+ * of an older reader. Also determines which GTIDs a binlog has up to a position.
  *
- * Failure modes: the requested place does not exist (any more, or yet), or an index has to be made
- * again first; see reader.h. Everything else is handled in storage/reader.c. */
+ * Failure modes: the requested position no longer exists or does not exist yet, or an index has to
+ * be rebuilt first; see reader.h. Everything else is handled in storage/reader.c. */
 #include "storage/reader_impl.h"
 
 #include "protocol/base/check.h"

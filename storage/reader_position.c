@@ -1,10 +1,9 @@
-/* reader_position.c: decides which transactions a MariaDB replica lacks. Its position has one GTID
- * for each domain.
+/* reader_position.c: decides which transactions a MariaDB replica is missing. Its position has one
+ * GTID for each domain.
  *
  * MariaDB's rule is the order of the source's binlog. In each domain, everything up to the
  * replica's GTID is past, even if the replica never had it, and everything after it is new. So in
- * each domain, the reader leaves out all transactions until it has read that GTID: the awaited
- * GTID.
+ * each domain, the reader skips all transactions until it has read that GTID: the awaited GTID.
  *
  * When the cluster follows another source, a new era begins with that server's files, and the same
  * rule applies to them. A reader that has read the older eras is at the position where they end.
@@ -12,12 +11,12 @@
  * Example: era 1 ends at 0-21-40. db2 was built from a dump, with its own binlog on. db2 is
  * promoted, and its binlog becomes era 2. It begins with the load of the dump, 0-22-1 to 0-22-6:
  * DROP TABLE and old rows. Then come 0-21-7 to 0-21-40, and db2's new transactions from 0-22-41 on.
- * The reader waits for 0-21-40 and returns 0-22-41 next. It leaves out the load, which would
- * replace the replica's tables by those of the dump.
+ * The reader waits for 0-21-40 and returns 0-22-41 next. It skips the load, which would replace the
+ * replica's tables by those of the dump.
  *
- * Failure modes: the GTID never comes, although the log has higher numbers of its domain. Then the
- * replica has diverged (READER_DIVERGED). With gtid_strict_mode, a number that is missing between
- * two others is an error too (READER_HOLE). */
+ * Failure modes: the GTID never appears, although the log has higher numbers of its domain. Then
+ * the replica has diverged (READER_DIVERGED). With gtid_strict_mode, a number that is missing
+ * between two others is an error too (READER_HOLE). */
 #include "storage/reader_impl.h"
 
 #include "protocol/base/mem.h"

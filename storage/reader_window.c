@@ -1,5 +1,5 @@
-/* reader_window.c: gives the bytes of the file and its index. It also compares bytes that a reader
- * is about to return with the hashes that were stored when they were written.
+/* reader_window.c: provides the bytes of the file and its index. It also compares bytes that a
+ * reader is about to return with the hashes that were stored when they were written.
  *
  * Happy path: large reads go into one window (storage/scan.h), which moves over the file.
  *
@@ -10,7 +10,7 @@
  * mostly from the page cache. Sealed files have hashes of all their bytes. For the newest file, the
  * reader knows the hashes of the whole blocks that existed when it loaded the index.
  *
- * Failure modes: a different hash is READER_CORRUPT. If nothing else can prove that the bytes are
+ * Failure modes: a hash mismatch is READER_CORRUPT. If nothing else can prove that the bytes are
  * right and the index is missing or damaged, the reader asks for a new index and returns
  * READER_WAITS; its owner tries again later. The new index is only made if the file has the
  * checksum that the cluster agreed on. A file that has become shorter, or a wrong checksum, is

@@ -1,4 +1,4 @@
-/* rebuild.c: makes the index of a sealed (complete) file again, in steps between the jobs of the
+/* rebuild.c: rebuilds the index of a sealed (complete) file, in steps between the jobs of the
  * storage thread.
  *
  * Happy path: a reader finds that the index of a sealed file is missing, torn or wrong, and asks

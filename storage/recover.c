@@ -1,9 +1,9 @@
-/* recover.c: brings the binlog files to the state of the checkpoint when the daemon starts.
+/* recover.c: restores the binlog files to the state of the checkpoint when the daemon starts.
  *
  * Happy path: read the checkpoint and the list of files. Check that the newest file exists and is
  * long enough, and cut what was written after the checkpoint. Remove the files that were created
  * after it; the end of the list names them. Correct the text files with the names (.index). Finish
- * a purge or a reset that was interrupted. The raft log then brings again everything after the
+ * a purge or a reset that was interrupted. The raft log then replays everything after the
  * checkpoint.
  *
  * Sealed files are not touched, and directories are not read (unless the end of the list is

@@ -1,8 +1,7 @@
 /* repair.c: repairs a damaged binlog file in place from another member's copy.
  *
  * Happy path of a repair: each piece of the other copy is compared with ours. Pieces that differ go
- * to a scratch file without a name. If the other copy's checksum is right, they are written into
- * our file.
+ * to an unnamed scratch file. If the other copy's checksum matches, they are written into our file.
  *
  * Failure modes: a crash leaves the file partly repaired, which is no worse than before. */
 #include "storage/repair.h"

@@ -4,14 +4,14 @@
  * Happy path, on the storage thread: everything written is synced. A note is stored in
  * binlog/reset; it has the name of the destination and the number of the next list file. Then a
  * checkpoint that names the new, empty list is written. From that moment the reset will be
- * completed, also after a crash. The directories of the eras are renamed to binlog/old/NAME/ERA;
+ * completed, even after a crash. The directories of the eras are renamed to binlog/old/NAME/ERA;
  * this is the same file system, so nothing is copied. The indexes, the old list and the note are
  * unlinked. Era numbers are never reused, so the destinations are free.
  *
  * Failure modes: after a crash before that checkpoint, the note has no effect, and the raft log
- * brings the reset again. After a crash later, the next start continues the renames. A failed call
- * ends the process, as everywhere on the storage thread. If the note is damaged, the start fails
- * with E_CORRUPT, because it cannot know where to move the files. */
+ * replays the reset. After a later crash, the next start continues the renames. A failed call
+ * terminates the process, as everywhere on the storage thread. If the note is damaged, the start
+ * fails with E_CORRUPT, because it cannot know where to move the files. */
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"

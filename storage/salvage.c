@@ -1,11 +1,11 @@
-/* salvage.c: saves the end of the binlog files before a start truncates them.
+/* salvage.c: saves the end of the binlog files before they are truncated at startup.
  *
  * Happy path: the directories are listed, because the checkpoint and its list may be damaged. Of
  * each file from the given position on, the format description and the complete transactions are
  * appended to a temporary file, which is then synced and renamed.
  *
- * Failure modes: after a power cut, a file may end in anything. It counts up to its first invalid
- * event. */
+ * Failure modes: after a power cut, a file may end in arbitrary data. It is used up to its first
+ * invalid event. */
 #include "storage/salvage.h"
 
 #include "protocol/base/mem.h"

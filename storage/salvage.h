@@ -1,9 +1,9 @@
-/* salvage.h: saves the end of the binlog files before a start truncates them.
+/* salvage.h: saves the end of the binlog files before they are truncated at startup.
  *
- * Every transaction in a binlog file is committed. A start truncates the files, and relies on the
- * log to bring those transactions again. But the log may be damaged, or the cluster may have lost
- * them, and then this node has the last copy. So they are first copied to
- * salvage/ERA.NAME.END, which mysqlbinlog can read. The name says where the last of them ends.
+ * Every transaction in a binlog file is committed. Startup truncates the files, and relies on the
+ * log to replay those transactions. But the log may be damaged, or the cluster may have lost them,
+ * and then this node has the last copy. So they are first copied to salvage/ERA.NAME.END, which
+ * mysqlbinlog can read. The name says where the last of them ends.
  *
  * The calls block, and are made before the store is opened. */
 #ifndef HOLDFAST_STORAGE_SALVAGE_H

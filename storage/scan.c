@@ -3,7 +3,7 @@
  * Happy path: the format description at the beginning of the file is read first, wherever the scan
  * begins. For each event, the scan checks the length, the checksum, and the end position that the
  * event gives for itself. Then the transaction tracker gets the event (protocol/binlog/txn.h). If
- * the file still grows, an incomplete event waits for the next step.
+ * the file is still growing, an incomplete event waits for the next step.
  *
  * Failure modes: invalid data is E_CORRUPT with path and offset. A file that ends inside an event,
  * or inside a transaction (`to` is a transaction end), is E_CORRUPT too. */

@@ -4,8 +4,9 @@
  *
  * By time: a binary search finds the file within an era, and another one the entry in that file's
  * index. From there the transactions are read one by one. The search has to allow for two things:
- * - Times do not always rise: a client can set the time that MariaDB and MySQL 5.7 log. So each
- *   step of the search looks at several transactions, and in doubt it goes to the earlier half.
+ * - Timestamps do not always increase: a client can set the time that MariaDB and MySQL 5.7 log. So
+ *   each step of the search looks at several transactions, and when in doubt chooses the earlier
+ *   half.
  * - An era begins with a whole file of its source, which may be much older than the end of the era
  *   before it. So each era is searched separately, and the oldest one with a result counts.
  *

@@ -1,4 +1,4 @@
-/* store.c: opens the store, and gives its jobs to the storage thread and back.
+/* store.c: opens the store, and passes jobs to and from the storage thread.
  *
  * Happy path: store_open brings the files to the state of the checkpoint (storage/recover.c), then
  * does the same with the index of the newest file, and starts the storage thread. Each later call

@@ -9,17 +9,16 @@
  * Jobs come in the order in which raft applied the entries. Each job has the raft index of its
  * entry; one index may have several jobs. A job at or below the checkpoint's index was done before
  * the checkpoint was written, so the store completes it without writing. What the later jobs had
- * written before a crash is cut off at the start, and those jobs are done again. Nothing is
- * compared.
+ * written before a crash is cut off at startup, and those jobs are replayed. Nothing is compared.
  *
  * store_file creates a file and writes its four magic bytes. The first store_write of a file is
  * therefore at offset 4. The path of a file is binlog/ERA/NAME. ERA is a decimal number, counted
  * from 1.
  *
- * A failed write, sync or truncate ends the process (env_fatal, with file and reason), because the
- * page cache cannot be trusted after it. A job that contradicts the files also ends the process.
- * Example: a write whose offset is not the end of the file. Such a job means that the applied log
- * and the files tell different histories. */
+ * A failed write, sync or truncate terminates the process (env_fatal, with file and reason),
+ * because the page cache cannot be trusted after it. A job that contradicts the files also
+ * terminates the process. Example: a write whose offset is not the end of the file. Such a job
+ * means that the applied log and the files have diverged. */
 #ifndef HOLDFAST_STORE_H
 #define HOLDFAST_STORE_H
 

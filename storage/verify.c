@@ -1,10 +1,10 @@
 /* verify.c: reads whole binlog files and checks them for damage.
  *
- * Happy path: a scan reads the file, computes its checksum, and makes its index again in memory.
- * The checksum is compared with the one that the cluster agreed on, and the index with the one on
- * disk, record by record. A different hash proves that the bytes are not those that were written,
- * even if the checksums of the events are right or missing. After each step the thread sends a
- * message to the loop. With `rebuild`, the new index replaces a damaged one.
+ * Happy path: a scan reads the file, computes its checksum, and rebuilds its index in memory. The
+ * checksum is compared with the one that the cluster agreed on, and the index with the one on disk,
+ * record by record. A hash mismatch proves that the bytes are not those that were written, even if
+ * the checksums of the events are right or missing. After each step the thread sends a message to
+ * the loop. With `rebuild`, the new index replaces a damaged one.
  *
  * Failure modes: a damaged file is reported, and the next one is checked. Binlog files are never
  * changed here. */

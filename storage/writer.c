@@ -11,8 +11,8 @@
  * a file that lost bytes. So a checkpoint with the smaller size, for the raft index before the cut,
  * is written first.
  *
- * Failure modes: every failed call, and every contradiction between a job and the file, ends the
- * process (env_fatal, with file and reason). */
+ * Failure modes: every failed call, and every contradiction between a job and the file, terminates
+ * the process (env_fatal, with file and reason). */
 #include "storage/store.h"
 
 #include "protocol/base/check.h"

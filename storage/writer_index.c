@@ -6,11 +6,11 @@
  * file is sealed. A checkpoint also writes the hashes of whole blocks in an open transaction.
  *
  * When the daemon starts, the index is cut to the checkpoint. Then the end of the file, which the
- * index does not cover, is scanned. If nothing of the index was lost, that is at most about a step
- * and a block (storage/index.h), however large the transactions are.
+ * index does not cover, is scanned. If none of the index was lost, that is at most about a step and
+ * a block (storage/index.h), however large the transactions are.
  *
- * Failure modes: a failed call on the index ends the process, as it does for the file itself. If
- * the index is missing or torn, or does not fit its file, it is made again at the start. If the
+ * Failure modes: a failed call on the index terminates the process, as it does for the file itself.
+ * If the index is missing or torn, or does not match its file, it is rebuilt at startup. If the
  * events of the file are damaged, the file has no index; this is logged, and readers read up to the
  * damage. The same holds for a file that cannot be read, if the store is repairable. */
 #include "protocol/base/mem.h"

@@ -2,7 +2,7 @@
  * store_begin_repair. Only this thread creates and deletes binlog files, so a repair never revives
  * a purged one.
  *
- * Failure modes: every failed call ends the process, as in writer.c. */
+ * Failure modes: every failed call terminates the process, as in writer.c. */
 #include "protocol/base/mem.h"
 #include "storage/dirs.h"
 #include "storage/impl.h"
