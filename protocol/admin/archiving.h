@@ -1,5 +1,4 @@
-/* archiving.h: the words in which the nodes and the commands in tools/upload talk about the
- * archive. */
+/* archiving.h: the archive vocabulary shared by the nodes and the commands in tools/upload. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_ARCHIVING_H
 #define HOLDFAST_PROTOCOL_ADMIN_ARCHIVING_H
 

@@ -1,5 +1,5 @@
-/* token.h: tokens, with which a new node or a gate gets into a cluster, and the exchange that
- * redeems one. docs/security.md says what users see.
+/* token.h: tokens, with which a new node or a gate joins a cluster, and the exchange that redeems
+ * one. docs/security.md describes the user-visible behaviour.
  *
  * A token is 128 random bits, written as hexadecimal digits. Only its holder has it. The cluster
  * has a key that is derived from it, and a public id that is derived from the key. The holder opens

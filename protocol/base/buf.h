@@ -1,9 +1,10 @@
 /* buf.h: a byte buffer that grows up to a given maximum.
  *
- * Errors are sticky. If an append would pass the maximum (E_TOOBIG) or finds no memory (E_NOMEM),
- * it sets `err`, and later appends do nothing. So a message can be built without checking each
- * field; one check at the end is enough. Integers are little endian, as in MySQL's protocol and in
- * all of our files. The caller owns the struct and uses it on one thread at a time. */
+ * Errors are sticky. If an append would exceed the maximum (E_TOOBIG) or runs out of memory
+ * (E_NOMEM), it sets `err`, and later appends do nothing. So a message can be built without
+ * checking each field; one check at the end is enough. Integers are little endian, as in MySQL's
+ * protocol and in all of our files. The caller owns the struct and uses it on one thread at a
+ * time. */
 #ifndef HOLDFAST_BUF_H
 #define HOLDFAST_BUF_H
 

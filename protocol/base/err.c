@@ -1,5 +1,5 @@
-/* err.c: the texts of the error codes, and messages that get longer from caller to caller. A
- * message that is too long loses its end. check_failed ends the program when a CHECK fails. */
+/* err.c: the texts of the error codes, and messages that each caller can add context to. A message
+ * that is too long is truncated. check_failed ends the program when a CHECK fails. */
 #include "protocol/base/err.h"
 
 #include "protocol/base/check.h"

@@ -1,6 +1,6 @@
-/* mem.h: memory for our own small structs. These functions end the process when there is no memory.
- * The other nodes then carry on, which is safer than error paths that no test has run. If the
- * network or a file decides the size, use struct buf, which has a maximum and an error. */
+/* mem.h: memory for our own small structs. These functions terminate the process when memory runs
+ * out. The other nodes then carry on, which is safer than error paths that no test exercises. If
+ * the network or a file decides the size, use struct buf, which has a maximum and an error. */
 #ifndef HOLDFAST_MEM_H
 #define HOLDFAST_MEM_H
 

@@ -1,4 +1,5 @@
-/* recent.h: the last few measurements of a duration, so that one outlier decides nothing.
+/* recent.h: the last few measurements of a duration, so that a single outlier cannot affect a
+ * decision.
  *
  * The caller owns the struct. Set it to zeros before the first use. */
 #ifndef HOLDFAST_BASE_RECENT_H

@@ -1,4 +1,4 @@
-/* units.h: sizes and lengths of time, as people write them in options and settings. */
+/* units.h: sizes and durations, as people write them in options and settings. */
 #ifndef HOLDFAST_UNITS_H
 #define HOLDFAST_UNITS_H
 

@@ -1,7 +1,7 @@
 /* applied_lag.c: computes a replica's lag as the age of its oldest unapplied transaction.
  *
  * Example: the cluster held 1-70 at 12:00:07, and 1-80 at 12:00:08. At 12:00:11 the replica has
- * 1-75. The oldest mark that it lacks is that of 12:00:08, so its lag is 3 s.
+ * 1-75. The oldest mark that it is missing is that of 12:00:08, so its lag is 3 s.
  *
  * The further behind a replica is, the fewer marks are made. So days of lag need a few thousand,
  * and an answer is off by one percent, or by the time between two notes. */

@@ -1,10 +1,10 @@
 /* applied_lag.h: the lag of a replica, as the age of the oldest transaction that the cluster holds
  * and the replica has not applied.
  *
- * Seconds_Behind_Source cannot tell that: it is 0 while the receiver is behind or its connection is
- * silent, and NULL while a thread is stopped.
+ * Seconds_Behind_Source does not show that: it is 0 while the receiver is behind or its connection
+ * is silent, and NULL while a thread is stopped.
  *
- * The caller owns the struct, which is zero at first. No I/O. */
+ * The caller owns the struct, which must be zero-initialized. No I/O. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_APPLIED_LAG_H
 #define HOLDFAST_PROTOCOL_BINLOG_APPLIED_LAG_H
 

@@ -1,7 +1,7 @@
 /* deflated.c: decompresses MariaDB's zlib-compressed events and column values.
  *
- * One byte of flags comes first, then the unpacked length with its highest byte first, then zlib's
- * data. */
+ * One byte of flags comes first, then the unpacked length with its most significant byte first,
+ * then zlib's data. */
 #include "protocol/binlog/deflated.h"
 
 #include "protocol/base/check.h"

@@ -1,9 +1,9 @@
 /* event_gtid.c: reads the events with GTIDs: the four types that begin a transaction, and the two
  * at the beginning of a file.
  *
- * Happy path: the fixed part is always read, then all fields of later versions that are there.
- * Failure modes: E_MALFORMED if the fixed part is cut, a number is invalid, or an announced field
- * is missing. Fields that newer servers add at the end are ignored. */
+ * Happy path: the fixed part is always read, then all fields of later versions that are present.
+ * Failure modes: E_MALFORMED if the fixed part is truncated, a number is invalid, or an announced
+ * field is missing. Fields that newer servers add at the end are ignored. */
 #include "protocol/binlog/event.h"
 
 #include "protocol/binlog/gtid_set.h"

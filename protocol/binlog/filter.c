@@ -10,10 +10,10 @@
  *
  * A hidden statement that is a whole transaction is replaced by an empty transaction.
  *
- * The events in a compressed transaction take the same way, one at each call of filter_next.
+ * The events in a compressed transaction follow the same path, one per call to filter_next.
  *
  * Failure modes: an event is damaged. Or it is of an unknown type, or changes the reader's tables
- * by a statement: FILTER_REFUSED, because the reader would lack rows without knowing it. */
+ * by a statement: FILTER_REFUSED, because the reader would miss rows without knowing it. */
 #include "protocol/binlog/filter.h"
 
 #include "protocol/base/mem.h"

@@ -1,4 +1,4 @@
-/* filter.h: changes the events of a binlog for one reader. It removes all that is not about the
+/* filter.h: changes the events of a binlog for one reader. It removes everything unrelated to the
  * reader's tables, and unpacks compressed events.
  *
  * The reader gets every transaction with its GTID, even if nothing is left in it. It gets the rows

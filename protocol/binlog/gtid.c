@@ -1,9 +1,9 @@
 /* gtid.c: single GTIDs, helpers for reading their text, and the functions on sets that both
  * flavours share.
  *
- * Happy path: gtid_set_add is called for each transaction, and the set is printed or encoded when
- * it is needed. Failure modes: two sets of different flavours are E_INVALID (the caller mixed up
- * two sources). A text that cannot be read is E_INVALID too. */
+ * Happy path: gtid_set_add is called for each transaction, and the set is printed or encoded on
+ * demand. Failure modes: two sets of different flavours are E_INVALID (the caller mixed up two
+ * sources). A text that cannot be read is E_INVALID too. */
 #include "protocol/binlog/gtid_set.h"
 
 #include "protocol/base/check.h"

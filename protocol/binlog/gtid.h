@@ -10,8 +10,9 @@
  * with states.
  *
  * The caller owns a set, uses it on one thread at a time, and frees it with gtid_set_free. If there
- * is no memory, the process ends (mem.h). A peer cannot cause that with a short message: the memory
- * for a set grows with the bytes that were read, and a set has at most GTID_SET_MAX intervals. */
+ * is no memory, the process exits (mem.h). A peer cannot cause that with a short message: the
+ * memory for a set grows with the bytes that were read, and a set has at most GTID_SET_MAX
+ * intervals. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_GTID_H
 #define HOLDFAST_PROTOCOL_BINLOG_GTID_H
 

@@ -1,4 +1,5 @@
-/* harmless.h: tells logged events that change data from those that do not. Pure functions. */
+/* harmless.h: distinguishes logged events that change data from those that do not. Pure
+ * functions. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_HARMLESS_H
 #define HOLDFAST_PROTOCOL_BINLOG_HARMLESS_H
 

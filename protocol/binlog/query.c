@@ -1,4 +1,4 @@
-/* query.c: tells from the text of a logged statement what it does, and to which tables.
+/* query.c: determines from the text of a logged statement what it does, and to which tables.
  *
  * Happy path: read_statement reads as much of a statement as is needed to find the tables that it
  * changes, and calls `found` for each. The public functions differ in what they do with them.

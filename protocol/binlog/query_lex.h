@@ -1,4 +1,4 @@
-/* query_lex.h: takes the text of a logged statement apart into tokens, as the server did: with the
+/* query_lex.h: splits the text of a logged statement into tokens, as the server did: with the
  * sql_mode and the client's character set that the event names. Private to query.c. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_QUERY_LEX_H
 #define HOLDFAST_PROTOCOL_BINLOG_QUERY_LEX_H

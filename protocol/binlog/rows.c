@@ -1,4 +1,4 @@
-/* rows.c: takes row events apart into rows, and rows into cells.
+/* rows.c: splits row events into rows, and rows into cells.
  *
  * An image begins with one bit for each of its columns, which says whether the value is NULL. The
  * other values follow without gaps. In a PARTIAL_UPDATE_ROWS event the image after the change has a

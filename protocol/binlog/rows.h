@@ -1,8 +1,8 @@
-/* rows.h: takes row events apart into rows, and rows into cells. value.h says what a cell means.
+/* rows.h: splits row events into rows, and rows into cells. value.h says what a cell means.
  *
  * A row event has the number of a table, and only that table's TABLE_MAP event tells how long its
  * values are. An INSERT has an image of each row after the change, a DELETE one before it, and an
- * UPDATE both. An image may lack columns (binlog_row_image).
+ * UPDATE both. An image may omit columns (binlog_row_image).
  *
  * All lengths are checked; data that does not fit is E_MALFORMED. Cells point into the event. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_ROWS_H

@@ -1,4 +1,4 @@
-/* tail.c: reads the end of a dead source's binlog, and finds out whether it can be cut off.
+/* tail.c: reads the end of a dead source's binlog, and determines whether it can be cut off.
  *
  * Happy path: each client of the dead source has left at most one transaction, which changes rows
  * and ends with an XID event. The tail may be torn; everything from the first unreadable event on

@@ -1,4 +1,4 @@
-/* tail.h: reads the end of a dead source's binlog, and finds out whether it can be cut off.
+/* tail.h: reads the end of a dead source's binlog, and determines whether it can be cut off.
  *
  * The tail is everything after the place where the cluster's copy ends. Its transactions were never
  * acknowledged, so InnoDB has only prepared them. If they are not in the binlog at the server's

@@ -5,7 +5,7 @@
  * single QUERY, or a payload; in MariaDB, the flags of the GTID event. Each event type belongs to
  * one `enum kind`, and the table `meanings` says what each kind means in each state.
  *
- * Failure modes: E_MALFORMED if an event is not possible at its place, or if the transaction does
+ * Failure modes: E_MALFORMED if an event is not valid at its position, or if the transaction does
  * not end where its GTID event said. E_UNSUPPORTED if an event of an unknown type comes outside of
  * a transaction, because it might open one. */
 #include "protocol/binlog/txn.h"

@@ -1,12 +1,12 @@
-/* txn.h: finds out where transactions begin and end in the events of a binlog file.
+/* txn.h: determines where transactions begin and end in the events of a binlog file.
  *
- * The caller gives the events of a file in order. After each event, the tracker says whether a
+ * The caller passes in the events of a file in order. After each event, the tracker says whether a
  * transaction is open. It knows how MySQL writes with and without GTIDs, and how MariaDB writes,
  * including XA, DDL, compressed transactions and incidents. If the GTID event gives the
  * transaction's length (MySQL 8.0 and later), the transaction must end exactly there.
  *
  * After an error the tracker is in the state before the event. Heartbeats change nothing. Unknown
- * events that are marked as ignorable only count for the transaction's size. (Heartbeats and
+ * events that are marked as ignorable only count toward the transaction's size. (Heartbeats and
  * artificial events are not part of the file, so callers do not store them.)
  *
  * After a crash of its server, a file can end with a torn transaction. The next events are then the

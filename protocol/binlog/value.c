@@ -1,8 +1,7 @@
 /* value.c: numbers, times and texts; see value.h. JSON is in value_json.c.
  *
- * Integers and the old time formats have their lowest byte first. The types that came later have
- * the highest byte first, and an offset in place of a sign, so that their bytes sort as their
- * values do. */
+ * Integers and the old time formats are little endian. The types that came later are big endian,
+ * and use an offset in place of a sign, so that their bytes sort as their values do. */
 #include "protocol/binlog/value_impl.h"
 
 #include "protocol/binlog/deflated.h"

@@ -4,9 +4,9 @@
  * a table with the offsets of its keys, and a table with the type and the offset of each value. A
  * small value is in that table, in place of its offset.
  *
- * Failure modes: hostile offsets could lead to the same bytes again and again, and make a small
- * document print without end. In a real document no byte is used twice, so the bytes that were used
- * are counted, and may not be more than it has. */
+ * Failure modes: hostile offsets could lead to the same bytes repeatedly, and make a small document
+ * print forever. In a real document no byte is used twice, so the bytes that were used are counted,
+ * and may not exceed its size. */
 #include "protocol/binlog/value_impl.h"
 
 #include "protocol/wire/packet.h"

@@ -1,12 +1,12 @@
 /* flow.h: flow control, the rules behind the setting max_candidate_lag.
  *
- * The source is limited to about the rate at which the best candidate is applying its backlog.
- * A candidate that applies nothing, or has DDL to apply, has no such rate and limits nothing. After
+ * The source is limited to about the rate at which the best candidate applies its backlog. A
+ * candidate that applies nothing, or has DDL to apply, has no such rate and limits nothing. After
  * DDL or a large transaction it applies faster than the source commits, so the limit has no effect
  * either. Only a source that is faster than its candidate is slowed down.
  *
  * No I/O. Times are in seconds, and rates in transactions per second. The caller owns the structs,
- * which are zero at first. */
+ * which must be zero-initialized. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_FLOW_H
 #define HOLDFAST_PROTOCOL_POLICY_FLOW_H
 

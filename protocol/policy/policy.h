@@ -1,4 +1,4 @@
-/* policy.h: what a cluster demands of its database servers: its mode, the server profile, and the
+/* policy.h: what a cluster requires of its database servers: its mode, the server profile, and the
  * checks that an operator has waived. docs/modes.md is the operator's view. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_POLICY_H
 #define HOLDFAST_PROTOCOL_POLICY_POLICY_H

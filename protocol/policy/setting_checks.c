@@ -1,7 +1,6 @@
 /* setting_checks.c: evaluates the checks of checks.h that concern a server's settings.
  *
- * For each check that is a setting, a row has the query, the value that is wanted, and how to
- * correct it.
+ * For each check that is a setting, a row has the query, the required value, and how to correct it.
  *
  * Failure modes: the server may not know a variable (error 1193). If the row is `optional`, it has
  * no result then; maybe the next row asks for the same thing by another name. If a query is not

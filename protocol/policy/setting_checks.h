@@ -1,8 +1,9 @@
-/* setting_checks.h: the checks (checks.h) that read a setting of a server. For each it
- * tells the value, the value that is wanted, and the statement that corrects it.
+/* setting_checks.h: the checks (checks.h) that read a setting of a server. For each it reports the
+ * current value, the required value, and the statement that corrects it.
  *
- * Pure: it makes statements and takes answers. Call setting_checks_begin. Then, as long as
- * setting_checks_query returns a statement, send it and give its answer to setting_checks_answer.
+ * Pure: it generates statements and consumes their results. Call setting_checks_begin. Then, as
+ * long as setting_checks_query returns a statement, send it and give its answer to
+ * setting_checks_answer.
  *
  * The monitor checks the source with it, and tools/inspect/inspect.c the candidates. Nothing has to
  * be freed. */

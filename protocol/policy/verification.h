@@ -1,9 +1,9 @@
-/* verification.h: the stored results of comparing a replica with the source, and the rules by
- * which they change. All functions are pure. Times are in seconds since 1970.
+/* verification.h: the stored results of comparing a replica with the source, and the rules for
+ * updating them. All functions are pure. Times are in seconds since 1970.
  *
- * A pass records the differences that it finds. When it finishes without a gap, it removes those in
- * its scope that nobody has seen since it began. Passes may overlap, so a logical clock orders
- * them. */
+ * A pass records the differences that it finds. When it finishes without skipping anything, it
+ * removes any recorded difference within its scope that has not been observed since the pass
+ * started. Passes may overlap, so they are ordered by a logical clock. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_VERIFICATION_H
 #define HOLDFAST_PROTOCOL_POLICY_VERIFICATION_H
 

@@ -11,9 +11,9 @@
  *
  * Some servers leave out the 01 before their data; both forms are accepted.
  *
- * Failure modes: an error of the server is E_DENIED if it is about the account, otherwise E_PEER.
- * If the server asks for something that we do not support, the result is E_UNSUPPORTED; if it
- * switches more than once, E_MALFORMED. The caller then closes the connection. */
+ * Failure modes: a server error is E_DENIED if it is about the account, otherwise E_PEER. If the
+ * server asks for something that we do not support, the result is E_UNSUPPORTED; if it switches
+ * more than once, E_MALFORMED. The caller then closes the connection. */
 #include "protocol/wire/auth_client.h"
 
 #include "protocol/base/check.h"

@@ -1,9 +1,9 @@
 /* auth_rsa.c: the server's RSA key. Clients of caching_sha2_password encrypt their password with it
  * on unencrypted connections.
  *
- * Happy path: the key is made once, the daemon stores it as a PEM file and reads it at every start.
- * A session sends the public key to the client and decrypts the answer. Failure modes: a text
- * without a suitable key is E_MALFORMED with the reason. Data that cannot be decrypted is
+ * Happy path: the key is generated once, the daemon stores it as a PEM file and reads it at every
+ * start. A session sends the public key to the client and decrypts the answer. Failure modes: a
+ * text without a suitable key is E_MALFORMED with the reason. Data that cannot be decrypted is
  * E_MALFORMED without a reason, so that a peer cannot learn anything from it. */
 #include "protocol/wire/auth_hash.h"
 

@@ -14,7 +14,7 @@
  *
  * Normally an account has a verifier for each of the two plugins that we support (struct
  * account_secret). So the client can use the plugin that it knows, and caching_sha2_password's fast
- * way always works. If the client uses another plugin, it is switched to one of the two.
+ * path always works. If the client uses another plugin, it is switched to one of the two.
  *
  * Some accounts need more:
  * - A *cold* account has no verifiers. The client is switched to caching_sha2_password and asked
@@ -25,7 +25,7 @@
  *   caching_sha2_password is asked for the password itself.
  *
  * For accounts that do not exist, the dialogue and its duration are the same. Only accounts with
- * mysql_native_password alone can be told from others.
+ * mysql_native_password alone can be distinguished from others.
  *
  * The caller owns the struct, uses it on one thread, and frees it with server_auth_free. */
 #ifndef HOLDFAST_PROTOCOL_WIRE_AUTH_SERVER_H

@@ -3,7 +3,7 @@
  * Happy path: output is cut into pieces. Each piece becomes a frame, which is stored uncompressed
  * if the piece is short or does not get smaller. The header of an incoming frame says how much
  * memory its decompressed content needs. Failure modes: E_MALFORMED if a frame does not have the
- * uncompressed length that its header says, or if bytes remain after its compressed data. Both
+ * uncompressed length that its header specifies, or if bytes remain after its compressed data. Both
  * lengths in the header have three bytes, so a hostile frame cannot ask for more than 16 MiB. */
 #include "protocol/wire/compress.h"
 

@@ -2,7 +2,7 @@
  *
  * A frame begins with 7 bytes: the length of the content (3), the frame's number (1), and the
  * length of the uncompressed content (3). If the second length is 0, the content is not compressed.
- * The borders of packets and frames are independent of each other. A frame has at most 16 MiB,
+ * The boundaries of packets and frames are independent of each other. A frame has at most 16 MiB,
  * compressed and uncompressed.
  *
  * The wire owns the struct, uses it on one thread at a time, and frees it with compress_free. */

@@ -6,8 +6,8 @@
  * after the other.
  *
  * Failure modes: the server may send an error at any time (E_PEER, E_DENIED). A packet that is not
- * possible at its place, or whose fields do not fit, is E_MALFORMED. An answer larger than the
- * maximum is E_TOOBIG. After the last two, the connection cannot be used any more. */
+ * valid at that point, or whose fields do not fit, is E_MALFORMED. An answer larger than the
+ * maximum is E_TOOBIG. After the last two, the connection can no longer be used. */
 #include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/wire/result.h"

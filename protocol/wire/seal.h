@@ -1,8 +1,8 @@
-/* seal.h: encrypts short texts that must be readable later, such as passwords. The key is made from
- * a secret that is not stored with the texts.
+/* seal.h: encrypts short texts that must be readable later, such as passwords. The key is derived
+ * from a secret that is not stored with the texts.
  *
- * The cipher is AES-256-GCM. The caller gives the nonce, which must be random. The functions have
- * no state, so any thread may use them. */
+ * The cipher is AES-256-GCM. The caller supplies the nonce, which must be random. The functions
+ * have no state, so any thread may use them. */
 #ifndef HOLDFAST_PROTOCOL_WIRE_SEAL_H
 #define HOLDFAST_PROTOCOL_WIRE_SEAL_H
 

@@ -1,4 +1,4 @@
-/* server_key.c: makes and compares the fingerprints of a server's keys. */
+/* server_key.c: computes and compares the fingerprints of a server's keys. */
 #include "protocol/wire/server_key.h"
 
 #include <openssl/sha.h>

@@ -1,8 +1,8 @@
 /* server_key.h: the public keys that identify a server, and whether a client trusts them.
  *
- * A password is recoverable for the holder of the TLS key or, without TLS, of the RSA key that the
- * server sends on request. auth_client.c reveals a password only to a trusted key. Pure functions.
- */
+ * A password is recoverable by the holder of the TLS key or, without TLS, of the RSA key that the
+ * server sends on request. auth_client.c reveals a password only to a trusted key. Pure
+ * functions. */
 #ifndef HOLDFAST_PROTOCOL_WIRE_SERVER_KEY_H
 #define HOLDFAST_PROTOCOL_WIRE_SERVER_KEY_H
 

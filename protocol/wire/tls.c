@@ -1,11 +1,11 @@
 /* tls.c: runs OpenSSL on byte buffers.
  *
- * Happy path: each session has a BIO of our own kind. It reads from the bytes that tls_feed was
- * called with and writes to the caller's buffer, so there is no copy in between. tls_feed first
- * continues the handshake, then decrypts everything available. Failure modes: a bad certificate,
- * protocol or record is E_TLS with OpenSSL's reason, and there is an alert in the output. A full
- * buffer is E_TOOBIG. After an error the session cannot be used any more. OpenSSL has one error
- * queue for each thread, so it is emptied before each use. */
+ * Happy path: each session has a custom BIO. It reads from the bytes that tls_feed was called with
+ * and writes to the caller's buffer, so there is no copy in between. tls_feed first continues the
+ * handshake, then decrypts everything available. Failure modes: a bad certificate, protocol or
+ * record is E_TLS with OpenSSL's reason, and there is an alert in the output. A full buffer is
+ * E_TOOBIG. After an error the session can no longer be used. OpenSSL has one error queue for each
+ * thread, so it is emptied before each use. */
 #include "protocol/wire/tls.h"
 
 #include "protocol/base/check.h"

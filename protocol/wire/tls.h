@@ -1,10 +1,11 @@
-/* tls.h: TLS between byte buffers: OpenSSL without sockets.
+/* tls.h: TLS over memory buffers, using OpenSSL without sockets.
  *
- * A tls_ctx holds certificates and rules. It does not change after its first session was made, so
- * any thread may make sessions from it. To change the certificates, make a new tls_ctx. Existing
- * sessions keep the old tls_ctx alive. A struct tls is one session and belongs to the wire that it
- * was given to. All texts are PEM, and the caller reads them from files. OpenSSL uses its own
- * random numbers, and its own clock to check whether certificates are valid. */
+ * A tls_ctx holds certificates and settings. It is immutable once its first session has been
+ * created, so any thread may create sessions from it. To change the certificates, create a new
+ * tls_ctx. Existing sessions keep the old tls_ctx alive. A struct tls is one session and is owned
+ * by the wire that it is attached to. Certificates and keys are passed as PEM text, which the
+ * caller reads from files. OpenSSL uses its own random number generator, and its own clock to check
+ * certificate validity. */
 #ifndef HOLDFAST_PROTOCOL_WIRE_TLS_H
 #define HOLDFAST_PROTOCOL_WIRE_TLS_H
 

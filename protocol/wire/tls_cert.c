@@ -1,9 +1,10 @@
-/* tls_cert.c: makes the self-signed certificate that a server uses if it has no other, looks
- * into certificates, and explains why a peer's certificate was refused.
+/* tls_cert.c: generates the self-signed certificate that a server uses if it has no other, inspects
+ * certificates, and explains why a peer's certificate was refused.
  *
- * Happy path: make a new EC key and a certificate with the names of the host, both as PEM text that
- * the caller writes to files. A client that verifies the server trusts this very certificate. It is
- * not a CA, so its key cannot sign a certificate for another server that the client would accept.
+ * Happy path: generate a new EC key and a certificate with the names of the host, both as PEM text
+ * that the caller writes to files. A client that verifies the server trusts this specific
+ * certificate. It is not a CA, so its key cannot sign a certificate for another server that the
+ * client would accept.
  *
  * Failure modes: E_TLS if OpenSSL has no random numbers or memory, E_INVALID if a name is not
  * valid. Nothing is left to free. */

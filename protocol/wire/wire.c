@@ -1,24 +1,24 @@
 /* wire.c: the packet layer, with compression and TLS below it.
  *
- * Happy path, in: the bytes are appended to `in`, after TLS has decrypted them. wire_next returns a
- * packet where it is in the buffer and only moves a position, so small packets are not copied. Each
- * wire_feed first moves the remaining bytes to the front. The fragments of a large packet are
+ * Happy path for input: received bytes are appended to `in`, after TLS has decrypted them.
+ * wire_next returns a packet in place and only advances an offset, so small packets are not copied.
+ * Each wire_feed first moves the remaining bytes to the front. The fragments of a large packet are
  * joined in place as they become complete, so each byte moves once. After a large packet the memory
  * is freed.
  *
- * Happy path, out: packets are written to `plain`, and wire_output returns that buffer. With TLS,
- * wire_output encrypts `plain` into `sealed`, so that many small packets share TLS records. A dump
- * without TLS and compression sends large bodies from where they are: see wire_gather_to.
+ * Happy path for output: packets are written to `plain`, and wire_output returns that buffer. With
+ * TLS, wire_output encrypts `plain` into `sealed`, so that many small packets share TLS records. A
+ * dump without TLS or compression sends large bodies without copying them: see wire_gather_to.
  *
  * With compression, incoming bytes wait in `packed_in`. When `in` has no complete packet, wire_next
- * decompresses one more frame into it. So `in` never has more than an incomplete packet and one
- * frame, however small the peer has compressed them. Outgoing packets are compressed from `plain`
- * into frames in `packed`. Frames have their own sequence numbers. The numbers of the packets
- * inside are not checked, because real servers do not count them continuously.
+ * decompresses one more frame into it. So `in` never holds more than an incomplete packet and one
+ * frame, regardless of the compression ratio. Outgoing packets are compressed from `plain` into
+ * frames in `packed`. Frames have their own sequence numbers. The numbers of the packets inside are
+ * not checked, because real servers do not number them consecutively.
  *
  * Failure modes: a packet larger than max_packet, a wrong sequence number, a frame that cannot be
- * decompressed, and a TLS error are stored in `failed` and are final. If the output passes its
- * maximum, the error is sticky in the buffer. */
+ * decompressed, and a TLS error are stored in `failed` and are fatal to the connection. If the
+ * output exceeds its maximum size, the buffer records a sticky error. */
 #include "protocol/wire/wire.h"
 
 #include "protocol/base/check.h"

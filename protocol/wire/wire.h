@@ -1,8 +1,8 @@
 /* wire.h: the protocol layers of one MySQL connection, without its socket: packets, and below them
  * compression and TLS, which are both optional.
  *
- * - In: wire_feed takes the bytes that arrived. wire_next then returns one logical packet after the
- *   other.
+ * - In: wire_feed takes the bytes that arrived. wire_next then returns the logical packets one at a
+ *   time.
  * - Out: wire_put*, or wire_begin and wire_end, append logical packets. wire_output returns the
  *   bytes for the stream:
  *
@@ -22,8 +22,8 @@
  *   event that asks for an ACK the server calls wire_seq_set(w, 1). Before an ACK the client calls
  *   wire_seq_set(w, 0).
  *
- * An error is final: close the connection. After an error of wire_feed, wire_next first returns the
- * complete packets that arrived before the error, then the same error.
+ * An error is final: close the connection. After an error from wire_feed, wire_next first returns
+ * the complete packets that arrived before the error, then the same error.
  *
  * A session owns the wire, uses it on one thread at a time, and frees it with wire_free. */
 #ifndef HOLDFAST_PROTOCOL_WIRE_WIRE_H
