@@ -4,8 +4,8 @@
  * while a file is only in the archive. It has all that it needs on its command line, and is
  * replaced when that changes.
  *
- * Failure modes: a program that has ended is started again. Both may be killed at any moment, and
- * both end when the node dies. */
+ * Failure modes: a program that exits is restarted. Both may be killed at any moment, and both exit
+ * when the node dies. */
 #include "node/archive_children.h"
 
 #include "protocol/base/crc.h"

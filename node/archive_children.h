@@ -1,4 +1,4 @@
-/* archive_children.h: keeps the two programs running with which a member uses the archive:
+/* archive_children.h: supervises the two programs through which a member uses the archive:
  * `holdfast archive push` uploads, and `holdfast archive pull` fills the cache (storage/cache.h).
  * They are separate processes, so that neither libcurl nor a slow archive can delay an ACK.
  *

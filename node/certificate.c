@@ -1,12 +1,12 @@
 /* certificate.c: provides the certificates and keys that this node presents to clients.
  *
- * Happy path: the certificate for clients is read at the start, or made once and kept in the data
- * directory. At SIGHUP the files are read again: new sessions get the new certificate, existing
- * ones keep theirs.
+ * Happy path: the certificate for clients is read at startup, or generated once and kept in the
+ * data directory. At SIGHUP the files are read again: new sessions get the new certificate,
+ * existing ones keep theirs.
  *
- * Failure modes: at the start, an invalid file ends the process, and so does a missing one that the
- * configuration names. The error names the file. At SIGHUP the old certificate stays in use, and
- * the reason is logged. */
+ * Failure modes: at startup, an invalid file terminates the process, and so does a missing one that
+ * the configuration names. The error names the file. At SIGHUP the old certificate stays in use,
+ * and the reason is logged. */
 #include "node/certificate.h"
 
 #include "protocol/base/buf.h"

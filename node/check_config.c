@@ -3,7 +3,7 @@
  *
  * The secret or the certificates must be readable and usable, and the data directory and the
  * directory of the local socket must be writable. The ports are not checked, because the node may
- * be running already. */
+ * be already running. */
 #include "node/offline.h"
 
 #include "node/data_dir.h"

@@ -7,7 +7,7 @@
  * the accounts. New views and new settings are passed on from a message on the loop, not inside
  * Raft's state machine. So many log entries that are applied in a row cause only one new view.
  *
- * A node ends in this order: link to the source, clients, cluster. */
+ * A node shuts down in this order: link to the source, clients, cluster. */
 #include "node/daemon.h"
 
 #include "build.h"

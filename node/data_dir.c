@@ -1,7 +1,7 @@
 /* data_dir.c: locks the data directory, and checks that it belongs to this node.
  *
- * Two processes in one directory would damage each other's files. The lock is an flock, so it ends
- * with the process, even after a crash.
+ * Two processes in one directory would damage each other's files. The lock is an flock, so it is
+ * released when the process exits, even after a crash.
  *
  * The file `node` has lines of the form name=value, so that operators can read it. The last line is
  * a checksum of the lines before it. A damaged file is an error, and so is a newer format than this

@@ -3,13 +3,13 @@
  * Happy path: the process switches to the user that owns the data directory. Otherwise root would
  * leave files that the daemon cannot read. The directory is locked. What it contains is read and
  * shown. The operator types yes, and the new cluster is made. If an earlier run was interrupted
- * after that, this run completes it without a question.
+ * after that, this run completes it without prompting.
  *
  * Failure modes: nothing is changed, and the reason is shown, if
  * - the node is running
  * - its data cannot be read
  * - the node is not a member, or is already the only voter
- * - there is no terminal for the question, or the answer is not yes */
+ * - there is no terminal for the prompt, or the answer is not yes */
 #include "node/offline.h"
 
 #include "node/data_dir.h"

@@ -1,7 +1,7 @@
-/* free_memory.c: gives memory that the node has freed back to the system.
+/* free_memory.c: returns freed memory to the system.
  *
  * The allocator is locked while it returns memory, and a commit may have to wait for that. So this
- * is done only while the log hardly grows. */
+ * is done only while the log is nearly idle. */
 #include "node/free_memory.h"
 
 #include "node/source/source.h"

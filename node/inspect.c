@@ -5,7 +5,7 @@
  *
  * Failure modes: a damaged file is printed up to the damage. The last line names the damaged part,
  * and the exit status is 1. In a segment of the write-ahead log, bytes that are not a valid record
- * are skipped without a message: they are normal there, because segments are used again.
+ * are skipped without a message: they are normal there, because segments are recycled.
  *
  * Passwords and secrets are never printed. */
 #include "node/offline.h"

@@ -11,9 +11,8 @@
  * Without that account the leader has one job only, with the account by which it follows the
  * source: it switches semi-sync on after a restart of MariaDB.
  *
- * Failure modes: a job that fails is tried again. So is the hook, which is killed
- * after HOOK_TIMEOUT_S. If the leader dies before the success is recorded, the next leader runs the
- * hook once more. */
+ * Failure modes: a job that fails is retried. So is the hook, which is killed after HOOK_TIMEOUT_S.
+ * If the leader dies before the success is recorded, the next leader runs the hook once more. */
 #include "node/jobs.h"
 
 #include "node/admin/servers/durability.h"

@@ -1,7 +1,7 @@
 /* main.c: holdfastd: reads the options, reads and checks the configuration, starts one node, and
- * ends it on SIGTERM or SIGINT.
+ * stops it on SIGTERM or SIGINT.
  *
- * Exit status: 0: ended in order. 1: a failure while running. 2: an option, the configuration, the
+ * Exit status: 0: clean shutdown. 1: a failure while running. 2: an option, the configuration, the
  * data directory or an address cannot be used, or the cluster refuses this node. */
 #include "build.h"
 #include "node/admin/replicas/roster.h"

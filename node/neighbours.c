@@ -1,8 +1,7 @@
 /* neighbours.c: counts the other nodes that keep their data on this node's disk.
  *
- * Happy path: they are counted at the start, then once a minute, and more often while the disk is
- * almost full. A thread that lives only for this reads the files, because the loop must not wait
- * for a disk.
+ * Happy path: they are counted at startup, then once a minute, and more often while the disk is
+ * almost full. A short-lived thread reads the files, because the loop must not wait for a disk.
  *
  * Failure mode: a configuration that cannot be read, or whose data directory is missing, does not
  * count. The budget is then too large, which purges less. */

@@ -1,9 +1,9 @@
 /* notify.c: reports the node's state to systemd (Type=notify).
  *
- * Failure modes: a message that cannot be sent is lost. The next sign of life for the watchdog
- * follows a second later, and a status text is sent again only when it has changed. If the loop
- * hangs or a write to the Raft log does not return, the watchdog gets no sign of life, and the
- * service manager restarts the node. Losing the majority or the source never causes a restart. */
+ * Failure modes: a message that cannot be sent is lost. The next keepalive for the watchdog follows
+ * a second later, and a status text is sent again only when it has changed. If the loop hangs or a
+ * write to the Raft log does not return, the watchdog gets no keepalive, and the service manager
+ * restarts the node. Losing the majority or the source never causes a restart. */
 #include "node/notify.h"
 
 #include "protocol/base/check.h"

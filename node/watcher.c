@@ -1,9 +1,9 @@
 /* watcher.c: runs holdfast-watch as a child of the node, if the configuration needs it.
  *
- * Happy path: holdfast-watch is started once, and ends when the node does.
+ * Happy path: holdfast-watch is started once, and exits when the node does.
  *
- * Failure modes: if holdfast-watch ends earlier, the reason is in the node's log, because both
- * write to the same standard error. The node starts it again after at most LOOK_S seconds. The node
+ * Failure modes: if holdfast-watch exits earlier, the reason is in the node's log, because both
+ * write to the same standard error. The node restarts it after at most LOOK_S seconds. The node
  * itself does not depend on it. */
 #include "node/watcher.h"
 

@@ -61,7 +61,7 @@ struct control {
     struct control_change *working;
     struct env *thread;           /* control_change.c: for slow work; NULL until it is needed */
     bool sealing;                 /* passwords.c: old passwords are being encrypted */
-    struct verify_run *verifying; /* sql_check.c: the CHECK BINARY LOGS that runs */
+    struct verify_run *verifying; /* sql_verify.c: the running CHECK BINARY LOGS */
     struct purge_find *purges;    /* sql_purge.c: PURGE statements that wait */
     /* sql_run.c: statements that wait for a GTID or until a certain time */
     struct sql_waiting *waiting;

@@ -1,20 +1,20 @@
 /* control_change.c: replies to the workers' requests, and the changes of the replicated state that
  * they ask for.
  *
- * Changes are made one after the other.
+ * Changes are made one at a time.
  *
  * Happy path: a change waits in a queue. When it is the first one, build() reads the state and
  * makes a log entry. The cluster commits the entry, and the client gets OK. The next change is
  * built only after that.
  *
  * Example: two clients GRANT different roles to one account at the same time. If both entries were
- * built from the same state, the second would remove the role that the first has given.
+ * built from the same state, the second would remove the role that the first granted.
  *
- * Failure modes: if this node does not lead, nothing is changed. If it loses leadership before the
- * change is committed, it is unknown whether the change will take effect. The client is told which
- * of the two has happened. When the node closes, all waiting clients get a reply immediately. A
- * change that is already proposed stays in the queue without its request until the cluster reports
- * the result. */
+ * Failure modes: if this node is not the leader, nothing is changed. If it loses leadership before
+ * the change is committed, it is unknown whether the change will take effect. The client is told
+ * which of the two has happened. When the node closes, all waiting clients get a reply immediately.
+ * A change that is already proposed stays in the queue without its request until the cluster
+ * reports the result. */
 #include "node/admin/handler.h"
 
 #include "protocol/base/check.h"

@@ -1,5 +1,5 @@
 /* forward.h: sends statements that only the leader can run from another member to the leader, and
- * brings the reply back.
+ * returns the reply.
  *
  * When the leader has replied, the client gets the reply as soon as this node has applied
  * everything that the leader had applied by then, but after two seconds at the latest. So a client

@@ -1,7 +1,7 @@
 /* gather.c: asks each other member, and waits for all answers; see gather.h.
  *
  * Failure modes: a member that is unreachable, does not answer in time, answers with an error or
- * has other columns is noted as silent. */
+ * returns different columns is marked as unresponsive. */
 #include "node/admin/gather.h"
 
 #include "protocol/base/mem.h"

@@ -6,7 +6,7 @@
  * STATUS, CHANGE REPLICATION SOURCE, CREATE USER). They run on the loop.
  *
  * The loop also sends the source its ACKs, and commits on the source wait for these. So the loop
- * must not do any computation that a client can make long. If a statement on a worker needs a value
+ * must not do any computation that a client can prolong. If a statement on a worker needs a value
  * that only the loop knows, such as the GTIDs that are held, it asks the loop for this value and
  * runs again.
  *

@@ -1,4 +1,4 @@
-/* sql_run.c: how a text becomes a run of a statement.
+/* sql_run.c: parses the text of a statement and executes it.
  *
  * Happy path: on the worker, the text is split into tokens. The row whose words match its beginning
  * is found, and the session's roles are checked. Then the handler runs. If the row or the handler
@@ -8,9 +8,9 @@
  * On the loop a statement may have to wait: for a GTID, for a time, or until this node has applied
  * what was committed before. Then it runs again from its beginning.
  *
- * Failure modes: a statement is refused if too many wait already, in total or for its account. If a
- * client disconnects while its statement waits for a GTID, the statement is removed within a
- * second. When the node closes, all waiting statements get a reply. */
+ * Failure modes: a statement is refused if too many are already waiting, in total or for its
+ * account. If a client disconnects while its statement waits for a GTID, the statement is removed
+ * within a second. When the node closes, all waiting statements get a reply. */
 #include "node/admin/forward.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"

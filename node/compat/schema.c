@@ -1,7 +1,7 @@
 /* schema.c: the SHOW statements about databases and tables, and USE. The source answers them
- * (schema.h), so they tell how things are there now.
+ * (schema.h), so they reflect its current state.
  *
- * The cluster's account at the source needs no right to read rows: with REFERENCES it sees all
+ * The cluster's account at the source needs no privilege to read rows: with REFERENCES it sees all
  * definitions. SHOW COLUMNS and SHOW INDEX would need more, so they are sent as a SELECT.
  *
  * The text of a client is never sent to the source. Each statement is rebuilt from

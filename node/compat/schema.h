@@ -1,8 +1,8 @@
 /* schema.h: how statements about databases and tables get the source's answer.
  *
  * On the worker, schema.c and schema_select.c read the client's statement and write a query for the
- * source. They write conditions with schema_text.c. schema_ask.c sends the query, and makes the
- * reply. If the source cannot tell the columns of a table, schema_from_binlog.c looks for them.
+ * source. They write conditions with schema_text.c. schema_ask.c sends the query, and builds the
+ * reply. If the source cannot provide the columns of a table, schema_from_binlog.c looks for them.
  *
  * An account that is limited to tables learns only about those. A statement that names another
  * table is refused, and the query for a list gets a condition that leaves the other tables out. */

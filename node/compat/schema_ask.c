@@ -1,14 +1,14 @@
-/* schema_ask.c: sends a query about the schema to the source, and makes the client's reply of the
- * answer.
+/* schema_ask.c: sends a query about the schema to the source, and builds the client's reply from
+ * the answer.
  *
  * Happy path: the worker has written the query (schema.h). The loop only hands it to the thread of
- * node/source/schema_query.h. That thread makes the reply, and the loop hands it to the worker.
+ * node/source/schema_query.h. That thread builds the reply, and the loop hands it to the worker.
  *
  * Failure modes: a reply is never silently incomplete.
  * - The cluster's account does not see all tables of the source: error 1142, which says what to
  *   grant.
  * - The source does not answer: error 1105.
- * - In both cases the worker looks into the binlog, if the question is about the columns of a table
+ * - In both cases the worker searches the binlog, if the question is about the columns of a table
  *   (schema_from_binlog.c). */
 #include "node/compat/schema.h"
 #include "node/source/schema_query.h"

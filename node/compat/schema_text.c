@@ -9,8 +9,8 @@
  *                   column [NOT] LIKE 'pattern', column IS [NOT] NULL
  *     order         column or number [ASC|DESC], ...
  *
- * Nothing can be nested, and every part has a maximum size. That matters because a server looks at
- * its time limit, and at KILL, only between two rows. A nested expression of a few hundred bytes
+ * Nothing can be nested, and every part has a maximum size. That matters because a server checks
+ * its time limit, and for KILL, only between two rows. A nested expression of a few hundred bytes
  * can keep it busy with one row for years.
  *
  * The cluster's account may have more privileges on the source than the client has on the node. And

@@ -1,7 +1,7 @@
-/* tool_guards.c: errors that keep a DBA's tools from crashing, and from doing harm, when they meet
- * a node. docs/tools.md says what users see.
+/* tool_guards.c: errors that keep a DBA's tools from crashing, and from doing harm, when they
+ * connect to a node. docs/tools.md describes the user-visible behaviour.
  *
- * A replica names a node as its source, so tools come to a node without being told to. */
+ * A replica names a node as its source, so tools reach a node without being told to. */
 #include "node/admin/handler.h"
 
 #include <strings.h>

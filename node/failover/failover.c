@@ -1,8 +1,9 @@
 /* failover.c: decides whether a replica may be promoted automatically, and says why not; see
  * failover.h.
  *
- * Happy path: the source is gone for the leader and a majority of the voters, and it cannot commit
- * if it is only cut off. The procedure then looks at the candidates as they are at that moment.
+ * Happy path: the source is unreachable from the leader and a majority of the voters, and it cannot
+ * commit if it is only cut off. The procedure then looks at the candidates as they are at that
+ * moment.
  *
  * Failure mode: the source comes back meanwhile. The procedure's first log entry is refused then,
  * because failover_is_due is asked again for it. */

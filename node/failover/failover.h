@@ -4,7 +4,7 @@
  *
  * - silence.c: is the source gone?
  * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
- *   answers are replicated while it lives.
+ *   answers are replicated while it is running.
  * - released.c: was it released while the cluster had no majority?
  * - failover.c: may a replica be promoted?
  * - job_queue.c: which procedure has to run next?

@@ -3,7 +3,7 @@
  * Nothing is queued for long: each job follows from the replicated state and from the link. So the
  * next leader finds the same work. Only a requested switchover is lost with its leader.
  *
- * Failure modes: a job that fails is tried again, after a pause that grows. */
+ * Failure modes: a job that fails is retried, after an increasing delay. */
 #include "node/failover/failover_impl.h"
 #include "protocol/dialect/dialect.h"
 

@@ -1,11 +1,11 @@
 /* released.c: a node remembers a `holdfast source release` that ran without a majority, until the
- * cluster has stored it. tools/inspect/release_mark.h tells the whole story.
+ * cluster has stored it. tools/inspect/release_mark.h describes the whole mechanism.
  *
  * Happy path: the node writes the source's server_id to a file, and sends it with its reports. The
  * next leader stores the check `released` for that server. The node then removes the file.
  *
- * Failure mode: the node returns after the source was protected again. The check is stored all
- * the same, and the next check of the servers clears it. */
+ * Failure mode: the node returns after the source was protected again. The check is stored anyway,
+ * and the next check of the servers clears it. */
 #include "node/failover/failover_impl.h"
 
 #include "protocol/base/mem.h"

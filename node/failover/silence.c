@@ -1,10 +1,10 @@
-/* silence.c: finds out whether the source is gone; see failover.h.
+/* silence.c: determines whether the source is gone; see failover.h.
  *
- * Happy path: with failover=auto each node asks the source a short question twice a second. A node
+ * Happy path: with failover=auto each node sends the source a short query twice a second. A node
  * that hears nothing for failover_after seconds says so in its report to the other members.
  *
  * It says so immediately if the source has closed its connection and refuses a new one: then the
- * process has ended. Neither sign is enough alone. KILL closes a connection, and a firewall or a
+ * process has exited. Neither sign is enough alone. KILL closes a connection, and a firewall or a
  * server that is still starting refuses one. The source must have the gate for this, or it would
  * restart in the middle of the failover and commit its unacknowledged transactions.
  *

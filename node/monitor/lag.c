@@ -1,11 +1,11 @@
 /* lag.c: computes how far a replica is behind the end of the log, in bytes and seconds.
  *
- * A replica is behind by the time since the first transaction that it lacks was committed. To find
- * that time, this file notes every second how many bytes have been committed.
+ * A replica is behind by the time since the first transaction that it is missing was committed. To
+ * find that time, this file notes every second how many bytes have been committed.
  *
  * Example: the log had 1000 bytes until 12:00:07, when a transaction of 700 bytes was committed. At
- * 12:00:10 a replica still lacks 700 bytes. It lacks what was committed at 12:00:07, so it is 3
- * seconds behind.
+ * 12:00:10 a replica is still missing 700 bytes. It is missing what was committed at 12:00:07, so
+ * it is 3 seconds behind.
  *
  * When there are too many notes, old ones that are close to each other are dropped. So the notes
  * reach back to the start of this node, and an answer is off by one percent at most. */

@@ -1,4 +1,4 @@
-/* loss.c: finds out from the source's counters when it commits without our ACK. */
+/* loss.c: determines from the source's counters when it commits without our ACK. */
 #include "node/monitor/loss.h"
 
 #include "protocol/binlog/gtid.h"

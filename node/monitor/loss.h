@@ -1,10 +1,10 @@
-/* loss.h: finds out from the source's counters when it commits without our ACK. Such a time is
+/* loss.h: determines from the source's counters when it commits without our ACK. Such a period is
  * called a loss window. The monitor takes a sample of the counters every second.
  *
  * Protection begins with the first sample in which the source waits for ACKs and we stream with
  * semi-sync. After that, a loss window begins in each of these cases:
  * - The source counts a commit without an ACK (no_tx). That also counts if we learn of it later,
- *   after a time without connection.
+ *   after a disconnection.
  * - The source's semi-sync is off while we stream, and it is writable. It counts nothing then.
  * - We receive a transaction that the source committed while its semi-sync was off.
  *

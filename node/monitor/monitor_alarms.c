@@ -1,4 +1,4 @@
-/* monitor_alarms.c: begins and ends two replicated alarms, from the samples of the source's
+/* monitor_alarms.c: raises and clears two replicated alarms, from the samples of the source's
  * counters: commits have returned without our ACK (a loss window, see loss.h), and another
  * semi-sync replica may acknowledge in our place.
  *

@@ -1,12 +1,12 @@
-/* monitor_imported.c: finds the GTIDs that a MySQL source has got without logging them, such as
- * those of a dump that sets gtid_purged. No dump of its binlog ever brings them.
+/* monitor_imported.c: finds the GTIDs that a MySQL source has acquired without logging them, such
+ * as those of a dump that sets gtid_purged. No dump of its binlog ever contains them.
  *
  * Happy path: each second the source's gtid_purged is compared with what the cluster holds. If it
  * has more, and the source still has the cluster's newest file afterwards, those GTIDs were in no
  * file. They are proposed as imported (see struct state).
  *
  * Failure modes: without that file the GTIDs may be those of transactions that are on their way to
- * the cluster. Then, and if a query fails, the next second tries again. */
+ * the cluster. Then, and if a query fails, the monitor retries a second later. */
 #include "node/monitor/monitor_impl.h"
 
 #include "protocol/base/crc.h"

@@ -1,9 +1,9 @@
 /* monitor_stall.c: collects evidence that the source's disk is hung or full.
  *
- * While a statement of the probe does not return, the monitor asks the source every second what
- * its sessions are doing, and decide_stall judges the answer. This takes the failover account,
- * which sees all sessions. Its connection is opened in advance, because blocked clients soon use
- * up max_connections.
+ * While a statement of the probe does not return, the monitor asks the source every second what its
+ * sessions are doing, and decide_stall judges the answer. This requires the failover account, which
+ * sees all sessions. Its connection is opened in advance, because blocked clients soon use up
+ * max_connections.
  *
  * Failure modes: an error or a missing answer is no evidence, and the count starts again. */
 #include "node/monitor/monitor_impl.h"

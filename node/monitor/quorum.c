@@ -1,4 +1,4 @@
-/* quorum.c: puts the health of the quorum into words; see quorum.h. */
+/* quorum.c: describes the health of the quorum; see quorum.h. */
 #include "node/monitor/quorum.h"
 
 #include "protocol/base/buf.h"

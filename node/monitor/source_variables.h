@@ -2,8 +2,8 @@
  * read it.
  *
  * Clients ask a node for these settings, and decode the binlog accordingly. The leader asks the
- * source for them every second, and replicates each change as a record. So every
- * node can answer, also when the source is gone.
+ * source for them every second, and replicates each change as a record. So every node can answer,
+ * even when the source is gone.
  *
  * Pure functions. The returned values belong to the records or the answer that were passed. */
 #ifndef HOLDFAST_NODE_MONITOR_SOURCE_VARIABLES_H

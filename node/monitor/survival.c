@@ -1,8 +1,8 @@
 /* survival.c: computes whether the cluster would survive the loss of a node or of a site.
  *
  * A commit is acknowledged when any majority of the voters has it. So a site that has a majority
- * may have the only copies, whichever voters run now. Commits continue without a site if a majority
- * runs outside of it.
+ * may have the only copies, whichever voters are running. Commits continue without a site if a
+ * majority runs outside of it.
  *
  * Examples: with 2 + 1 voters, the first site can take acknowledged commits with it. With 2 + 2
  * neither can, but commits stop. With 1 + 1 + 1 they continue, as long as all three run. */

@@ -1,4 +1,4 @@
-/* survival.h: which losses the cluster survives now: that of a node, and that of a whole site.
+/* survival.h: which losses the cluster can currently survive: a single node, or a whole site.
  *
  * Only voters count. Where the database servers are is not known. A pure function. */
 #ifndef HOLDFAST_NODE_MONITOR_SURVIVAL_H

@@ -1,7 +1,7 @@
 /* owner.c: drops root's privileges before touching another user's files.
  *
- * A path is resolved one name at a time, through descriptors. With stat(2), a user could replace
- * a directory by a link to one of root for a moment, and root would keep its privileges. */
+ * A path is resolved one name at a time, through descriptors. With stat(2), a user could replace a
+ * directory by a link to one owned by root for a moment, and root would keep its privileges. */
 #include "node/os/owner.h"
 
 #include "protocol/base/mem.h"

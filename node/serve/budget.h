@@ -3,7 +3,7 @@
  *
  * It counts what clients control, such as incomplete packets, answers that they do not read,
  * prepared statements and user variables. Small amounts are counted but never refused, so that a
- * client that needs much cannot stop the others. May be called on any thread.
+ * client that needs a lot of memory cannot stop the others. May be called on any thread.
  *
  * Events that wait for slow replicas are not counted here: dump.c limits them. */
 #ifndef HOLDFAST_NODE_SERVE_BUDGET_H

@@ -1,9 +1,9 @@
-/* dump.c: the life of a dump. It reads events and sends them; or it waits: for its replica, for new
- * events, or for the next heartbeat.
+/* dump.c: the life cycle of a dump. It reads events and sends them; or it waits: for its replica,
+ * for new events, or for the next heartbeat.
  *
  * Happy path: events go from the reader to the wire, until as many bytes wait for the replica as
  * the dump may queue. When the kernel has taken them, dump_drained continues. A large event is sent
- * in pieces, each as large as there is room. At the watermark the dump waits for dump_changed.
+ * in pieces, each as large as space permits. At the watermark the dump waits for dump_changed.
  * While nothing new arrives, heartbeats tell the replica that this node is alive. If the replica
  * asks for a place that does not exist yet, the dump waits in the same way, and dump_changed opens
  * the reader.

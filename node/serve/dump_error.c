@@ -7,7 +7,7 @@
  *
  * If a binlog file of this node is damaged, the connection is closed, too. But before that the
  * replica gets another error, whose text goes into its log. It will try again, and other members
- * have the file whole. */
+ * have an intact copy. */
 #include "node/serve/dump_impl.h"
 
 #include "protocol/base/mem.h"

@@ -14,7 +14,7 @@
  * Failure modes:
  * - The client needs the files as they are: `holdfast log`, or another cluster. It is refused.
  * - The server is not marked. It is refused.
- * - The filter refuses an event. The reader gets error 1236, each time that it comes there. */
+ * - The filter refuses an event. The reader gets error 1236, each time it reaches that event. */
 #include "node/serve/dump_impl.h"
 
 #include "protocol/admin/errors.h"

@@ -1,11 +1,11 @@
-/* dump_limit.c: the dumps of an account that was made with UNTIL, as `holdfast restore` does. They
- * end after one transaction of the log. A server forgets its own UNTIL when it restarts, and
- * replicates on; this limit is in the replicated state, so every node keeps it.
+/* dump_limit.c: the dumps of an account that was created with UNTIL, as `holdfast restore` does.
+ * They end after one transaction of the log. A server forgets its own UNTIL when it restarts, and
+ * continues replicating; this limit is in the replicated state, so every node enforces it.
  *
  * Happy path: each event is compared with the limit before it is sent. The first one after that
  * transaction is replaced by error 1236. The server still applies what it has received.
  *
- * The client is not a replica, so the loop does not hear of it: it is not listed or judged, keeps
+ * The client is not a replica, so the loop is not notified of it: it is not listed or judged, keeps
  * no file from being purged, and does not replace the dump of a replica whose copy it is.
  *
  * Failure mode: the file of the limit is not in this node's list, because it was purged or has not

@@ -1,12 +1,12 @@
 /* dump_rewrite.c: replaces events of MariaDB for replicas that do not know them, as a MariaDB
  * source does.
  *
- * A replica tells what it knows with @mariadb_slave_capability. Replicas of MySQL, and old ones of
- * MariaDB, do not set this variable.
+ * A replica announces its capabilities with @mariadb_slave_capability. Replicas of MySQL, and old
+ * ones of MariaDB, do not set this variable.
  *
  * - An event that the replica does not know is left out, if the replica tolerates gaps between
  *   positions. Otherwise it is replaced by an event of the same length that does nothing, so that
- *   all later positions stay right.
+ *   all later positions stay correct.
  * - The GTID event of a transaction is replaced by a BEGIN, which MariaDB does not write to its
  *   binlog.
  * - The GTID event of a single statement is left out, or replaced by an event that does nothing.

@@ -4,7 +4,7 @@
  * workers send notes (worker.h) when a dump begins, moves and ends. If a replica begins a second
  * dump, its first one is ended, as a source does: the first connection is probably dead.
  *
- * The end: the anchor (worker.h) is marked, so that answers to statements which arrive later are
+ * Shutdown: the anchor (worker.h) is marked, so that answers to statements which arrive later are
  * dropped. The listeners are closed. Then each worker is told to close, and its thread is joined
  * when it has closed.
  *

@@ -1,10 +1,10 @@
 /* session.c: a client's connection: bytes, packets, login, commands. Statements run in
  * session_statements.c, dumps in dump.c.
  *
- * Happy path: the greeting is sent, and protocol/wire/auth_server does the login. Then one command
- * is run after the other. If a client sends commands without waiting for the answers, they wait in
- * the wire, and later in the kernel. The socket is not read while a statement runs on the loop, and
- * while a client does not read its answers.
+ * Happy path: the greeting is sent, and protocol/wire/auth_server does the login. Then commands run
+ * one at a time. If a client sends commands without waiting for the answers, they wait in the wire,
+ * and later in the kernel. The socket is not read while a statement runs on the loop, and while a
+ * client does not read its answers.
  *
  * Failure modes: an invalid command gets error 1835, an unknown one error 1047, and the session
  * continues. After a packet that is out of order or too large, the client gets an error and the

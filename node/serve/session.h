@@ -1,10 +1,9 @@
 /* session.h: one client connection on its worker: login, commands, and the dump that a replica asks
  * for.
  *
- * The worker owns the session; everything runs on the worker. session_end may be called at any
- * depth of calls. It closes the session immediately, and the memory is freed later, when no
- * function of the session is running. After calling a function that may end the session, check
- * session_is_over. */
+ * The worker owns the session; everything runs on the worker. session_end may be called at any call
+ * depth. It closes the session immediately, and the memory is freed later, when no function of the
+ * session is running. After calling a function that may end the session, check session_is_over. */
 #ifndef HOLDFAST_NODE_SERVE_SESSION_H
 #define HOLDFAST_NODE_SERVE_SESSION_H
 

@@ -1,4 +1,4 @@
-/* session_end.c: ends a session and its dump, from any depth of calls. The functions that send the
+/* session_end.c: ends a session and its dump, from any call depth. The functions that send the
  * client its output and count its memory are here, too, because they may find a reason to end the
  * session. So are the table of a session's states, and the notes that tell the loop about sessions.
  *

@@ -1,13 +1,13 @@
 /* throttle.h: counts failed logins, for each account and for each address. The answers to a client
- * that guesses passwords are delayed more and more.
+ * that guesses passwords are increasingly delayed.
  *
- * The answer to a right password is delayed, too. Otherwise an attacker need not wait for the
+ * The answer to a correct password is delayed, too. Otherwise an attacker need not wait for the
  * answer: if it did not come immediately, the password was wrong. No delay is longer than 3
- * seconds. An account whose last login from its address was right is not delayed because of others
+ * seconds. An account whose last login from its address succeeded is not delayed because of others
  * at that address.
  *
- * The table is bounded: a new entry replaces the one that was used longest ago. Each worker has its
- * own table, and uses it on its thread. */
+ * The table is bounded: a new entry replaces the least recently used one. Each worker has its own
+ * table, and uses it on its thread. */
 #ifndef HOLDFAST_NODE_SERVE_THROTTLE_H
 #define HOLDFAST_NODE_SERVE_THROTTLE_H
 

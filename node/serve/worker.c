@@ -8,7 +8,7 @@
  * goes to the worker, if the serving part still exists. So a worker may end while answers are
  * outstanding.
  *
- * The end: all sessions are ended. But a replica that has received only a part of a transaction
+ * Shutdown: all sessions are ended. But a replica that has received only a part of a transaction
  * gets the rest, within FINISH_LIMIT: a MariaDB replica that uses file and position cannot recover
  * if the connection ends among the rows of a statement. After the last session has ended, the
  * worker unsubscribes from the store. When that is confirmed, it tells the loop; this is its last

@@ -1,7 +1,7 @@
 /* client.c: a small MySQL client on the loop, for all connections to the source.
  *
  * Happy path: the PEM files are read, if the settings name any. Then the client connects, logs in
- * and calls ready(). Now it takes one statement after the other. One timer limits connect and login
+ * and calls ready(). It then accepts one statement at a time. One timer limits connect and login
  * together, then each statement.
  *
  * Failure modes: client_fail closes the stream immediately. It tells the owner from the timer, so

@@ -1,10 +1,9 @@
 /* client.h: a small MySQL client on the loop, for all connections to the source. The connection
  * that dumps the binlog is taken out of its client after the login (client_unwrap).
  *
- * It sends one statement after the other, each with a time limit. Any failure of the connection
- * ends it permanently: no connect, no login, no answer in time, invalid data. Then failed() is
- * called once, and the owner may open a new client. An ERR packet from the server is an answer like
- * others.
+ * It sends one statement at a time, each with a time limit. Any failure of the connection ends it
+ * permanently: no connect, no login, no answer in time, invalid data. Then failed() is called once,
+ * and the owner may open a new client. An ERR packet from the server is an answer like any other.
  *
  * The client belongs to whoever opened it and runs on that loop. Callbacks never run inside a call.
  * client_free may be called in each of them. */

@@ -1,4 +1,4 @@
-/* pem.c: reads certificates and keys from files, on another thread than the loop.
+/* pem.c: reads certificates and keys from files, on a thread other than the loop.
  *
  * Happy path: each request starts a thread. The thread reads the files and posts the request back
  * to the loop, which joins the thread and calls done(). The files are small and seldom read (at a

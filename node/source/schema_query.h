@@ -3,7 +3,7 @@
  * A node has no tables. But some readers of the binlog ask the server that they read from for its
  * databases, tables and columns. Each node passes such a query to the source itself, on a dedicated
  * connection, which it opens when it is needed. That connection has its own thread, because an
- * answer can have megabytes, and the loop acknowledges commits.
+ * answer can be megabytes long, and the loop acknowledges commits.
  *
  * The daemon owns the struct, and calls all functions on its loop. */
 #ifndef HOLDFAST_NODE_SOURCE_SCHEMA_QUERY_H

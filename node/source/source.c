@@ -1,16 +1,16 @@
-/* source.c: leads the link to the source through its phases.
+/* source.c: drives the link to the source through its phases.
  *
  * Happy path: this node leads, and a source is set and started. The leader commits a NOOP entry:
  * that proves its leadership, settles its earlier proposals and cuts off an unfinished transaction.
- * Then it connects, logs in, asks queries (source_ask.c), compares the histories in short dumps
+ * Then it connects, logs in, runs queries (source_ask.c), compares the histories in short dumps
  * (source_short_dump.c), and reads the binlog (source_stream.c).
  *
  * Failure modes:
- * - Anything that goes wrong on a connection ends it with a reason. The link tries again, soon at
- *   first, then less and less often, with jitter.
- * - The source has another history than we hold. Trying again cannot help: the link waits for an
+ * - Anything that goes wrong on a connection ends it with a reason. The link retries with backoff
+ *   and jitter.
+ * - The source's history differs from ours. Trying again cannot help: the link waits for an
  *   operator.
- * - The source lacks transactions that we hold. It may still get them, so the link tries again
+ * - The source is missing transactions that we hold. It may still get them, so the link tries again
  *   every few seconds. */
 #include "node/source/source_impl.h"
 

@@ -1,16 +1,16 @@
-/* source_follow.c: the follow rule: may the cluster follow another server than the one whose binlog
+/* source_follow.c: the follow rule: may the cluster follow a server other than the one whose binlog
  * it holds?
  *
  * Happy path: the source was lost, a replica was promoted, and the operator names it. By its GTIDs
  * it has executed every transaction that we hold. Then its own files become a new era, beginning
- * with the first file that has something we lack. The server itself tells which file that is
- * (SHORT_DUMP_FIND in source_short_dump.c). The files are copied whole. The state machine
+ * with the first file that has something we are missing. The server itself reports which file that
+ * is (SHORT_DUMP_FIND in source_short_dump.c). The files are copied whole. The state machine
  * (raft/state/state.c) accepts the first one only if no transaction is missing between what we hold
  * and the head of that file.
  *
  * The server is refused, with the reason, in these cases:
- * - It lacks a transaction that we hold. The reason names it, and the command that brings it there.
- *   The server is tried again, since it may get the transaction.
+ * - It is missing a transaction that we hold. The reason names it, and the command that brings it
+ *   there. The server is retried, since it may get the transaction.
  * - GTIDs cannot prove what it has: they are off there, or some of our transactions have none.
  * - It is of the other flavour.
  * - It is a MariaDB server whose binlog does not show which of its transactions are new

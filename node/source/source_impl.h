@@ -1,5 +1,5 @@
 /* source_impl.h: the inside of the link to the source, shared by the files source_*.c.
- * source_link.c has what all of them need, source.c leads through the phases, source_ask.c has the
+ * source_link.c has what all of them need, source.c drives the phases, source_ask.c has the
  * queries, source_stream.c the events, proposals and ACKs.
  *
  * Other files use source.h only. */

@@ -1,7 +1,8 @@
-/* source_pace.c: delays ACKs so that the source keeps the rate that flow control allows.
+/* source_pace.c: delays ACKs so that the source stays within the rate that flow control allows.
  *
  * ACKs are cumulative, so only the newest waiting one is sent, at the time chosen for the oldest.
- * The delay comes after the Raft commit, so it is in none of the times that decide who leads.
+ * The delay comes after the Raft commit, so it does not affect the measurements that decide who
+ * leads.
  *
  * Failure modes: if the connection ends, the next dump request counts as the ACK. If the rate is
  * not renewed, it expires. */

@@ -1,9 +1,9 @@
 /* source_short_dump.c: short dumps before the real one. Each uses a separate connection, which is
  * closed as soon as it has answered one question.
  *
- * A server with the same uuid may still have another history than the one we hold: it was reset,
- * its disk was restored from an old image, or it lost the end of its binlog in a crash and then
- * gave the same GTIDs to other transactions. So the leader compares our newest file with the
+ * A server with the same uuid may still have a different history from the one we hold: it was
+ * reset, its disk was restored from an old image, or it lost the end of its binlog in a crash and
+ * then gave the same GTIDs to other transactions. So the leader compares our newest file with the
  * source's before it follows:
  *
  * - SHORT_DUMP_HEAD: the format description, and the GTID state after it, must be equal.

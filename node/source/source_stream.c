@@ -20,9 +20,9 @@
  * Encrypted files: a MariaDB source with encrypt_binlog sends its files decrypted
  * (take_start_encryption). MySQL always sends them in clear.
  *
- * Failure modes: an event that does not fit ends the connection. Events that were not proposed are
- * forgotten, and the next connection begins at the committed end. While too much is uncommitted,
- * the socket is not read. */
+ * Failure modes: an event that fails these checks ends the connection. Events that were not
+ * proposed are forgotten, and the next connection begins at the committed end. While too much is
+ * uncommitted, the socket is not read. */
 #include "node/source/source_impl.h"
 
 #include "protocol/base/check.h"

@@ -1,5 +1,5 @@
-/* sql_expr.c: computes the expressions that clients send: literals, variables, a few functions and
- * operators. Parsing and computing are one pass.
+/* sql_expr.c: evaluates the expressions that clients send: literals, variables, a few functions and
+ * operators. Parsing and evaluation happen in one pass.
  *
  * Variables and functions come from call->names. If only the loop knows the value of one of them,
  * the run ends at this point without a result. The statement runs again when the loop has sent the

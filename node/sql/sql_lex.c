@@ -5,7 +5,7 @@
  *
  * Failure modes, all reported with the offset:
  * - a NUL character anywhere, also as \0 in a string, because texts become C strings
- * - a string, quoted name or comment without its end
+ * - an unterminated string, quoted name or comment
  * - an empty name
  * - a character that cannot begin a token
  * - too many tokens */

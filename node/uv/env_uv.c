@@ -5,7 +5,7 @@
  * and log lines are here, too, and may be used on any thread. The last part has the timers, which
  * belong to the thread of their env.
  *
- * Failure modes: without a clock or random numbers the process ends. A log line that cannot be
+ * Failure modes: without a clock or random numbers the process exits. A log line that cannot be
  * written immediately is lost; the next line that can be written says how many are missing. */
 #include "node/uv/env_uv.h"
 

@@ -1,16 +1,16 @@
-/* env_uv_link.c: a socket in the loop: reading, the queue of writes, and the end.
+/* env_uv_link.c: a socket in the loop: reading, the queue of writes, and shutdown.
  *
  * Reading: each loop has one buffer. The receiver must use or copy the bytes before its callback
  * returns.
  *
- * Writing: if nothing waits, the bytes go to the kernel immediately. Bytes that the kernel does not
- * take stay in their memory block and wait in a list. libuv has one write request at a time. When
- * that is done, everything that has arrived meanwhile goes into the next one: many pieces in one
- * system call.
+ * Writing: if nothing is queued, the bytes go to the kernel immediately. Bytes that the kernel does
+ * not take stay in their memory block and wait in a list. libuv has one write request at a time.
+ * When that is done, everything that has arrived meanwhile goes into the next one: many pieces in
+ * one system call.
  *
  * Lingering: if a socket is closed while it has unread bytes, the kernel resets the connection, and
  * the peer may lose the last bytes that we wrote, for example an error packet. So after the last
- * byte only our direction is closed. Bytes that still arrive are thrown away, until the peer closes
+ * byte only our direction is closed. Bytes that still arrive are discarded, until the peer closes
  * or a second has passed.
  *
  * Failure modes: the stream is told of an error. If the stream is closed already, because the link

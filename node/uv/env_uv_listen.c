@@ -2,9 +2,9 @@
  *
  * Happy path: an address becomes one or more listening sockets, because a name may have several
  * addresses. The loop polls them. A connection is accepted as a plain descriptor, together with the
- * peer's address. On a local socket, the kernel tells the peer's user id instead. The owner gets
+ * peer's address. On a local socket, the kernel reports the peer's user id instead. The owner gets
  * the connection and attaches it to any env. Resolving a name blocks the caller; listeners are only
- * opened at the start.
+ * opened at startup.
  *
  * A local socket has a file. If an old one exists and no process listens there any more, it is
  * removed. If a process still listens there, the error is E_BUSY. If the file is not a socket, it
@@ -12,8 +12,7 @@
  * The file is removed when the listener is closed, if it is still the same file.
  *
  * Failure modes: errors of listen name the address. If the process has no descriptors left, the
- * listener pauses for a moment. Otherwise the waiting connection would wake the loop again and
- * again. */
+ * listener pauses for a moment. Otherwise the waiting connection would wake the loop repeatedly. */
 #include "node/uv/env_uv_impl.h"
 #include "protocol/base/mem.h"
 

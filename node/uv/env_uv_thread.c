@@ -12,7 +12,7 @@
  * uv_async is not used: its receiver spins and yields the processor while the sender is still
  * inside its call. On a busy machine that happens all the time.)
  *
- * The end: joining a loop posts a last message and waits for the thread. The thread runs the
+ * Shutdown: joining a loop posts a last message and waits for the thread. The thread runs the
  * remaining messages, waits for lingering streams, and closes the loop. A thread that posts may be
  * interrupted between pushing a message and waking the loop, while its message already runs and
  * leads to the join. So the thread waits until no thread is posting.

@@ -8,14 +8,14 @@
  * for the password itself. A replica without TLS does not send it, so it could not log in again
  * after a node was restarted.
  *
- * Therefore both hashes are stored, encrypted with a key that is made from [raft] secret_file. This
- * file is outside the data directory, so a backup of the directory does not reveal the passwords.
- * The passwords for the source and for failovers are stored in the same way, because the nodes must
- * send them. Without the key only the salted hash is readable, which MySQL stores too. Each guess
- * at a password then costs 5000 rounds of hashing.
+ * Therefore both hashes are stored, encrypted with a key that is derived from [raft] secret_file.
+ * This file is outside the data directory, so a backup of the directory does not reveal the
+ * passwords. The passwords for the source and for failovers are stored in the same way, because the
+ * nodes must send them. Without the key only the salted hash is readable, which MySQL stores too.
+ * Each guess at a password then costs 5000 rounds of hashing.
  *
  * Failure modes: without a secret_file all of this is readable in the data directory, and the node
- * logs a warning at its start. If a secret_file is configured later, the leader encrypts the
+ * logs a warning at startup. If a secret_file is configured later, the leader encrypts the
  * passwords that are still readable. If the secret is changed, all passwords must be set again, and
  * alarms say so. Before that, the source is not followed, and an account is open only to clients
  * that send the password itself. */

@@ -10,8 +10,9 @@
  * A gate first sends a request that counts no use. Its one statement looks for a lock on the
  * server.
  *
- * Failure modes: the first statement that fails ends the work, and its error is the answer. If the
- * holder gets no answer, it sends the same request again, so each statement must be repeatable. */
+ * Failure modes: the first statement that fails aborts the request, and its error is the answer. If
+ * the holder gets no answer, it sends the same request again, so each statement must be
+ * repeatable. */
 #include "node/admin/handler.h"
 #include "node/admin/accounts/tokens.h"
 

@@ -1,6 +1,6 @@
 /* trial_login.c: tries a login on a database server: new login settings for a source that is being
- * followed, or the present ones on a candidate (CHECK LOGIN AT). CHECK SERVER also looks for a
- * lock there.
+ * followed, or the current ones on a candidate (CHECK LOGIN AT). CHECK SERVER also looks for a lock
+ * there.
  *
  * Happy path: a separate connection logs in with the new settings. If this works, they are stored,
  * and used from the next connection to the source on. The connection that is open now stays.

@@ -1,5 +1,5 @@
-/* sql_archive.c: the statements that describe the archive, and with which each member's
- * `holdfast archive push` asks for its work. sql_archive_alter.c has those that change it.
+/* sql_archive.c: the statements that describe the archive, and with which each member's `holdfast
+ * archive push` asks for its work. sql_archive_alter.c contains those that change it.
  *
  * Happy path: the child reports to the leader every second. The answer says whether it is chosen,
  * and whether there is work. Then it asks its own node for the next files, and reads their bytes

@@ -1,9 +1,9 @@
 /* sql_archive_alter.c: the statements that change the record of the archive (struct
  * record_archive).
  *
- * Happy path: `holdfast archive set` leads all members through a trial, and has the place accepted.
- * Then the uploader records how far it has come. Files expire in two steps: the cluster first
- * gives them up and notes their names, and the uploader deletes them afterwards. So no reader is
+ * Happy path: `holdfast archive set` leads all members through a trial, and has the location
+ * accepted. Then the uploader records its progress. Files expire in two steps: the cluster first
+ * releases them and notes their names, and the uploader deletes them afterwards. So no reader is
  * sent to a deleted file, and the next uploader finishes an interrupted deletion.
  *
  * Failure modes: an uploader may have been suspended for any time. Its statements are refused if

@@ -2,7 +2,7 @@
  * backup with those GTIDs. It runs on a worker, and looks only at the list of files.
  *
  * The result is the file that has the backup's last transaction, so that the restore sees how old
- * the backup is. If that file is gone, it is the next one. There is no row if the backup lacks
+ * the backup is. If that file is gone, it is the next one. There is no row if the backup is missing
  * transactions that are older than all files. */
 #include "node/admin/handler.h"
 

@@ -3,8 +3,8 @@
  * Happy path: a member other than the leader is chosen, and stays chosen as long as it reports that
  * it is ready. It reports during slow transfers too.
  *
- * Failure modes: the chosen member reports a failure, or falls silent. Then the ready member is
- * chosen whose last failure is the oldest. So all members get their turn, also the leader. */
+ * Failure modes: the chosen member reports a failure, or falls silent. Then the leader chooses the
+ * ready member that failed least recently. So all members get their turn, including the leader. */
 #include "node/admin/archive/uploaders.h"
 
 #include "node/admin/control.h"

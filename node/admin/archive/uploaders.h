@@ -1,10 +1,11 @@
 /* uploaders.h: the leader's choice of the member that uploads to the archive.
  *
- * Each member's `archive push` reports to the leader every second, and learns who is chosen. The
- * choice is only in the leader's memory, so an idle archive writes nothing to the Raft log. It
- * saves work and no more: two members that upload at the same time do no harm.
+ * Each member's `archive push` reports to the leader every second, and learns which member is the
+ * uploader. The choice is kept only in the leader's memory, so an idle archive writes nothing to
+ * the Raft log. Having a single uploader is only an optimization: concurrent uploads by two members
+ * are harmless.
  *
- * struct control has the struct uploaders. Everything runs on the loop. */
+ * struct control owns struct uploaders. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_ADMIN_ARCHIVE_UPLOADERS_H
 #define HOLDFAST_NODE_ADMIN_ARCHIVE_UPLOADERS_H
 

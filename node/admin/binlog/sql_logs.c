@@ -5,8 +5,8 @@
  * committed.
  *
  * Failure modes: if something cannot be read, the reply is error 1220 with the file and the offset,
- * and never a part of the rows. Both the size of the reply and the number of bytes read are
- * limited, because the worker also serves replicas. */
+ * and never a partial result. Both the size of the reply and the number of bytes read are limited,
+ * because the worker also serves replicas. */
 #include "node/admin/handler.h"
 
 #include "protocol/admin/errors.h"

@@ -1,8 +1,8 @@
-/* sql_certificates.c: SHOW CLUSTER CERTIFICATES: the certificates that the members show to clients,
- * and the addresses at which they do so.
+/* sql_certificates.c: SHOW CLUSTER CERTIFICATES: the certificates that the members present to
+ * clients, and the addresses at which they do so.
  *
  * Happy path: this node asks each other member for its row (the same statement with LOCAL). The
- * answers come over the connections on which the members have proved who they are.
+ * answers come over the authenticated connections between members.
  *
  * Failure modes: a member that does not answer has a row without a certificate, with the reason. */
 #include "node/admin/gather.h"

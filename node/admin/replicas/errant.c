@@ -5,12 +5,12 @@
  * Every second the list is compared with what this node holds by then, because this node may only
  * be behind the replica. The leader is asked about one replica at a time. It answers that nothing
  * is errant (then it is asked again later), or which GTIDs are errant and whether to refuse the
- * replica. When a replica has no errant GTIDs any more, the leader is asked once more, and that
- * ends the alarm.
+ * replica. When a replica no longer has errant GTIDs, the leader is asked once more, and that
+ * clears the alarm.
  *
  * Failure modes: the leader cannot judge, or does not answer. The replica waits for HOLD_S and is
- * then served: its own source may have died, and it must be able to get what it lacks. The leader
- * is asked again as long as the replica is connected. */
+ * then served: its own source may have died, and it must be able to get what it is missing. The
+ * leader is asked again as long as the replica is connected. */
 #include "node/admin/replicas/errant.h"
 
 #include "node/monitor/monitor.h"

@@ -2,8 +2,8 @@
  *
  * This file also has the statement with which `holdfast replica watch` reports.
  *
- * Failure mode: the reports stop, because that program has ended or finds no leader. The last one
- * counts for SIGHTING_VALID_S. After that the server's state is unknown. */
+ * Failure mode: the reports stop, because that program has exited or finds no leader. The last one
+ * remains valid for SIGHTING_VALID_S. After that the server's state is unknown. */
 #include "node/admin/replicas/roster.h"
 
 #include "node/admin/handler.h"

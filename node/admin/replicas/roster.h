@@ -1,14 +1,14 @@
 /* roster.h: what this node remembers of the replicas. It has two parts:
  *
- * - The list of the connections to all nodes, renewed every second (sql_replicas.c). So the
+ * - The list of the connections to all nodes, refreshed every second (sql_replicas.c). So the
  *   replicas of a node are still known when that node is dead.
- * - Sightings: what `holdfast replica watch` has last seen on each known server. Only a login there
- *   can tell what a replica has applied.
+ * - Sightings: what `holdfast replica watch` last saw on each known server. Only a login there can
+ *   tell what a replica has applied.
  *
  * Both change all the time, so they are in memory and not in the Raft log. Each node has its own,
  * and so can answer a load balancer during an election.
  *
- * struct control has the roster. Everything runs on the loop. */
+ * struct control owns the roster. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_ADMIN_REPLICAS_ROSTER_H
 #define HOLDFAST_NODE_ADMIN_REPLICAS_ROSTER_H
 

@@ -1,6 +1,6 @@
 /* sql_topology.c: SHOW TOPOLOGY: one row for the source, for each node and for each replica.
  *
- * It contacts no other node, so it answers immediately, also without a leader. The rows come from
+ * It contacts no other node, so it answers immediately, even without a leader. The rows come from
  * the replicated state and from the roster (roster.h). NULL means that this node does not know the
  * value. */
 #include "node/admin/handler.h"

@@ -1,11 +1,12 @@
-/* disk_budget.h: how much of its disk a cluster may take, if nodes of other clusters use it too.
+/* disk_budget.h: limits a cluster's use of a disk that is shared with nodes of other clusters.
  *
- * While the disk has room, a cluster takes what it needs. When the disk is almost full, each
- * cluster keeps its budget, and gives up its oldest files beyond that. So the cluster that has
- * filled the disk makes room, and no other one loses files. If it may not purge enough, because a
- * replica needs the files, it stops reading its source, so that the others keep some room.
+ * While the disk has enough free space, a cluster uses as much as it needs. When the disk is almost
+ * full, each cluster purges its oldest files until it is within its budget. The cluster that filled
+ * the disk is therefore the one that frees space, and no other cluster loses files. If a cluster
+ * cannot purge enough, because a replica needs the files, it stops reading from its source to leave
+ * some space for the others.
  *
- * Each node judges its own disk, and reports the result. The leader acts on it (retention.c).
+ * Each node checks its own disk, and reports the result. The leader acts on it (retention.c).
  * Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_ADMIN_RETENTION_DISK_BUDGET_H
 #define HOLDFAST_NODE_ADMIN_RETENTION_DISK_BUDGET_H

@@ -1,9 +1,9 @@
-/* holds.c: retains binlog files for the readers of an account, even while they are away.
+/* holds.c: retains binlog files for the readers of an account, even while they are disconnected.
  *
  * Happy path: a new hold gets one place without a reader. The first reader takes it over, and each
  * further one gets a place at the file where it begins.
  *
- * Failure modes: a place is given up, with an alarm, if its reader stays away for too long, if its
+ * Failure modes: a place is released, with an alarm, if its reader stays away for too long, if its
  * files exceed the limit, if a disk is about to fill, or if its file was purged by force. It holds
  * again when its reader is back and has nearly caught up. After a failed proposal the next call
  * decides again. */

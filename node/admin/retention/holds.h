@@ -1,9 +1,9 @@
-/* holds.h: an account with a hold keeps binlog files for its readers, also while they are away.
- * docs/change-data-capture.md says what users see.
+/* holds.h: an account with a hold keeps binlog files for its readers, even while they are
+ * disconnected. docs/change-data-capture.md describes the user-visible behaviour.
  *
  * Each reader, known by its server_id, has a place: a record in the replicated state with the
- * oldest file that it may ask for. The leader moves the places by what the nodes have sent
- * (roster.h). Readers confirm nothing, so a place follows only after replica_grace.
+ * oldest file that it may ask for. The leader moves the places according to what the nodes have
+ * sent (roster.h). Readers confirm nothing, so a place follows only after replica_grace.
  *
  * Example: at 10:00 a reader is being sent file 7, at 11:00 file 9. Its place moves to 7 only then.
  * It crashes at 11:30, and comes back days later with the position that it saved at 11:29.

@@ -7,10 +7,10 @@
  * Failure modes: a member cannot be asked, or does not answer. It may have replicas that no other
  * node knows. So all files stay until the member has been silent for replica_grace, which is also
  * the time for which files are kept for a replica that has left. After that the member is ignored.
- * A cluster that has to make room on a disk goes by the member's last report instead. If that is
- * urgent, it waits only as long as replicas need to come to another node.
+ * A cluster that has to make room on a disk relies on the member's last report instead. If that is
+ * urgent, it waits only as long as replicas need to move to another node.
  *
- * A node forgets its departed replicas when it ends. A replica that does not come back within a
+ * A node forgets its departed replicas when it exits. A replica that does not come back within a
  * minute after the next start (or within replica_grace, if that is shorter) is ignored. */
 #include "node/admin/retention/retention.h"
 

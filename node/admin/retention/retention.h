@@ -1,7 +1,7 @@
 /* retention.h: decides which of the oldest binlog files may be removed. Without an archive, a file
- * stays if a replica of any node reads it, or has read it a short time ago. With one, a file stays
- * until it is archived; replicas then get it from there. An account's hold (holds.h) counts
- * like a replica.
+ * is kept if a replica of any node is reading it, or has read it recently. With one, a file is kept
+ * until it is archived; replicas then get it from there. An account's hold (holds.h) counts like a
+ * replica.
  *
  * The decision is made again each time. The serving part knows what the replicas of this node read
  * (node/serve/serve.h). What the replicas of the other members read must be asked just before, with

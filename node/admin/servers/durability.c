@@ -1,8 +1,8 @@
 /* durability.c: collects the facts by which the leader lets the source commit without syncs.
  *
  * The cluster stores only failed checks, so a missing finding proves nothing. The source is
- * therefore relaxed only after a check of all servers that began when nothing else spoke against
- * it. A new leader continues its predecessor's decision. */
+ * therefore relaxed only after a check of all servers that began when nothing else prevented it. A
+ * new leader continues its predecessor's decision. */
 #include "node/admin/servers/durability.h"
 
 #include "node/admin/handler.h"

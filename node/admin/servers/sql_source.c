@@ -5,11 +5,11 @@
  * valid when its turn comes. The link to the source gets the new settings when the entry is
  * applied.
  *
- * RESET REPLICA KEEP OLD is for a source whose history will never fit ours again. It moves all
+ * RESET REPLICA KEEP OLD is for a source whose history will never match ours again. It moves all
  * binlog files aside, on every node.
  *
  * Failure modes: while a source is followed, only its login settings can be changed, after a trial
- * login with the new ones; everything else is refused. An unknown option is refused by its name,
+ * login with the new ones; everything else is refused. An unknown option is refused by name,
  * because ignoring it could do harm. */
 #include "node/admin/control.h"
 #include "node/admin/retention/retention.h"

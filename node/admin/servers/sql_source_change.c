@@ -1,8 +1,8 @@
 /* sql_source_change.c: the statements with which `holdfast switchover`, `failover` and `source
  * resume` read and write the record of a source change (raft/state/source_change.h).
  *
- * Failure modes: a runner whose statement got no answer sends it again. So a step that is recorded
- * already is answered with OK. Reading fails if no majority confirms that this node is up to date:
+ * Failure modes: a runner whose statement got no answer sends it again. So a step that is already
+ * recorded is answered with OK. Reading fails if no majority confirms that this node is up to date:
  * a stale answer could name the wrong source, or make a caller cut acknowledged transactions. */
 #include "node/admin/handler.h"
 #include "node/failover/failover.h"

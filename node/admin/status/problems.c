@@ -1,6 +1,6 @@
-/* problems.c: makes a node's list of problems, and remembers since when each exists.
+/* problems.c: builds a node's list of problems, and remembers when each began.
  *
- * Most causes do not say when they began. So the list is also made every few seconds without a
+ * Most causes do not say when they began. So the list is also built every few seconds without a
  * request, and a problem keeps the time at which it was first found. These times are in memory
  * only: after a restart, or on a new leader, they start over. */
 #include "node/admin/status/problems.h"

@@ -1,4 +1,4 @@
-/* problems.h: the one list of all that an operator should know about or act on.
+/* problems.h: the single list of everything that an operator should know about or act on.
  *
  * The list is not stored. It is computed from the node's state on each request, so a problem
  * ends automatically when its cause is gone. Each node finds its own part, and SHOW PROBLEMS puts
@@ -12,7 +12,7 @@
  *     problems_node.c          this node's disk, files, logins      on every node
  *
  * protocol/admin/problem_kinds.h has the kinds. The daemon owns struct problems, which remembers
- * since when each problem exists. Everything runs on the loop. */
+ * when each problem began. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_ADMIN_STATUS_PROBLEMS_H
 #define HOLDFAST_NODE_ADMIN_STATUS_PROBLEMS_H
 

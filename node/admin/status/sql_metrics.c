@@ -1,7 +1,7 @@
-/* sql_metrics.c: SHOW METRICS: what a monitoring system wants to know of this node, as numbers. The
- * program holdfast-watch sends this statement, and gives the numbers to the monitoring system in
- * the text format of Prometheus. Most metrics are variables of SHOW STATUS; status_variables.h says
- * which, and what they mean. */
+/* sql_metrics.c: SHOW METRICS: this node's metrics for monitoring systems. The program
+ * holdfast-watch sends this statement, and gives the numbers to the monitoring system in the text
+ * format of Prometheus. Most metrics are variables of SHOW STATUS; status_variables.h says which,
+ * and what they mean. */
 #include "node/admin/handler.h"
 #include "node/admin/status/problems.h"
 #include "protocol/admin/status_variables.h"

@@ -1,4 +1,4 @@
-/* sql_status.c: SHOW STATUS and FLUSH STATUS. Each function puts the rows of one topic. The first
+/* sql_status.c: SHOW STATUS and FLUSH STATUS. Each function adds the rows for one topic. The first
  * variable is the verdict on whether commits are protected. Everything runs on the loop. */
 #include "build.h"
 #include "node/admin/retention/disk_budget.h"
