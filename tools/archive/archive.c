@@ -1,9 +1,9 @@
 /* archive.c: opens an archive, and writes, reads and deletes single objects. archive_list.c has
  * what needs a listing.
  *
- * Failure mode: bytes that fail their check may have been changed on their way, so they are read
- * again. Only if each read brings the same wrong bytes is the object called damaged. A damaged
- * object is never replaced or deleted here: the network could still be the liar. */
+ * Failure mode: bytes that fail their check may have been corrupted in transit, so they are read
+ * again. Only if each read returns the same wrong bytes is the object considered damaged. A damaged
+ * object is never replaced or deleted here: the network could still be at fault. */
 #include "tools/archive/archive_impl.h"
 
 #include "protocol/base/check.h"

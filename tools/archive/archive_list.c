@@ -1,4 +1,4 @@
-/* archive_list.c: finds out by listings what an archive has, and reads a file from its parts.
+/* archive_list.c: lists the contents of an archive, and reads a file from its parts.
  *
  * A running cluster replaces pieces by segments and descriptions, and writes those before it
  * deletes the pieces. So the pieces are always listed first: whatever is gone by then is in the

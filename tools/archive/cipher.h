@@ -2,7 +2,7 @@
  *
  * Each object has its own two keys, derived from the archive's key and the object's name. One
  * encrypts. With the other, the nonce is computed from the bytes that are encrypted. So two members
- * make the same object from the same bytes, and a nonce never repeats for other bytes. */
+ * make the same object from the same bytes, and a nonce never repeats for different bytes. */
 #ifndef HOLDFAST_TOOLS_ARCHIVE_CIPHER_H
 #define HOLDFAST_TOOLS_ARCHIVE_CIPHER_H
 

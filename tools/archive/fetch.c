@@ -1,7 +1,7 @@
 /* fetch.c: downloads binlog files to a directory, for `holdfast archive fetch`.
  *
  * A file gets its name only when all of it is verified and on disk. So the command can be
- * interrupted and repeated: it skips the files that are there already and have the right bytes. It
+ * interrupted and repeated: it skips the files that already exist with the correct contents. It
  * never replaces a file. */
 #include "tools/archive/survey_impl.h"
 

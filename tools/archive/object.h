@@ -7,7 +7,7 @@
  *     body     count:4 (stored:4 size:4 sha256:32)... record
  *     str      length:lenenc bytes
  *
- * - The label's hash covers it from "HFAR" on. It tells damage from a wrong key.
+ * - The label's hash covers it from "HFAR" on. It distinguishes damage from a wrong key.
  * - name: the object's key. So an object is valid in only one place.
  * - stored, size, sha256: of each frame, its bytes in the object, those of its content, and the
  *   hash of the stored bytes.

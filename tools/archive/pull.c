@@ -1,10 +1,9 @@
 /* pull.c: `holdfast archive pull`: downloads requested blocks into a node's cache.
  *
- * Happy path: the main thread watches the directory of requests, and makes a download of each one
+ * Happy path: the main thread watches the directory of requests, and starts a download for each one
  * that is neither in the cache nor under way. Other threads do the downloads, each with a dedicated
- * connection. A download for which a reader waits starts immediately. Those that are only asked for
- * in advance are limited, in all and for each file. So a download that stalls delays only the
- * readers of its own blocks.
+ * connection. A download for which a reader waits starts immediately. Prefetches are limited, both
+ * in total and per file. So a download that stalls delays only the readers of its own blocks.
  *
  * Failure modes: after a failed download, its readers find the reason in the cache, and ask again a
  * second later. The thread then opens the archive again, which reads changed credentials too. */

@@ -1,8 +1,8 @@
 /* pull_cache.h: private to pull.c: writes the files of a node's cache, and removes old ones.
  *
- * The cache stays below its limit, and never takes the last room on the disk. Half of the limit is
- * reserved for the blocks of lookups: a search starts again after each download, and would never
- * end if a fast reader pushed its first blocks out.
+ * The cache stays below its limit, and never uses the last free space on the disk. Half of the
+ * limit is reserved for the blocks of lookups: a search starts again after each download, and would
+ * never end if a fast reader pushed its first blocks out.
  *
  * The caller makes sure that one thread at a time uses the struct. */
 #ifndef HOLDFAST_TOOLS_ARCHIVE_PULL_CACHE_H

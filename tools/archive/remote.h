@@ -2,8 +2,8 @@
  * which are written once and as a whole.
  *
  * A key has only the characters [A-Za-z0-9._/-], and is relative to the URL. Each call makes a few
- * attempts if an error may pass, gives up on a transfer that stalls, and blocks. A message names
- * the URL and the key, and never a secret. One thread at a time uses a struct remote. */
+ * attempts if an error may be transient, gives up on a transfer that stalls, and blocks. A message
+ * names the URL and the key, and never a secret. One thread at a time uses a struct remote. */
 #ifndef HOLDFAST_TOOLS_ARCHIVE_REMOTE_H
 #define HOLDFAST_TOOLS_ARCHIVE_REMOTE_H
 

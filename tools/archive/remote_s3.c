@@ -3,9 +3,10 @@
  * Happy path: each call is one request, on a connection that stays open. Only a put first asks
  * whether the object exists, because some services ignore If-None-Match.
  *
- * Failure modes: a request that fails in a way that may pass is repeated after a short pause. An
- * answer counts only if it is complete and is the one that was asked for. Only the error NoSuchKey
- * means that an object is missing: a missing bucket or a wrong endpoint answer 404 too. */
+ * Failure modes: a request that fails with a possibly transient error is retried after a short
+ * pause. An answer counts only if it is complete and is the one that was asked for. Only the error
+ * NoSuchKey means that an object is missing: a missing bucket or a wrong endpoint answer 404
+ * too. */
 #include "tools/archive/remote_impl.h"
 
 #include "build.h"

@@ -1,4 +1,4 @@
-/* s3_url.c: takes an s3:// URL apart, and says where its requests go. */
+/* s3_url.c: parses an s3:// URL, and determines where its requests go. */
 #include "tools/archive/s3_url.h"
 
 #include "protocol/base/mem.h"

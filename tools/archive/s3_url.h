@@ -1,4 +1,4 @@
-/* s3_url.h: takes an s3:// URL apart, and says where its requests go. */
+/* s3_url.h: parses an s3:// URL, and determines where its requests go. */
 #ifndef HOLDFAST_TOOLS_ARCHIVE_S3_URL_H
 #define HOLDFAST_TOOLS_ARCHIVE_S3_URL_H
 

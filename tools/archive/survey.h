@@ -1,8 +1,8 @@
-/* survey.h: what an archive holds, found out without a node: for `holdfast archive list`, `verify`
+/* survey.h: what an archive holds, determined without a node: for `holdfast archive list`, `verify`
  * and `fetch`. Several threads ask for the files, each with its own connection.
  *
  * A cluster may upload and expire files meanwhile, which can look like damage. So whatever seems
- * wrong is examined again after a new listing, and counts only if it stays. */
+ * wrong is examined again after a new listing, and counts only if it persists. */
 #ifndef HOLDFAST_TOOLS_ARCHIVE_SURVEY_H
 #define HOLDFAST_TOOLS_ARCHIVE_SURVEY_H
 

@@ -1,7 +1,7 @@
 /* catalog.c: sends the statements with which a host records, leases and reports base backups.
  *
  * Failure mode: a renewal that reaches no leader is ignored. A new leader grants a full lease, and
- * a backup that the cluster has given up meanwhile is refused at the next contact. */
+ * a backup that the cluster has abandoned meanwhile is refused at the next contact. */
 #include "tools/backup/catalog.h"
 
 #include "protocol/admin/errors.h"

@@ -1,7 +1,8 @@
 /* create_watch.c: supervises a running backup.
  *
  * The backup tool holds its locks for as long as its output is not read. So the rate limit is
- * lifted while another session waits for such a lock, and the tool is killed if that lasts. */
+ * lifted while another session waits for such a lock, and the tool is killed if the wait
+ * persists. */
 #include "tools/backup/create_impl.h"
 
 #include "protocol/base/units.h"

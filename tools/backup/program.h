@@ -1,7 +1,7 @@
 /* program.h: finds and runs a vendor's program, such as mariadb-backup or mysqld.
  *
- * The program gets its own session, and neither our descriptors nor our credentials. It and
- * its children end when this process does, even after SIGKILL. Errors are those of the run. */
+ * The program gets its own session, and neither our descriptors nor our credentials. It and its
+ * children end when this process does, even after SIGKILL. Errors are recorded in the run. */
 #ifndef HOLDFAST_TOOLS_BACKUP_PROGRAM_H
 #define HOLDFAST_TOOLS_BACKUP_PROGRAM_H
 

@@ -2,7 +2,7 @@
  *
  * Of n threads, thread i handles the parts i, i + n, and so on. They take turns at the file
  * descriptor, and compress, encrypt and wait for the storage in parallel. Each holds one part, so
- * memory does not grow with the backup. The first error ends the process. */
+ * memory does not grow with the backup. The first error terminates the process. */
 #include "tools/backup/transfer.h"
 
 #include "protocol/base/check.h"

@@ -1,9 +1,9 @@
 /* args.c: reads the command line, and the file with options.
  *
- * Options may be anywhere, also after the command; "--" ends them. Every argument is copied first.
+ * Options may be anywhere, even after the command; "--" ends them. Every argument is copied first.
  * Then the parts that may hold a secret (-pPASSWORD, password=…, a token, the text of `sql`) are
- * overwritten in argv, because `ps` shows it. After `gate run`, "--" begins the database
- * server's command, which is left as it is.
+ * overwritten in argv, because `ps` shows it. After `gate run`, "--" begins the database server's
+ * command, which is left as it is.
  *
  * Failure mode: the command line is wrong: OUTCOME_USAGE, and a message that says what is wrong and
  * what would be right. */

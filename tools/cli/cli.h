@@ -1,5 +1,5 @@
-/* cli.h: the program `holdfast`: what its command line has said, and the functions that its
- * commands share.
+/* cli.h: the program `holdfast`: its parsed command line, and the functions that its commands
+ * share.
  *
  * There is one thread, and one struct cli for the whole run of main(). A command checks its
  * arguments, asks for secrets, sends SQL to a node, and builds its output in `out`. main() writes

@@ -1,12 +1,12 @@
 /* cmd_certificates.c: `holdfast member certificates` prints the one file with which clients verify
- * the certificates that the nodes have made for themselves.
+ * the certificates that the nodes have generated for themselves.
  *
  * Happy path: one node collects the certificates of all members. The command joins them, and then
  * verifies each member with the result, as a client would.
  *
  * Failure modes:
- * - The connection to the node is not verified: nothing is asked. Anybody on the way could put a
- *   certificate of their own into the file.
+ * - The connection to the node is not verified: nothing is asked. Anybody on the network path could
+ *   put a certificate of their own into the file.
  * - The file does not verify some member. It is printed for the others, and the command fails. A
  *   client with that file would work until the others are down. */
 #include "tools/cli/cli.h"

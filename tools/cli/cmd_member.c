@@ -3,7 +3,7 @@
  * Happy path of a change: the command sends one ALTER CLUSTER statement, and the leader carries the
  * change out. Until it is complete, the command prints the member's role and progress.
  *
- * Failure modes: the node refuses: its message is printed. The time of --wait is over: the command
+ * Failure modes: the node refuses: its message is printed. The --wait timeout expires: the command
  * ends with an error, but the cluster continues with the change. */
 #include "tools/cli/cli.h"
 

@@ -1,5 +1,5 @@
 /* cmd_offline.c: `holdfast recover` and `holdfast debug`. They work on files that only the daemon
- * can read. So this program replaces itself by holdfastd. */
+ * can read. So this program replaces itself with holdfastd. */
 #include "tools/cli/cli.h"
 
 #include "tools/client/holdfastd.h"

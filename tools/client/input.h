@@ -1,4 +1,4 @@
-/* input.h: reads what the operator gives: files, numbers, and answers to questions. */
+/* input.h: reads operator input: files, numbers, and answers to questions. */
 #ifndef HOLDFAST_TOOLS_CLIENT_INPUT_H
 #define HOLDFAST_TOOLS_CLIENT_INPUT_H
 

@@ -2,7 +2,7 @@
  *
  * A machine has one directory of configuration files. Each NAME.conf in it that sets a node id
  * describes the node of the cluster NAME, whether `holdfast init`, an operator or Ansible wrote it.
- * There is no other list. Only holdfastd judges such a file; a few of its keys are read here. */
+ * There is no other list. Only holdfastd validates such a file; a few of its keys are read here. */
 #ifndef HOLDFAST_TOOLS_CLIENT_LOCAL_CLUSTERS_H
 #define HOLDFAST_TOOLS_CLIENT_LOCAL_CLUSTERS_H
 

@@ -1,5 +1,5 @@
-/* local_nodes.h: asks all nodes of this machine in parallel, so that a node that hangs delays no
- * other one. Each node is asked on its own thread and connection. */
+/* local_nodes.h: asks all nodes of this machine in parallel, so that a hung node does not delay the
+ * others. Each node is asked on its own thread and connection. */
 #ifndef HOLDFAST_TOOLS_CLIENT_LOCAL_NODES_H
 #define HOLDFAST_TOOLS_CLIENT_LOCAL_NODES_H
 

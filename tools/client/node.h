@@ -1,7 +1,7 @@
 /* node.h: the connection of a program to a Holdfast node.
  *
  * The owner fills in the first part of struct node, uses it on one thread, and calls node_close.
- * The connection is made when a statement needs it, also after it was lost. The functions return an
+ * The connection is made when a statement needs it, even after it was lost. The functions return an
  * enum outcome. */
 #ifndef HOLDFAST_TOOLS_CLIENT_NODE_H
 #define HOLDFAST_TOOLS_CLIENT_NODE_H

@@ -1,7 +1,7 @@
 /* overview.c: summarizes all clusters of this machine, the worst first.
  *
- * Happy path: each node tells its status and its topology, the leader's status, and the problems of
- * all members. The state of a cluster is the one that `holdfast status --check` would give it.
+ * Happy path: each node reports its status and its topology, the leader's status, and the problems
+ * of all members. The state of a cluster is the one that `holdfast status --check` would give it.
  *
  * Failure modes: the node is stopped or frozen, or it waits for a member that is. The cluster is
  * then unknown, unless the answers so far show that commits are not protected. */

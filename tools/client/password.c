@@ -4,8 +4,8 @@
  * Otherwise: read one line of standard input. It is read byte by byte, so that the lines after it
  * are still there for the next question.
  *
- * Failure modes: a signal arrives: the terminal gets its echo back before the signal takes effect.
- * The input has ended, or the line cannot be a password: this is an error, and never an empty
+ * Failure modes: a signal arrives: terminal echo is restored before the signal takes effect. The
+ * input has ended, or the line cannot be a password: this is an error, and never an empty
  * password. */
 #include "tools/client/password.h"
 

@@ -1,4 +1,4 @@
-/* password.h: asks an operator, or standard input, for a secret; and makes new ones. */
+/* password.h: asks an operator, or standard input, for a secret; and generates new ones. */
 #ifndef HOLDFAST_TOOLS_CLIENT_PASSWORD_H
 #define HOLDFAST_TOOLS_CLIENT_PASSWORD_H
 

@@ -1,4 +1,5 @@
-/* progress.c: shows on standard error how far long work has come, or what it waits for. */
+/* progress.c: shows on standard error the progress of a long operation, or what it is waiting
+ * for. */
 #include "tools/client/progress.h"
 
 #include "protocol/base/cursor.h"

@@ -1,5 +1,6 @@
-/* progress.h: shows on standard error how far long work has come, or what it waits for. On a
- * terminal that is one line which is redrawn; otherwise a line every ten seconds. One thread. */
+/* progress.h: shows on standard error the progress of a long operation, or what it is waiting for.
+ * On a terminal that is one line which is redrawn; otherwise a line every ten seconds. One
+ * thread. */
 #ifndef HOLDFAST_TOOLS_CLIENT_PROGRESS_H
 #define HOLDFAST_TOOLS_CLIENT_PROGRESS_H
 

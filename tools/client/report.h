@@ -1,4 +1,4 @@
-/* report.h: how a program tells of failures: its exit status, and messages on standard error.
+/* report.h: how a program reports failures: its exit status, and messages on standard error.
  *
  * The messages of failures are also kept, so that the program can end with them in a form that
  * other programs read. Any thread may report, but only the last one may read them. */

@@ -6,7 +6,7 @@
  * leader), SHOW PROBLEMS, SHOW TOPOLOGY, and the lists of members, servers and replicas.
  *
  * Failure modes: without the first answer there is no status. A server without these variables is
- * not a Holdfast node. If the node does not tell its problems, members or replicas, the reason is
+ * not a Holdfast node. If the node does not report its problems, members or replicas, the reason is
  * printed in their place, and --check never says OK. */
 #include "tools/client/status_impl.h"
 

@@ -1,7 +1,7 @@
 /* topology.c: parses the answer to SHOW TOPOLOGY, and prints it as JSON.
  *
- * Failure mode: the node runs another version, and lacks a column or sends an unknown state. That
- * is an error, because a load balancer decides by these values. */
+ * Failure mode: the node runs a different version, and is missing a column or sends an unknown
+ * state. That is an error, because a load balancer relies on these values. */
 #include "tools/client/topology.h"
 
 #include "protocol/base/mem.h"

@@ -1,7 +1,8 @@
 /* topology.h: the source, the nodes and the replicas, as one node knows them (SHOW TOPOLOGY). This
- * is the data. Its forms for people are elsewhere: tools/cli/cmd_topology.c, and the status page.
+ * is the data. Its human-readable forms are elsewhere: tools/cli/cmd_topology.c, and the status
+ * page.
  *
- * The caller owns the struct, which is zero at first. */
+ * The caller owns the struct, which must be zero-initialized. */
 #ifndef HOLDFAST_TOOLS_CLIENT_TOPOLOGY_H
 #define HOLDFAST_TOOLS_CLIENT_TOPOLOGY_H
 

@@ -2,7 +2,7 @@
  * connections, and are never on a disk.
  *
  * Happy path:
- * - Our connection begins a snapshot, whose GTIDs have to be known. A MariaDB source tells them.
+ * - Our connection begins a snapshot, whose GTIDs have to be known. A MariaDB source reports them.
  *   A MySQL source does so in a pause between its commits. Without such a pause it is locked for
  *   that moment, and so is a replica. The lock ends with this process.
  * - The accounts and the definitions are read into memory (copy_definitions.c). No snapshot

@@ -3,9 +3,9 @@
  * A replica is preferred, so that the source does not carry the load. It must be an exact and
  * current copy of the source, as a candidate must.
  *
- * CLONE leaves tables empty that are not InnoDB, so a donor that has any is dumped. No snapshot
- * covers such tables either. So that donor must not write during the dump, and only a replica can
- * do that. MEMORY tables do not prevent CLONE: they are empty after its restart, as after any. */
+ * CLONE leaves non-InnoDB tables empty, so a donor that has any is dumped. No snapshot covers such
+ * tables either. So that donor must not write during the dump, and only a replica can do that.
+ * MEMORY tables do not prevent CLONE: they are empty after its restart, as after any. */
 #include "tools/clone/copy.h"
 
 #include "protocol/base/mem.h"

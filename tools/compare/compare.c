@@ -1,11 +1,11 @@
 /* compare.c: the comparison that a server must pass before it rejoins.
  *
- * A crash can leave a server with the right GTIDs and other data:
+ * A crash can leave a server with the right GTIDs but different data:
  * - A table without transactions, such as MyISAM, loses its last writes or is corrupt.
  * - A transaction that a rewind has cut had been committed after all.
  * - MariaDB and MySQL 5.7 carry out DDL before they write it to the binlog. Example: db1 is cut
  *   off, and two commits wait for their ACK. A TRUNCATE empties its table, and then waits for its
- *   turn at the binlog. db1 dies. No event tells of that TRUNCATE, so all tables are suspect.
+ *   turn at the binlog. db1 dies. No event records that TRUNCATE, so all tables are suspect.
  *
  * Happy path: check the tables that are not crash-safe, and compare what the scope names, at full
  * speed. Everything else is left to holdfast verify.

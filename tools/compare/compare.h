@@ -1,4 +1,4 @@
-/* compare.h: finds out whether a replica has the same data as the source. Equal GTIDs do not prove
+/* compare.h: determines whether a replica has the same data as the source. Equal GTIDs do not prove
  * that after a crash. */
 #ifndef HOLDFAST_TOOLS_COMPARE_COMPARE_H
 #define HOLDFAST_TOOLS_COMPARE_COMPARE_H

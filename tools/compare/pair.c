@@ -1,6 +1,6 @@
 /* pair.c: the sessions of a comparison on the source and the replica. This file limits what a
- * comparison can cost their clients: it keeps the rate, cancels reads that others wait for, and
- * takes the only locks.
+ * comparison can cost their clients: it enforces the rate limit, cancels reads that others wait
+ * for, and takes the only locks.
  *
  * Replication is never stopped, because nothing would restart it if this process died. Locks and
  * snapshots end with their session, and the server ends a session that holds one and stays idle. */

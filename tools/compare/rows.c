@@ -4,8 +4,8 @@
  * equal now. A row differs if two such rounds show the same two versions, and the log has no write
  * to the row in between.
  *
- * A row that never rests is compared at one GTID instead (pair_align). So are the rows of other
- * engines than InnoDB, whose changes can be visible before they are logged.
+ * A row that changes constantly is compared at one GTID instead (pair_align). So are the rows of
+ * engines other than InnoDB, whose changes can be visible before they are logged.
  *
  * Failure mode: the replica lags too much for that, or a long transaction holds the row. The table
  * is then reported as not completely compared. */

@@ -1,4 +1,4 @@
-/* crash_damage.c: takes a candidate offline that a crash during DDL has damaged.
+/* crash_damage.c: takes a candidate offline if a crash during DDL has damaged it.
  *
  * The statement is neither skipped nor repeated. Even if the server's binlog has it, its changes to
  * files and to the account tables may not have reached the disk. */

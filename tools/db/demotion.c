@@ -1,4 +1,5 @@
-/* demotion.c: ends the client sessions of an old source, closes it, and opens it again. */
+/* demotion.c: ends the client sessions of an old source, takes it offline, and brings it back
+ * online. */
 #include "tools/db/demotion.h"
 
 #include "tools/db/read_only.h"

@@ -2,13 +2,13 @@
  * source; see errant.h.
  *
  * Example: mysqldump runs on the replica db2, and its FLUSH TABLES gets a GTID there. No row
- * differs. But if db2 became the source, each replica would ask for that transaction, also after
- * db2 has purged it. An empty transaction with that GTID on the source ends this.
+ * differs. But if db2 became the source, each replica would ask for that transaction, even after
+ * db2 has purged it. An empty transaction with that GTID on the source resolves this.
  *
  * Happy path: ask the server for a dump. MySQL leaves out all other transactions. MariaDB cannot do
  * that, but the GTID list at the head of each file tells which files have errant transactions.
  *
- * Failure modes: the files are purged, the account may not read them, or the time is over. The
+ * Failure modes: the files are purged, the account may not read them, or the timeout expires. The
  * transactions are then unknown, which never counts as harmless. */
 #include "tools/db/errant.h"
 

@@ -2,10 +2,10 @@
  * skips these without an error, and its position moves past them.
  *
  * Example: db1 is the source for 0-1-51 to 0-1-90. Later it is restored from a snapshot that ends
- * at 0-2-50. It replicates up to 0-2-200, and lacks the rows of 40 transactions. The only trace is
- * that its gtid_binlog_state lacks 0-1-90.
+ * at 0-2-50. It replicates up to 0-2-200, and is missing the rows of 40 transactions. The only
+ * trace is that its gtid_binlog_state is missing 0-1-90.
  *
- * A server that was loaded from a backup at 0-2-120 looks the same, and lacks nothing. Only a
+ * A server that was loaded from a backup at 0-2-120 looks the same, and is missing nothing. Only a
  * comparison of the tables can tell the two apart.
  *
  * MySQL skips them too, but its gtid_executed keeps the gap, so it never counts as caught up.

@@ -1,4 +1,4 @@
-/* privileges.c: reports the privileges that an account lacks. */
+/* privileges.c: reports the privileges that an account is missing. */
 #include "tools/db/privileges.h"
 
 #include "protocol/base/mem.h"

@@ -1,7 +1,6 @@
 /* scheduled_events.h: carries the scheduled events over to a new source. A replica has them all
  * disabled, and cannot tell which of them run on the source. So the cluster stores that while the
- * source lives.
- */
+ * source is running. */
 #ifndef HOLDFAST_TOOLS_DB_SCHEDULED_EVENTS_H
 #define HOLDFAST_TOOLS_DB_SCHEDULED_EVENTS_H
 

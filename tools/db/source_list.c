@@ -1,8 +1,8 @@
 /* source_list.c: maintains a MySQL replica's sources for asynchronous connection failover.
  *
- * The replica tries an address twice, a second apart, and then the next one. It goes
- * round the list for ever, so a small count does not make it give up while all nodes are down.
- * Without a list that count is the end, so there it is large.
+ * The replica tries an address twice, a second apart, and then the next one. It cycles through the
+ * list forever, so a small count does not make it give up while all nodes are down. Without a list
+ * that count is a hard limit, so there it is large.
  *
  * All entries have the same weight. Otherwise MySQL would connect to the better ones every five
  * seconds, and STOP REPLICA would wait for that.

@@ -1,10 +1,10 @@
 /* candidate.c: finds the servers that may become the source, and ranks them.
  *
- * Happy path: each server is inspected now, whatever the cluster has stored about it. Of equal
- * ones, the first that was named wins.
+ * Happy path: each server is inspected now, whatever the cluster has stored about it. In a tie, the
+ * first that was named wins.
  *
- * Failure modes: the error lists everything that speaks against each server, so that an operator
- * can fix all of it in one pass. */
+ * Failure modes: the error lists everything that disqualifies each server, so that an operator can
+ * fix all of it in one pass. */
 #include "tools/failover/candidate.h"
 
 #include "protocol/base/mem.h"

@@ -10,8 +10,8 @@
  *     done       nothing is left to do; after a switchover, the old source is a replica
  *
  * Failure modes: before "final", an error or a signal undoes the change. After it, the change can
- * only be finished. If this program dies, `source resume` does the one or the other; a leader with
- * a failover account runs it automatically. */
+ * only be finished. If this program dies, `source resume` does one or the other; a leader with a
+ * failover account runs it automatically. */
 #include "tools/failover/change_runner.h"
 
 #include "protocol/base/mem.h"

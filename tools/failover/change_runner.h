@@ -1,5 +1,5 @@
 /* change_runner.h: the steps that switchover.c, failover.c, resume.c and reopen.c share.
- * change_runner.c tells their story. */
+ * change_runner.c has the overview. */
 #ifndef HOLDFAST_TOOLS_FAILOVER_CHANGE_RUNNER_H
 #define HOLDFAST_TOOLS_FAILOVER_CHANGE_RUNNER_H
 

@@ -1,10 +1,10 @@
-/* failover.c: `holdfast failover`, a failover: a replica becomes the source after the source
- * was lost. With failover=auto the leader runs it automatically.
+/* failover.c: `holdfast failover`: a replica becomes the source after the source was lost. With
+ * failover=auto the leader runs it automatically.
  *
  * Happy path: all candidates catch up in parallel. The change (change_runner.c) begins only when
  * one of them has everything. Until then the old source keeps its role, so it can still come back.
  *
- * Failure modes: if a candidate fails, before or during the change, the next one is taken
+ * Failure modes: if a candidate fails, before or during the change, the next one is tried
  * immediately.
  */
 #include "tools/failover/procedures.h"

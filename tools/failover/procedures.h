@@ -1,4 +1,4 @@
-/* procedures.h: the commands that change the source, or reopen it after a restart. The caller does
+/* procedures.h: the commands that change the source, or reopen it after a restart. The caller calls
  * run_begin before and run_end after a procedure (tools/run/run.h). */
 #ifndef HOLDFAST_TOOLS_FAILOVER_PROCEDURES_H
 #define HOLDFAST_TOOLS_FAILOVER_PROCEDURES_H

@@ -1,5 +1,5 @@
-/* reopen.c: `holdfast source reopen` protects a source again that was restarted, and lets clients
- * write there. The leader runs it automatically whenever it has connected to the source.
+/* reopen.c: `holdfast source reopen` restores the protection of a restarted source, and lets
+ * clients write there. The leader runs it automatically whenever it has connected to the source.
  *
  * The leader's run acts once for each start. So what an operator changes afterwards, such as
  * read_only, stays as it is.

@@ -1,5 +1,5 @@
-/* switchover.c: `holdfast switchover`, a switchover: a replica becomes the source while the
- * source is alive, and the source becomes a replica.
+/* switchover.c: `holdfast switchover`: a replica becomes the source while the source is alive, and
+ * the source becomes a replica.
  *
  * This file has the checks before the change; change_runner.c has the change. Clients cannot write
  * during it, so whatever could fail or take long there is refused here. */

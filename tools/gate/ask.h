@@ -1,10 +1,10 @@
 /* ask.h: asks the cluster about the server on this machine, without ever waiting long.
  *
  * Each call is one attempt with one node. After a failure the next call takes the next node: the
- * one that was asked may run, but be cut off from the majority. A failure is not that of the run;
- * `error` says what it was.
+ * one that was asked may be running, but be cut off from the majority. A failure does not fail the
+ * run; `error` says what it was.
  *
- * Between ask_begin and ask_end, r->node has only the address of the present node, and a short
+ * Between ask_begin and ask_end, r->node has only the address of the current node, and a short
  * timeout. */
 #ifndef HOLDFAST_TOOLS_GATE_ASK_H
 #define HOLDFAST_TOOLS_GATE_ASK_H

@@ -1,6 +1,7 @@
 /* gate.c: `holdfast gate run` decides how the server on this machine starts.
  *
- * Happy path: tell the cluster that the server starts, and ask a majority what it is now.
+ * Happy path: tell the cluster that the server is starting, and ask a majority for its current
+ * role.
  *
  *     the source               read-only; after a crash also closed, because the cluster has to
  *                              take its last transactions before anybody reads them; a torn end
@@ -9,8 +10,8 @@
  *     a replaced source        closed; after a crash it is rewound first
  *     unmanaged                as the user has configured it
  *
- * The cluster then opens the server in its role. A server that was relaxed when its machine crashed
- * is recovered (recovery.h) or rebuilt first, and never starts without a majority.
+ * The cluster then opens the server in its role. A server that was relaxed when its host crashed is
+ * recovered (recovery.h) or rebuilt first, and never starts without a majority.
  *
  * Failure modes:
  * - The rewind is refused. The server does not start, because a start would commit its tail. With

@@ -1,4 +1,4 @@
-/* guard.c: `holdfast gate guard` stays beside a running server, and kills it if a majority says
+/* guard.c: `holdfast gate guard` runs alongside a running server, and kills it if a majority says
  * that it was replaced as the source.
  *
  * Such a server never reaches the gate without intervention. It is writable, its commits wait for
@@ -8,8 +8,9 @@
  * Happy path: take the server's process, and then ask twice a second. The order matters: an answer
  * from before the process started could be about its predecessor.
  *
- * On any other server that is not the source, the guard answers a local data change
- * (local_writes.h): it reports the transaction, closes the server, and ends its client sessions.
+ * On any other server that is not the source, the guard responds to a local data change
+ * (local_writes.h): it reports the transaction, takes the server offline, and ends its client
+ * sessions.
  *
  * The guard also keeps the gate's list of nodes current (node_list.h), and carries out
  * durability=cluster (relax.h, schema_sync.h).

@@ -1,12 +1,12 @@
 /* install.c: `holdfast gate install` puts the gate into the server's systemd unit, and `holdfast
  * gate uninstall` takes it out.
  *
- * Happy path of install: check that the cluster knows this very server, and could open it if it
- * were closed. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and one on
- * the server. Write the files (systemd.h), and start the guard. The server is not restarted.
+ * Happy path of install: check that the cluster knows this particular server, and could open it if
+ * it were closed. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and one
+ * on the server. Write the files (systemd.h), and start the guard. The server is not restarted.
  *
- * Both commands need root until their end. So they take on the server's user only for each step
- * that touches its files (AS_OWNER, and the functions of tools/client/file.h).
+ * Both commands need root throughout. So they switch to the server's user only for each step that
+ * touches its files (AS_OWNER, and the functions of tools/client/file.h).
  *
  * Failure modes: a check fails: nothing was changed. A later step fails: the server can still
  * start, because the init file is written before the option that names it, and removed after it.

@@ -1,11 +1,12 @@
 /* leave.c: `holdfast gate leave` runs before the server gets SIGTERM.
  *
- * Happy path: tell the cluster. If the server is the source and failover is auto, the leader makes
- * a switchover, and the server stops as a replica.
+ * Happy path: tell the cluster. If the server is the source and failover is auto, the leader
+ * performs a switchover, and the server stops as a replica.
  *
  * Failure modes: the server is still a source afterwards, or nobody answers. SIGTERM would answer
- * its waiting commits with OK, although the cluster may lack them. So the server is made read-only
- * first. If that fails, and nothing else proves that no commit can wait, it gets SIGKILL. */
+ * its waiting commits with OK, although the cluster may be missing them. So the server is made
+ * read-only first. If that fails, and nothing else proves that no commit can wait, it gets
+ * SIGKILL. */
 #include "tools/gate/gate.h"
 
 #include "tools/db/read_only.h"

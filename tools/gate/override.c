@@ -1,7 +1,7 @@
 /* override.c: `holdfast gate override` opens the server on this machine without any node.
  *
- * Happy path: write the marker, which a waiting gate and later ones obey if no majority answers.
- * If the server runs, open it through the local account.
+ * Happy path: write the marker, which a waiting gate and later ones obey if no majority answers. If
+ * the server is running, open it through the local account.
  *
  * Failure mode: a second source. So --writable needs --accept-data-loss, and is refused if a
  * majority answers and says that this server is not the source. */

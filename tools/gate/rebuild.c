@@ -1,8 +1,8 @@
 /* rebuild.c: the automatic rebuild of an old source from the newest backup.
  *
  * Happy path: the cluster allows it (decide_rebuild), and the server's binlog proves that no client
- * has seen a commit that only this server has. The backup is restored beside the old data, and both
- * change places. The server then rejoins like a rewound one, but is suspect until it is verified.
+ * has seen a commit that only this server has. The backup is restored beside the old data, and the
+ * two are swapped. The server then rejoins like a rewound one, but is suspect until it is verified.
  *
  * Failure mode: the old data is untouched, and the server remains blocked. */
 #include "tools/gate/rebuild.h"

@@ -1,14 +1,15 @@
-/* recovery.h: recovers a relaxed MySQL server from the cluster's log after a crash of its machine.
+/* recovery.h: recovers a relaxed MySQL server from the cluster's log after a host crash.
  *
  * InnoDB then holds a prefix of the commits, and stores most of their GTIDs. The server's binlog
- * may be ahead of that, behind it, or torn, and its headers may claim commits that InnoDB lacks.
+ * may be ahead of that, behind it, or torn, and its headers may claim commits that InnoDB is
+ * missing.
  *
  *     recovery_files.c     the gate replaces the binlog with an empty one, so that the server rolls
  *                          back all prepared transactions, and believes only InnoDB
  *     recovery_schemas.c   the guard makes the schema directories match the data dictionary,
  *     recovery.c           completes the GTIDs of the prefix, and replays the rest from a node
  *
- * The server stays closed throughout. After any interruption the recovery begins again. */
+ * The server stays offline throughout. After any interruption the recovery begins again. */
 #ifndef HOLDFAST_TOOLS_GATE_RECOVERY_H
 #define HOLDFAST_TOOLS_GATE_RECOVERY_H
 

@@ -1,4 +1,4 @@
-/* rewind.h: cuts the unacknowledged tail from the binlog of an old source. The caller does
+/* rewind.h: cuts the unacknowledged tail from the binlog of an old source. The caller calls
  * run_begin before and run_end after a procedure (tools/run/run.h). */
 #ifndef HOLDFAST_TOOLS_GATE_REWIND_H
 #define HOLDFAST_TOOLS_GATE_REWIND_H

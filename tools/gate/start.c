@@ -1,8 +1,8 @@
 /* start.c: prepares the start of a database server behind the gate.
  *
- * Failure mode: after an error in an init file, the server skips the rest of it and starts all the
- * same. So the file first makes the server read-only, and does what matters most before the user's
- * own statements, which may fail. */
+ * Failure mode: after an error in an init file, the server skips the rest of it and starts anyway.
+ * So the file first makes the server read-only, and does what matters most before the user's own
+ * statements, which may fail. */
 #include "tools/gate/start.h"
 
 #include "protocol/base/mem.h"

@@ -2,8 +2,8 @@
  *
  * Its options are always the same: closed to ordinary accounts, read-only, no scheduled events, and
  * an init file. The gate rewrites that file before each start, and it carries the decision. Both
- * are needed: MySQL's persisted variables beat options, and scheduled events run before the init
- * file. No client gets in before the init file has ended. */
+ * are needed: MySQL's persisted variables override options, and scheduled events run before the
+ * init file. No client gets in before the init file has finished. */
 #ifndef HOLDFAST_TOOLS_GATE_START_H
 #define HOLDFAST_TOOLS_GATE_START_H
 

@@ -1,17 +1,17 @@
-/* wrapper.c: `holdfast gate run -- mysqld ...` runs the server itself, for containers and other
- * supervisors than systemd.
+/* wrapper.c: `holdfast gate run -- mysqld ...` runs the server itself, for containers and
+ * supervisors other than systemd.
  *
  * Happy path: pass the gate. Start the server with the gate's options, and the guard beside it.
  * Then only wait for signals. SIGTERM starts `leave`, and goes to the server when that has ended.
- * When the server ends, end in the same way, so that the supervisor sees what it would see without
- * the gate.
+ * When the server exits, exit in the same way, so that the supervisor sees what it would see
+ * without the gate.
  *
  * The guard and `leave` are child processes, so that a silent node never delays the wrapper. So is
  * the gate. All three become the server's user. The wrapper itself keeps its privileges, which the
  * server's command may need, and opens nothing in the data directory.
  *
- * Failure modes: the guard dies: it is started again. The wrapper is killed: the server and the
- * guard run on. */
+ * Failure modes: the guard dies: it is restarted. The wrapper is killed: the server and the guard
+ * keep running. */
 #include "tools/gate/gate.h"
 
 #include "protocol/base/mem.h"

@@ -2,7 +2,7 @@
  * administrator's account. The settings are checked by protocol/policy/setting_checks.c, as on the
  * source.
  *
- * Failure mode: a question is refused or not answered. The whole inspection fails then, because an
+ * Failure mode: a query is refused or not answered. The whole inspection fails then, because an
  * unknown answer must not count as a good one. Only a check that blocks nothing may stay
  * unknown. */
 #include "tools/inspect/inspect.h"

@@ -1,4 +1,4 @@
-/* procedures.h: the commands that report on database servers. The caller does run_begin before and
+/* procedures.h: the commands that report on database servers. The caller calls run_begin before and
  * run_end after a procedure (tools/run/run.h). */
 #ifndef HOLDFAST_TOOLS_INSPECT_PROCEDURES_H
 #define HOLDFAST_TOOLS_INSPECT_PROCEDURES_H

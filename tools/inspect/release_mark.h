@@ -2,7 +2,8 @@
  *
  * The cluster then still believes that the source cannot commit without it. Example: n2 and n3 are
  * down, and db1 is released through n1. Clients commit, and db1 crashes. n2 and n3 return. Without
- * a mark they would promote db2, which lacks those commits, and the gate would cut them from db1.
+ * a mark they would promote db2, which is missing those commits, and the gate would cut them from
+ * db1.
  *
  * So the release leaves a mark wherever the next majority, or a rewind, looks:
  * - on the node that it uses, which tells the next leader (node/failover/released.c);

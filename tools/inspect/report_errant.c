@@ -5,8 +5,8 @@
  * Happy path: read its errant transactions (errant.h), and list their events as SHOW
  * BINLOG EVENTS does, EVENTS_LISTED at most.
  *
- * Failure mode: the server refuses the dump, because the account lacks the privilege or the files
- * are purged. Then the events in its last files are listed, and the reason is printed. */
+ * Failure mode: the server refuses the dump, because the account is missing the privilege or the
+ * files are purged. Then the events in its last files are listed, and the reason is printed. */
 #include "tools/inspect/procedures.h"
 
 #include "protocol/base/mem.h"

@@ -1,12 +1,12 @@
 /* enrol.c: gets the account of a gate or a backup host on the nodes, with a token.
  *
- * Happy path: the token proves both sides to each other, so the member's answer can be trusted: its
- * address for clients, and its certificate. Make a password, store it, and send it with the token.
- * Log in with it over verified TLS, and get the other nodes (node_list.h).
+ * Happy path: the token authenticates both sides to each other, so the member's answer can be
+ * trusted: its address for clients, and its certificate. Generate a password, store it, and send it
+ * with the token. Log in with it over verified TLS, and get the other nodes (node_list.h).
  *
  * Failure modes: the files of a working gate are replaced only after that login. Until then the
  * password is in a file beside them. So an interrupted command sends the same password again, which
- * costs no second use. A token never changes an account that exists. */
+ * costs no second use. A token never changes an existing account. */
 #include "tools/local/enrol.h"
 
 #include "protocol/admin/ports.h"

@@ -1,5 +1,5 @@
-/* local_server.h: the database server on this machine, which need not run: its configuration, its
- * binlog, its process, and the gate's files in its data directory.
+/* local_server.h: the database server on this machine, which need not be running: its
+ * configuration, its binlog, its process, and the gate's files in its data directory.
  *
  * These are plain files, because the server would take a directory for a database:
  *
@@ -10,7 +10,7 @@
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *     holdfast-gate.unsynced exists while the disk may lack commits (unsynced.h)
  *
- * Errors are those of the run. The caller owns the struct, which needs no freeing. */
+ * Errors are recorded in the run. The caller owns the struct, which needs no freeing. */
 #ifndef HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
 #define HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
 

@@ -1,4 +1,4 @@
-/* unsynced.h: the mark of a server whose disk may lack some of its commits.
+/* unsynced.h: the mark of a server whose disk may be missing some of its commits.
  *
  * The mark is the file GATE_UNSYNCED_FILE. It is on disk before the server stops syncing, and stays
  * until everything is synced. It identifies the boot and the mounts, so a later process can tell

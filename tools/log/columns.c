@@ -5,8 +5,8 @@
  * the caller has yet to pass. If none of it touches the table, the answer is right for these rows,
  * and for all that follow until the caller passes such DDL.
  *
- * Failure modes: the source cannot be asked, or the cluster lacks the end of its binlog. The rows
- * then have no names, and the question is repeated after a while. */
+ * Failure modes: the source cannot be asked, or the cluster is missing the end of its binlog. The
+ * rows then have no names, and the question is repeated after a while. */
 #include "tools/log/columns.h"
 
 #include "protocol/base/mem.h"

@@ -4,7 +4,7 @@
  * DDL on that table is in the binlog after those rows. The source is asked through the node, or
  * directly if the run has an account for it. Where neither works, a warning says why.
  *
- * The caller owns the struct and uses it on one thread. Errors are those of the run. */
+ * The caller owns the struct and uses it on one thread. Errors are recorded in the run. */
 #ifndef HOLDFAST_TOOLS_LOG_COLUMNS_H
 #define HOLDFAST_TOOLS_LOG_COLUMNS_H
 

@@ -4,12 +4,13 @@
  * logged as such. It is printed if it has a change that passes all filters. Rows are only counted,
  * by their lengths, unless --key asks for their values.
  *
- * Times do not always rise. So --since opens the range at the first transaction of that time, and
- * an older time after that does not close it. --until ends the search only after LATE_IN_A_ROW
- * later transactions.
+ * Timestamps do not always increase. So --since opens the range at the first transaction of that
+ * time, and an older time after that does not close it. --until ends the search only after
+ * LATE_IN_A_ROW later transactions.
  *
- * Failure modes: what cannot be known is said. Rows that cannot be counted show as "?", and pass
- * --min-rows. If the search fails, its last line says so, because a pipe hides the exit status. */
+ * Failure modes: anything that cannot be determined is reported. Rows that cannot be counted show
+ * as "?", and pass --min-rows. If the search fails, its last line says so, because a pipe hides the
+ * exit status. */
 #include "tools/log/find.h"
 
 #include "protocol/base/mem.h"

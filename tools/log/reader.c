@@ -1,12 +1,12 @@
 /* reader.c: reads the cluster's binlog from a node, as transactions with statements and rows.
  *
- * stream.c brings the events; this file makes items of them.
+ * stream.c supplies the events; this file turns them into items.
  *
  * Happy path: protocol/binlog/txn.h says where a transaction begins and ends. One event gives up to
  * three things, in this order: the beginning, its content, and the end. The content of a compressed
  * transaction is all the events in it.
  *
- * Failure modes: an event that cannot be read fails the run, with its place. Only a table whose
+ * Failure modes: an event that cannot be read fails the run, with its position. Only a table whose
  * columns cannot be read does not: the caller may not care about that table. */
 #include "tools/log/reader.h"
 

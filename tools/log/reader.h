@@ -2,8 +2,8 @@
  *
  * The reader crosses all eras, and returns each transaction once. It unpacks compressed events and
  * transactions, with bounded memory. It has a dedicated connection, so r->node stays usable. If
- * that connection is lost, it continues at the same place, through any node. On a terminal it
- * shows its progress. Errors are those of the run (run.h): the reader never ends early without one.
+ * that connection is lost, it continues at the same place, through any node. On a terminal it shows
+ * its progress. Errors are recorded in the run (run.h): the reader never ends early without one.
  *
  * The caller owns the reader and uses it on one thread. */
 #ifndef HOLDFAST_TOOLS_LOG_READER_H

@@ -2,7 +2,7 @@
  *
  * For each column of information_schema, expect_column makes the column that a TABLE_MAP event with
  * all metadata would have. Metadata that the real event has is compared with that column; metadata
- * that it lacks is copied from there. */
+ * that it is missing is copied from there. */
 #include "tools/log/schema.h"
 
 #include "protocol/base/mem.h"

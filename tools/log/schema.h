@@ -1,5 +1,5 @@
-/* schema.h: the columns of a table as the source has them now, and whether they fit a TABLE_MAP
- * event. Whether DDL came between the two is the caller's question. */
+/* schema.h: the columns of a table as the source has them now, and whether they match a TABLE_MAP
+ * event. Whether DDL came between the two is for the caller to determine. */
 #ifndef HOLDFAST_TOOLS_LOG_SCHEMA_H
 #define HOLDFAST_TOOLS_LOG_SCHEMA_H
 

@@ -1,5 +1,5 @@
 /* shown.h: a value of a row in the form in which people see it, and type it: a text in UTF-8, an
- * ENUM by its name. Metadata that the TABLE_MAP event lacks is not guessed. */
+ * ENUM by its name. Metadata that the TABLE_MAP event is missing is not guessed. */
 #ifndef HOLDFAST_TOOLS_LOG_SHOWN_H
 #define HOLDFAST_TOOLS_LOG_SHOWN_H
 

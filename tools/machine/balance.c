@@ -8,7 +8,7 @@
  *
  * Example: of 50 leaders, A and B have 25 each, and C has just come back. The shares are 17, 17 and
  * 16. A and B each give 8 to C, whoever begins. Each move lowers the sum of the squares of these
- * numbers, so the moves come to an end.
+ * numbers, so the moves terminate.
  *
  * Only a cluster's leader decides whether its leadership may move (raft/cluster_succession.c).
  *

@@ -1,6 +1,6 @@
 /* drain.c: `holdfast drain` and `undrain`.
  *
- * Happy path: the file DRAIN_FILE is written, and each node that runs is told. A node that starts
+ * Happy path: the file DRAIN_FILE is written, and each running node is notified. A node that starts
  * later finds the file. The nodes transfer leadership automatically (raft/cluster_succession.c).
  * This command waits until each cluster can run without its node here.
  *

@@ -1,6 +1,6 @@
-/* init.c: `holdfast init`: makes a new cluster, whose only voter is a node on this machine.
+/* init.c: `holdfast init`: creates a new cluster, whose only voter is a node on this machine.
  *
- * Happy path: choose ports, make a secret, write the configuration, start the node, and set the
+ * Happy path: choose ports, generate a secret, write the configuration, start the node, and set the
  * retention. A repeated command starts the node if it is stopped, and changes nothing else.
  *
  * Failure modes: the name belongs to another cluster, or the files of an earlier node still exist:

@@ -1,6 +1,6 @@
-/* join.c: `holdfast join`: makes a node on this machine a member of a cluster that exists.
+/* join.c: `holdfast join`: makes a node on this machine a member of an existing cluster.
  *
- * Happy path: ask a member for the cluster's name and ports, which costs no use of the token.
+ * Happy path: ask a member for the cluster's name and ports, which does not consume the token.
  * Choose our own ports. Use the token, and get an id and the secret. Write the configuration, and
  * start the node.
  *

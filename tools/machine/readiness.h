@@ -1,7 +1,7 @@
 /* readiness.h: can a cluster run without the node of this machine now?
  *
- * The caller owns the struct, which is zero at first, and looks again and again. To rely on the
- * answer, drain the node before the look: see node/admin/members/sql_drain.c. */
+ * The caller owns the struct, which must be zero-initialized, and polls repeatedly. To rely on the
+ * answer, drain the node before polling: see node/admin/members/sql_drain.c. */
 #ifndef HOLDFAST_TOOLS_MACHINE_READINESS_H
 #define HOLDFAST_TOOLS_MACHINE_READINESS_H
 

@@ -1,11 +1,11 @@
-/* restart.c: `holdfast restart`: restarts nodes one after the other, for example after an upgrade.
+/* restart.c: `holdfast restart`: restarts nodes one at a time, for example after an upgrade.
  *
  * Happy path: the installed holdfastd accepts all configurations. Then each node is drained for a
  * short time, transfers leadership, and is restarted when its cluster can run without it. The next
  * one follows when it has caught up again.
  *
  * The command may run on several machines concurrently. A node that is drained for its restart
- * counts as down for the others. If two see each other, both step back for a random time.
+ * counts as down for the others. If two see each other, both back off for a random time.
  *
  * Failure modes: the first node that cannot be restarted, or does not come back, ends the command.
  * If the command is killed, the drain ends automatically. */

@@ -2,9 +2,10 @@
  *
  * A detached process holds a POSIX lock on its file `pid`. The lock survives exec, is not inherited
  * by children, and ends with the process. So the kernel tells which process is ours, and a pid that
- * a stranger has got meanwhile never gets a signal. The number in the file is only for people.
+ * has been reused by another process never gets a signal. The number in the file is only for
+ * people.
  *
- * Failure modes: a program that ends during its start is reported with the end of its log. One that
+ * Failure modes: a program that exits during startup is reported with the end of its log. One that
  * ignores SIGTERM is reported too, and is not killed: it may be waiting for its disk. */
 #include "tools/machine/service.h"
 

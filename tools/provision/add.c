@@ -2,15 +2,14 @@
  *
  * Happy path:
  * - Check the recipient, choose the donor (donor.c), and ask before any data is destroyed.
- * - Make the recipient quiet: read-only, without replication, scheduled events and semi-sync.
+ * - Quiesce the recipient: read-only, without replication, scheduled events and semi-sync.
  * - Copy the donor (tools/clone), or restart the recipient with a restored backup (from_backup.c).
  * - Remove what belongs only to the donor: its replication, its errant GTIDs, its running events.
  * - Continue as `replica rejoin` does, and compare all tables with the source's.
  *
- * Failure modes: the cluster stores how far the work has come (enum unfinished_work). A server with
- * such a mark is neither a candidate nor a donor. The next run copies again without --replace, or
- * continues with the proof if the copy was complete. A copy that differs from the source is made
- * again. */
+ * Failure modes: the cluster stores the progress (enum unfinished_work). A server with such a mark
+ * is neither a candidate nor a donor. The next run copies again without --replace, or continues
+ * with the proof if the copy was complete. A copy that differs from the source is made again. */
 #include "tools/provision/add.h"
 #include "tools/backup/scratch.h"
 #include "tools/compare/compare.h"

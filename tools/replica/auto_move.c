@@ -1,19 +1,19 @@
 /* auto_move.c: the leader moves a replica whose node is gone. An operator moves replicas with
  * move.c.
  *
- * Happy path: the replica's node is unreachable for the leader, or its disk hangs. Its receiver is
+ * Happy path: the replica's node is unreachable from the leader, or its disk hangs. Its receiver is
  * stopped, gets the address of another node, and is started again. Account, delay, filters and the
- * settings of the applier stay as they are. MySQL keeps applying, and keeps its relay log.
- * MariaDB has to stop both threads, and reads its relay log again from the new node.
+ * settings of the applier stay as they are. MySQL keeps applying, and keeps its relay log. MariaDB
+ * has to stop both threads, and reads its relay log again from the new node.
  *
  * If the node is back before that, but has lost the connection, the receiver is only restarted.
  * Damage on the replica's side is left to channel_repair.c.
  *
  * A replica is not moved if
- * - one of its threads is stopped, or it was started with UNTIL: a DBA wants that;
+ * - one of its threads is stopped, or it was started with UNTIL: this is intentional;
  * - it does not read by GTID, or has several channels;
  * - MariaDB: the nodes could not give it everything that is in its relay log;
- * - the source is being changed, or another holdfast command works on it.
+ * - the source is being changed, or another holdfast command is working on it.
  * The problems replica_stopped and replica_stranded name it then.
  *
  * Failure modes: if the change is refused, the replica is started with its old address. Signals

@@ -1,19 +1,20 @@
 /* compensate.c: `holdfast compensate` gives a server the transactions that the cluster holds and
- * the server lacks.
+ * the server is missing.
  *
  * Happy path, one server:
  * - Ask the server which transactions it has, and show the difference.
  * - Point it at a member. The server keeps its replication account, and uses GTIDs from then on.
- * - Wait until it lacks nothing, and stop its replication.
+ * - Wait until it has caught up, and stop its replication.
  * - Ask both sides again and compare them.
  * - Print what an operator runs next to make the server the source. This program does not do that.
  *
- * Several servers: print a table of what each one lacks, the best server first. Nothing is changed.
+ * Several servers: print a table of what each one is missing, the best server first. Nothing is
+ * changed.
  *
  * Failure modes:
  * - The server is not a replica, so it has no account to keep, or it has several channels. It is
  *   refused before anything is changed.
- * - Its replication stops with an error, or the time of --wait is over. The server stays a replica
+ * - Its replication stops with an error, or the --wait timeout expires. The server stays a replica
  *   of the member. */
 #include "tools/replica/procedures.h"
 

@@ -1,6 +1,6 @@
-/* fill_gtids.c: `holdfast replica fill HOST...` ends errant transactions that change no data, such
- * as the FLUSH TABLES of a backup. It commits an empty transaction with each of their GTIDs on the
- * source.
+/* fill_gtids.c: `holdfast replica fill HOST...` resolves errant transactions that change no data,
+ * such as the FLUSH TABLES of a backup. It commits an empty transaction with each of their GTIDs on
+ * the source.
  *
  * Happy path: read the errant transactions of all named servers, and then fill them in.
  *

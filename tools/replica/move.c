@@ -1,7 +1,7 @@
 /* move.c: `holdfast replica move HOST...` moves replicas to the nodes, or back to the
  * source. The place where a replica goes is its target.
  *
- * Happy path, for one replica after the other:
+ * Happy path, for each replica in turn:
  * - Check that the target has every transaction that the replica has not applied.
  * - Stop its receiver, and switch its side of semi-sync off.
  * - The trial: give it only the target's address. Any answer to its login, even "Access denied",
@@ -17,7 +17,7 @@
  * - Up to the end of the trial, an error or a signal sends the replica back to where it was.
  * - This program is killed, and leaves the threads stopped. The cluster has a mark for that
  *   (UNFINISHED_MOVE), so the next run starts them, or asks.
- * - One replica is refused. The others are moved all the same. */
+ * - One replica is refused. The others are moved anyway. */
 #include "tools/replica/procedures.h"
 
 #include "protocol/base/mem.h"

@@ -1,4 +1,4 @@
-/* procedures.h: the commands that change where and what a replica replicates. The caller does
+/* procedures.h: the commands that change where and what a replica replicates. The caller calls
  * run_begin before and run_end after a procedure (tools/run/run.h). */
 #ifndef HOLDFAST_TOOLS_REPLICA_PROCEDURES_H
 #define HOLDFAST_TOOLS_REPLICA_PROCEDURES_H

@@ -1,7 +1,7 @@
 /* rejoin.c: `holdfast replica rejoin HOST` makes an old source, or one of its replicas, a replica
  * of a node, and proves that it equals the source.
  *
- * Happy path: the server has no transaction that the cluster lacks, or only harmless ones. It
+ * Happy path: the server has no transaction that the cluster is missing, or only harmless ones. It
  * replicates until it has caught up. Then its data is compared with the source's (compare.h): after
  * a crash, equal GTIDs do not prove equal tables. Only then may clients connect.
  *

@@ -1,8 +1,8 @@
 /* channel.c: the replication of a restore: its account, its channel, and the wait for its end.
  *
- * Happy path: the cluster gets an account that is limited to the point (node/serve/dump_limit.c).
- * The server gets a channel with it, then its settings (tuning.c), and starts. When it has applied
- * the point, all of that is reverted in the opposite order.
+ * Happy path: the cluster gets an account that is limited to the recovery target
+ * (node/serve/dump_limit.c). The server gets a channel with it, then its settings (tuning.c), and
+ * starts. When it has applied the recovery target, all of that is reverted in the reverse order.
  *
  * The name of the account is the journal of the restore:
  *
@@ -10,7 +10,7 @@
  *
  * It has the start time of the server, the number of its binlog file then, and the note of
  * tuning.c. The server stores that name with its channel, before any setting is changed and until
- * all are back. So the next run finds it there, also without a cluster, and no table is needed.
+ * all are restored. So the next run finds it there, even without a cluster, and no table is needed.
  *
  * Failure modes:
  * - The node does not deliver: the server is pointed at the next one.

@@ -2,10 +2,12 @@
  * and the scratch restores of --table and `backup verify --restore`.
  *
  * Happy path:
- * - With a cluster, wait until the archive has the point. The binlog always comes from the archive,
- *   through a temporary node, so the command needs no right to create accounts on the real nodes.
- * - For each candidate backup, read the log from its GTIDs up to the point (point.c). That proves
- *   that the backup is not newer than the point, whatever its clock said, before it is downloaded.
+ * - With a cluster, wait until the archive has the recovery target. The binlog always comes from
+ *   the archive, through a temporary node, so the command needs no privilege to create accounts on
+ *   the real nodes.
+ * - For each candidate backup, read the log from its GTIDs up to the recovery target (point.c).
+ *   That proves that the backup is not newer than the recovery target, whatever its clock said,
+ *   before it is downloaded.
  * - Unpack it (tools/backup/unpack.h), and replay the log as for a spare server (channel.c).
  *
  * Failure modes: the private server is killed, and its data is discarded. */

@@ -1,18 +1,20 @@
-/* point.c: finds the point of a restore, by reading the log from the backup on.
+/* point.c: finds the recovery target of a restore, by reading the log from the backup on.
  *
  * Happy path: the node names the file in which the backup ends, and the GTIDs before it. Each
- * transaction is added to them, until the point is reached. For a time, that is before the first
- * transaction of a later second. So the result is always a prefix of the log, in all domains.
+ * transaction is added to them, until the recovery target is reached. For a time, that is before
+ * the first transaction of a later second. So the result is always a prefix of the log, in all
+ * domains.
  *
  * Reading is much faster than applying, and it finds what would stop or spoil the restore: a gap, a
  * damaged file, an incident, the server's own server_id.
  *
- * Failure modes of a time:
+ * Failure modes with a target time:
  * - No later transaction follows. Then the log is complete only if commits wait for the cluster.
  * - No earlier transaction comes before. Then the backup may be newer than that time.
- * - Times do not rise: MariaDB and MySQL 5.7 log when a statement began, and a client can set that
- *   time. A few earlier times after the point are normal, and are reported. If most are earlier,
- *   the time of the transaction at the point is wrong, and the restore is refused. */
+ * - Timestamps are out of order: MariaDB and MySQL 5.7 log when a statement began, and a client can
+ *   set that time. A few earlier times after the recovery target are normal, and are reported. If
+ *   most are earlier, the time of the transaction at the recovery target is wrong, and the restore
+ *   is refused. */
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"

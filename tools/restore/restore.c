@@ -2,11 +2,12 @@
  *
  * Happy path:
  * - Check that the server is a spare one, and ask what its backup has (spare.c).
- * - Read the log from there to the point (point.c). That turns a time into GTIDs, and proves that
- *   the log is whole before anything is changed.
- * - Let the server replicate with an account that the nodes limit to the point (channel.c), and
+ * - Read the log from there to the recovery target (point.c). That turns a time into GTIDs, and
+ *   proves that the log is complete before anything is changed.
+ * - Let the server replicate with an account that the nodes limit to the recovery target
+ *   (channel.c), and
  * with relaxed syncing (tuning.c). Then revert all of that.
- * - Ask the server again, and compare its GTIDs with those of the point.
+ * - Ask the server again, and compare its GTIDs with those of the recovery target.
  *
  * Failure modes: after an error or a signal the server keeps what it has applied, which is a prefix
  * of the log, and everything else is reverted. After SIGKILL the next run reverts it. In both

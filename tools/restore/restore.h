@@ -1,5 +1,5 @@
-/* restore.h: `holdfast restore`: brings a base backup forward to one point of the
- * cluster's log. docs/point-in-time-recovery.md says what users see. */
+/* restore.h: `holdfast restore`: rolls a base backup forward to a recovery target in the cluster's
+ * log. docs/point-in-time-recovery.md describes the user-visible behaviour. */
 #ifndef HOLDFAST_TOOLS_RESTORE_RESTORE_H
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_H
 

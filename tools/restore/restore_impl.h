@@ -1,5 +1,5 @@
 /* restore_impl.h: the steps of a restore, shared by the files of this folder. restore.c has their
- * order. Errors are those of the run (run.h). */
+ * order. Errors are recorded in the run (run.h). */
 #ifndef HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 

@@ -1,7 +1,7 @@
 /* spare.c: may this server be restored, and which transactions does its backup have?
  *
- * The proof of a restore is a comparison of GTIDs. A server counts a GTID as applied also if it has
- * left the transaction out, because of a filter, an error that it skips, or its own server_id. So
+ * The proof of a restore is a comparison of GTIDs. A server counts a GTID as applied even if it
+ * skipped the transaction, because of a filter, an error that it skips, or its own server_id. So
  * all of these are refused. point.c looks for the server_id in what is still to come, and channel.c
  * for MySQL's filters, which only a channel shows. */
 #include "tools/restore/restore_impl.h"

@@ -1,8 +1,8 @@
 /* temporary_node.c: a holdfastd that lives as long as this command, in a directory below TMPDIR.
  *
  * Happy path: the node listens on a free port of the address through which this machine reaches the
- * server, or on that of --via. It has no account but the one of the restore. At the end it is
- * killed, and its directory is removed.
+ * server, or on that of --via. It has no account but the restore account. At the end it is killed,
+ * and its directory is removed.
  *
  * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The node has its own
  * session, so that Ctrl-C reaches only the command. */

@@ -1,5 +1,5 @@
 /* tuning.c: the settings of the server while it is restored, and the note from which any later
- * process can set them back.
+ * process can revert them.
  *
  * The note has a part "_" LETTER VALUE for each setting that was changed. The letter is the number
  * of its row in SETTINGS, so new rows go to the end. Only SET GLOBAL is used: a restart of the

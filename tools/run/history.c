@@ -1,7 +1,7 @@
 /* history.c: reads the cluster's record of source changes.
  *
- * Failure mode: the node runs another version, and lacks a column or sends an unknown step. That is
- * an error, because an empty value would mean "no doubt" or "nothing was cut". */
+ * Failure mode: the node runs a different version, and is missing a column or sends an unknown
+ * step. That is an error, because an empty value would mean "no doubt" or "nothing was cut". */
 #include "tools/run/history.h"
 
 #include "protocol/base/mem.h"

@@ -1,7 +1,7 @@
 /* known_servers.c: reads and writes what the cluster knows of the database servers.
  *
- * Failure mode: the node runs another version, and lacks a column or sends an unknown role. That is
- * an error, because an empty value would mean "not replaced" or "has not crashed". */
+ * Failure mode: the node runs a different version, and is missing a column or sends an unknown
+ * role. That is an error, because an empty value would mean "not replaced" or "has not crashed". */
 #include "tools/run/known_servers.h"
 
 #include "protocol/base/mem.h"

@@ -4,7 +4,7 @@
  * - The connection to a server was lost, or an answer is overdue: a new connection is used.
  * - A server cannot be reached. Then nothing more is undone, because the order matters: if
  *   semi-sync is still on there and the cluster stops following, commits wait.
- * - A statement is refused. The others are run all the same. */
+ * - A statement is refused. The others are run anyway. */
 #include "tools/run/revert.h"
 
 #include "protocol/base/mem.h"

@@ -3,8 +3,8 @@
  * Failure modes:
  * - The leader may die at any moment. So a statement is sent again until a new leader answers, and
  *   through another node of -h if the connection is lost.
- * - The node runs another version: an upgrade replaces this program, but does not restart the node.
- *   A name that it does not report is an error, because "" could be read as "safe". */
+ * - The node runs a different version: an upgrade replaces this program, but does not restart the
+ *   node. A name that it does not report is an error, because "" could be read as "safe". */
 #include "tools/run/run.h"
 
 #include "protocol/admin/errors.h"

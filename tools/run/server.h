@@ -1,5 +1,5 @@
 /* server.h: a database server as a procedure sees it: the connection, statements, its GTIDs, and
- * what it replicates from. Errors are those of the run (run.h).
+ * what it replicates from. Errors are recorded in the run (run.h).
  *
  * The procedure owns each struct server, and ends it with server_close. */
 #ifndef HOLDFAST_TOOLS_RUN_SERVER_H

@@ -2,7 +2,7 @@
  *
  * Any database account may call GET_LOCK, so the names have a secret part. An account that can
  * watch other sessions may still learn a name. Even that does not prevent a source change, which
- * kills one holder after the other until its own turn comes. */
+ * kills each holder in turn until its own turn comes. */
 #include "tools/run/server.h"
 
 #include <inttypes.h>

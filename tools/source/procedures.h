@@ -1,5 +1,5 @@
 /* procedures.h: the commands that change the mode of the cluster, and its candidates. The caller
- * does run_begin before and run_end after a procedure (tools/run/run.h). */
+ * calls run_begin before and run_end after a procedure (tools/run/run.h). */
 #ifndef HOLDFAST_TOOLS_SOURCE_PROCEDURES_H
 #define HOLDFAST_TOOLS_SOURCE_PROCEDURES_H
 

@@ -11,8 +11,8 @@
  * A server that is read-only, or has semi-sync on, keeps its timeout during that trial. The cluster
  * may count on it: with one second, a source that is cut off would commit beside a new one.
  *
- * Failure modes: after an error, a signal or the end of --wait, all steps are undone, the last one
- * first. If this program dies, the timeout of one second limits the harm. */
+ * Failure modes: after an error, a signal or the --wait timeout, all steps are undone, in reverse
+ * order. If this program dies, the timeout of one second limits the harm. */
 #include "tools/source/procedures.h"
 
 #include "protocol/base/mem.h"

@@ -1,7 +1,7 @@
-/* decode.c: cuts the bytes of each side into packets, and prints the line and the bytes of each.
+/* decode.c: splits the bytes of each side into packets, and prints the line and the bytes of each.
  *
- * protocol/wire/wire.h is not used, because it keeps a whole packet, which may have a gigabyte, and
- * insists on sequence numbers. Only the beginning of a packet is kept here. */
+ * protocol/wire/wire.h is not used, because it keeps a whole packet, which may be a gigabyte long,
+ * and insists on sequence numbers. Only the beginning of a packet is kept here. */
 #include "tools/tap/decode_impl.h"
 
 #include "protocol/base/mem.h"

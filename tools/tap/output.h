@@ -3,7 +3,7 @@
  * A commit may wait for an ACK that passes the tap. So a slow terminal must not slow a connection
  * down: lines wait in memory, and if there are too many, a note replaces the newest ones.
  *
- * Any thread may use an output. It lasts until the process ends. */
+ * Any thread may use an output. It lasts until the process exits. */
 #ifndef HOLDFAST_TOOLS_TAP_OUTPUT_H
 #define HOLDFAST_TOOLS_TAP_OUTPUT_H
 

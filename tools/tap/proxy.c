@@ -4,7 +4,7 @@
  * threads, one for each direction. A thread reads, shows the bytes to the decoder, and writes them
  * unchanged. It reads no more until they are written, so a slow peer slows only its own connection.
  *
- * Failure modes: if one side ends its sending, the other side is told, and may still answer. If the
+ * Failure modes: if one side stops sending, the other side is told, and may still answer. If the
  * target is unreachable, the client's connection is closed. */
 #include "tools/tap/tap.h"
 

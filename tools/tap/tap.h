@@ -1,6 +1,6 @@
 /* tap.h: `holdfast tap`, a proxy that shows what clients and a server say to each other.
  *
- * proxy.c passes the bytes on, and gives a copy to decode.c, which makes lines of them. output.c
+ * proxy.c passes the bytes on, and gives a copy to decode.c, which turns them into lines. output.c
  * writes the lines. Nothing that the decoder or the output does can change or stop a connection. */
 #ifndef HOLDFAST_TOOLS_TAP_TAP_H
 #define HOLDFAST_TOOLS_TAP_TAP_H

@@ -2,7 +2,7 @@
  * --table` command that recovers them where an undo cannot.
  *
  * The binlog names the tables that were changed directly. The source's foreign keys add every table
- * that a cascade may have reached, at any depth. A table too many only costs time, so an UPDATE is
+ * that a cascade may have reached, at any depth. An extra table only costs time, so an UPDATE is
  * assumed to have changed every referenced column. */
 #include "tools/undo/undo_impl.h"
 

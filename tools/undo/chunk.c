@@ -1,7 +1,7 @@
 /* chunk.c: goes through the rows of one table, and reads them from the source by their keys, a
  * thousand at a time.
  *
- * A chunk also ends when its values are large, so that an answer always fits in memory. A present
+ * A chunk also ends when its values are large, so that an answer always fits in memory. A current
  * value that is longer than all expected ones is only read in part: it differs anyway. */
 #include "tools/undo/undo_impl.h"
 

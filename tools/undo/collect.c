@@ -5,7 +5,8 @@
  * the source has committed, because a DDL statement that is still on its way could make the undo
  * wrong.
  *
- * Failure modes: the binlog does not tell enough, or a table was altered: the undo is refused. */
+ * Failure modes: the binlog does not have enough information, or a table was altered: the undo is
+ * refused. */
 #include "tools/undo/undo_impl.h"
 
 #include "protocol/binlog/pattern.h"

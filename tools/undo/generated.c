@@ -1,15 +1,15 @@
-/* generated.c: keeps generated columns right.
+/* generated.c: keeps generated columns correct.
  *
  * MariaDB before 11.8 and MySQL before 8.0.20 take the value of a generated column from the event.
  * If it is missing there, a stored column keeps the mistake's value, and so does the index of a
- * virtual one. So the undo sends the old value from the binlog. That value is right only if all the
- * columns from which it is computed, its *inputs*, are as they were then. Therefore they are all
- * compared as soon as the mistake has changed one of them.
+ * virtual one. So the undo sends the old value from the binlog. That value is correct only if all
+ * the columns from which it is computed, its *inputs*, are as they were then. Therefore they are
+ * all compared as soon as the mistake has changed one of them.
  *
  * Example: total is price * quantity. The mistake changes price, and a later write changes
  * quantity. The old total would be wrong, so the row is a conflict.
  *
- * Newer servers compute the value themselves, but cut it silently if it does not fit. That is
+ * Newer servers compute the value themselves, but silently truncate it if it does not fit. That is
  * checked before the commit. */
 #include "tools/undo/undo_impl.h"
 

@@ -1,4 +1,4 @@
-/* judge.c: decides for each row whether it is restored, done already, or a conflict.
+/* judge.c: decides for each row whether it is restored, already done, or a conflict.
  *
  * The binlog says which row has a key now (mistake.c). The source says which values that row has.
  * So changes that were never logged, by a cascade or with sql_log_bin=0, are found too. */

@@ -1,7 +1,7 @@
 /* table.c: the tables of an undo: their columns and keys, as the source has them now.
  *
- * Row events go by the position of a column, and a server applies them without comparing anything.
- * So the columns must be exactly those of the binlog, and must stay so while rows are restored. */
+ * Row events identify columns by position, and a server applies them without comparing anything. So
+ * the columns must be exactly those of the binlog, and must stay so while rows are restored. */
 #include "tools/undo/undo_impl.h"
 
 #include "protocol/binlog/pattern.h"

@@ -4,7 +4,7 @@
  * 1. Read the mistake and the binlog after it (collect.c, mistake.c).
  * 2. Compare each row with the source (judge.c), and check the keys (constraints_check.c). This
  *    locks nothing. Say what would be done, and ask.
- * 3. In a transaction: do the same with locks, and read the binlog up to its present end. Only when
+ * 3. In a transaction: do the same with locks, and read the binlog up to its current end. Only when
  *    all rows are locked, send the reverse changes (apply.c), and commit. With --batch there are
  *    several such transactions, the newest changes first.
  *

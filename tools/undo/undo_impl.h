@@ -2,7 +2,7 @@
  *
  * The *mistake* is all transactions that are to be undone. A *change* is one row in one of their
  * row events. A *row* is a row of a table, with all its changes, whatever its key was at each time.
- * The *effect* is what these changes come to: the row's old values, and its new ones. */
+ * The *effect* is the net result of these changes: the row's old values, and its new ones. */
 #ifndef HOLDFAST_TOOLS_UNDO_UNDO_IMPL_H
 #define HOLDFAST_TOOLS_UNDO_UNDO_IMPL_H
 

@@ -1,8 +1,8 @@
 /* values.c: values in their exact form, as they come from the binlog and from a SELECT, and as they
  * go into a statement.
  *
- * Values are compared here and not by the server, whose "=" takes 'abc' for 'ABC'. The session must
- * have SESSION_TO_COMPARE, and character_set_results NULL. */
+ * Values are compared here and not by the server, whose "=" treats 'abc' and 'ABC' as equal. The
+ * session must have SESSION_TO_COMPARE, and character_set_results NULL. */
 #include "tools/undo/undo_impl.h"
 
 #include "protocol/base/text.h"

@@ -1,8 +1,8 @@
 /* local_file.h: a binlog file in the data directory of a running node, read for the archive.
  *
- * An object is written only once, so it must never get bytes that have rotted on this node's disk.
- * The file is therefore scanned first, and compared with the checksum that the cluster has agreed
- * on. The scan also makes the index, so the node's own index may be missing or damaged. */
+ * An object is written only once, so it must never get bytes that were corrupted on this node's
+ * disk. The file is therefore scanned first, and compared with the checksum that the cluster has
+ * agreed on. The scan also builds the index, so the node's own index may be missing or damaged. */
 #ifndef HOLDFAST_TOOLS_UPLOAD_LOCAL_FILE_H
 #define HOLDFAST_TOOLS_UPLOAD_LOCAL_FILE_H
 

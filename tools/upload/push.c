@@ -1,13 +1,13 @@
 /* push.c: `holdfast archive push`, which each member runs while there is an archive.
  *
- * Happy path: the program reads one note from the archive, which proves that it has the right place
- * and key. Then it reports to the leader every second. The member that the leader chooses lists the
- * pieces once, and from then on uploads (push_files.c, push_pieces.c) and expires (push_expire.c).
- * The others send nothing to the archive.
+ * Happy path: the program reads one note from the archive, which proves that it has the right
+ * location and key. Then it reports to the leader every second. The member that the leader chooses
+ * lists the pieces once, and from then on uploads (push_files.c, push_pieces.c) and expires
+ * (push_expire.c). The others send nothing to the archive.
  *
  * Failure modes: the program may be killed at any moment. The cluster records progress only after
  * the objects are there, and writing an object again does no harm. After any error the program
- * forgets what it knew, reports the error, and rests. The leader then chooses another member. It
+ * forgets what it knew, reports the error, and pauses. The leader then chooses another member. It
  * does the same if the reports stop, which they do when a transfer stalls. */
 #include "tools/upload/push_impl.h"
 

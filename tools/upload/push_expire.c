@@ -1,7 +1,7 @@
 /* push_expire.c: deletes the files that are older than archive_expire.
  *
  * Happy path: the descriptions of the oldest files say how old they are. They are remembered, so
- * nothing is sent to the archive until a file is due. The leader then gives up as many of the due
+ * nothing is sent to the archive until a file is due. The leader then releases as many of the due
  * files as backups and replicas allow, and records their names. Only then are they deleted.
  *
  * Failure modes: the names stay in the record until they are deleted, so any member can finish the

@@ -1,4 +1,4 @@
-/* push_impl.h: what the files of `holdfast archive push` share. push.c tells the story. Functions
+/* push_impl.h: what the files of `holdfast archive push` share. push.c has the overview. Functions
  * that return an int return 0 or an error of protocol/base/err.h, with its text in push.em. */
 #ifndef HOLDFAST_TOOLS_UPLOAD_PUSH_IMPL_H
 #define HOLDFAST_TOOLS_UPLOAD_PUSH_IMPL_H

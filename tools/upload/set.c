@@ -1,12 +1,12 @@
 /* set.c: `holdfast archive set`. This program never touches the storage: it may run on a machine
- * without the credentials. The members try the place (trial.c).
+ * without the credentials. The members test the location (trial.c).
  *
- * Happy path: the trial is a record in the cluster, which makes each node start its
- * `holdfast archive push`. When all members have done a step, the next one begins. At the end the
- * leader makes the place the archive.
+ * Happy path: the trial is a record in the cluster, which makes each node start its `holdfast
+ * archive push`. When all members have done a step, the next one begins. At the end the leader
+ * makes that location the archive.
  *
  * Failure modes: if a member fails or is down, the test objects are deleted and nothing is changed.
- * An archive that exists keeps its key and its files, unless the operator forces the change. */
+ * An existing archive keeps its key and its files, unless the operator forces the change. */
 #include "tools/upload/upload.h"
 
 #include "protocol/admin/archiving.h"

@@ -4,7 +4,7 @@
  * Happy path: the member writes a small object (a note) into the archive, reads the notes of the
  * other members, and deletes its own. That proves that all reach the same storage, and with
  * encryption that they have the same key. If there is an archive already, the member also finds the
- * oldest of its files that the place lacks.
+ * oldest of its files that the new location is missing.
  *
  * Failure modes: an error is reported to the leader, where set.c finds it. If set.c has died, the
  * member ends the trial after a while. */

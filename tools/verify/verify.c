@@ -1,7 +1,7 @@
 /* verify.c: runs a pass on each replica, reports what it finds, and records that in the cluster.
  *
- * Failure modes: after a source change the pass continues at its place. Any other failure ends the
- * pass of that replica only; the next run continues it. */
+ * Failure modes: after a source change the pass resumes where it stopped. Any other failure ends
+ * the pass of that replica only; the next run continues it. */
 #include "tools/verify/verify.h"
 
 #include "protocol/base/mem.h"

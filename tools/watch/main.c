@@ -1,8 +1,8 @@
 /* main.c: holdfast-watch: its options, its start, and its main thread.
  *
  * Happy path: other threads do the work (watch.c, http.c). With --all, the main thread looks for
- * new and removed clusters, and spreads the leaders. SIGTERM ends the process immediately, because
- * a thread may be waiting for a frozen node.
+ * new and removed clusters, and spreads the leaders. SIGTERM terminates the process immediately,
+ * because a thread may be waiting for a frozen node.
  *
  * Failure mode: if the process cannot listen, it ends, and the node or systemd starts it again. */
 #include "tools/watch/watch.h"
