@@ -110,6 +110,7 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
     if (!server_value(
             r, s,
             "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'system user' AND (STATE LIKE 'Waiting for %%lock' "
+            "OR STATE = 'Waiting for table flush' "
             "OR ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_state = 'LOCK WAIT'))")
             [0]) {
         return run_ok(r);

@@ -95,6 +95,21 @@ def test_the_locks_of_a_reader_do_not_prevent_a_failover(world, change):
 
 
 @flavours(full=BOTH)
+def test_a_flush_behind_a_long_query_does_not_prevent_a_failover(world):
+    topology = Unattended(world)
+    topology.load()
+    topology.wait_writes()
+    for server in (topology.heir, topology.third):
+        server.catch_up(topology.source)
+        for sql, state in ("SELECT SLEEP(200) FROM hf_load.commits LIMIT 1", "User sleep"), ("FLUSH LOCAL TABLES hf_load.commits", "Waiting for table%"):
+            world.background(server.sql, sql, timeout=200)
+            wait_until(lambda: server.sql(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '{state}'"))
+    topology.wait_writes()
+    topology.switch_off(topology.source)
+    topology.wait_failover()
+
+
+@flavours(full=BOTH)
 def test_idle_connections_do_not_prevent_a_failover(world):
     topology = Unattended(world)
     topology.source.add_user("guest", "USAGE ON *.*")
