@@ -63,7 +63,7 @@ bool missing_rows_has_global_filters(struct run *r, struct server *s);
 /* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.
  */
 bool missing_rows_may_have_crashed(struct run *r, struct server *s);
-/* May a crash have cost this MySQL server rows, although its GTIDs are complete? */
+/* May a crash have cost this server rows, although its GTIDs are complete? */
 bool missing_rows_may_lack_rows(struct run *r, struct server *s);
 
 /* Stores the start and the durability of a replica that is not a candidate, because an operator may

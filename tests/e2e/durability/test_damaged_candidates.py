@@ -140,3 +140,28 @@ def test_a_series_of_cuts_during_ddl(world):
         print(world.flavour, "cut", n + 1, "restores:", follow_status(topology, old), flush=True)
         topology.check()
         wait_until(lambda: {row["data"] for row in topology.cluster.json("server", "list")} == {"trusted"}, limit(60))
+
+
+@pytest.mark.timeout(900)
+@flavours(full=[MARIADB])
+def test_a_candidate_that_does_not_sync_is_not_promoted_after_a_power_cut(world):
+    """It keeps the RENAME but loses its position, and swaps the tables again without an error."""
+    topology = Relaxed(world)
+    old, unsynced, durable = topology.source, topology.heir, topology.third
+    unsynced.options += ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2", "--innodb-flush-log-at-timeout=60"]
+    unsynced.restart()
+    topology.wait_whole()
+    topology.ops("set", unsynced, "--priority", "10")
+    topology.wait_relaxed()
+    topology.power.sync()
+    old.sql("INSERT INTO hf_load.a VALUES (1); RENAME TABLE hf_load.a TO hf_load.swap, hf_load.b TO hf_load.a, hf_load.swap TO hf_load.b;"
+            "INSERT INTO hf_load.a VALUES (2)")
+    for server in unsynced, durable:
+        server.catch_up(old)
+    topology.power.cut(*topology.servers, *topology.cluster)
+    topology.power.restore(unsynced, durable)
+    for server in unsynced, durable:
+        server.wait_up()
+    topology.power.restore(*topology.cluster)
+    wait_until(lambda: not (unsynced.read_only and durable.read_only), limit(60))
+    assert unsynced.read_only and durable.value("SELECT SUM(id) FROM hf_load.a") == 2
