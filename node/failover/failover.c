@@ -51,9 +51,8 @@ static bool failover_has_candidates(const struct failover *f)
     return false;
 }
 
-/* Returns the finding that puts the source outside the server profile; NULL: there is none. A
- * finding about gtid_strict_mode is stale within seconds, because the next check sets it. */
-static const char *failover_profile_fault(const struct state *state)
+/* A finding about gtid_strict_mode is stale within seconds, because the next check sets it. */
+const char *failover_profile_fault(const struct state *state)
 {
     struct policy policy = state_policy(state);
     struct failed_check failed;

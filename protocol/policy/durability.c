@@ -61,6 +61,9 @@ enum sync_reason decide_durability(const struct durability_facts *f)
     if (decide_way_back(&f->way_back)) {
         return decide_way_back(&f->way_back);
     }
+    if (f->is_outside_profile) {
+        return SYNCS_OUTSIDE_PROFILE;
+    }
     if (f->standby < (is_relaxed && f->unready_s < MOVE_S ? STANDBY_INTERRUPTED : STANDBY_READY)) {
         return SYNCS_NO_CANDIDATE;
     }

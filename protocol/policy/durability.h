@@ -30,6 +30,7 @@ enum sync_reason {
     SYNCS_NO_BACKUP,
     SYNCS_NO_BACKUP_HOST,
     SYNCS_REBUILD_BLOCKED,
+    SYNCS_OUTSIDE_PROFILE,
     SYNCS_NO_CANDIDATE,
     SYNCS_NO_GUARD,
     SYNCS_UNCHECKED,
@@ -58,7 +59,7 @@ struct durability_facts {
     enum sync_state state;
     bool is_changing; /* the source is about to be replaced, stopped or released */
     bool is_open;     /* writable, and checked since its start */
-    bool is_protected, holds_all_commits;
+    bool is_protected, holds_all_commits, is_outside_profile;
     struct way_back_facts way_back;
     enum standby standby; /* of the best candidate */
     bool has_unknown_checks;

@@ -33,6 +33,7 @@ static const char *const SYNC_REASON_TEXTS[SYNC_REASONS] = {
     [SYNCS_NO_BACKUP] = NEEDS_REBUILD "there is no usable backup; run holdfast backup create on a replica's host",
     [SYNCS_NO_BACKUP_HOST] = NEEDS_REBUILD "its host cannot read backups; run holdfast backup install there",
     [SYNCS_REBUILD_BLOCKED] = NEEDS_REBUILD "an alarm or a difference between servers prevents that; resolve it first",
+    [SYNCS_OUTSIDE_PROFILE] = "the source is outside the server profile, so no candidate would take over",
     [SYNCS_NO_CANDIDATE] = "no candidate is healthy and durable",
     [SYNCS_NO_GUARD] = "the source's guard is not reporting",
     [SYNCS_UNCHECKED] = "the leader cannot check the servers",
@@ -144,6 +145,7 @@ static struct durability_facts durability_collect(const struct control *control)
     f.holds_all_commits = failover_holds_all_commits(control->failover) &&
                           failover_fence(control->failover, &fault) != FENCE_NONE;
     f.way_back = durability_way_back(control);
+    f.is_outside_profile = failover_profile_fault(state);
     f.standby = durability_best_standby(state);
     f.has_unknown_checks = durability_finding(state, CHECK_reachable)[0] ||
                            failover_job_error(control->failover, LANE_CHECK);

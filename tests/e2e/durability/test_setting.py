@@ -10,7 +10,7 @@ from harness.backups import create_backup, host_config
 from harness.pages import printed_line
 from harness.process import Child
 from harness.programs import built
-from harness.relaxed import DURABLE, RELAXED, syncs
+from harness.relaxed import DURABLE, RELAXED, Relaxed, syncs
 
 ENABLE = printed_line("durability.md", "holdfast setting set durability=cluster").split()[1:]
 DISABLE = printed_line("durability.md", "holdfast setting set durability=server").split()[1:]
@@ -188,3 +188,10 @@ def test_a_server_that_is_not_known_to_be_durable_is_not_promoted(world):
         topology.promote(topology.heir)
         topology.cluster.any().sql(f"ALTER SERVER {old.port} REJOINED")
         topology.refused("has run without syncs", "switchover", old)
+
+
+@flavours(full=[MARIADB])
+def test_a_source_outside_the_profile_syncs(world):
+    topology = Relaxed(world)
+    topology.source.sql("SET gtid_domain_id = 1; ALTER TABLE hf_load.a ADD x INT")
+    wait_durable(topology, "outside the server profile")

@@ -39,6 +39,7 @@ static void each_requirement_restores_the_syncs(void)
     EXPECT_REASON(UNPROTECTED, f.is_protected = false);
     EXPECT_REASON(NOT_FENCED, f.holds_all_commits = false);
     EXPECT_REASON(NO_CANDIDATE, f.standby = STANDBY_NONE);
+    EXPECT_REASON(OUTSIDE_PROFILE, f.is_outside_profile = true);
     EXPECT_REASON(NO_GUARD, f.unguarded_s = 10);
     EXPECT_REASON(UNCHECKED, f.has_unknown_checks = true);
     EXPECT_REASON(UNCHECKED, f.unchecked_s = 120);
