@@ -666,6 +666,14 @@ static void ask_one_domain(struct question *q)
     }
 }
 
+static void ask_binlog_alter_two_phase(struct question *q)
+{
+    const char *sql = q->s->dialect.select_two_phase_alter;
+    if (sql && value_is_yes(server_value(q->r, q->s, "%s", sql))) {
+        found_two(q, FOUND_WRONG_VALUE, "ON", "OFF");
+    }
+}
+
 static void ask_binlog_checksum(struct question *q)
 {
     const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.binlog_checksum");

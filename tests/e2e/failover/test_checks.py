@@ -626,3 +626,10 @@ def test_status_reports_a_source_change_that_the_leader_cannot_end(world, topolo
     holds_for(is_reported, 5)
     lock_cluster_account("UNLOCK")
     wait_until(lambda: not source.read_only and not is_reported(), 90)
+
+
+@flavours(full=MARIADB)
+def test_alter_table_in_two_phases_is_reported_but_does_not_prevent_a_switchover(topology):
+    topology.heir.sql("SET GLOBAL binlog_alter_two_phase = ON")
+    wait_for(lambda: topology.conditions(topology.heir), ["binlog_alter_two_phase"])
+    topology.switch(topology.heir)
