@@ -133,5 +133,8 @@ const char *appliers_read_error(struct run *r, struct server *s)
                   r, s,
                   "SELECT MAX(LAST_ERROR_MESSAGE) FROM performance_schema.replication_applier_status_by_worker");
     run_recover(r, attempt, NULL);
-    return why[0] ? why : s->stop_error;
+    if (why[0]) {
+        server_set_apply_error(s, why);
+    }
+    return s->stop_error;
 }

@@ -251,6 +251,34 @@ bool server_look_at_gtids(struct run *r, struct server *s)
     return true;
 }
 
+static bool quote_is_harmless(const char *text, const char *quote)
+{
+    static const char *const words[] = {"error",    "event:", "transaction", "table",
+                                        "database", "column", "type",        "record in"};
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        size_t n = strlen(words[i]);
+        if ((size_t)(quote - text) >= n && !strncasecmp(quote - n, words[i], n)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void server_set_apply_error(struct server *s, const char *text)
+{
+    const char *quote = strstr(text, " '");
+    while (quote && quote_is_harmless(text, quote)) {
+        quote = strstr(quote + 2, " '");
+    }
+    if (quote) {
+        snprintf(s->stop_error, sizeof s->stop_error,
+                 "%.*s ... (error %u; the server's log has the rest)", (int)(quote - text), text,
+                 s->sql_errno);
+    } else {
+        snprintf(s->stop_error, sizeof s->stop_error, "%.499s", text);
+    }
+}
+
 static void server_read_replica(struct server *s, const struct result *r)
 {
     const char *gtid = rows_either(r, "Auto_Position", "Using_Gtid"),
@@ -282,8 +310,12 @@ static void server_read_replica(struct server *s, const struct result *r)
     bool io_runs = !strcasecmp(io, "Yes") || !strcasecmp(io, "Connecting") ||
                    !strcasecmp(io, "Preparing");
     s->apply_failed = !value_is_yes(sql) && sql_error[0];
-    const char *io_stop = io_runs ? "" : s->io_error;
-    snprintf(s->stop_error, sizeof s->stop_error, "%.499s", s->apply_failed ? sql_error : io_stop);
+    s->sql_errno = (unsigned)strtoul(rows_cell(r, 0, "Last_SQL_Errno"), NULL, 10);
+    if (s->apply_failed) {
+        server_set_apply_error(s, sql_error);
+    } else {
+        snprintf(s->stop_error, sizeof s->stop_error, "%s", io_runs ? "" : s->io_error);
+    }
     s->by_gtid = strcmp(gtid, "1") == 0 || strcasecmp(gtid, "Slave_Pos") == 0;
     s->delay = strtoul(rows_cell(r, 0, "SQL_Delay"), NULL, 10);
     (void)server_read_gtids(s, rows_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &s->received,
@@ -305,7 +337,6 @@ static void server_read_replica(struct server *s, const struct result *r)
              rows_either(r, "Source_User", "Master_User"));
     s->read_position = strtoull(rows_either(r, "Read_Source_Log_Pos", "Read_Master_Log_Pos"), NULL,
                                 10);
-    s->sql_errno = (unsigned)strtoul(rows_cell(r, 0, "Last_SQL_Errno"), NULL, 10);
     s->has_relay_position = rows_cell(r, 0, "Relay_Log_File")[0];
     s->channel_opens |= s->receives || s->applies;
     s->filters_ids = rows_cell(r, 0, "Replicate_Ignore_Server_Ids")[0] ||

@@ -217,4 +217,9 @@ bool server_check_flavour(struct run *r, const struct server *s);
 /* Does the server write the transactions that it replicates to its own binlog? */
 bool server_logs_updates(struct run *r, struct server *s);
 
+/* Sets stop_error. An applier's error quotes rows and statements, even passwords, but is shown to
+ * accounts that may not read the binlog. The text is therefore cut at the first quotation that is
+ * not known to be a name. */
+void server_set_apply_error(struct server *s, const char *text);
+
 #endif

@@ -5,7 +5,7 @@ import struct
 import pymysql
 import pytest
 
-from harness import BOTH, PASSWORD, SqlError, Unattended, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, PASSWORD, SqlError, Unattended, flavours, holds_for, wait_for, wait_until
 
 
 def dump_as(node, user, server_id, program, uuid=""):
@@ -204,3 +204,19 @@ def test_no_role_but_admin_changes_the_cluster_or_speaks_for_a_server(world):
             with pytest.raises(SqlError, match="1227"):
                 cluster[1].sql(statement, user=user, password=PASSWORD)
     assert not cluster[1].rows("SHOW LOGIN POLICY FOR 'db1'", user="watcher", password=PASSWORD)[0]["Lock_secret"]
+
+
+@flavours(full=MARIADB)
+@pytest.mark.parametrize("statement, number", [("CREATE USER pay IDENTIFIED BY 'private'", 1396), ("INSERT INTO hf_load.t VALUES ('private')", 1062)],
+                         ids=["password", "row"])
+def test_the_error_of_an_applier_does_not_reveal_the_binlog(topology, statement, number):
+    topology.source.sql("CREATE TABLE hf_load.t (name CHAR(10) PRIMARY KEY)")
+    topology.third.catch_up(topology.source)
+    topology.third.locally(statement)
+    topology.source.sql(statement)
+
+    def shown():
+        return str([topology.cluster.leader().sql(f"SHOW {what}") for what in ("TOPOLOGY", "PROBLEMS")])
+
+    wait_until(lambda: "private" in shown() or f"error {number}" in shown())
+    assert "private" not in shown() + topology.cluster.log_text()
