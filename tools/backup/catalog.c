@@ -250,6 +250,24 @@ void catalog_fail(struct run *r, uint32_t server_id, const char *id)
 
 /* ---- reading a backup ---- */
 
+size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n)
+{
+    LOCAL_RESULT(rows);
+    size_t recorded = 0;
+    catalog_query(r, "SHOW BACKUPS", &rows);
+    for (size_t i = 0; i < n; i++) {
+        struct backup_id id = ids[i];
+        for (size_t row = 0; row < rows.nrows; row++) {
+            if (!strcmp(rows_cell(&rows, row, "Id"), id.text)) {
+                memmove(ids + recorded + 1, ids + recorded, (i - recorded) * sizeof id);
+                ids[recorded++] = id;
+                break;
+            }
+        }
+    }
+    return recorded;
+}
+
 bool catalog_check_undamaged(struct run *r, const char *id)
 {
     LOCAL_RESULT(rows);

@@ -39,6 +39,9 @@ void catalog_fail(struct run *r, uint32_t server_id, const char *id);
 
 /* ---- reading a backup; only with a cluster ---- */
 
+/* Moves the backups of which the cluster has no record to the end, and keeps the order otherwise.
+ * Returns the number of the recorded ones. */
+size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n);
 bool catalog_check_undamaged(struct run *r, const char *id);
 /* Keeps the backup and the binlog after it. Fails if it is being deleted. A backup of which the
  * cluster has no record needs no lease. A process uses one backup at a time. */

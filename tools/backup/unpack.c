@@ -270,6 +270,22 @@ static size_t unpack_count_until(const struct backup_id *ids, size_t n, uint64_t
     return n;
 }
 
+/* Sorts the backups into the order in which they are tried. Any writer to the archive can add one
+ * with a future id, so those that the cluster has recorded come first. Returns their number. */
+static size_t unpack_sort(struct run *cluster, const struct unpack_options *o,
+                          struct backup_id *ids, size_t n)
+{
+    for (size_t i = 0, end = unpack_count_until(ids, n, o->before); i + 1 < end; i++) {
+        struct backup_id older = ids[i];
+        ids[i] = ids[--end];
+        ids[end] = older;
+    }
+    struct attempt attempt = run_attempt(cluster);
+    size_t recorded = o->has_cluster && !o->id ? catalog_put_recorded_first(cluster, ids, n) : n;
+    run_recover(cluster, attempt, "cannot read the cluster's list of backups");
+    return recorded;
+}
+
 bool unpack_backup(struct run *r, const struct unpack_options *o, const char *dir,
                    struct unpacked *u)
 {
@@ -288,9 +304,13 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
     run_begin(&u->lease->cluster, r->node, &(struct run_options){.json = false});
     r->tick = unpack_tick;
     r->tick_arg = u;
-    size_t n = unpack_list(r, archive, o->id, &ids), early = unpack_count_until(ids, n, o->before);
+    size_t n = unpack_list(r, archive, o->id, &ids);
+    size_t recorded = unpack_sort(&u->lease->cluster, o, ids, n);
     for (size_t i = 0; i < n && run_check_interrupt(r); i++) {
-        const char *id = ids[i < early ? early - 1 - i : i].text;
+        const char *id = ids[i].text;
+        if (i >= recorded) {
+            report_warn("trying backup %s, of which the cluster has no record", id);
+        }
         struct attempt attempt = run_attempt(r);
         bool try_next = unpack_try(r, o, archive, id, dir, u);
         progress_clear();

@@ -153,8 +153,8 @@ def test_the_backup_is_chosen_by_gtids_and_its_manifest_is_not_trusted(world):
     site.refused("newer than the recovery target", "--backup", new, "--until-gtid", second)
     site.refused("^holdfast: the binlog has no transaction", "--until-gtid", f"{third}000")
 
-    site.forge(new, utc(moment).replace("-", "").replace(":", "") + "Z-ffffffff")
-    assert site.restore("--dry-run", "--until", utc(moment)) == old
+    misdated = site.forge(new, utc(moment).replace("-", "").replace(":", "") + "Z-ffffffff")
+    site.refused("newer than the recovery target", "--backup", misdated, "--until", utc(moment))
     for n, backup in enumerate((new, of_source)):
         site.refused("data is ahead", "--until-gtid", first, "--backup", site.forge(backup, f"{EARLY[:-1]}{n}", GTIDS=position))
     for n, line in enumerate(("plugin_load=evil.so", "innodb_data_file_path=../ibdata1:12M"), 2):
@@ -175,7 +175,9 @@ def test_an_errant_gtid_that_was_filled_later_is_not_damage_and_xtrabackup_is_pr
     site.order()
 
     site.forge(backup, LATE, METHOD="2")  # XtraBackup is not packaged, so scripts stand in for it
-    site.restore(env=site.programs(xbstream="tar -xi && mv ibdata1 unprepared && echo x >mysqld-auto.cnf",
+    assert site.restore("--dry-run") == backup, "a backup without a record is preferred"
+    site.restore("--backup", LATE,
+                 env=site.programs(xbstream="tar -xi && mv ibdata1 unprepared && echo x >mysqld-auto.cnf",
                                    xtrabackup='[ "$2" = --prepare ] && cd "${3#--target-dir=}" && mv unprepared ibdata1'))
     site.check_result()
 
