@@ -31,9 +31,9 @@ static void find_start(struct log_stream *s, const char *clause)
     struct run *r = s->r;
     if (!run_sql(r, "SHOW BINLOG START%s", clause)) {
         if (r->failure.number == ER_SPECIFIC_ACCESS_DENIED) {
-            run_explain(r,
-                        "The binlog has the values of all rows. So only an account with the role "
-                        "replica or admin may read it; see holdfast user list");
+            run_explain(
+                r,
+                "This command needs the role replica or admin, without a limit to tables; see holdfast user list");
         } else if (r->failure.number == ER_PARSE) {
             run_explain(r, "Does the node run an older version of Holdfast than this command?");
         }

@@ -59,7 +59,7 @@ class Soak:
         assert self.start_backup().wait(1800) == 0
         topology.set(f"backup_interval={int(minutes * 60 / BACKUPS)}")
         topology.set("verify_interval=60")
-        cluster.holdfast("user", "add", "cdc", "--role", "replica,monitor", "--tables", "hf_load.commits", "--hold", "1d", input=PASSWORD)
+        cluster.holdfast("user", "add", "cdc", "--role", "replica,monitor", "--hold", "1d", input=PASSWORD)
         self.reader = world.start(*topology.twin.place.enter, built("holdfast"), "--host", cluster[1].address, "--user", "cdc",
                                   "--format", "json", "log", "show", "--follow", "--since", "1d", "--wait", "10m",
                                   "--table", "hf_load.commits", log="cdc.log", env={"HOLDFAST_PASSWORD": PASSWORD})
@@ -78,6 +78,7 @@ class Soak:
                 session.sql(f"UPDATE ballast.t SET n = n + 1 WHERE id = {random.randrange(rows)}")
 
         self.world.note(f"==== round {self.counts['rounds'] + 1} of HOLDFAST_SEED={self.seed}")
+        assert self.reader.running, "the CDC reader has given up"
         topology.wait_relaxed()
         if not (self.backup and self.backup.running):
             self.backup = self.start_backup("--if-due")
