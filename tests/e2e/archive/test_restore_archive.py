@@ -57,8 +57,9 @@ def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are
     purge_all(cluster, topology.source)
 
     # The order is that of the last source. Only the server that committed a transaction has its true time.
+    log = list(read_binlog(world, topology.source))  # first, because the probe keeps committing
     times = {t.gtid: t.time for server in topology.servers for t in read_binlog(world, server) if t.server == server.port}
-    log = [t._replace(time=times[t.gtid]) for t in read_binlog(world, topology.source)]
+    log = [t._replace(time=times[t.gtid]) for t in log]
     commits = {commit.id: commit for commit in world.ledger.commits()}
     candidates = [at for at, t in enumerate(log) if t.row and t.time < log[-1].time]
     assert len({log[at].server for at in candidates}) == 3 and set(commits) <= {t.row for t in log}
