@@ -123,10 +123,10 @@ def test_credentials_are_renewed_early_and_kept_while_renewal_fails(cloud):
 
     cloud.life = limit(8)
     good, cloud.keys = cloud.keys, ["revoked"] * 3
-    at_first_request(rotate, cloud.life / 2 - 0.5)
+    at_first_request(rotate, cloud.life * 3 / 8)
     assert cloud.upload(cloud.container) == "OK"
 
-    at_first_request(break_agent, cloud.life / 2 - 0.5)
+    at_first_request(break_agent, cloud.life * 3 / 8)
     assert cloud.upload(cloud.container) == "OK" and 1 < len(cloud.asked) < len(cloud.s3.proxy.requests)
 
     cloud.life = 2
