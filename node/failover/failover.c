@@ -205,6 +205,10 @@ void failover_get_report(struct failover *f, struct failover_report *report)
         reason = obstacle.text;
         report->action = obstacle.action;
         report->command = obstacle.command;
+    } else if (!lost && silence_is_prolonged(f)) {
+        report->state = FAILOVER_WAITING;
+        reason =
+            "the source does not answer; after a recent failover (failover_pause), that must last six times failover_after";
     } else if (!lost) {
         report->state = FAILOVER_READY;
     } else if (!stalled && !silence_has_majority(f)) {

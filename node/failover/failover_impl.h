@@ -88,6 +88,8 @@ void failover_log_decision(void *failover);
 
 /* ---- silence.c ---- */
 
+/* Has the source been silent for failover_after seconds, during failover_pause? */
+bool silence_is_prolonged(const struct failover *f);
 bool silence_is_watched(const struct failover *f);
 void silence_settings_changed(struct failover *f);
 /* Sends the next ping. True: the source may have just died, so call it again very soon. */

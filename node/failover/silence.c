@@ -91,6 +91,12 @@ bool failover_is_silent(const struct failover *f)
     return env_now(f->loop) - silence_heard_at(f) >= factor * failover_after_ns(f);
 }
 
+bool silence_is_prolonged(const struct failover *f)
+{
+    return f->ticking && silence_is_watched(f) && silence_is_in_pause(f) &&
+           env_now(f->loop) - silence_heard_at(f) >= failover_after_ns(f);
+}
+
 bool failover_is_stalled(const struct failover *f)
 {
     const struct state *state = failover_state(f);

@@ -158,8 +158,10 @@ static void advise_failover(struct problem *p, const struct state *state)
     }
     problem_advise(
         p,
-        "Start the source again if its data is intact. If it is permanently lost, promote a "
-        "replica",
+        state_mode(state) == MODE_MANAGED &&
+                !strcmp(setting_text(state, SETTING_ID_failover), "auto")
+            ? "Wait for the automatic failover. If status reports that it is not possible, start the source again or promote a replica"
+            : "Start the source again if its data is intact. If it is permanently lost, promote a replica",
         "holdfast failover%s --db-user USER", hosts.len ? buf_cstr(&hosts) : " HOST");
 }
 

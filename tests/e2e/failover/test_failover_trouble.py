@@ -138,6 +138,7 @@ def test_during_failover_pause_a_stall_has_to_last_longer(world, topology):
 
     topology.source.pause()
     holds_for(lambda: topology.change()["number"] == "1", 12)
+    assert "(failover_pause)" in topology.cluster.log_text(), "status does not say what the failover waits for"
     wait_for(lambda: [topology.change()[part] for part in ("number", "step")], ["2", "done"], 20)
 
 
