@@ -77,8 +77,10 @@ void difference_say(const struct run *r, const struct difference *d)
         gtid_set_print(d->errant, b);
         buf_str(b, "\n");
     } else if (d->n_errant) {
-        difference_put_set(b, name, "has", d->n_errant, d->errant, r->held,
-                           " that the cluster does not hold (errant)");
+        /* MariaDB: other servers may have used some of the sequence numbers in between. */
+        bool is_exact = d->n_errant == 1 || !d->server->dialect.has_gtid_domains;
+        difference_put_set(b, name, is_exact ? "has" : "has at most", d->n_errant, d->errant,
+                           r->held, " that the cluster does not hold (errant)");
     }
     run_print(r, b);
 }

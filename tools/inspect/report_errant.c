@@ -305,7 +305,7 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     if (!harmless && !refused && s->channels) {
         run_say(
             r,
-            "To keep a replica after an accidental write, revert the changes there, and run: holdfast replica rejoin %s --allow-errant",
+            "To keep a replica after an accidental write, revert the changes there, and run: holdfast replica rejoin %s --allow-errant --db-user USER",
             s->name);
     }
     if (d->doubt[0]) {

@@ -388,7 +388,7 @@ static bool build_write_alarm(const struct control *control, const struct server
     snprintf(e.alarm.source, sizeof e.alarm.source, "%.299s", s.address);
     snprintf(e.alarm.from, sizeof e.alarm.from, "%s", change->gtid);
     snprintf(e.alarm.text, sizeof e.alarm.text,
-             "%.100s is not the source, but has committed the transaction %.100s: %.250s",
+             "%.100s committed the transaction %.100s while it was not the source: %.250s",
              s.address, change->gtid, change->written);
     entry_put_alarm(entry, &e);
     return true;

@@ -457,7 +457,7 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
     } else if (a->kind == ALARM_LOCAL_WRITE) {
         problem_advise(
             p,
-            "No other server has this change. Revert it and run replica rejoin --allow-errant, or rebuild the server; then acknowledge the alarm. First list its errant transactions",
+            "Unless the server has been repaired since, revert the change and run replica rejoin --allow-errant, or rebuild it. Then run holdfast alarm ack (see alarm list). To list its errant transactions",
             "holdfast check %s --db-user USER", a->source);
     } else if (a->kind == ALARM_ARCHIVE_GAP) {
         problem_advise(p,
