@@ -83,7 +83,9 @@ static void show_archive_text(struct buf *out, const struct result *archive,
         buf_str(out, "\nbase backups:\n");
         out_table(out, backups, TITLES_HUMAN, 2);
     } else {
-        buf_str(out, "\nNo base backup is recorded (holdfast archive keep).\n");
+        buf_str(
+            out,
+            "\nNo external backup is recorded (holdfast archive keep). For Holdfast's own: holdfast backup list\n");
     }
 }
 

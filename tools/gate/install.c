@@ -150,7 +150,10 @@ static void install_finish(struct run *r, const struct local_server *s, const ch
         return;
     }
     if (unit) {
-        run_done(r, "%s now starts and stops through the gate. It need not be restarted.", unit);
+        run_done(
+            r,
+            "%s now starts and stops through the gate. Failovers work without a restart; holdfast check says if the guard needs one.",
+            unit);
     } else {
         run_done(
             r,

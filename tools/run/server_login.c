@@ -333,7 +333,7 @@ bool server_authenticate(struct run *r, struct server *s)
         run_fail(
             r,
             refused && !server_key_changed(&t->trust.pin, &seen)
-                ? "%s refused the login: %s. A replica that is delayed or has stopped may not have a new account or password yet"
+                ? "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
                 : "cannot connect to %s: %s",
             s->name, em.text);
     }

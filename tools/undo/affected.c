@@ -247,8 +247,9 @@ void affected_advise(struct undo *u)
 
     LOCAL_STR(advice) =
         u->restore_command
-            ? mem_printf("To recover the affected tables from a backup, under a new name:\n  %s",
-                         u->restore_command)
+            ? mem_printf(
+                  "To recover the affected tables from a backup under a new name, run on a host that takes backups:\n  %s",
+                  u->restore_command)
             : mem_str("If data was lost, holdfast restore can recover it from a backup");
     if (run_ok(r)) {
         report_warn("rows that a cascade has deleted or changed are not restored.\n%s", advice);

@@ -170,7 +170,7 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
 
     # the commands at the top of the page, as they are printed
     line = printed_line("roll-forward.md", "holdfast restore db4 --from")
-    new.restore(*shlex.split(line.replace("s3://backups/shop", url).replace("--db-user ops", ""))[3:])
+    new.restore(*shlex.split(line.replace("s3://backups/binlog", url).replace("--db-user ops", ""))[3:])
     assert (orders(new), new.settings(), new.server.replica_status()) == (9, settings, {})
 
 
