@@ -151,9 +151,10 @@ static void install_finish(struct run *r, const struct local_server *s, const ch
     }
     if (unit) {
         run_done(
-            r,
-            "%s now starts and stops through the gate. Failovers work without a restart; holdfast check says if the guard needs one.",
-            unit);
+            r, "%s now starts and stops through the gate. %s", unit,
+            s->dialect.has_offline_mode
+                ? "It need not be restarted."
+                : "Restart it once while it is a replica, so that the gate can lock clients out.");
     } else {
         run_done(
             r,

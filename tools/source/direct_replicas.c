@@ -113,7 +113,8 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
         move_each_replica(r, &(struct move_options){.named = {addresses, left->n}});
         r->must_finish = true;
         left->n = run_recover(r, attempt, "not all replicas were moved") ? left->n : 0;
-    } else {
+    }
+    if (left->n) {
         direct_replicas_put_command(r, left, &command);
         run_say(r, "To move them to the nodes: %s", buf_cstr(&command));
     }
