@@ -19,7 +19,7 @@ from harness.backups import backup_words
 from harness.footprint import own_memory
 from harness.ledger import Load, ids_on
 from harness.programs import built
-from harness.relaxed import Relaxed
+from harness.relaxed import CountedLoad, Relaxed
 
 SIZES = {MYSQL: (60, 2000), MARIADB: (20, 200)}  # minutes, and megabytes of data
 BACKUPS = 4  # that become due in a run
@@ -87,7 +87,9 @@ class Soak:
         topology.work(ddl=not topology.source.is_mariadb)  # see docs/durability.md: a crash during DDL may need an operator
         self.faults.play_round(dice, kinds)
         topology.wait_writes()
-        topology.wait_whole()
+        topology.rest()  # a relaxed source outruns its durable replicas under the full load, so they would never be ready
+        topology.loads.append(CountedLoad(topology.ledger, topology.servers, clients=1, pause=0.1, timeout=2))
+        topology.wait_whole(seconds=90 + rows / 5000)
         topology.wait_writes()
         self.counts.update(rounds=1, rebuilds=topology.check())
         topology.check_one_source()

@@ -89,7 +89,7 @@ class Unattended(Supervised):
             return f"the failover is {status['failover']}: {status['failover_reason']}"
         return ""
 
-    def wait_whole(self, may_refuse=False):
+    def wait_whole(self, may_refuse=False, seconds=90):
         """Waits until nothing is left for a person to do. Returns the refused servers."""
         __tracebackhide__ = True
         refused = {}
@@ -98,6 +98,6 @@ class Unattended(Supervised):
             refused.update(self.refusals())
             return "" if refused and not may_refuse else self.what_is_missing(but=refused)
 
-        wait_for(missing, "", limit(90), "the cluster heals without a person")
+        wait_for(missing, "", limit(seconds), "the cluster heals without an operator")
         assert may_refuse or not refused, f"a rebuild is needed: {refused}"
         return refused
