@@ -499,8 +499,10 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
             "%s is a replica of %s. It is delayed by %lu s, so this command did not wait for it to catch up.",
             s->name, s->source, s->delay);
     } else {
-        run_done(r, "%s is a replica of %s. Its GTIDs%s agree with the source's.", s->name,
-                 s->source, j.scope >= COMPARE_OLD_SOURCE ? " and the data that was compared" : "");
+        run_done(
+            r, "%s is a replica of %s. Its GTIDs agree with the source's%s.", s->name, s->source,
+            j.scope >= COMPARE_OLD_SOURCE ? ", and the data that was compared permits the rejoin"
+                                          : "");
     }
     return false;
 }

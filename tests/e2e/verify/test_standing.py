@@ -96,7 +96,8 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     old.kill()
     topology.promote(drifted)
     topology.bring_back(old)
-    assert listed(topology, old) == "unverified"
+    # MariaDB's rejoin compares the first rows of each table, and so finds the difference already.
+    assert listed(topology, old) == ("source_differs" if old.is_mariadb else "unverified")
     topology.ops("switchover", old, "--dry-run")  # it is a candidate at once
 
     verify_continuously(topology)
