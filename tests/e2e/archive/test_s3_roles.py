@@ -121,7 +121,7 @@ def test_credentials_are_renewed_early_and_kept_while_renewal_fails(cloud):
     def break_agent():
         cloud.planted["/agent"] = 500, ""
 
-    cloud.life = limit(8)
+    cloud.life = min(limit(8), 16)  # the delayed request must not time out, or its retry precedes the renewal
     good, cloud.keys = cloud.keys, ["revoked"] * 3
     at_first_request(rotate, cloud.life * 3 / 8)
     assert cloud.upload(cloud.container) == "OK"
