@@ -324,7 +324,7 @@ def test_a_move_that_fails_goes_back_and_one_that_is_killed_can_be_repeated(worl
     change(replica, f"SOURCE_PORT={node}")
     shop.check_replicates(replica)
     replica.sql("STOP REPLICA")
-    shop.refused("(?s)is stopped.*give --yes", replica)
+    shop.refused("(?s)was stopped.*give --yes", replica)
     replica.sql("START REPLICA IO_THREAD")
     wait_for(lambda: replica.replica_status()["Replica_IO_Running"], "Yes")
     shop.move(replica)
