@@ -403,7 +403,12 @@ static void read_statement(struct statement *s, bool runs_mariadb_comments)
 
 enum query_kind query_kind(const struct event_query *q)
 {
-    return read_kind(&(struct statement){.q = q}, true);
+    enum query_kind kind = read_kind(&(struct statement){.q = q}, true);
+    /* Readers ignore these kinds, so a comment that only MariaDB runs must not disguise MySQL's DDL
+     * as one. */
+    return kind == QUERY_CONTROL || kind == QUERY_ROLLBACK
+               ? read_kind(&(struct statement){.q = q}, false)
+               : kind;
 }
 
 unsigned query_effects(const struct event_query *q)

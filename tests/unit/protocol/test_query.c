@@ -27,6 +27,7 @@ static void statements_have_a_kind_and_tables(void)
         const char *tables;
     } cases[] = {
         {"BEGIN", QUERY_CONTROL, ""},
+        {"/*M! COMMIT */ TRUNCATE a", QUERY_DDL, ""},
         {"SAVEPOINT `a`", QUERY_CONTROL, ""},
         {"XA ROLLBACK X'61',X'',1", QUERY_CONTROL, ""},
         {"# only a comment", QUERY_CONTROL, ""},
