@@ -147,9 +147,14 @@ static int tail_take_query(struct tail *t, const struct event_format *f, const u
             em, E_UNSUPPORTED,
             "a change to a table without transactions, such as MyISAM, was not acknowledged, and is not rolled back");
     }
+    /* Status shows the refusal, so the excerpt ends before any value or password. */
+    size_t shown = 0;
+    while (shown < q.text_len && shown < 80 && !strchr("'\"(=", q.text[shown])) {
+        shown++;
+    }
     return err_set(em, E_UNSUPPORTED,
                    "a statement was not acknowledged, and the server may not roll it back: %.*s",
-                   (int)(q.text_len < 80 ? q.text_len : 80), q.text);
+                   (int)shown, q.text);
 }
 
 static int tail_take_table(struct tail *t, const struct event_format *f, const uint8_t *event,
