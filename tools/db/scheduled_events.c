@@ -5,9 +5,9 @@
  * at which it was made.
  *
  * Failure mode: the list cannot tell whether an event should run. That is so if the event was
- * created or altered after the list was made, if it is a one-time event whose time has passed, or
- * if the list was too long to store. Such an event is not enabled, and the condition `events`
- * reports it. */
+ * created or altered after the list was made, if it is a one-time event whose time has passed, if
+ * an event in the other state has the same checksum, or if the list was too long to store. Such an
+ * event is not enabled, and the condition `events` reports it. */
 #include "tools/db/scheduled_events.h"
 
 #include "protocol/base/mem.h"
@@ -226,9 +226,11 @@ bool events_restore(struct run *r, struct server *source, struct server *old)
                               : mem_printf("UNIX_TIMESTAMP(LAST_ALTERED) >= %llu",
                                            strtoull(list, NULL, 10));
     LOCAL_STR(wanted) = mem_printf(
-        "CASE WHEN %s THEN NULL WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) THEN 'DISABLE' "
+        "CASE WHEN %s THEN NULL WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) "
+        "THEN IF(FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s), NULL, 'DISABLE') "
         "WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) AND NOT (%s) THEN 'ENABLE' END",
-        is_newer, buf_cstr(&literal), buf_cstr(&literal), old ? "FALSE" : IS_DUE);
+        is_newer, buf_cstr(&literal), buf_cstr(&literal), buf_cstr(&literal),
+        old ? "FALSE" : IS_DUE);
     /* Run ALTER EVENT also for events that are enabled here already, as after the load of a dump.
      * That statement is replicated, and disables the event on the old source and on the other
      * replicas. */

@@ -220,3 +220,12 @@ def test_the_error_of_an_applier_does_not_reveal_the_binlog(topology, statement,
 
     wait_until(lambda: "private" in shown() or f"error {number}" in shown())
     assert "private" not in shown() + topology.cluster.log_text()
+
+
+@flavours(full=MARIADB)
+def test_an_event_with_the_same_checksum_does_not_silently_disable_another(topology):
+    assert topology.source.value("SELECT CRC32('hf_load.plumless') = CRC32('hf_load.buckeroo')")
+    topology.source.sql("CREATE EVENT hf_load.plumless ON SCHEDULE EVERY 1 HOUR DO DO 1;"
+                        "CREATE EVENT hf_load.buckeroo ON SCHEDULE EVERY 1 HOUR DISABLE DO DO 1")
+    topology.switch(topology.heir)
+    wait_until(lambda: "events" in topology.conditions(topology.source), 30)
