@@ -115,6 +115,13 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
             [0]) {
         return run_ok(r);
     }
+    struct attempt attempt = run_attempt(r);
+    if (server_ask(r, s, "XA RECOVER") && r->rows.nrows) {
+        report_warn(
+            "the applier of %s is waiting for a lock, which a prepared XA transaction may hold. Run XA RECOVER there, and roll back any that did not come from the source",
+            s->name);
+    }
+    run_recover(r, attempt, NULL);
     server_ask(r, s, OTHER_ACCOUNTS);
     return kill_listed(r, s, "client, because the applier waits for a lock");
 }
