@@ -279,10 +279,38 @@ static bool tables_copy(struct run *r, struct server *restored, void *arg)
 
 /* ---- the command ---- */
 
+/* The client runs a backslash outside a string as a command, and can be misled about where a string
+ * ends. */
+static bool tables_is_safe_for_client(const char *sql)
+{
+    while ((sql = strchr(sql, '\\'))) {
+        if (!*++sql || !strchr("nt0%_", *sql)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void tables_say_encoded(const struct run *r, const char *sql)
+{
+    LOCAL_BUF(hex, DUMP_SCRIPT_MAX);
+    for (; *sql; sql++) {
+        buf_printf(&hex, "%02X", (uint8_t)*sql);
+    }
+    run_say(
+        r,
+        "    -- A client could misread a backslash in this definition. Review the result, and run it manually:");
+    run_say(r, "    SELECT CONVERT(X'%s' USING utf8mb4) AS not_created;", buf_cstr(&hex));
+}
+
 /* Prints a statement for the command-line client. Its further lines are not indented, because they
  * may be inside a string. */
 static void tables_say_statement(const struct run *r, const char *sql)
 {
+    if (!tables_is_safe_for_client(sql)) {
+        tables_say_encoded(r, sql);
+        return;
+    }
     LOCAL_BUF(delimiter, RUN_TEXT_MAX);
     bool is_compound = strchr(sql, ';');
     do {

@@ -277,3 +277,21 @@ def test_a_printed_trigger_runs_in_the_command_line_client(world):
     script = said[said.index("    SET NAMES"):said.index("DELIMITER ;") + len("DELIMITER ;")]
     world.run(site.source.bin / "mysql", "--no-defaults", "-uroot", "-S", site.source.socket, "shop", input=script)
     assert site.source.sql(triggers) == original
+
+
+@flavours(full=BOTH)
+def test_hostile_definitions_do_not_become_the_operators_commands(world):
+    site, marker = Site(world), world.dir / "marker"
+    with site.source.connect() as session:
+        session.sql("USE shop; SET sql_mode = ANSI_QUOTES")
+        session.sql(f"""CREATE TRIGGER t BEFORE INSERT ON orders FOR EACH ROW SET @x = (SELECT 1 AS "a\\"), @y = '"\n\\! touch {marker}\n'""")
+        session.sql("CREATE TABLE odd (id INT, `id``);CREATE DATABASE injected;#` INT PRIMARY KEY)")
+    site.backup()
+    said = site.node.holdfast(*site.words("shop.*", "--as", "shop_restored"), timeout=600).out
+    client = [site.source.bin / "mysql", "--no-defaults", "--force", "-N", "-uroot", "-S", site.source.socket, "shop"]
+    shown = world.run(*client, input=re.search(r"(?s)Not created[^\n]*\n(.*)Restored", said)[1], check=False).out
+    assert not marker.exists() and "BEFORE INSERT" in shown
+
+    plan = printed_file("point-in-time-recovery.md", "SET @live = 'zabbix', @copy = 'zabbix_restored';").replace("zabbix", "shop")
+    merge = world.run(*client, input=plan).out
+    assert "`orders`" in merge and "injected" not in merge
