@@ -106,6 +106,13 @@ bool channel_is_unreadable(const struct server *s)
             e == STATUS_RELAY_LOG_READ || e == STATUS_APPLIER_METADATA_INIT);
 }
 
+bool channel_has_met_leftover(const struct server *s)
+{
+    enum { ER_SCHEMA_DIR_EXISTS = 3678, ER_SCHEMA_DIR_UNKNOWN = 3681 };
+    return s->apply_failed &&
+           (s->sql_errno == ER_SCHEMA_DIR_EXISTS || s->sql_errno == ER_SCHEMA_DIR_UNKNOWN);
+}
+
 /* A server that could not open these files at its start shows no error. Its channel looks stopped,
  * or is missing if MariaDB's master.info is empty. */
 static bool channel_may_not_open(const struct server *s)

@@ -8,6 +8,8 @@
 
 /* Has the applier stopped because it cannot read the relay log? */
 bool channel_is_unreadable(const struct server *s);
+/* Or because of a schema directory that a crash has left behind? The guard removes that. */
+bool channel_has_met_leftover(const struct server *s);
 /* Is the channel damaged, or has a repair deleted it and not created it again? */
 bool channel_is_broken(struct run *r, struct server *s);
 /* Resets a damaged channel, keeps its delay, and leaves it stopped. Fails if that may destroy the

@@ -168,6 +168,8 @@ static void guard_watch(struct asker *a, const struct local_server *s,
     struct schema_sync schemas = {0};
     struct write_watch writes = {.cursor = local_writes_end(s)};
     struct standing state = {.is_guarded = false};
+    struct leftovers leftovers = {.has_crashed = false};
+    clock_gettime(CLOCK_REALTIME, &leftovers.started);
     do {
         bool was_guarded = state.is_guarded;
         struct binlog_cursor end = local_writes_end(s); /* the answer covers all before it */
@@ -188,6 +190,10 @@ static void guard_watch(struct asker *a, const struct local_server *s,
                         state.is_guarded ? "now" : "no longer");
             }
             guard_obey(a, s, p, &state);
+            leftovers.has_crashed |= state.crashed;
+            if (state.is_guarded && !state.must_end) {
+                recovery_remove_leftovers(a->r, s, &leftovers);
+            }
             if (failures || clock_seconds() >= renew_at) {
                 ask_renew_nodes(a, s);
                 renew_at = clock_seconds() + NODES_S;

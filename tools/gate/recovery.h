@@ -15,6 +15,8 @@
 
 #include "tools/local/unsynced.h"
 
+#include <time.h>
+
 #define RECOVERY_CHANNEL "holdfast_recovery"
 
 #define RECOVERY_BYPASSED "the server was started without its gate after its host crashed"
@@ -25,6 +27,16 @@ bool recovery_prepare(struct run *r, const struct local_server *s);
 /* After a failure that a retry cannot fix, the mark says so. */
 bool recovery_replay(struct run *r, const struct local_server *s);
 bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct server *session);
+
+/* Any crash during CREATE or DROP DATABASE can leave an empty directory, at which replication
+ * stops. The guard of a replica calls this repeatedly; it acts once after each crash. */
+struct leftovers {
+    struct timespec started; /* when the guard found the server's process */
+    bool has_crashed, is_done;
+    double watch_until;
+};
+void recovery_remove_leftovers(struct run *r, const struct local_server *s, struct leftovers *l);
+
 /* Deletes the binlog files that a recovery has set aside, when the server would have purged them.
  */
 void recovery_expire_files(struct run *r, const struct local_server *s);

@@ -9,6 +9,7 @@
 #include "tools/gate/recovery.h"
 
 #include "protocol/base/mem.h"
+#include "tools/db/channel_repair.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -91,7 +92,18 @@ static bool schema_is_configured(const struct local_server *s, const struct resu
     return false;
 }
 
-bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct server *session)
+static bool schema_is_older(DIR *dir, const char *name, const struct timespec *limit)
+{
+    struct stat st;
+    return !fstatat(dirfd(dir), name, &st, AT_SYMLINK_NOFOLLOW) &&
+           (st.st_mtim.tv_sec < limit->tv_sec ||
+            (st.st_mtim.tv_sec == limit->tv_sec && st.st_mtim.tv_nsec < limit->tv_nsec));
+}
+
+/* With `started`, DDL may be running, so only directories from before that time are removed, and
+ * none is created. Returns whether one was removed. */
+static bool schema_repair_all(struct run *r, const struct local_server *s, struct server *session,
+                              const struct timespec *started)
 {
     LOCAL_RESULT(schemas);
     LOCAL_RESULT(variables);
@@ -101,6 +113,10 @@ bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct
         "SELECT SCHEMA_NAME AS name, LOWER(HEX(CONVERT(SCHEMA_NAME USING utf16))) AS codes "
         "FROM information_schema.SCHEMATA WHERE SCHEMA_NAME <> 'information_schema'",
         &schemas);
+    if (run_ok(r) && !rows_find(&schemas, "", "mysql")) {
+        return run_fail(r, "the gate's account cannot see all schemas");
+    }
+    bool has_removed = false;
     DIR *dir = run_ok(r) ? opendir(s->dir) : NULL;
     if (!dir) {
         return run_fail(r, "cannot read %s: %s", s->dir, strerror(errno));
@@ -115,18 +131,51 @@ bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct
                 is_leftover = false;
             }
         }
-        if (is_leftover && !schema_is_configured(s, &variables, name) &&
+        if (is_leftover && (!started || schema_is_older(dir, name, started)) &&
+            !schema_is_configured(s, &variables, name) &&
             !unlinkat(dirfd(dir), name, AT_REMOVEDIR)) {
             run_say(r, "Removed the empty directory %s, which belongs to no schema.", name);
+            has_removed = true;
         }
     }
     closedir(dir);
     for (size_t i = 0; i < schemas.nrows; i++) {
-        if (!has_directory[i]) {
+        if (!has_directory[i] && !started) {
             schema_make_directory(r, s, rows_cell(&schemas, i, "name"),
                                   rows_cell(&schemas, i, "codes"));
         }
     }
     mem_free(has_directory);
+    return has_removed;
+}
+
+bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct server *session)
+{
+    schema_repair_all(r, s, session, NULL);
     return run_ok(r);
+}
+
+void recovery_remove_leftovers(struct run *r, const struct local_server *s, struct leftovers *l)
+{
+    enum { APPLIER_S = 10 }; /* for an applier that has just met a leftover to stop */
+    LOCAL_SERVER(session);
+    if (!l->has_crashed || !s->dialect.has_atomic_ddl ||
+        (l->is_done && clock_seconds() > l->watch_until) ||
+        unsynced_read(s).stage != UNSYNCED_NONE) {
+        return;
+    }
+    struct attempt attempt = run_attempt(r);
+    local_server_log_in(r, s, &session);
+    server_identify(r, &session);
+    if (run_recover(r, attempt, NULL)) {
+        return; /* it is still starting */
+    }
+    if (!l->is_done && schema_repair_all(r, s, &session, &l->started)) {
+        l->watch_until = clock_seconds() + APPLIER_S;
+    }
+    l->is_done = true;
+    if (server_look(r, &session) && channel_has_met_leftover(&session)) {
+        server_change(r, &session, "START %s SQL_THREAD", session.dialect.replica);
+    }
+    run_recover(r, attempt, "cannot check the schema directories");
 }

@@ -379,7 +379,8 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
         if (replica_catch_up(r, s, &w, false) && j->errant) {
             strict_gtids_await_next(r, s);
         }
-        j->differs = j->differs || (s->apply_failed && !channel_is_unreadable(s));
+        j->differs = j->differs ||
+                     (s->apply_failed && !channel_is_unreadable(s) && !channel_has_met_leftover(s));
     }
     const struct change *change = j->known.status.replaced_by
                                       ? changes_that_replaced(&r->changes, s->server_id)
