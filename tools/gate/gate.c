@@ -302,7 +302,7 @@ static bool gate_ask_cluster(struct gate *g)
         return false;
     }
     if (may_rebuild && (!run_ok(g->r) || was_in_ddl)) {
-        run_recover(g->r, attempt, NULL);
+        run_recover(g->r, attempt, "trying an automatic rebuild");
         gate_try_rebuild(g, state);
         return !run_ok(g->r);
     }
