@@ -22,7 +22,7 @@ extern const char *const MODE_NAMES[MODES];
 #define SERVER_PROFILE(P) \
     P(gate, "the server starts through the gate") \
     P(gtid_mode, "MySQL: gtid_mode = ON") \
-    P(gtid_strict_mode, "MariaDB: gtid_strict_mode = ON; Holdfast sets it") \
+    P(gtid_strict_mode, "MariaDB: gtid_strict_mode = ON, except with parallel appliers on a replica; Holdfast sets it") \
     P(one_domain, "MariaDB: the binlog has one GTID domain") \
     P(gtid_domain, "MariaDB: all servers have the same gtid_domain_id") \
     P(binlog_format, "binlog_format = ROW") \

@@ -7,6 +7,8 @@
 #include "protocol/base/mem.h"
 #include "tools/db/channel_repair.h"
 #include "tools/db/replication.h"
+#include "tools/db/strict_gtids.h"
+#include "tools/run/known_servers.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -39,13 +41,30 @@ static bool appliers_keep_order(const struct run *r, const struct server *s,
            policy_excludes(policy, CHECK_gtid_domain);
 }
 
+/* See strict_gtids.h. With a waiver, the mode is the operator's choice. */
+static bool appliers_may_leave_strict_mode(struct run *r, const struct server *s,
+                                           const struct policy *policy)
+{
+    return policy_excludes(policy, CHECK_gtid_strict_mode) &&
+           (!s->channels ||
+            (s->running && known_server_find(r, s->server_id).status.data != DATA_CRASHED));
+}
+
+static bool appliers_must_leave_strict_mode(struct run *r, struct server *s,
+                                            const struct policy *policy)
+{
+    return s->channels && appliers_may_leave_strict_mode(r, s, policy) &&
+           strict_gtids_are_on(r, s) && strict_gtids_are_unsafe(r, s);
+}
+
 static bool appliers_are_too_few(struct run *r, struct server *s, const struct policy *policy)
 {
     bool may_restart = s->running && s->by_gtid && !s->has_until && !s->has_named_channel &&
                        !s->delay;
     return s->dialect.applier_threads && (!s->channels || may_restart) &&
            appliers_keep_order(r, s, policy) &&
-           appliers_may_set(r, s, s->dialect.applier_threads, s->dialect.lacks_appliers_test);
+           appliers_may_set(r, s, s->dialect.applier_threads, s->dialect.lacks_appliers_test) &&
+           (appliers_may_leave_strict_mode(r, s, policy) || !strict_gtids_are_on(r, s));
 }
 
 /* A source that does not sync has tiny commit groups, which would leave one applier all the work.
@@ -67,7 +86,8 @@ static bool appliers_are_managed(const struct policy *policy)
 bool appliers_need_tuning(struct run *r, struct server *s, struct policy policy)
 {
     return appliers_are_managed(&policy) &&
-           (appliers_are_too_few(r, s, &policy) || appliers_need_writesets(r, s));
+           (appliers_are_too_few(r, s, &policy) || appliers_need_writesets(r, s) ||
+            appliers_must_leave_strict_mode(r, s, &policy));
 }
 
 /* STOP REPLICA would wait for a long transaction, or roll it back. */
@@ -91,11 +111,16 @@ void appliers_tune(struct run *r, struct server *s, struct policy policy)
     if (appliers_need_writesets(r, s)) {
         server_change(r, s, "SET GLOBAL " TRACKING " = WRITESET");
     }
-    if (server_look(r, s) && appliers_are_too_few(r, s, &policy)) {
+    if (server_look(r, s) && appliers_must_leave_strict_mode(r, s, &policy)) {
+        strict_gtids_suspend(r, s, policy);
+    }
+    if (run_ok(r) && appliers_are_too_few(r, s, &policy)) {
         bool sets_mode = s->dialect.applies_optimistically &&
                          appliers_may_set(r, s, "slave_parallel_mode", "1");
-        LOCAL_STR(sql) = mem_printf("SET GLOBAL %s = %d%s", s->dialect.applier_threads, APPLIERS,
-                                    sets_mode ? ", GLOBAL slave_parallel_mode = conservative" : "");
+        LOCAL_STR(sql) = mem_printf(
+            "SET GLOBAL %s = %d%s%s", s->dialect.applier_threads, APPLIERS,
+            sets_mode ? ", GLOBAL slave_parallel_mode = conservative" : "",
+            s->channels && strict_gtids_are_on(r, s) ? ", GLOBAL gtid_strict_mode = OFF" : "");
         if (!s->channels) {
             server_change(r, s, "%s", sql);
         } else if (appliers_can_stop_quickly(r, s) && run_read_status_and_gtids(r)) {

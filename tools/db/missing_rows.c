@@ -5,6 +5,7 @@
 
 #include "protocol/admin/node_id.h"
 #include "tools/db/own_server_id.h"
+#include "tools/db/strict_gtids.h"
 #include "tools/run/node_addresses.h"
 
 #include <string.h>
@@ -159,7 +160,8 @@ enum missing_rows missing_rows_observe(struct run *r, struct server *s, uint32_t
         report_warn("%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
                     ". It is not a candidate until holdfast verify has compared it",
                     s->name);
-    } else if (!missing_rows_is_marked(r, s) && !(s->channels && missing_rows_has_cause(r, s))) {
+    } else if (!missing_rows_is_marked(r, s) && !strict_gtids_may_have_skipped(r, s) &&
+               !(s->channels && missing_rows_has_cause(r, s))) {
         found = missing_rows_check_upstream(r, s);
     }
     *suspect = found == MISSING_ROWS_MARKED ? s->server_id : 0;

@@ -5,6 +5,7 @@
  * - a replication filter, or a setting such as replica_skip_errors
  * - an account that is limited to some tables
  * - events that were skipped because they had the server's own server_id (own_server_id.h)
+ * - parallel appliers that strict mode has stopped (strict_gtids.h)
  * - replication through another replica, which may have any of these faults
  * - a backup that was restored while newer binlog files stayed in place
  *

@@ -3,15 +3,44 @@
 
 #include "tools/db/replication.h"
 
-enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, PASS_S = 5, NEXT_S = 60 };
+enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, ER_PRIOR_COMMIT_FAILED = 1964, PASS_S = 5, NEXT_S = 60 };
 
 bool strict_gtids_apply(struct run *r, struct server *s, struct policy policy)
 {
     if (s->dialect.has_gtid_domains && policy_excludes(&policy, CHECK_gtid_strict_mode) &&
-        !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.gtid_strict_mode"))) {
+        !strict_gtids_are_on(r, s)) {
         server_change(r, s, "SET GLOBAL gtid_strict_mode = ON");
     }
     return run_ok(r);
+}
+
+bool strict_gtids_are_on(struct run *r, struct server *s)
+{
+    return s->dialect.has_gtid_domains &&
+           value_is_yes(server_value(r, s, "SELECT @@GLOBAL.gtid_strict_mode"));
+}
+
+bool strict_gtids_are_unsafe(struct run *r, struct server *s)
+{
+    return s->dialect.has_gtid_domains &&
+           value_is_yes(server_value(r, s, "SELECT @@GLOBAL.slave_parallel_threads > 0"));
+}
+
+bool strict_gtids_suspend(struct run *r, struct server *s, struct policy policy)
+{
+    if (policy_excludes(&policy, CHECK_gtid_strict_mode) && strict_gtids_are_on(r, s) &&
+        strict_gtids_are_unsafe(r, s)) {
+        server_change(r, s, "SET GLOBAL gtid_strict_mode = OFF");
+    }
+    return run_ok(r);
+}
+
+bool strict_gtids_may_have_skipped(struct run *r, struct server *s)
+{
+    return (strict_gtids_have_stopped(s) ||
+            (s->apply_failed && s->sql_errno == ER_PRIOR_COMMIT_FAILED &&
+             strict_gtids_are_on(r, s))) &&
+           strict_gtids_are_unsafe(r, s);
 }
 
 bool strict_gtids_have_stopped(const struct server *s)

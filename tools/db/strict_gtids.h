@@ -2,7 +2,11 @@
  *
  * In that mode any errant transaction stops a replica, even FLUSH PRIVILEGES: it takes the sequence
  * number that the source's next transaction has, too. The profile must not make a harmless
- * statement cost a candidate. */
+ * statement cost a candidate.
+ *
+ * With parallel appliers that stop is not clean: the transaction is rolled back, but later ones may
+ * commit and move the position past it. Such a replica therefore runs without the mode. It still
+ * starts with it, so that it does not repeat a statement that it logged before a power cut. */
 #ifndef HOLDFAST_TOOLS_DB_STRICT_GTIDS_H
 #define HOLDFAST_TOOLS_DB_STRICT_GTIDS_H
 
@@ -10,6 +14,13 @@
 
 /* Switches the mode on if the policy requires that. */
 bool strict_gtids_apply(struct run *r, struct server *s, struct policy policy);
+/* Does this server have parallel appliers, so that it must not replicate in strict mode? */
+bool strict_gtids_are_unsafe(struct run *r, struct server *s);
+bool strict_gtids_are_on(struct run *r, struct server *s);
+/* Switches the mode off for such a server, which is a replica or about to become one. */
+bool strict_gtids_suspend(struct run *r, struct server *s, struct policy policy);
+/* Has it stopped in a way that may have skipped a transaction? Needs server_look. */
+bool strict_gtids_may_have_skipped(struct run *r, struct server *s);
 /* Has the applier stopped at a GTID that is out of order? Needs server_look. */
 bool strict_gtids_have_stopped(const struct server *s);
 bool strict_gtids_end_with_errant(const struct run *r, const struct server *s);

@@ -249,6 +249,7 @@ static void change_demote_old(struct change_runner *c)
         return;
     }
     known_servers_read(r); /* the old source is marked as replaced by now */
+    strict_gtids_suspend(r, s, run_policy(r));
     replica_follow_node(r, s);
     events_disable_on_old_source(r, s); /* the new source may lack one */
     missing_rows_mark_replicas_of(r, s);

@@ -645,8 +645,8 @@ static void ask_guard(struct question *q)
 
 static void ask_gtid_strict_mode(struct question *q)
 {
-    if (q->s->dialect.has_gtid_domains &&
-        !value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.gtid_strict_mode"))) {
+    if (q->s->dialect.has_gtid_domains && !strict_gtids_are_on(q->r, q->s) &&
+        (q->in->as == OF_SOURCE || !strict_gtids_are_unsafe(q->r, q->s))) {
         found_two(q, FOUND_WRONG_VALUE, "OFF", "ON");
     }
 }

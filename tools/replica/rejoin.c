@@ -306,6 +306,7 @@ static void rejoin_replicate(struct rejoining *j)
     }
     if (j->known.candidate && !s->channels) {
         appliers_tune(r, s, run_policy(r));
+        strict_gtids_suspend(r, s, run_policy(r));
     }
     if (run_ok(r)) {
         replica_follow_node(r, s);

@@ -103,7 +103,9 @@ static void manage_apply_profile(struct run *r, const struct preflight *p,
     if (e != p->source && !p->policy.waived.has[CHECK_writable]) {
         read_only_set(r, &e->server);
     }
-    strict_gtids_apply(r, &e->server, p->policy);
+    if (e == p->source || !strict_gtids_are_unsafe(r, &e->server)) {
+        strict_gtids_apply(r, &e->server, p->policy);
+    }
 }
 
 static void manage_add_candidate(struct run *r, const struct preflight *p,

@@ -200,7 +200,7 @@ def test_leaving_the_profile_ends_failovers_but_not_commits_until_the_check_is_w
 
 @flavours(full=MARIADB)
 def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
-    topology = Unattended(world)
+    topology = Unattended(world, config="slave_parallel_threads = 0")
     heir, third = topology.heir, topology.third
     topology.load()
     heir.restart()
@@ -222,7 +222,7 @@ def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
 
 @flavours(full=MARIADB)
 def test_a_harmless_statement_does_not_stop_a_former_candidate(world):
-    topology = Unattended(world)
+    topology = Unattended(world, config="slave_parallel_threads = 0")
     replica = topology.third
     topology.cluster.holdfast("replica", "set", replica.address, "--no-candidate")
     topology.set("waive=writable")  # the checks must not rely on the gate's report
@@ -259,7 +259,7 @@ def test_a_release_and_a_repeated_setup_keep_the_mode_and_its_profile(topology):
     for server in topology.servers:
         server.sql("SET GLOBAL gtid_strict_mode = OFF")  # as a restart in copy mode does
     topology.ops("protect", topology.source)
-    wait_for(lambda: [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers], [1, 1, 1])
+    wait_for(lambda: [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers], [1, 0, 0])
     topology.wait_failover_ready()
 
 
