@@ -71,6 +71,7 @@
     F(SECOND_SOURCE, "it was replaced as the source, but is writable, and its commits do not wait for an ACK") \
     F(OFFLINE, "it stays offline until $1") \
     F(WRITABLE, "it is writable, but is not the source") \
+    F(WRITING_LOGIN, "its init_connect may write to the binlog") \
     F(PREPARED_XA, "it has prepared XA transactions, which prevent a switchover") \
     F(PERSISTED_READ_ONLY, "its persisted variables make it read-only at each start") \
     F(MISSING_EVENTS, "it is missing $1 of the source's scheduled events, as after a dump without --events") \

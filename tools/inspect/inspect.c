@@ -674,6 +674,23 @@ static void ask_binlog_alter_two_phase(struct question *q)
     }
 }
 
+static void ask_thread_handling(struct question *q)
+{
+    const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.thread_handling");
+    if (!strcmp(value, "pool-of-threads")) {
+        found_two(q, FOUND_WRONG_VALUE, value, "one-thread-per-connection");
+    }
+}
+
+static void ask_init_connect(struct question *q)
+{
+    if (value_is_yes(server_value(
+            q->r, q->s,
+            "SELECT UPPER(@@GLOBAL.init_connect) REGEXP 'INSERT|REPLACE|UPDATE[[:space:]]|DELETE|CALL'"))) {
+        found(q, FOUND_WRITING_LOGIN, "");
+    }
+}
+
 static void ask_binlog_checksum(struct question *q)
 {
     const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.binlog_checksum");
