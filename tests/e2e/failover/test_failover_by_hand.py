@@ -135,7 +135,7 @@ def old_source_is_refused(site, old):
     old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE hf_errant;"
             "CREATE TABLE hf_errant.t (id INT PRIMARY KEY); INSERT INTO hf_errant.t VALUES (1)")
     report = cluster[3].holdfast(*site.check_words(old)).out
-    count = int(re.search(r"has (\d+) transactions that the cluster does not hold", report)[1])
+    count = int(re.search(r"has (?:at most )?(\d+) transactions that the cluster does not hold", report)[1])
     assert report.count(" Gtid ") == count and "hf_errant" in report and "cannot rejoin" in report
     errant = cluster[3].json(*site.check_words(old))["errant_gtids"]
     assert errant
