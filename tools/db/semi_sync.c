@@ -9,7 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FOLLOW_S = 10 }; /* timeout for the cluster to begin following a server */
+enum { FOLLOW_S = 10 };    /* timeout for the cluster to begin following a server */
+enum { HANDSHAKE_S = 40 }; /* the same without an error: a distant leader needs many round trips */
 
 static bool semi_sync_has_plugin(struct run *r, const struct server *s)
 {
@@ -185,6 +186,8 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
         /* the cluster is still copying the server's binlog: extend the timeout */
         if (strcmp(run_status(r, STATUS_source_lag), "0") != 0) {
             w.timeout = clock_seconds() - w.began + FOLLOW_S;
+        } else if (!error[0] && w.timeout < HANDSHAKE_S) {
+            w.timeout = HANDSHAKE_S;
         }
         run_wait(r, &w, "the cluster is not following %s yet (%s)", s->name,
                  error[0] ? error : SOURCE_PHASE_NAMES[phase]);
