@@ -42,8 +42,14 @@ struct monitor_probe {
     bool lacks_account;
 };
 
+struct stall_sessions {
+    bool probe_runs, probe_awaits_lock, await_ack;
+    uint64_t oldest_commit_s;
+};
+
 struct monitor_stall {
     struct client *client;
+    struct stall_sessions sessions; /* the last SHOW PROCESSLIST */
     uint64_t next_at;     /* of the next login, or of the next statement while no probe is stuck */
     uint64_t asked_about; /* sent_at of the probe's statement */
     uint64_t link_bytes, quiet_since; /* the link has received no event since then */

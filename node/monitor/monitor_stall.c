@@ -8,35 +8,25 @@
  * Failure modes: an error or a missing answer is no evidence, and the count starts again. */
 #include "node/monitor/monitor_impl.h"
 
-#include "protocol/base/mem.h"
 #include "protocol/policy/proof.h"
 
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
 enum {
     ANSWER_S = 5, /* time limit of a statement, and the age at which evidence is void */
     IDLE_S = 10,  /* between two logins, and between statements that keep the connection alive */
-    ABSENCES_MAX = 10, /* after this many, the probe's statement or its answer was lost */
-    REDO_HANGS_S = 5   /* seconds after which a sync of the source's redo log is overdue */
+    QUERY_MAX = 4 << 20, /* bytes */
+    ABSENCES_MAX = 10,   /* after this many, the probe's statement or its answer was lost */
+    REDO_HANGS_S = 5     /* seconds after which a sync of the source's redo log is overdue */
 };
 
-#define IS_NOT_COMMITTING \
-    "STATE IN ('update', 'updating', 'executing', 'Sending data', 'User sleep')"
-
-/* The query must not read PROCESSLIST.INFO, for which MariaDB creates a table on disk. Before the
- * silence, a transaction counts as having run for at most a second for each row, because it may
- * have been idle. */
-enum { IS_RUNNING, WAITS_FOR_LOCK, AWAIT_ACK, OLDEST_COMMIT_S, OLDEST_WRITER_S, COLUMNS };
-#define SESSIONS_QUERY \
-    "SELECT SUM(ID = %" PRIu64 "), SUM(ID = %" PRIu64 " AND STATE LIKE '%%lock%%'), " \
-    "SUM(STATE LIKE '%%semi-sync ACK%%'), " \
-    "MAX(IF(STATE LIKE '%%commit%%' OR STATE LIKE '%%end' OR STATE LIKE '%%binlog', TIME, 0)), " \
-    "MAX(LEAST(IF(" IS_NOT_COMMITTING \
-    ", 0, trx_rows_modified), GREATEST(TIMESTAMPDIFF(SECOND, trx_started, NOW()) - %" PRIu64 \
-    ", 0))) + %" PRIu64 " " \
-    "FROM information_schema.PROCESSLIST LEFT JOIN information_schema.INNODB_TRX ON trx_mysql_thread_id = ID " \
-    "WHERE COMMAND NOT IN ('Sleep', 'Daemon') AND COMMAND NOT LIKE 'Binlog Dump%%' AND USER <> 'system user'"
+/* Before the silence, a transaction counts as having run for at most a second for each row, because
+ * it may have been idle. A list of sessions completes the query. */
+#define WRITERS_QUERY \
+    "SELECT MAX(LEAST(trx_rows_modified, GREATEST(TIMESTAMPDIFF(SECOND, trx_started, NOW()) - %" PRIu64 \
+    ", 0))) + %" PRIu64 " FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id IN (-1"
 
 /* Changes that nobody commits are synced only once in each interval. */
 bool monitor_redo_hangs(const struct monitor *m)
@@ -61,37 +51,92 @@ uint64_t monitor_stalled_s(const struct monitor *m)
     return is_current ? (s->confirmed_at - s->since) / ENV_S : 0;
 }
 
-static void stall_sessions_answered(void *owner, int status, const struct result *r)
+static bool stall_accept_answer(struct monitor *m, bool is_valid)
+{
+    if (!is_valid || !stall_probe_is_stuck(m) || m->stall.asked_about != m->probe.sent_at) {
+        m->stall.since = 0;
+        return false;
+    }
+    return true;
+}
+
+static const char *stall_cell(const struct result *r, size_t row, size_t column)
+{
+    const char *text = result_value(r, row, column, NULL);
+    return text ? text : "";
+}
+
+static void stall_writers_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     struct monitor_stall *s = &m->stall;
+    const struct stall_sessions *seen = &s->sessions;
     struct source_status link = monitor_link(m);
-    uint64_t now = env_now(m->loop), v[COLUMNS];
-    if (status || !r->nrows || r->ncols != COLUMNS || !stall_probe_is_stuck(m) ||
-        s->asked_about != m->probe.sent_at) {
-        s->since = 0;
+    if (!stall_accept_answer(m, !status && r->nrows && r->ncols == 1)) {
         return;
     }
-    for (size_t i = 0; i < COLUMNS; i++) {
-        const char *text = result_value(r, 0, i, NULL);
-        v[i] = text ? strtoull(text, NULL, 10) : 0;
-    }
+    uint64_t now = env_now(m->loop), writer_s = strtoull(stall_cell(r, 0, 0), NULL, 10);
     bool is_evidence = decide_stall(&(struct stall_facts){
         .quiet_s = (now - s->quiet_since) / ENV_S,
         .link_is_idle = link.registered && !link.stalled && !link.waits_for_room &&
                         now - link.heard_at < ANSWER_S * ENV_S,
-        .is_executing = v[IS_RUNNING] && !v[WAITS_FOR_LOCK],
+        .is_executing = seen->probe_runs && !seen->probe_awaits_lock,
         .is_commit = m->probe.step == STEP_COMMIT,
         .redo_hangs = monitor_redo_hangs(m),
-        .commits_await_ack = v[AWAIT_ACK] || m->counters.waiting,
-        .oldest_writer_s = v[OLDEST_COMMIT_S] > v[OLDEST_WRITER_S] ? v[OLDEST_COMMIT_S]
-                                                                   : v[OLDEST_WRITER_S]});
+        .commits_await_ack = seen->await_ack || m->counters.waiting,
+        .oldest_writer_s = seen->oldest_commit_s > writer_s ? seen->oldest_commit_s : writer_s});
     s->since = !is_evidence ? 0 : s->since ? s->since : now;
     s->confirmed_at = now;
-    s->absences = v[IS_RUNNING] ? 0 : s->absences + 1;
+    s->absences = seen->probe_runs ? 0 : s->absences + 1;
     if (s->absences >= ABSENCES_MAX) {
         monitor_cancel_probe(m, 0, "the source does not answer the probe");
     }
+}
+
+#define MATCHES(text, ...) stall_matches(text, (const char *const[]){__VA_ARGS__, NULL})
+
+static bool stall_matches(const char *text, const char *const *patterns)
+{
+    while (*patterns && fnmatch(*patterns, text, FNM_CASEFOLD)) {
+        patterns++;
+    }
+    return *patterns;
+}
+
+static void stall_sessions_answered(void *owner, int status, const struct result *r)
+{
+    enum { ID, USER, HOST, DATABASE, COMMAND, SECONDS, STATE };
+    struct monitor *m = owner;
+    struct stall_sessions seen = {0};
+    uint64_t quiet_s = (env_now(m->loop) - m->stall.quiet_since) / ENV_S;
+    if (!stall_accept_answer(m, !status && r->ncols > STATE)) {
+        return;
+    }
+    LOCAL_BUF(sql, QUERY_MAX);
+    buf_printf(&sql, WRITERS_QUERY, quiet_s, quiet_s);
+    for (size_t i = 0; i < r->nrows; i++) {
+        const char *state = stall_cell(r, i, STATE);
+        uint64_t id = strtoull(stall_cell(r, i, ID), NULL, 10),
+                 seconds = strtoull(stall_cell(r, i, SECONDS), NULL, 10);
+        if (MATCHES(stall_cell(r, i, COMMAND), "Sleep", "Daemon", "Binlog Dump*") ||
+            MATCHES(stall_cell(r, i, USER), "system user")) {
+            continue;
+        }
+        if (id == m->probe.session) {
+            seen.probe_runs = true;
+            seen.probe_awaits_lock = MATCHES(state, "*lock*");
+        }
+        seen.await_ack |= MATCHES(state, "*semi-sync ACK*");
+        if (seconds > seen.oldest_commit_s && MATCHES(state, "*commit*", "*end", "*binlog")) {
+            seen.oldest_commit_s = seconds;
+        }
+        if (!MATCHES(state, "update", "updating", "executing", "Sending data", "User sleep")) {
+            buf_printf(&sql, ",%" PRIu64, id); /* it may be committing */
+        }
+    }
+    buf_str(&sql, ")");
+    m->stall.sessions = seen;
+    client_query(m->stall.client, buf_cstr(&sql), ANSWER_S * ENV_S, stall_writers_answered);
 }
 
 static void stall_session_prepared(void *owner, int status, const struct result *r)
@@ -141,14 +186,12 @@ void monitor_tend_stall(struct monitor *m)
         return;
     }
     if (s->client && stall_probe_is_stuck(m)) {
-        uint64_t quiet_s = (now - s->quiet_since) / ENV_S;
-        LOCAL_STR(sql) = mem_printf(SESSIONS_QUERY, m->probe.session, m->probe.session, quiet_s,
-                                    quiet_s);
         if (s->asked_about != m->probe.sent_at) {
             s->asked_about = m->probe.sent_at;
             s->since = s->absences = 0;
         }
-        client_query(s->client, sql, ANSWER_S * ENV_S, stall_sessions_answered);
+        /* information_schema.PROCESSLIST needs a temporary table on the disk in question. */
+        client_query(s->client, "SHOW PROCESSLIST", ANSWER_S * ENV_S, stall_sessions_answered);
     } else if (now >= s->next_at) {
         s->next_at = now + IDLE_S * ENV_S;
         if (s->client) {

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from harness import BOTH, SickDisk, Topology, flavours, holds_for, now, wait_until
+from harness import BOTH, Power, SickDisk, Topology, flavours, holds_for, now, wait_until
 from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, wait_proofs
 
@@ -49,6 +49,21 @@ def test_a_hung_disk_causes_a_failover_and_a_backup_lock_does_not(world):
     disk.heal()
     topology.bring_back(old)
     topology.check_all_equal()
+
+
+@flavours(full=BOTH)
+def test_a_frozen_file_system_causes_a_failover(world):
+    """The server cannot create a temporary table either."""
+    power = Power(world)
+    topology = managed(Topology(world, gates=True, network=power.network))
+    topology.load()
+    disk = topology.source.dir
+    assert disk in power.disks and disk.is_mount()
+    world.run("fsfreeze", "--freeze", disk)
+    try:
+        topology.wait_failover()
+    finally:
+        world.run("fsfreeze", "--unfreeze", disk)
 
 
 @flavours(full=BOTH)
