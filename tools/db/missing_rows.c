@@ -39,8 +39,9 @@ bool missing_rows_may_lack_rows(struct run *r, struct server *s)
     struct known_server k = known_server_find(r, s->server_id);
     /* MariaDB replicates lost rows again, but silently repeats DDL too. With durability=cluster
      * there is a candidate that syncs, so distrusting this one costs no failover. */
-    return (s->dialect.gtids_can_outlive_rows || run_policy(r).relaxes_source) &&
-           missing_rows_may_have_crashed(r, s) && (k.relaxed || known_server_skips_syncs(r, s));
+    return missing_rows_may_have_crashed(r, s) && (k.relaxed || known_server_skips_syncs(r, s)) &&
+           (s->dialect.gtids_can_outlive_rows ||
+            ((r->settings.nrows || run_read_settings(r)) && run_policy(r).relaxes_source));
 }
 
 bool missing_rows_has_cause(struct run *r, struct server *s)
