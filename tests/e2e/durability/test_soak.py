@@ -101,7 +101,9 @@ class Soak:
         self.topology.wait_whole()
         descriptors = descriptors_by_kind(node.process.pid)
         usage = collections.Counter(kilobytes=own_memory(node.process.pid) >> 10, descriptors=descriptors.total())
-        for top in *self.topology.power.disks, self.world.dir / "staging":
+        # A backup that loses power leaves its directory, which the next one removes.
+        assert len(os.listdir(self.world.dir / "staging")) <= 2
+        for top in self.topology.power.disks:
             for folder, _, names in os.walk(top):
                 usage[f"files of {top.name}"] += sum(not EXPECTED_FILES.search(f"{folder}/{name}") for name in names)
         self.world.note("the footprint:", dict(usage), dict(descriptors))
@@ -120,7 +122,7 @@ class Soak:
         wait_until(lambda: self.ids_read() == sorted(ids_on(topology.source)), limit(60), "the CDC reader has each commit once")
         assert len({server.sql("CHECKSUM TABLE ballast.t", timeout=900)[0] for server in (*topology.servers, topology.twin)}) == 1
         self.backup.wait(1800)
-        self.start_backup("--if-due").wait(1800)
+        self.start_backup().wait(1800)
         assert not list((self.world.dir / "staging").iterdir())
         wait_for(lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(120))
         self.world.run(built("holdfast"), "archive", "verify", f"file://{self.world.dir}/archive", timeout=900)
