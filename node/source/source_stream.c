@@ -626,7 +626,10 @@ static void pause_or_resume_reading(struct source *s)
 {
     struct store *store = cluster_store(s->cluster);
     bool slow = store_pending(store) > SOURCE_STORE_MAX;
-    bool pause = s->in_flight > SOURCE_IN_FLIGHT_MAX || slow || s->status.waits_for_room;
+    /* A restarted source is protected again only after its last few bytes have been read. */
+    bool is_finishing = s->status.catching_up && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP;
+    bool pause = s->in_flight > SOURCE_IN_FLIGHT_MAX || slow ||
+                 (s->status.waits_for_room && !is_finishing);
     if (slow && !s->draining) {
         s->draining = true;
         store_drain(store, source_store_drained, s);
