@@ -397,7 +397,7 @@ def test_a_voter_that_lags_is_no_substitute_and_a_source_change_is_waited_for(wo
 
     leader = cluster.leader()
     (machine.dir / "shop.conf").write_text(f"[node]\nid = {leader.id}\n[mysql]\nsocket = {leader.socket}\n")
-    leader.sql("ALTER SOURCE CHANGE 1 RUNNER 7 BEGIN PROMOTE '127.0.0.1:1' 2")
+    leader.sql("ALTER SOURCE CHANGE 1 RUNNER 7 BEGIN PROMOTE '127.0.0.1:1' 2 FORCE")
     draining = world.background(states, machine, "drain", "--wait", 4, status=1)
     wait_until((machine.dir / "drained").exists)
     machine.refused("another holdfast command", "undrain")
