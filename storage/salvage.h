@@ -3,7 +3,7 @@
  * Every transaction in a binlog file is committed. Startup truncates the files, and relies on the
  * log to replay those transactions. But the log may be damaged, or the cluster may have lost them,
  * and then this node has the last copy. So they are first copied to salvage/ERA.NAME.END, which
- * mysqlbinlog can read. The name says where the last of them ends.
+ * mysqlbinlog can read. END is the position at which the last saved transaction ends.
  *
  * The calls block, and are made before the store is opened. */
 #ifndef HOLDFAST_STORAGE_SALVAGE_H

@@ -4,8 +4,8 @@
  * workers send notes (worker.h) when a dump begins, moves and ends. If a replica begins a second
  * dump, its first one is ended, as a source does: the first connection is probably dead.
  *
- * Shutdown: the anchor (worker.h) is marked, so that answers to statements which arrive later are
- * dropped. The listeners are closed. Then each worker is told to close, and its thread is joined
+ * Shutdown: answers that arrive from now on are dropped (see the anchor in worker.h).
+ * The listeners are closed. Then each worker is told to close, and its thread is joined
  * when it has closed.
  *
  * Failure mode: an address that cannot be bound makes serve_listen fail, and nothing is left

@@ -2,9 +2,9 @@
  *
  * Streams, timers and listeners are only used on the thread of their env, because a libuv loop has
  * no lock, and neither has our code. So a callback may free its own object, a write can go to the
- * kernel immediately, and no other thread changes anything in between. The price: another env can
- * only be reached with a message. The functions check the rule with loop_check, which only compares
- * two thread ids. */
+ * kernel immediately, and no other thread changes anything in between. In return, other threads
+ * can reach an env only by message. The functions check the rule with loop_check, which only
+ * compares two thread ids. */
 #ifndef HOLDFAST_NODE_UV_ENV_UV_IMPL_H
 #define HOLDFAST_NODE_UV_ENV_UV_IMPL_H
 

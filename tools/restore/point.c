@@ -12,9 +12,9 @@
  * - No later transaction follows. Then the log is complete only if commits wait for the cluster.
  * - No earlier transaction comes before. Then the backup may be newer than that time.
  * - Timestamps are out of order: MariaDB and MySQL 5.7 log when a statement began, and a client can
- *   set that time. A few earlier times after the recovery target are normal, and are reported. If
- *   most are earlier, the time of the transaction at the recovery target is wrong, and the restore
- *   is refused. */
+ *   set that time. It is normal for a few transactions after the recovery target to have earlier
+ *   timestamps; they are reported. If most of them do, the target's own timestamp is wrong, and the
+ *   restore is refused. */
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
