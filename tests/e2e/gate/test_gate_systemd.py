@@ -140,6 +140,7 @@ def site(world):
     site = Site(world)
     try:
         site.machine.run("systemctl", "enable", "--now", site.unit, *NODE_UNITS)
+        wait_until(lambda: site.value("SELECT 1"))  # the unit for MySQL does not wait until the server is ready
         yield site
     finally:
         print(site.machine.journal())
