@@ -447,14 +447,6 @@ static struct suspect **find_suspect(struct errant *e, uint32_t connection_id)
     return at;
 }
 
-void errant_left(struct control *control, uint32_t connection_id)
-{
-    struct suspect **at = find_suspect(control->errant, connection_id);
-    if (*at) {
-        remove_suspect(at);
-    }
-}
-
 static void serve_suspect(struct errant *e, struct suspect *s)
 {
     if (!s->released) {
@@ -564,6 +556,21 @@ static void ask_about_suspect(struct errant *e, struct suspect *s)
     e->asked = s->replica.connection_id;
     e->asking = true;
     judge_replica(e->control, &what, suspect_judged, e);
+}
+
+/* A switchover fills in a replica's errant GTIDs and disconnects the replica moments later. The new
+ * source does not reconnect, so this is the last chance to end its alarm. */
+void errant_left(struct control *control, uint32_t connection_id)
+{
+    struct errant *e = control->errant;
+    struct suspect **at = find_suspect(e, connection_id);
+    if (!*at) {
+        return;
+    }
+    if (!e->asking && has_caught_up(e, *at) && is_accused(e, *at)) {
+        ask_about_suspect(e, *at); /* with nothing ahead, no verdict can remove the suspect */
+    }
+    remove_suspect(at);
 }
 
 /* ---- every second ---- */

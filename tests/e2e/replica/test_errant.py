@@ -112,3 +112,17 @@ def test_a_flush_in_a_replicas_own_domain_needs_no_rebuild(protected):
     protected.heir.sql("SET gtid_domain_id = 3; FLUSH PRIVILEGES")
     checked = protected.cluster.json(*protected.ops_words("check", protected.heir), check=False)
     assert checked["harmless"] and checked["served"] and checked["may_rejoin"]
+
+
+@flavours(full=MYSQL)
+def test_the_alarm_ends_although_the_replica_disconnects_right_after_the_fill(world):
+    cluster = world.cluster()
+    source = world.protected_source(cluster)
+    replica = world.replica(cluster.leader())
+    replica.sql("STOP REPLICA")
+    for n in range(1, 4):  # the node's check of every second may come first by chance
+        commit_locally(replica, "FLUSH PRIVILEGES; START REPLICA")
+        wait_until(lambda: cluster.json("replica", "list")["errant"])
+        source.sql(f"SET GTID_NEXT = '{replica.value('SELECT @@server_uuid')}:{n}'; BEGIN; COMMIT")
+        replica.sql("STOP REPLICA")
+        wait_until(lambda: not cluster.json("replica", "list")["errant"], 10)
