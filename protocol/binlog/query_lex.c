@@ -12,32 +12,46 @@
 /* bits of sql_mode; with MSSQL, MariaDB takes [name] for a quoted name */
 enum { MODE_ANSI_QUOTES = 1 << 2, MODE_MSSQL = 1 << 10, MODE_NO_BACKSLASH_ESCAPES = 1 << 20 };
 
-static bool has_prefix(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
+static const struct charset_rule {
+    const char *prefix; /* of its collations; the last row matches all others */
+    enum query_charset charset;
+    uint8_t no_break_space;
+} CHARSET_RULES[] = {{"utf8", QUERY_UTF8, 0},
+                     {"latin1", QUERY_LATIN1, 0xa0},
+                     {"sjis", QUERY_SHIFT_JIS, 0},
+                     {"cp932", QUERY_SHIFT_JIS, 0},
+                     {"big5", QUERY_DOUBLE_BYTE, 0},
+                     {"gbk", QUERY_DOUBLE_BYTE, 0},
+                     {"gb18030", QUERY_DOUBLE_BYTE, 0},
+                     {"latin", QUERY_OTHER_CHARSET, 0xa0},
+                     {"armscii8", QUERY_OTHER_CHARSET, 0xa0},
+                     {"cp1250", QUERY_OTHER_CHARSET, 0xa0},
+                     {"dec8", QUERY_OTHER_CHARSET, 0xa0},
+                     {"geostd8", QUERY_OTHER_CHARSET, 0xa0},
+                     {"greek", QUERY_OTHER_CHARSET, 0xa0},
+                     {"hebrew", QUERY_OTHER_CHARSET, 0xa0},
+                     {"cp852", QUERY_OTHER_CHARSET, 0xff},
+                     {"cp866", QUERY_OTHER_CHARSET, 0xff},
+                     {"keybcs2", QUERY_OTHER_CHARSET, 0xff},
+                     {"", QUERY_OTHER_CHARSET, 0}};
 
-static enum query_charset find_charset(uint16_t collation)
+static const struct charset_rule *find_charset(uint16_t collation)
 {
+    const struct charset_rule *rule = CHARSET_RULES;
+    char name[COLLATION_NAME_SIZE];
     /* the usual ones, which need no search: none, utf8mb3_general_ci, utf8mb4_general_ci,
      * utf8mb4_0900_ai_ci */
-    char name[COLLATION_NAME_SIZE];
     if (collation == 0 || collation == 33 || collation == 45 || collation == 255) {
-        return QUERY_UTF8;
+        return rule;
     }
     if (!collation_name(FLAVOUR_MYSQL, collation, name) &&
         !collation_name(FLAVOUR_MARIADB, collation, name)) {
-        return QUERY_OTHER_CHARSET;
+        name[0] = 0;
     }
-    if (has_prefix(name, "sjis") || has_prefix(name, "cp932")) {
-        return QUERY_SHIFT_JIS;
+    while (strncmp(name, rule->prefix, strlen(rule->prefix)) != 0) {
+        rule++;
     }
-    if (has_prefix(name, "big5") || has_prefix(name, "gbk") || has_prefix(name, "gb18030")) {
-        return QUERY_DOUBLE_BYTE;
-    }
-    return has_prefix(name, "utf8")     ? QUERY_UTF8
-           : has_prefix(name, "latin1") ? QUERY_LATIN1
-                                        : QUERY_OTHER_CHARSET;
+    return rule;
 }
 
 /* Skips one character as far as it matters here, and returns its first byte. */
@@ -69,10 +83,15 @@ static bool is_digit(uint8_t c)
     return c >= '0' && c <= '9';
 }
 
-static bool is_letter(uint8_t c)
+static bool is_blank(const struct query_lex *l, uint8_t c)
+{
+    return c <= ' ' || c == 0x7f || c == l->no_break_space;
+}
+
+static bool is_letter(const struct query_lex *l, uint8_t c)
 {
     return ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || is_digit(c) || c == '_' || c == '$' ||
-           c >= 0x80;
+           (c >= 0x80 && !is_blank(l, c));
 }
 
 /* A version has five or six digits. */
@@ -89,9 +108,9 @@ static void skip_version(struct cur *c)
 static void skip_blanks(struct query_lex *l)
 {
     struct cur *c = &l->rest;
-    while (cur_left(c) && !is_letter(cur_peek_u8(c))) {
+    while (cur_left(c) && !is_letter(l, cur_peek_u8(c))) {
         struct cur ahead = *c;
-        if (cur_peek_u8(c) <= ' ') {
+        if (is_blank(l, cur_peek_u8(c))) {
             cur_skip(c, 1);
         } else if (skip_text(c, "/*!") || (l->runs_mariadb_comments && skip_text(c, "/*M!"))) {
             skip_version(c);
@@ -100,7 +119,8 @@ static void skip_blanks(struct query_lex *l)
             l->in_versioned_comment = false;
         } else if (skip_text(c, "/*")) {
             skip_past(c, "*/");
-        } else if (skip_text(c, "#") || (skip_text(&ahead, "--") && cur_peek_u8(&ahead) <= ' ')) {
+        } else if (skip_text(c, "#") ||
+                   (skip_text(&ahead, "--") && is_blank(l, cur_peek_u8(&ahead)))) {
             skip_past(c, "\n");
         } else {
             return;
@@ -143,8 +163,8 @@ void query_lex_next(struct query_lex *l)
         read_quoted(l, first);
         return;
     }
-    l->token = is_letter(first) ? QUERY_TOKEN_WORD : QUERY_TOKEN_MARK;
-    while (l->token == QUERY_TOKEN_WORD && is_letter(cur_peek_u8(c))) {
+    l->token = is_letter(l, first) ? QUERY_TOKEN_WORD : QUERY_TOKEN_MARK;
+    while (l->token == QUERY_TOKEN_WORD && is_letter(l, cur_peek_u8(c))) {
         skip_character(l, c);
     }
     l->text.len = (size_t)(c->p - l->text.data);
@@ -155,8 +175,10 @@ void query_lex_next(struct query_lex *l)
 void query_lex_begin(struct query_lex *l, const struct event_query *q, bool runs_mariadb_comments)
 {
     struct event_session session = event_query_session(q);
+    const struct charset_rule *rule = find_charset(session.collation);
     *l = (struct query_lex){.rest = cur_of(q->text, q->text_len),
-                            .charset = find_charset(session.collation),
+                            .charset = rule->charset,
+                            .no_break_space = rule->no_break_space,
                             .has_escapes = !(session.sql_mode & MODE_NO_BACKSLASH_ESCAPES),
                             .has_ansi_quotes = session.sql_mode & MODE_ANSI_QUOTES,
                             .has_brackets = session.sql_mode & MODE_MSSQL,

@@ -26,6 +26,7 @@ enum query_charset {
 struct query_lex {
     struct cur rest;
     enum query_charset charset;
+    uint8_t no_break_space; /* a byte that the server treats as a space; 0: none */
     bool has_escapes, has_ansi_quotes, has_brackets;
     bool runs_mariadb_comments; /* the text in a comment that begins with M! counts */
     bool in_versioned_comment;

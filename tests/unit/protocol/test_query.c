@@ -167,7 +167,7 @@ static bool alters_with(uint64_t sql_mode, uint16_t collation, const char *text,
 static void the_session_decides_how_the_text_is_read(void)
 {
     enum { ANSI_QUOTES = 4, MSSQL = 1024, NO_BACKSLASH_ESCAPES = 1 << 20 };
-    enum { LATIN1 = 8, SJIS = 13, GBK = 28, UTF8 = 224 };
+    enum { LATIN1 = 8, SJIS = 13, GBK = 28, CP866 = 36, UTF8 = 224 };
     UNIT_TRUE(alters_with(ANSI_QUOTES, UTF8, "TRUNCATE \"t\"", "t"));
     UNIT_TRUE(!alters_with(ANSI_QUOTES, UTF8, "TRUNCATE \"u\"", "t"));
     UNIT_TRUE(!alters_with(MSSQL, UTF8, "TRUNCATE [u]", "t"));
@@ -185,6 +185,13 @@ static void the_session_decides_how_the_text_is_read(void)
                            "TRUNCATE t\xfc"
                            "cher",
                            "bücher"));
+    /* a no-break space separates words in latin1, but its byte is part of a name in UTF-8 */
+    UNIT_TRUE(alters_with(0, LATIN1, "TRUNCATE TABLE\xa0t\xa0", "t"));
+    UNIT_TRUE(alters_with(0, LATIN1, "DROP TABLE u --\xa0'\n, t", "t"));
+    UNIT_TRUE(!alters_with(0, LATIN1, "TRUNCATE\xa0u", "t"));
+    UNIT_TRUE(!alters_with(0, CP866, "TRUNCATE\xffu", "t"));
+    UNIT_TRUE(alters_with(0, UTF8, "ALTER TABLE u FORCE --\x7f'\n, RENAME t", "t"));
+    UNIT_TRUE(alters_with(0, UTF8, "TRUNCATE voilà", "voilà"));
     UNIT_TRUE(alters_with(0, UTF8, "TRUNCATE BÜCHER", "bücher"));
     UNIT_TRUE(!alters_with(0, UTF8, "TRUNCATE büchse", "bücher"));
     UNIT_TRUE(alters_with(0, UTF8, "TRUNCATE 注文", "注文"));
