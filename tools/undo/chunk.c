@@ -1,5 +1,5 @@
-/* chunk.c: goes through the rows of one table, and reads them from the source by their keys, a
- * thousand at a time.
+/* chunk.c: goes through the rows of one table, and reads them from the source by their keys, up
+ * to a thousand at a time.
  *
  * A chunk also ends when its values are large, so that an answer always fits in memory. A current
  * value that is longer than all expected ones is only read in part: it differs anyway. */
@@ -16,6 +16,7 @@ struct chunk *chunk_new(struct table *t, struct range range)
     struct chunk *chunk = mem_new(sizeof *chunk);
     chunk->t = t;
     chunk->range = range;
+    chunk->is_composite = t->key.n > 1;
     chunk->next = t->is_undone ? range.end : range.begin;
     chunk->keys.max = VALUE_MAX;
     result_init(&chunk->found, 2 * (size_t)VALUE_MAX);
@@ -40,7 +41,9 @@ bool chunk_continue(struct undo *u, struct chunk *chunk)
 
 struct row *chunk_next_row(struct undo *u, struct chunk *chunk)
 {
-    bool is_full = chunk->n == CHUNK_ROWS || chunk->keys.len > KEYS_BYTES ||
+    /* A composite key needs a chain of ORs, whose cost on the server is quadratic in its length. */
+    size_t most = chunk->is_composite ? CHUNK_ROWS / 8 : CHUNK_ROWS;
+    bool is_full = chunk->n == most || chunk->keys.len > KEYS_BYTES ||
                    chunk->n * chunk->longest > VALUES_BYTES;
     while (!is_full && run_ok(u->r) && chunk->next > chunk->range.begin) {
         struct row *row = &u->rows[u->changes[--chunk->next].row];

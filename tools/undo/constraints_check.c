@@ -284,6 +284,7 @@ static void check_constraint(struct check *c)
     struct chunk *chunk = chunk_new(c->t, c->range);
     /* The changes are reversed one by one, so each value on the way back must be free. */
     chunk->by_change = k->kind == CONSTRAINT_UNIQUE;
+    chunk->is_composite = chunk->is_composite || k->own.n > 1;
     if (must_exist) {
         find_restored_parents(c);
     }

@@ -348,8 +348,9 @@ void affected_free(struct undo *u);
 struct chunk {
     struct table *t;
     struct range range;
-    uint32_t next;  /* the changes from here on have been visited */
-    bool by_change; /* visit a row for each of its changes, not only once */
+    uint32_t next;     /* the changes from here on have been visited */
+    bool by_change;    /* visit a row for each of its changes, not only once */
+    bool is_composite; /* the rows are looked up by a key of several columns */
     size_t n;
     size_t longest; /* bytes of the longest value in their effects */
     struct chunk_row {

@@ -982,3 +982,11 @@ def test_many_rows_with_the_same_keys_in_two_tables_are_undone(world):
     shop = Shop(world, orders=900)
     shop.sql("CREATE TABLE copies LIKE orders; INSERT INTO copies SELECT * FROM orders")
     shop.check_undone("BEGIN; UPDATE orders SET a = 7; UPDATE copies SET a = 8; COMMIT")
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_many_rows_with_composite_keys_are_undone(world):
+    shop = Shop(world, orders=900)
+    shop.sql("CREATE TABLE items (id INT, line INT, item INT, PRIMARY KEY (id, line), UNIQUE (id, item)); "
+             "INSERT INTO items SELECT a.id, b.id, b.id FROM orders a, orders b WHERE b.id < 4")
+    shop.check_undone("UPDATE items SET item = item + 10")
