@@ -23,9 +23,9 @@ def test_an_update_is_undone_and_a_dropped_table_is_restored(world):
     db2.catch_up(db1)
     world.env["PATH"] = tools_path(db2)
     node = Reader(cluster[1], {"db1": db1, "db2": db2, "s3://backups/binlog": f"'{s3.url}'", "/etc/holdfast/s3": s3.credentials})
-    host = Reader(BackupHost(world, "db2-host"), {
-        "/root/s3": f"{s3.credentials} --server-config {host_config(db2)} --staging-dir {world.dir}",
-        "holdfast restore": f"holdfast restore --server-user {world.dir.owner()}"})
+    source_host, host = (Reader(BackupHost(world, f"{server}-host"), {
+        "/root/s3": f"{s3.credentials} --server-config {host_config(server)} --staging-dir {world.dir}",
+        "holdfast restore": f"holdfast restore --server-user {world.dir.owner()}"}) for server in (db1, db2))
     node.follow(printed("getting-started.md", "## Alternative: nothing on the database hosts"))
     orders = [(1, "new"), (2, "paid"), (3, "shipped")]
 
@@ -40,8 +40,10 @@ def test_an_update_is_undone_and_a_dropped_table_is_restored(world):
     assert re.search(r"status +'paid' -> 'cancelled'", node.follow([show], GTID=update))
     assert node.follow(undo, GTID=update) == orders
 
-    archive, token, *backup = printed("tutorial-recovery.md", "## 3. Take a backup")
-    host.follow(backup, TOKEN=re.search(r"backup install (\S+)", node.follow([archive, token]))[1])
+    archive, create_token, install, *backup = printed("tutorial-recovery.md", "## 3. Take a backup")
+    token = re.search(r"backup install (\S+)", node.follow([archive, create_token]))[1]
+    source_host.follow([install], TOKEN=token)
+    host.follow(backup, TOKEN=token)
 
     insert, drop, find, restore, *rename = printed("tutorial-recovery.md", "## 4. Restore a dropped table")
     type_statements([insert, drop])
