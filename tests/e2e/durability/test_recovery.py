@@ -123,10 +123,14 @@ def test_an_unacknowledged_commit_is_rolled_back_and_its_gtid_is_not_reused(worl
     topology = Relaxed(world)
     topology.set("probe=off")
     old, identity = topology.source, topology.source.value("SELECT @@server_uuid")
+    directory = os.open(old.dir / "data", os.O_RDONLY)
+    fcntl.flock(directory, fcntl.LOCK_EX)  # or the guard restores the syncs if the next steps are slow
     topology.power.cut(*topology.cluster)
     world.background(old.sql, "INSERT INTO hf_load.a VALUES (1)")
     wait_until(lambda: old.semi_sync()["wait_sessions"])
     topology.power.sync()
+    topology.power.signal_all(old, signal.SIGSTOP)
+    os.close(directory)
     topology.power.cut(old)
     topology.power.restore(old)
     holds_for(lambda: not old.socket.exists(), 25)  # it never starts without a majority
