@@ -114,7 +114,7 @@ void backup_install(struct run *r, const char *dir, const struct token *token,
         systemctl_run(r, "start", TIMER);
         run_done(
             r,
-            "This host takes part in the scheduled backups. To make one now: holdfast backup create");
+            "Scheduled backups are enabled on this host. To take one now: holdfast backup create");
     } else if (has_server) {
         run_done(
             r,

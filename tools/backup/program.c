@@ -80,7 +80,7 @@ bool program_choose_owner(struct run *r, const char *user, const char *dir, stru
     if (!found) {
         return run_fail_usage(
             r,
-            "there is no user %s. Run this command on a database host, or name the user of the database server with --server-user",
+            "the system user %s does not exist. Run this command on a database host, or name the user of the database server with --server-user",
             user ? user : "mysql");
     }
     if (geteuid() && found->pw_uid != geteuid()) {

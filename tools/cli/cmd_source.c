@@ -138,7 +138,7 @@ static int source_set_link(struct cli *cli, const char *values[NKEYS])
     const char *given = values[PASSWORD];
     struct errmsg em;
     if (given && strcmp(given, "-") == 0) {
-        if (password_ask("Password of the source's account", password, &em)) {
+        if (password_ask("Password for the source's account", password, &em)) {
             return report_usage("source set: %s", em.text);
         }
         values[PASSWORD] = password;

@@ -51,10 +51,11 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
         buf_printf(&cli->out, "On each database machine run: holdfast %s install %s\n",
                    TOKEN_KIND_NAMES[wish->kind], made->text);
     }
-    buf_printf(&cli->out,
-               "This token admits %lu %s%s within %s%s. To revoke it: holdfast token revoke %s\n",
-               wish->uses, wish->kind == TOKEN_FOR_BACKUP ? "host" : TOKEN_KIND_NAMES[wish->kind],
-               wish->uses == 1 ? "" : "s", wish->lifetime, unit, made->id);
+    buf_printf(
+        &cli->out,
+        "This token is valid for %lu %s%s and expires in %s%s. To revoke it: holdfast token revoke %s\n",
+        wish->uses, wish->kind == TOKEN_FOR_BACKUP ? "host" : TOKEN_KIND_NAMES[wish->kind],
+        wish->uses == 1 ? "" : "s", wish->lifetime, unit, made->id);
 }
 
 int cmd_token_create(struct cli *cli)

@@ -535,7 +535,7 @@ const char *conn_advice(const struct env_addr *addr, int code)
     if (addr->is_path) {
         return code == E_DENIED
                    ? "Only root and the user of holdfastd may use the socket: use sudo, or -h HOST -u USER -p."
-                   : "Is holdfastd running on this machine? If its socket is elsewhere (socket = in section [mysql]), name it with -S; for another machine use -h HOST -u USER -p.";
+                   : "Is holdfastd running on this machine? If not, run the command on a node, or use -h HOST -u USER -p. For a custom socket, use -S.";
     }
     if (code == E_NOTFOUND) {
         return "Check the name, or give the address itself.";

@@ -21,7 +21,7 @@ void drill_failover(struct run *r)
     if (run_connect(r) && run_read_cluster(r) && !dry) {
         consent_continue(
             r,
-            "a drill really changes the source, and clients cannot write for a moment. --dry-run only checks");
+            "a drill performs a real switchover, and clients cannot write for a moment. --dry-run only checks");
     }
     /* Sent only once: a second drill would change the source again. */
     if (!run_try(r, dry ? "START DRILL DRY RUN" : "START DRILL")) {
@@ -30,7 +30,7 @@ void drill_failover(struct run *r)
     }
     struct waiting w = run_begin_wait(r, DRILL_S);
     LOCAL_STR(term) = mem_str(run_status(r, STATUS_term));
-    run_say(r, "Node %s runs the drill. Each statement is in its log.",
+    run_say(r, "Running the drill on node %s; see its log for the statements.",
             run_status(r, STATUS_node_id));
     while (run_read_status(r) && drill_state(r) == DRILL_RUNNING) {
         run_wait(r, &w, "the drill is running");
@@ -44,5 +44,5 @@ void drill_failover(struct run *r)
     }
     json_number(&r->json, "node_id", run_status(r, STATUS_node_id));
     json_str(&r->json, "source", run_status(r, STATUS_source));
-    run_done(r, "The drill has passed: %s", run_status(r, STATUS_drill_result));
+    run_done(r, "The drill passed: %s", run_status(r, STATUS_drill_result));
 }

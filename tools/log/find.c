@@ -33,7 +33,7 @@ enum {
     ALL_ROWS_KINDS = (1 << ROWS_KINDS) - 1
 };
 #define WRITE_AFTER 0.05 /* seconds */
-#define OLDER_ONES "Older transactions are purged, or were never here"
+#define OLDER_ONES "Earlier transactions were purged, or predate the cluster"
 
 struct search {
     struct run *r;
@@ -243,8 +243,8 @@ static void warn_of_missing_statement(struct search *s, const struct log_txn *tx
     snprintf(
         text, sizeof text,
         "the source has not logged the statements of %s, so --text cannot find it. Search with "
-        "--table and --kind.\nTo log them from now on: SET GLOBAL %s = ON, and the same in "
-        "the server's configuration",
+        "--table and --kind.\nThis is normal for an undo. To log other statements, run "
+        "SET GLOBAL %s = ON, and add it to the server's configuration",
         name, is_mariadb ? "binlog_annotate_row_events" : "binlog_rows_query_log_events");
     warn(s, text);
 }

@@ -70,7 +70,7 @@ static int join_use_token(struct new_node *n, struct joining *j)
     struct token_request request = {.kind = TOKEN_FOR_NODE, .uses = true};
     (void)hex_read(n->claim, request.claim, sizeof request.claim);
     env_addr_format(&n->cluster->raft, request.address, sizeof request.address);
-    new_node_say(n, "  use the token for a node of %s at %s", n->cluster->name, request.address);
+    new_node_say(n, "  join the cluster %s as %s", n->cluster->name, request.address);
     int rv = n->options->dry_run
                  ? OUTCOME_OK
                  : token_redeem(&j->member, &j->token, &request, j->timeout, &j->answer, NULL);

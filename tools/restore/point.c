@@ -281,7 +281,7 @@ static bool point_check_backup(struct restore *x)
                             x->backup_name, GTIDS_SHOWN, buf_cstr(&text),
                             gtid_set_subset(x->r->held, x->point.gtids)
                                 ? "The binlog ends there, so it has nothing to add to this backup"
-                                : "Load an older backup");
+                                : "An older backup is required");
         }
         (void)gtid_set_union(own, related);
         buf_reset(&text);
@@ -410,7 +410,7 @@ bool point_find(struct restore *x)
             x->needs_other_backup = true;
             run_fail(
                 r,
-                "%s is newer than the recovery target, or ends there: it has %s. Load an older backup",
+                "%s is newer than the recovery target: it already contains %s. An older backup is required",
                 x->backup_name, o->until_gtid ? o->until_gtid : o->before_gtid);
         }
         walk_to_point(&w);
@@ -486,6 +486,7 @@ void point_show(struct restore *x)
         point_print_around(x);
     }
     run_say(r,
-            "The recovery target is %s. %s is missing %" PRIu64 " transaction%s up to that target.",
+            "The recovery target is %s. %s needs %" PRIu64
+            " transaction%s from the binlog to reach it.",
             buf_cstr(&gtids), x->server->name, p->lacking, p->lacking == 1 ? "" : "s");
 }

@@ -346,7 +346,7 @@ static void tables_report_one(struct table_restore *x, const struct recovered_ta
     json_bool(&r->json, "exact", !t->is_inexact);
     json_open(&r->json, "omitted", '[');
     if (t->omitted.len) {
-        run_say(r, "  Not created; needed only if the copy replaces the original:");
+        run_say(r, "  Not created. Run these statements only if the copy replaces the original:");
     }
     for (size_t at = 0; at < t->omitted.len; at += strlen((char *)t->omitted.data + at) + 1) {
         json_str(&r->json, NULL, (char *)t->omitted.data + at);

@@ -105,7 +105,7 @@ static int login_ask_password(struct run *r, struct server_list named, struct er
 {
     LOCAL_BUF(prompt, RUN_TEXT_MAX);
     struct errmsg why;
-    buf_printf(&prompt, "Password of %s on %s", r->options.user ? r->options.user : "root",
+    buf_printf(&prompt, "Password for %s on %s", r->options.user ? r->options.user : "root",
                named.n ? "" : "the database server");
     for (size_t i = 0; i < named.n; i++) {
         buf_printf(&prompt, "%s%s", i ? ", " : "", named.addresses[i]);

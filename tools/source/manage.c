@@ -186,7 +186,7 @@ static void manage_offer_gates(struct run *r, const struct preflight *p)
     if (offers) {
         run_say(
             r,
-            "To finish, install the gate: run this within an hour as root on the machine%s of %s:",
+            "To finish, install the gate: run this within an hour as root on the database host%s (%s):",
             n == 1 ? "" : "s", buf_cstr(&names));
         run_say(r, "  holdfast gate install %s", made.text);
     }

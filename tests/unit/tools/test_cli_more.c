@@ -671,7 +671,7 @@ static void piped_gtids_are_no_password(void)
               cli_program(), node.socket, (char *)NULL);
         _exit(127);
     }
-    UNIT_TRUE(terminal_shows(fd, &seen, "Password of ops on the database server: "));
+    UNIT_TRUE(terminal_shows(fd, &seen, "Password for ops on the database server: "));
     UNIT_TRUE(write(fd, "hush\n", 5) == 5);
     UNIT_TRUE(terminal_shows(fd, &seen, "the password was read"));
     close(fd);
