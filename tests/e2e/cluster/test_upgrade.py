@@ -102,6 +102,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world, previous):
     topology.check_all_equal()
     topology.check_one_source()
     topology.set("probe=off")
+    topology.load().stop()  # a probe is archived only together with a later transaction
     uploads.check()
 
     topology.third.restarts_itself = False
