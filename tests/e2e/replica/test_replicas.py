@@ -280,7 +280,7 @@ def test_the_lag_is_that_of_what_is_applied(world, protected):
 
     replica.sql("START REPLICA SQL_THREAD")
     wait_for(lambda: ask(node, replica).status, 200)
-    assert problems(cluster, "replica_stopped") == []
+    wait_for(lambda: problems(cluster, "replica_stopped"), [], 10)  # another node may learn of it a moment later
     said = protected.ops("rejoin", other).text
     assert "did not wait for it to catch up" in said and "agree" not in said
     if not replica.is_mariadb:  # MariaDB can be closed only at its start
