@@ -92,7 +92,7 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
         &(struct failover_facts){.mode = failover_mode(f),
                                  .source = failover_source_status(f).state,
                                  .fence = failover_fence(f, &fence_fault),
-                                 .is_silent = failover_is_silent(f),
+                                 .is_lost = failover_is_silent(f) || failover_is_stalled(f),
                                  .is_outside_profile = profile_fault,
                                  .has_candidates = failover_has_candidates(f),
                                  .has_unfinished_change = source_change_unfinished(state),
@@ -221,8 +221,9 @@ void failover_get_report(struct failover *f, struct failover_report *report)
         report->command = "holdfast failover HOST --db-user USER";
     } else {
         report->state = FAILOVER_PROMOTING;
-        reason = stalled ? "the source cannot write to its disk"
-                         : "the source does not answer a majority";
+        reason = !stalled               ? "the source does not answer a majority"
+                 : job_queue_stuck_s(f) ? "the new source cannot be made writable"
+                                        : "the source cannot write to its disk";
     }
     snprintf(report->reason, sizeof report->reason, "%s", reason);
 }

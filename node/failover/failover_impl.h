@@ -55,6 +55,10 @@ struct failover {
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
+    struct stuck_change { /* consecutive failures of JOB_RESUME to make the new source writable */
+        uint64_t number, link_bytes; /* the change, and source_status.bytes at the first failure */
+        uint64_t first_at, last_at;
+    } stuck;
     uint64_t checked_change; /* the newest source change when JOB_CHECK was last started */
     uint64_t checked_at;     /* see failover_checked_at */
     bool wants_check;
@@ -113,5 +117,7 @@ bool released_is_known(const struct failover *f);
 /* ---- job_queue.c ---- */
 
 void job_queue_leading(struct failover *f);
+/* For how many seconds has every attempt to make the new source writable failed? */
+uint64_t job_queue_stuck_s(const struct failover *f);
 
 #endif

@@ -37,6 +37,38 @@ bool failover_runner_is_gone(const struct failover *f)
     return !f->runner_at || env_now(f->loop) - f->runner_at >= RUNNER_SILENT_S * ENV_S;
 }
 
+/* ---- a change that can be neither undone nor finished ---- */
+
+static struct stuck_change stuck_from_now(const struct failover *f)
+{
+    const struct source_change *change = source_change_unfinished(failover_state(f));
+    struct source_status link;
+    source_get_status(f->source, &link);
+    return (struct stuck_change){change && change->step == SOURCE_CHANGE_FINAL ? change->number : 0,
+                                 link.bytes, env_now(f->loop), env_now(f->loop)};
+}
+
+/* A source that writes its binlog is not stuck: an operator may have opened it manually. */
+static bool is_still_stuck(const struct failover *f)
+{
+    struct stuck_change now = stuck_from_now(f);
+    return now.number && now.number == f->stuck.number && now.link_bytes == f->stuck.link_bytes;
+}
+
+/* Any other job restarts the count, so that a failing failover does not starve JOB_RESUME. */
+static void note_if_stuck(struct failover *f, enum failover_job ended)
+{
+    if (ended != JOB_RESUME || !is_still_stuck(f)) {
+        f->stuck = stuck_from_now(f);
+    }
+    f->stuck.last_at = env_now(f->loop);
+}
+
+uint64_t job_queue_stuck_s(const struct failover *f)
+{
+    return is_still_stuck(f) ? (f->stuck.last_at - f->stuck.first_at) / ENV_S : 0;
+}
+
 /* ---- which job? ---- */
 
 static void switch_ended(struct failover *f, bool ok, const char *result)
@@ -164,6 +196,9 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
                            : job == JOB_REJOIN ? REJOIN_RETRY_S
                                                : 0) *
                               ENV_S;
+    if (which == LANE_SOURCE) {
+        note_if_stuck(f, job);
+    }
     if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
         switch_ended(f, ok, result);
     } else if (ok) {
@@ -243,7 +278,7 @@ enum leave_state failover_leave_state(const struct failover *f, uint32_t server_
 void job_queue_leading(struct failover *f)
 {
     f->runner_at = env_now(f->loop);
-    f->link_seen = 0;
+    f->link_seen = f->stuck.number = 0;
     for (size_t i = 0; i < JOB_LANES; i++) {
         f->lanes[i].failures = 0;
     }

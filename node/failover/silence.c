@@ -100,8 +100,14 @@ bool silence_is_prolonged(const struct failover *f)
 bool failover_is_stalled(const struct failover *f)
 {
     const struct state *state = failover_state(f);
-    uint64_t stalled_s = silence_is_watched(f) ? monitor_get_proof(f->monitor).stalled_s : 0;
-    uint64_t factor = silence_is_in_pause(f) ? PAUSE_FACTOR : 1;
+    if (!silence_is_watched(f)) {
+        return false;
+    }
+    /* No probe runs during a change. No client writes either, so load cannot cause flapping. */
+    bool is_changing = source_change_unfinished(state);
+    uint64_t stalled_s = is_changing ? job_queue_stuck_s(f)
+                                     : monitor_get_proof(f->monitor).stalled_s;
+    uint64_t factor = !is_changing && silence_is_in_pause(f) ? PAUSE_FACTOR : 1;
     const struct record_server *s;
     const char *reason;
     bool has_ready = false;

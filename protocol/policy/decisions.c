@@ -95,9 +95,9 @@ enum failover_blocker decide_failover(const struct failover_facts *f)
     if (!f->has_candidates) {
         return BLOCKER_NO_CANDIDATE;
     }
-    /* A change that is already decided cannot finish while its source is dead, so a failover may
+    /* A change that is already decided cannot finish while its source is lost, so a failover may
      * supersede it. */
-    if (f->source == STATE_DEMOTING || (f->has_unfinished_change && !f->is_silent)) {
+    if (f->source == STATE_DEMOTING || (f->has_unfinished_change && !f->is_lost)) {
         return BLOCKER_CHANGE;
     }
     if (!f->is_following || f->has_address_list) {

@@ -71,7 +71,8 @@ struct failover_facts {
     enum mode mode;
     enum server_state source;
     enum fence fence;
-    bool is_silent, is_outside_profile; /* the source */
+    bool is_lost; /* the source is silent or stalled */
+    bool is_outside_profile;
     bool has_candidates, has_unfinished_change, is_following, has_address_list;
 };
 

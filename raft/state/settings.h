@@ -85,7 +85,7 @@ enum setting_kind {
     X(failover_after, SETTING_SECONDS, 3, 86400, NULL, "5", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
     X(failover_stall, SETTING_SECONDS, 0, 86400, NULL, "60", \
-      "seconds for which the probe must show that the source's disk is hung or full before a failover; 0: never") \
+      "seconds for which the source's disk must be hung or full, or a new source fail to become writable, before a failover; 0: never") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
       "for this many seconds after a failover, the next one waits six times as long for the source") \
     X(max_candidate_lag, SETTING_SECONDS, 0, 3600, NULL, "0", \

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from harness import BOTH, Power, SickDisk, Topology, flavours, holds_for, now, wait_until
+from harness import BOTH, MARIADB, Power, SickDisk, Topology, flavours, holds_for, now, wait_until
 from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, wait_proofs
 
@@ -64,6 +64,52 @@ def test_a_frozen_file_system_causes_a_failover(world):
         topology.wait_failover()
     finally:
         world.run("fsfreeze", "--unfreeze", disk)
+
+
+@flavours(full=BOTH)
+def test_a_new_source_whose_disk_hangs_before_it_is_writable_is_replaced(world):
+    topology = Topology(world, gates=True, cables=True)
+    disks = {}
+    for server in topology.heir, topology.third:
+        server.stop()
+        disks[server] = SickDisk(world, server)
+        server.start()
+        wait_until(server.replicates)
+    old = managed(topology).source
+    topology.load()
+    resets = {server: topology.cables[server].hold(matching="^RESET .* ALL") for server in disks}
+    old.kill()
+    chosen = wait_until(lambda: next((server for server, reset in resets.items() if reset.statement), None))
+    assert topology.change()["step"] == "final"
+    disks[chosen].hang()
+    for reset in resets.values():
+        reset.release()
+    wait_until(lambda: (change := topology.change())["step"] == "done" and change["from"] == chosen.address, 90)
+    topology.update_roles()
+    world.ledger.wait_commits()
+    chosen.kill()
+    disks[chosen].heal()
+    for server in old, chosen:
+        topology.bring_back(server)
+    topology.check_all_equal()
+
+
+@flavours(full=MARIADB)
+def test_a_stuck_promotion_continues_if_the_server_commits_or_cannot_be_replaced(world):
+    topology = managed(Topology(world, gates=True, cables=True), stall=4)
+    chosen, cable = topology.heir, topology.cables[topology.heir]
+    topology.ops("set", chosen, "--priority", "10")
+    resets = [cable.fail(n, matching="^RESET .* ALL") for n in range(1, 100)]
+    topology.source.kill()
+    wait_until(lambda: resets[0].statement)
+    while not resets[7].statement:  # an administrator writes despite read_only
+        assert int(topology.change()["number"]) == 1
+        chosen.sql(f"INSERT INTO hf_load.commits VALUES ({next(world.ledger.ids)}, 0, ''); DO SLEEP(0.2)", timeout=10)
+    topology.third.kill()
+    wait_until(lambda: "there is no candidate" in topology.cluster.log_text())
+    cable.faults.clear()
+    wait_until(lambda: topology.change()["step"] == "done", 30)
+    assert topology.cluster.variable("source") == chosen.address
 
 
 @flavours(full=BOTH)

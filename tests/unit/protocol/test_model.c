@@ -390,7 +390,7 @@ static void explore_jobs(struct world w, bool seems_silent)
         decide_failover(&(struct failover_facts){.mode = scenario.mode,
                                                  .source = source->state,
                                                  .fence = fence_of(&w),
-                                                 .is_silent = seems_silent,
+                                                 .is_lost = seems_silent,
                                                  .has_candidates = true,
                                                  .has_unfinished_change = is_changing,
                                                  .is_following = w.step != SOURCE_CHANGE_CLOSED});
