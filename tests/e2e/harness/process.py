@@ -72,9 +72,9 @@ class Process:
         """Returns the exit status."""
         return self.popen.wait(seconds)
 
-    def stop(self):
+    def stop(self, seconds=60):
         self.signal(signal.SIGTERM)
-        return self.wait()
+        return self.wait(seconds)
 
     def kill(self):
         """Sends SIGKILL to this process only, and waits until it is gone."""

@@ -81,7 +81,7 @@ class Server(SqlEndpoint):
 
     def stop(self):
         self.world.note(f"{self} is shut down")
-        return self.process.stop()
+        return self.process.stop(120)  # MySQL's parallel applier waits a minute for the rest of a partial transaction
 
     def database(self):
         """The database process itself. While a gate has not started it, the gate."""
