@@ -9,6 +9,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/db/gtid_difference.h"
+#include "tools/db/replication.h"
 #include "tools/inspect/promotion.h"
 #include "tools/run/consent.h"
 
@@ -33,6 +34,15 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     c->lacks = d.n_lacking;
 }
 
+/* The cluster restarts a channel to move or tune it. That is no reason to refuse a switchover. */
+static void candidate_await_connection(struct run *r, struct server *s)
+{
+    enum { CONNECT_S = 5 };
+    if (run_ok(r) && s->receives && !s->connected && !s->io_error[0]) {
+        replica_await_running(r, s, CONNECT_S);
+    }
+}
+
 static bool candidate_check(struct run *r, const struct candidate_options *options, bool planned,
                             struct candidate *c)
 {
@@ -50,6 +60,9 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             ? "%s cannot become the source: it has the same server_id as the source"
                             : "%s is already the source",
                         s->name);
+    }
+    if (planned) {
+        candidate_await_connection(r, s);
     }
     if (!inspect_server(r, s, &in) || !missing_rows_store(r, in.suspect)) {
         return false;

@@ -151,6 +151,23 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     topology.check_all_equal()
 
 
+@flavours(full=BOTH)
+def test_a_switchover_waits_for_a_target_that_is_connecting(world):
+    topology = Topology(world, gates=True, cables=True).prepare()
+    leader = topology.cluster.leader()
+    target, node = next((server, node) for server in (topology.heir, topology.third) for node in topology.cluster.followers()
+                        if int(server.replica_status()["Source_Port"]) == node.port)
+    target.sql("STOP REPLICA")
+    node.pause()
+    target.sql("START REPLICA")
+    second_look = topology.cables[target].hold(2, matching="^SHOW (REPLICA|SLAVE) STATUS", user="ops")
+    switch = world.start(*leader.command(*topology.ops_words("switchover", target)), log="switch.log")
+    wait_until(lambda: second_look.statement or not switch.running)
+    node.resume()
+    second_look.release()
+    assert switch.wait() == 0, switch.output
+
+
 # ---- interrupted switchovers
 
 STEPS = ["begun", "closed", "following", "final", "writable"]
