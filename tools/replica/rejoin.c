@@ -48,7 +48,8 @@ enum {
  *
  * On MariaDB, older ones are usually the load of a dump. That is not so if a former source wrote
  * them. Example: db1 dies with the unacknowledged 0-1-91, and commits it at its next start. It
- * replicates 0-2-91 and 0-2-92 from the new source. Now its newest GTID looks right. */
+ * replicates 0-2-91 and 0-2-92 from the new source. Now its newest GTID looks right.
+ * Replication overtakes a local write in the same way, so those of a refused server count too. */
 static struct gtid_set *rejoin_find_suspects(struct run *r, const struct difference *d)
 {
     struct gtid pair;
@@ -56,10 +57,12 @@ static struct gtid_set *rejoin_find_suspects(struct run *r, const struct differe
     if (d->server->dialect.has_gtid_sets) {
         return gtid_set_copy(d->errant);
     }
+    bool is_refused = known_server_find(r, d->server->server_id).refusal[0];
     struct gtid_set *suspects = gtid_set_new(FLAVOUR_MARIADB);
     for (size_t at = 0; gtid_set_next(d->server->has, &at, &pair, &newest);) {
         if (!gtid_set_contains(r->held, &pair) &&
-            (newest || changes_that_replaced(&r->changes, pair.server))) {
+            (newest || changes_that_replaced(&r->changes, pair.server) ||
+             (is_refused && pair.server == d->server->server_id))) {
             (void)gtid_set_add(suspects, &pair);
         }
     }

@@ -142,13 +142,25 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     topology.load(topology.source, clients=1, pause=0.001).stop()
     heir.catch_up(topology.source)
     topology.refused("it was refused", "failover", heir, "--force", "--dry-run")
-    if heir.is_mariadb:  # now it looks like the load of a dump
-        topology.ops("rejoin", heir)
-        topology.refused("has errant transactions", "failover", heir, "--force", "--dry-run")
-        topology.ops("set", "--candidate", heir, topology.third, "--allow-errant")
-        topology.ops("switchover", heir, "--dry-run")
+    topology.refused("that the cluster does not hold", "rejoin", heir)
     topology.rebuild(heir, topology.third)
     topology.check_all_equal()
+
+
+@flavours(full=MARIADB)
+def test_an_operator_can_accept_older_errant_transactions_such_as_the_load_of_a_dump(topology):
+    heir = topology.heir
+    topology.set("waive=gtid_strict_mode,writable")
+    heir.sql("SET GLOBAL gtid_strict_mode = OFF")
+    heir.catch_up(topology.source)
+    heir.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (1, 0, 'local')")
+    topology.load(topology.source, clients=1, pause=0.001).stop()
+    heir.catch_up(topology.source)
+
+    topology.ops("rejoin", heir)
+    topology.refused("has errant transactions", "failover", heir, "--force", "--dry-run")
+    topology.ops("set", "--candidate", heir, topology.third, "--allow-errant")
+    topology.ops("switchover", heir, "--dry-run")
 
 
 @flavours(full=BOTH)

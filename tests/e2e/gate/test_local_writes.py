@@ -96,6 +96,8 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(topology):
     wait_guarded(replica)
     compress = "GLOBAL log_bin_compress = ON" if replica.is_mariadb else "binlog_transaction_compression = ON"
     alarm = check_write_closes(topology, replica, f"SET {compress}; {INSERT}", "rows of hf_load.commits")
+    topology.source.sql("CREATE DATABASE overtakes; DROP DATABASE overtakes")
+    replica.catch_up(topology.source)
     replica.restart()
     topology.refused("Rebuild it", "rejoin", replica)
     assert replica.closed
