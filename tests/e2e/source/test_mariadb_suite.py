@@ -14,6 +14,7 @@ from harness import MARIADB, MARIADB_11, PASSWORD, SqlError, flavours, now, wait
 from harness.programs import need
 
 SCRIPT_SECONDS = 5
+ROWS_MAX = 5000  # of a SELECT that fills a table: any replica needs quadratic time for a table without a key
 WANTED = re.compile(r"(create|alter|drop|rename|truncate|insert|replace|update|delete|call|begin|start|commit|rollback|"
                     r"savepoint|lock|unlock|prepare|execute|optimize|repair|analyze|set(?!\s+password))\b", re.I)
 ROW = re.compile(rb"### (INSERT INTO|UPDATE|DELETE FROM) `")
@@ -40,6 +41,7 @@ def feed(source, path, database, counts):
     source.sql(f"CREATE DATABASE {database}")
     end = now() + SCRIPT_SECONDS
     with contextlib.suppress(SqlError), source.connect("suite", password=PASSWORD, database=database, timeout=20) as session:
+        session.sql(f"SET max_join_size = {ROWS_MAX}")
         session.translate = bytes
         for text in statements_of(path):
             if now() > end or not session.connection.open:
@@ -50,8 +52,22 @@ def feed(source, path, database, counts):
                 counts["statements"] += 1
             except (SqlError, ValueError, ArithmeticError):  # the client cannot decode every answer
                 counts["rejected"] += 1
-    source.kill_sessions("USER = 'suite'")
+    source.kill_sessions("USER = 'suite'", "SOFT CONNECTION")  # a hard KILL ends the wait for an ACK: docs/limits.md
     assert not source.semi_sync()["no_tx"], f"a commit of {path.name} has returned without an ACK"
+
+
+def apply_all(server, source):
+    """Returns the GTIDs after which it has skipped a transaction. MariaDB cannot replicate all of its own scripts."""
+    skipped = []
+
+    def has_all():
+        if server.replica_status()["Replica_SQL_Running"] == "No":
+            skipped.append(server.value("SELECT @@gtid_slave_pos"))
+            server.sql("SET GLOBAL sql_slave_skip_counter = 1; START REPLICA SQL_THREAD")
+        return server.value("SELECT @@gtid_slave_pos") == source.value("SELECT @@gtid_binlog_pos")
+
+    wait_until(has_all, 900)
+    return skipped
 
 
 def checksums(server):
@@ -87,8 +103,9 @@ def test_the_nodes_store_serve_and_decode_everything(world, step):
 
     for node in cluster:
         node.wait_files_equal(source)
-    for server in replica, twin:
-        server.catch_up(source, 900)
+    skipped = apply_all(twin, source)
+    assert apply_all(replica, source) == skipped
+    counts["not replicable"] = len(skipped)
     tables = checksums(twin)
     assert len(tables) > len(scripts) / 4 and checksums(replica) == tables
     rows = sum(bool(ROW.match(line)) for line in output_of(
