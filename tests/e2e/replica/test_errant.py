@@ -8,8 +8,8 @@ def commit_locally(server, text):
     server.locally(f"SET sql_log_bin = 1; {text}")
 
 
-def examine(topology, server):
-    return topology.cluster.json(*topology.ops_words("check", server, "--assume=trusted-host"))
+def examine(topology, server, **options):
+    return topology.cluster.json(*topology.ops_words("check", server, "--assume=trusted-host"), **options)
 
 
 def purge(server):
@@ -89,12 +89,12 @@ def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
         return former.replicates()
 
     def check(served):
-        assert examine(topology, former)["served"] == served
+        assert examine(topology, former, check=False)["served"] == served
         assert [is_served(source), is_served(cluster[2])] == [served, served]
 
     source.sql("CREATE DATABASE first_of_the_new_source")
     former.catch_up(source)
-    commit_locally(former, "FLUSH TABLES")
+    commit_locally(former, "CREATE DATABASE errant")  # the leader would fill in a harmless transaction
     check(served=True)
     if not former.is_mariadb:
         wait_until(lambda: cluster.json("replica", "list")["errant"])
