@@ -517,6 +517,7 @@ def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
     assert command.wait() == 1
 
 
+@pytest.mark.alone
 @flavours(full=[MARIADB], soak=MYSQL)
 def test_the_checksum_of_a_large_table_gives_way_to_ddl_on_the_source(world):
     site = Site(world)
