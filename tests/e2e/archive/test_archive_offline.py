@@ -260,6 +260,7 @@ def test_a_real_archive_is_enough_without_the_cluster(world, topology):
     cluster, s3, first = topology.cluster, world.s3(), topology.source
     archive = Offline(world, s3)
     topology.set("archive_interval=1")
+    topology.set("probe=off")  # the newest file has to stand still
     cluster.holdfast("archive", "set", s3.url, *s3.options)
 
     def grow(server, mib):
