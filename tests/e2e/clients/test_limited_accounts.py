@@ -145,7 +145,7 @@ def wait_for_gtids(replica, source):
             pytest.fail(f"{replica} has stopped: {status}")
         return replica.value("SELECT @@gtid_slave_pos") if replica.is_mariadb else replica.gtids()
 
-    wait_for(position, source.gtids(), 120)
+    wait_until(lambda: position() == source.gtids(), 120)  # the probe may keep committing
 
 
 @flavours(default="mysql-9.7", full=["mariadb-10.11", "mysql-5.7"], soak=["mysql-8.0", "mariadb-11.8"])
