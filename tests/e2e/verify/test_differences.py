@@ -240,6 +240,7 @@ CHURN = [HOT,
 
 
 @flavours(full=BOTH, soak=ALL)
+@pytest.mark.alone  # on a busy machine the replicas lag constantly, and one pass takes minutes
 @pytest.mark.timeout(900)
 def test_ddl_lag_and_source_changes_cause_no_false_report(world):
     topology = Unattended(world)
