@@ -49,7 +49,8 @@ enum {
  * On MariaDB, older ones are usually the load of a dump. That is not so if a former source wrote
  * them. Example: db1 dies with the unacknowledged 0-1-91, and commits it at its next start. It
  * replicates 0-2-91 and 0-2-92 from the new source. Now its newest GTID looks right.
- * Replication overtakes a local write in the same way, so those of a refused server count too. */
+ * Later transactions hide a local write on a replica in the same way. So if the server was
+ * refused, all its local transactions are returned, however old they are. */
 static struct gtid_set *rejoin_find_suspects(struct run *r, const struct difference *d)
 {
     struct gtid pair;
