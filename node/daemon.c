@@ -165,6 +165,9 @@ static void apply_changes(struct env_msg *msg)
         if (d->leading) {
             /* A leader has applied all committed entries, so clients see the newest state. */
             serve_admit(d->serve);
+        } else if (state->index) {
+            /* The admission timer admits clients when it next fires, so let them wait for it. */
+            serve_stop_turning_away(d->serve);
         }
     }
     bool source_is_lost = servers_source_is_lost(cluster_state(d->cluster));

@@ -292,6 +292,11 @@ void serve_turn_away(struct serve *serve)
     for_each_parked(serve, close_parked_socket);
 }
 
+void serve_stop_turning_away(struct serve *serve)
+{
+    serve->turns_away = false;
+}
+
 void serve_admit(struct serve *serve)
 {
     serve->held = false;

@@ -106,8 +106,9 @@ void serve_publish(struct serve *serve, struct view *view);
  * instead of MariaDB), and a replica would stop for good. */
 void serve_hold(struct serve *serve);
 void serve_admit(struct serve *serve);
-/* Until serve_admit, connections do not wait any more, but are closed. */
+/* Between these two calls, connections that would have to wait are closed instead. */
 void serve_turn_away(struct serve *serve);
+void serve_stop_turning_away(struct serve *serve);
 /* Limits; 0: the default. `connections`: number of clients that may be connected. Others get error
  * 1040, but the local socket may exceed the limit by a few. `queue_each`, `queue_all`: bytes that
  * may wait for one replica, and for all together (see dump.c). */

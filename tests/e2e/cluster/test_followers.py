@@ -171,4 +171,5 @@ def test_a_node_without_state_does_not_deny_a_login(world):
         with pytest.raises(SqlError, match="2013"):
             log_in()
     cluster.holdfast("member", "add", 4, node.raft_address)
-    wait_until(log_in, 10)
+    wait_until(lambda: "repl" in str(node.json("user", "list")))
+    assert log_in()  # the first attempt: a replica would wait a minute before its second
