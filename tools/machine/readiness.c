@@ -145,7 +145,7 @@ void readiness_look(struct node *node, struct readiness *r)
     for (; in.row < members.nrows; in.row++) {
         tally_member(&t, &in, r);
     }
-    r->committed = newest_applied(&members);
+    r->committed = t.has_leader ? newest_applied(&members) : 0;
     r->voters = t.voters;
     r->is_caught_up = r->is_caught_up && t.has_leader;
     readiness_list_replicas(r, &replicas);

@@ -28,7 +28,9 @@ struct readiness {
     bool is_drained;   /* the node is, for whatever reason */
     bool is_caught_up; /* the node has a leader, and is as far as the others */
     /* The newest log entry that was committed at the last look. Under load no voter has the very
-     * newest entry, so a voter counts as caught up if it has this one at the next look. */
+     * newest entry, so a voter counts as caught up if it has this one at the next look.
+     * 0: unknown, because no leader answered. A node that has just started knows only its own
+     * stale position. */
     uint64_t committed;
 };
 
