@@ -97,6 +97,13 @@ class Topology:
 
     # ---- source changes
 
+    def use_single_appliers(self):
+        """MariaDB needs this before a second GTID domain is used, because parallel appliers reorder domains."""
+        self.source.sql("SET GLOBAL slave_parallel_threads = 0")
+        for replica in self.heir, self.third:
+            replica.sql("STOP REPLICA; SET GLOBAL slave_parallel_threads = 0; START REPLICA")
+            wait_until(lambda: replica.replica_status()["Replica_IO_Running"] == "Yes")
+
     def prepare(self):
         """Makes the replicas candidates. With gates that is managed mode, with manual failover."""
         self.ops(*["manage", "--manual"] if self.has_gates else ["set", "--candidate"], self.heir, self.third)
