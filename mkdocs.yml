@@ -75,6 +75,7 @@ nav:
       - commands.md
       - settings.md
       - problems.md
+      - errors.md
       - checks.md
       - json.md
       - accounts.md

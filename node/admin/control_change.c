@@ -97,20 +97,20 @@ static void reply_change_status(const struct control *control, struct reply *rep
     }
     reply_free(reply);
     if (status == E_NOTLEADER && leader && leader != self) {
-        reply_fail_as(reply, ADMIN_NO_LEADER, "node %llu is not the leader; run this on node %llu",
-                      self, leader);
+        reply_fail(reply, ERROR_no_leader, "node %llu is not the leader; run this on node %llu",
+                   self, leader);
     } else if (status == E_NOTLEADER) {
-        reply_fail_as(
-            reply, ADMIN_NO_LEADER,
+        reply_fail(
+            reply, ERROR_no_leader,
             "nothing was changed: node %llu is not the leader, and no leader is known; try again in a moment",
             self);
     } else if (status == E_CANCELED) {
-        reply_fail_as(
-            reply, ADMIN_OUTCOME_UNKNOWN,
+        reply_fail(
+            reply, ERROR_outcome_unknown,
             "node %llu lost the leadership before the change was committed: it may or may not take effect; check the result, and run the statement again if needed",
             self);
     } else {
-        reply_fail_as(reply, ADMIN_BUSY, "nothing was changed: %s", err_text(status));
+        reply_fail(reply, ERROR_busy, "nothing was changed: %s", err_text(status));
     }
 }
 
@@ -148,7 +148,8 @@ static bool propose_change(struct control_change *change)
     }
     if (entry.err) {
         reply_free(reply);
-        return reply_fail(reply, "cannot make the change: %s", err_text(entry.err));
+        return reply_fail(reply, ERROR_limit_exceeded, "cannot make the change: %s",
+                          err_text(entry.err));
     }
     change->proposed = true;
     cluster_propose(change->control->cluster, &entry, change_proposed, change);

@@ -130,19 +130,19 @@ static void leader_replied(void *arg, int status, struct cur *answer)
         return;
     }
     if (!status && !reply_read(answer, &request->reply, &e->index)) {
-        reply_fail_as(
-            &request->reply, ADMIN_OUTCOME_UNKNOWN,
+        reply_fail(
+            &request->reply, ERROR_outcome_unknown,
             "the leader's answer is invalid; it is unknown whether the statement took effect: check the result");
     } else if (status == E_NOTLEADER) {
         quorum_text(f->control->cluster, f->control->loop, true, text, sizeof text);
-        reply_fail_as(&request->reply, ADMIN_NO_LEADER,
-                      "no leader is reachable, so nothing was done: %s", text);
+        reply_fail(&request->reply, ERROR_no_leader,
+                   "no leader is reachable, so nothing was done: %s", text);
     } else if (status == E_TOOBIG) {
         reply_error(&request->reply, 1153, "08S01",
                     "the statement is too long to be forwarded; run it on the leader");
     } else if (status) {
-        reply_fail_as(
-            &request->reply, ADMIN_OUTCOME_UNKNOWN,
+        reply_fail(
+            &request->reply, ERROR_outcome_unknown,
             "the leader did not answer (%s): the statement may or may not take effect; check the result, and run it again if needed",
             err_text(status));
     }
@@ -214,7 +214,7 @@ static void remote_request_done(struct sql_request *request)
     if (b.err) {
         struct reply error = {.kind = REPLY_OK};
         reply_fail(
-            &error,
+            &error, ERROR_limit_exceeded,
             "the leader's answer is too long to be forwarded; run the statement on the leader");
         buf_reset(&b);
         reply_put(&b, &error, 1);

@@ -39,7 +39,8 @@ static void gather_member_replied(void *arg, int status, struct cur *answer)
     struct reply reply = {.kind = REPLY_OK};
     uint64_t index;
     if (status || !reply_read(answer, &reply, &index)) {
-        reply_fail(&reply, "%s", status ? err_text(status) : "its answer is invalid");
+        reply_fail(&reply, ERROR_member_unreachable, "%s",
+                   status ? err_text(status) : "its answer is invalid");
     }
     if (reply.kind == REPLY_ROWS && table_columns(reply.table) == table_columns(result->rows)) {
         for (size_t row = 0; row < table_rows(reply.table); row++) {
@@ -80,7 +81,7 @@ void gather_rows(struct control *control, const struct sql_session *session, con
 void gather_warn(const struct gathered *result, const char *what, struct reply *reply)
 {
     for (size_t i = 0; i < result->n_silent; i++) {
-        reply_note(reply, "Warning", ADMIN_MEMBER_SILENT, "cannot list the %s of node %llu: %s",
+        reply_note(reply, "Warning", ERROR_member_silent, "cannot list the %s of node %llu: %s",
                    what, (unsigned long long)result->silent[i].id, result->silent[i].why);
     }
 }

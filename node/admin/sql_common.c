@@ -34,13 +34,14 @@ const char *sql_ask(struct sql_call *call, const char *name)
     /* Only a statement on a worker can ask the loop for a value. A statement that already runs on
      * the loop may not use such a value. */
     if (!value && call->control) {
-        sql_fail(call, "a constant value is expected here");
+        sql_fail(call, ERROR_invalid_argument, "a constant value is expected here");
         return NULL;
     }
     if (!value && (call->asks || !call->failed)) {
         s->asks = s->asks ? s->asks : sql_vars_new();
         if (sql_vars_set(s->asks, name, NULL)) {
-            sql_fail(call, "the statement uses too many variables and functions");
+            sql_fail(call, ERROR_limit_exceeded,
+                     "the statement uses too many variables and functions");
             return NULL;
         }
         call->asks = call->failed = true;
@@ -58,7 +59,7 @@ bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em)
     }
     s->waits_since = s->waits_since ? s->waits_since : now;
     if (now - s->waits_since > WAIT_S * ENV_S) {
-        sql_fail_as(call, ADMIN_BUSY, "%s; try again", em->text);
+        sql_fail(call, ERROR_busy, "%s; try again", em->text);
     } else {
         s->again_at = now + PAUSE_MS * ENV_MS + (now - s->waits_since) / 50;
         s->asks = s->asks ? s->asks : sql_vars_new();
@@ -71,8 +72,8 @@ bool sql_majority_confirms(struct sql_call *call)
 {
     sql_wants_current(call);
     if (call->request->current < 0) {
-        sql_fail_as(call, ADMIN_NO_MAJORITY,
-                    "no majority of the cluster answers, so the source may have changed");
+        sql_fail(call, ERROR_no_majority,
+                 "no majority of the cluster answers, so the source may have changed");
     }
     return call->request->current > 0;
 }
@@ -83,7 +84,7 @@ bool sql_read_server_address(struct sql_call *call, struct env_addr *addr)
     *addr = (struct env_addr){0};
     return text &&
            ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
-            sql_fail_as(call, ADMIN_STEP_REFUSED, "invalid address '%.64s'", text));
+            sql_fail(call, ERROR_step_refused, "invalid address '%.64s'", text));
 }
 
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n)
@@ -126,7 +127,8 @@ void sql_time_text(uint64_t wall, char text[SQL_TIME_SIZE])
 bool sql_require_level(struct sql_call *call, uint32_t level)
 {
     if (cluster_level(call->control->cluster) < level) {
-        sql_fail(call, "this is possible only after all nodes have been upgraded");
+        sql_fail(call, ERROR_not_upgraded,
+                 "this is possible only after all nodes have been upgraded");
     }
     return !call->failed;
 }

@@ -35,8 +35,8 @@ static bool read_statement_tokens(struct sql_session *session, struct sql_statem
     size_t bad = 0;
     int rv = sql_lex(s->text, s->n, &s->tokens, &bad);
     if (rv == E_TOOBIG) {
-        return reply_fail(reply, "the statement is too long: it has more than %d tokens",
-                          SQL_TOKENS_MAX);
+        return reply_fail(reply, ERROR_limit_exceeded,
+                          "the statement is too long: it has more than %d tokens", SQL_TOKENS_MAX);
     }
     if (rv) {
         sql_syntax_reply(reply, session->view, s->text, s->n, bad);
@@ -132,7 +132,8 @@ static bool start_statement(struct sql_statement *s, struct sql_session *session
         return false;
     }
     if (s->n > LOOP_TEXT_MAX && !s->asks && (!session->by_socket || session->roles & ROLE_WATCH)) {
-        return sql_fail(&call, "the statement is longer than %d bytes", LOOP_TEXT_MAX);
+        return sql_fail(&call, ERROR_limit_exceeded, "the statement is longer than %d bytes",
+                        LOOP_TEXT_MAX);
     }
     return true;
 }
@@ -342,7 +343,7 @@ static void wait_on_loop(struct sql_call *call, const struct gtid *gtid, uint64_
         env_timer_open(control->loop, &w->timer, check_waiters);
     }
     if (!may_add_waiter(w, call->request)) {
-        sql_fail_as(call, ADMIN_BUSY, "too many statements are waiting; try again later");
+        sql_fail(call, ERROR_busy, "too many statements are waiting; try again later");
         return;
     }
     w->waiters[w->n++] = (struct waiter){
@@ -386,7 +387,7 @@ static bool reply_must_wait(struct sql_call *call)
     if (!request->wants_current || request->current || call->failed) {
         if (request->current < 0) {
             reply_note(
-                &request->reply, "Warning", ADMIN_NO_MAJORITY,
+                &request->reply, "Warning", ERROR_no_majority,
                 "no majority of the cluster answered in time: the newest transactions may be missing from this result");
         }
         return false;
@@ -421,7 +422,8 @@ static void send_asked_values(struct sql_call *call)
         mem_free(value);
         if (rv) {
             reply_free(call->reply);
-            sql_fail(call, "the GTID set of the cluster is too long to be shown");
+            sql_fail(call, ERROR_limit_exceeded,
+                     "the GTID set of the cluster is too long to be shown");
             return;
         }
     }

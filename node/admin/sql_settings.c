@@ -84,11 +84,11 @@ static bool build_setting(struct control *control, const void *what, struct repl
     struct errmsg em;
     LOCAL_BUF(waivers, 2 * sizeof s->value);
     if (conflict) {
-        return reply_fail(reply, "%s", conflict);
+        return reply_fail(reply, ERROR_setting_conflict, "%s", conflict);
     }
     if (setting_is(s, "waive", NULL)) {
         if (policy_waive(&policy, s->value, &em)) {
-            return reply_fail(reply, "%s", em.text);
+            return reply_fail(reply, ERROR_invalid_argument, "%s", em.text);
         }
         policy_put_waivers(&policy, &waivers);
         value = buf_cstr(&waivers);

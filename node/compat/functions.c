@@ -176,7 +176,7 @@ static void function_binlog_gtid_pos(struct sql_call *call, struct sql_value *va
         return;
     }
     if (rv == READER_UNAVAILABLE) { /* NULL would say that there is no such position */
-        sql_fail(call, "%s", em.text);
+        sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
     } else if (rv == READER_NOT_YET) {
         const char *end = sql_ask(call, SQL_LOG_END);
         LOCAL_STR(place) = mem_printf("%s:%llu ", call->args[0].text, (unsigned long long)position);

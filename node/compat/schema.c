@@ -137,7 +137,8 @@ void sql_show_columns(struct sql_call *call)
     if (sql_take_word(call, "LIKE")) {
         list.like = sql_take_string(call);
         if (list.like && strlen(list.like) > SQL_PATTERN_MAX) {
-            sql_fail(call, "the pattern is too long: it has more than %d bytes", SQL_PATTERN_MAX);
+            sql_fail(call, ERROR_limit_exceeded,
+                     "the pattern is too long: it has more than %d bytes", SQL_PATTERN_MAX);
         }
     }
     if (!sql_expect_end(call)) {

@@ -31,7 +31,8 @@ void schema_ask(struct sql_call *call, struct buf *sql, const struct schema_expe
     size_t columns_at = sql->len + 1;
     buf_u8(sql, 0);
     buf_str(sql, columns ? columns : "");
-    if (call->failed || (sql->err && !sql_fail(call, "the statement is too long"))) {
+    if (call->failed ||
+        (sql->err && !sql_fail(call, ERROR_limit_exceeded, "the statement is too long"))) {
         return;
     }
     struct schema_question *q = mem_new(sizeof *q + sql->len + 1);
@@ -134,7 +135,7 @@ static void source_answered(void *arg, const struct source_answer *a)
     bool has_rows = a->rows && a->rows->nrows;
     if (!a->rows && !a->code) {
         reply_fail(
-            reply,
+            reply, ERROR_server_unreachable,
             "a node has no tables, and the source cannot be asked: %.200s. Try again when holdfast status shows that the source answers",
             a->error);
         offer_binlog_search(q, reply);
@@ -147,7 +148,7 @@ static void source_answered(void *arg, const struct source_answer *a)
     } else if (!a->rows) {
         reply_error(reply, a->code, "", "the source says: %.400s", a->error);
     } else if (!table) {
-        reply_fail(reply, "invalid answer from the source: it has no columns");
+        reply_fail(reply, ERROR_server_error, "invalid answer from the source: it has no columns");
     } else if (!has_rows && q->expected.must_exist[0]) {
         reply_error(reply, 1146, "42S02", "Table '%s' doesn't exist at the source",
                     q->expected.must_exist);

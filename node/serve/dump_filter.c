@@ -107,7 +107,7 @@ bool dump_filter_checks_server(struct dump *d)
 bool dump_filter_server_checked(struct dump *d, const struct reply *reply)
 {
     struct errmsg em;
-    if (reply->kind == REPLY_ERROR && reply->code == ADMIN_STEP_REFUSED) {
+    if (reply->kind == REPLY_ERROR && reply->code == ERROR_step_refused) {
         dump_fail_unmarked(d);
     } else if (reply->kind == REPLY_ERROR) {
         dump_drop(d,

@@ -58,10 +58,8 @@ struct sql_call {
 /* Stores the error in the reply. Always returns false. */
 bool sql_error(struct sql_call *call, uint16_t code, const char *state, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-/* an error that has a number in protocol/admin/errors.h */
-#define sql_fail_as(call, number, ...) sql_error(call, number, "HY000", __VA_ARGS__)
-/* an error that no caller can act on */
-#define sql_fail(call, ...) sql_error(call, 1105, "HY000", __VA_ARGS__)
+/* Fails with one of the NODE_ERRORS of protocol/admin/errors.h. */
+#define sql_fail(call, name, ...) sql_error(call, error_number(name), "HY000", __VA_ARGS__)
 bool sql_syntax(struct sql_call *call); /* error 1064 at the next token */
 
 const struct sql_token *sql_peek(const struct sql_call *call);

@@ -19,7 +19,8 @@ static const char *filter_read_pattern(struct sql_call *call)
 {
     const char *pattern = sql_take_string(call);
     if (pattern && strlen(pattern) > SQL_PATTERN_MAX) {
-        sql_fail(call, "the pattern is longer than %d bytes", SQL_PATTERN_MAX);
+        sql_fail(call, ERROR_limit_exceeded, "the pattern is longer than %d bytes",
+                 SQL_PATTERN_MAX);
         return NULL;
     }
     return pattern;

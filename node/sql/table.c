@@ -252,7 +252,8 @@ void reply_rows(struct reply *reply, struct table *table)
 {
     CHECK(table_row_is_complete(table));
     if (table->bytes.err) {
-        reply_fail(reply, "cannot build the result: %s", err_text(table->bytes.err));
+        reply_fail(reply, ERROR_limit_exceeded, "cannot build the result: %s",
+                   err_text(table->bytes.err));
         table_free(table);
         return;
     }

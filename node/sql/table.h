@@ -4,6 +4,7 @@
 #define HOLDFAST_NODE_SQL_TABLE_H
 
 #include "protocol/admin/errors.h"
+#include "protocol/admin/errors.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 
@@ -116,10 +117,8 @@ void reply_ok(struct reply *reply);
 /* Always returns false. */
 bool reply_error(struct reply *reply, uint16_t code, const char *state, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-/* an error that has a number in protocol/admin/errors.h: reply_fail_as(reply, ADMIN_BUSY, ...) */
-#define reply_fail_as(reply, number, ...) reply_error(reply, number, "HY000", __VA_ARGS__)
-/* an error that no caller can act on */
-#define reply_fail(reply, ...) reply_error(reply, 1105, "HY000", __VA_ARGS__)
+/* Fails with one of the NODE_ERRORS of protocol/admin/errors.h. */
+#define reply_fail(reply, name, ...) reply_error(reply, error_number(name), "HY000", __VA_ARGS__)
 void reply_rows(struct reply *reply, struct table *table); /* takes the table */
 void reply_note(struct reply *reply, const char *level, uint16_t code, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));

@@ -40,7 +40,7 @@ bool cluster_account_choose(struct run *r, struct server *s, const char *used,
             "SELECT GROUP_CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User = '" OWN_USER
             "'"));
         run_fail(
-            r,
+            r, ERROR_account_exists,
             "%s already has an account '%s', and the cluster does not know its password. If you know it, set it:\nholdfast source set host=%s port=%u user=%s password=-\n"
             "If it belongs to a cluster that is permanently lost, disable semi-sync on the source, and run there:\nDROP USER %s;\nThen run this command again",
             s->name, a->user, s->addr.host, (unsigned)s->addr.port, a->user, accounts);
@@ -133,7 +133,7 @@ bool cluster_account_check_commits_return(struct run *r, struct server *s)
     /* The nodes may only be cut off. They would not learn of the statement, and might fail over. */
     bool is_protected = run_read_settings(r) && run_mode(r) != MODE_COPY;
     run_fail(
-        r,
+        r, ERROR_commits_wait,
         "semi-sync is on at %s, and no replica acknowledges: commits wait, and CREATE USER would block every login.",
         s->name);
     if (is_protected) {
@@ -169,7 +169,8 @@ void cluster_account_create_user(struct run *r, struct server *s, const char *ve
     char first[64] = "";
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     if (s->dialect.logs_passwords && password_make(first)) {
-        run_fail(r, "cannot generate a password: no random numbers are available");
+        run_fail(r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
     }
     const char *expiry = s->dialect.password_never_expires;
     LOCAL_STR(shown) = mem_printf("%s %s IDENTIFIED BY '...'%s%s", verb, name, options, expiry);
@@ -279,7 +280,8 @@ bool cluster_account_create(struct run *r, struct server *s, struct cluster_acco
     }
     cluster_account_check_commits_return(r, s);
     if (password_make(a->password)) {
-        run_fail(r, "cannot generate a password: no random numbers are available");
+        run_fail(r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
     }
     run_say(r, "Create an account for the cluster:");
     for (size_t i = 0; i < hosts.n; i++) {

@@ -168,7 +168,8 @@ static void servers_open(struct run *r, struct server_list named, struct account
 {
     if (server_open(r, &all->source, run_status(r, STATUS_source)) &&
         !server_is_source(r, &all->source)) {
-        run_fail(r, "from this machine, %s leads to a different server than from the nodes",
+        run_fail(r, ERROR_other_server,
+                 "from this machine, %s leads to a different server than from the nodes",
                  all->source.name);
     }
     for (size_t i = 0; i < named.n; i++) {
@@ -323,7 +324,7 @@ static void account_drop_old(struct run *r, struct server *source, const char *o
     }
     if (run_read_changes(r) && run_read_status(r) &&
         (changes_unfinished(&r->changes) || !server_is_source(r, source))) {
-        run_fail(r, "a source change has begun");
+        run_fail(r, ERROR_source_changing, "a source change has begun");
     }
     if (sql.len) {
         server_change(r, source, "%s", buf_cstr(&sql));
@@ -339,7 +340,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     /* A server that comes back may need the leader before it replicates again. */
     if (old[0] && all->unreachable.len) {
         run_fail(
-            r,
+            r, ERROR_account_not_replicated,
             "%s\nEvery candidate must receive the new failover account, or the cluster could no longer log in there. If one is permanently lost: holdfast replica remove HOST",
             buf_cstr(&all->unreachable));
     }
@@ -348,7 +349,8 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     LOCAL_STR(options) = account_options(r, source, old);
     cluster_account_check_commits_return(r, source);
     if (password_make(password)) {
-        run_fail(r, "cannot generate a password: no random numbers are available");
+        run_fail(r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
     }
     run_hold_signals();
     run_say(r, "Create a failover account:");
@@ -400,7 +402,7 @@ bool failover_account_provide(struct run *r, struct server_list named, bool rene
         account_replace(r, &all, old);
     } else if (run_ok(r) && !run_try(r, "CHECK FAILOVER ACCOUNT")) {
         run_fail(
-            r,
+            r, ERROR_failover_account_unusable,
             "the leader cannot log in to the source with its failover account: %s\nCorrect the account %s, or replace it: holdfast source account --renew",
             r->node->error, old);
     } else {
@@ -417,14 +419,14 @@ static void account_take_existing(struct run *r)
     run_check_no_change(r);
     servers_open(r, (struct server_list){.n = 0}, &all);
     if (all.unreachable.len) {
-        run_fail(r, "%s", buf_cstr(&all.unreachable));
+        run_fail(r, ERROR_server_unreachable, "%s", buf_cstr(&all.unreachable));
     }
     for (size_t i = 0; i <= all.n && run_ok(r); i++) {
         struct server *s = i ? &all.replicas[i - 1] : &all.source;
         server_ask(r, s, "SHOW GRANTS");
         put_missing_privileges(r, s, operator_user(r), &faults);
         if (faults.len) {
-            run_fail(r, "%s: %s", s->name, buf_cstr(&faults));
+            run_fail(r, ERROR_missing_privilege, "%s: %s", s->name, buf_cstr(&faults));
         }
     }
     if (account_store(r, operator_user(r), r->password) && is_made_by_holdfast(r, old) &&

@@ -72,7 +72,8 @@ bool catalog_find_place(struct run *r, const struct archive_access *given, const
     snprintf(place->url, sizeof place->url, "%s", rows_cell(&rows, 0, "Url"));
     snprintf(place->folder, sizeof place->folder, "%s", rows_cell(&rows, 0, "Cluster"));
     if (!place->url[0]) {
-        return run_fail(r, "the cluster has no archive; run holdfast archive set first");
+        return run_fail(r, ERROR_no_archive,
+                        "the cluster has no archive; run holdfast archive set first");
     }
     place->access.url = place->url;
     place->cluster = place->folder;
@@ -81,11 +82,11 @@ bool catalog_find_place(struct run *r, const struct archive_access *given, const
     catalog_default_file(&place->access.ca_file, rows_cell(&rows, 0, "Ca_file"), place->ca_file);
     catalog_default_file(&place->access.key_file, rows_cell(&rows, 0, "Key_file"), place->key_file);
     if (archive_open(&place->access, place->cluster, &archive, &em)) {
-        return run_fail(r, "%s", em.text);
+        return run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     const char *key = rows_cell(&rows, 0, "Key_id");
     if (strcmp(key, archive_key_id(archive)) != 0) {
-        run_fail(r, "key mismatch: %s",
+        run_fail(r, ERROR_key_mismatch, "key mismatch: %s",
                  key[0] ? "the archive is encrypted; name a copy of the nodes' key with --key-file"
                         : "the archive is not encrypted; omit --key-file");
     }
@@ -136,7 +137,7 @@ bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has
     struct attempt attempt = run_attempt(r);
     if (!catalog_alter(r, id, "START", buf_cstr(&gtids), options)) {
         id[0] = '\0';
-        return if_due && r->failure.number == ADMIN_STEP_REFUSED && run_recover(r, attempt, NULL);
+        return if_due && r->failure.number == ERROR_step_refused && run_recover(r, attempt, NULL);
     }
     snprintf(lease.id, sizeof lease.id, "%s", id);
     snprintf(lease.renewal, sizeof lease.renewal, "RENEW SERVER %" PRIu32, server_id);
@@ -157,8 +158,9 @@ bool catalog_renew(struct run *r, const char *id)
     int rv = node_try(node, sql, &rows);
     node->deadline = deadline;
     lease.renewed_at = clock_seconds();
-    if (rv == OUTCOME_FAILED && !admin_error_passes(node->error_number)) {
-        return run_fail_as(r, rv, node->error_number, "%s", node->error);
+    if (rv == OUTCOME_FAILED && !error_passes(node->error_number)) {
+        return run_fail_numbered(r, node_error_name(node, rv), node->error_number, "%s",
+                                 node->error);
     }
     if (rv && node->naddrs > 1) { /* a node that hangs would use up every deadline */
         struct env_addr first = node->addrs[0];
@@ -202,7 +204,7 @@ static bool catalog_is_confirmed(struct run *r, const char *id)
     }
     int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES, rows_cell(&rows, row, "State"));
     if (state != BACKUP_GOOD && state != BACKUP_UPLOADED) {
-        run_fail(r, "the nodes do not accept backup %s: %s", id,
+        run_fail(r, ERROR_backup_damaged, "the nodes do not accept backup %s: %s", id,
                  state == BACKUP_DAMAGED ? rows_cell(&rows, row, "Error") : "it was deleted");
     }
     return state == BACKUP_GOOD;
@@ -275,7 +277,8 @@ bool catalog_check_undamaged(struct run *r, const char *id)
     for (size_t i = 0; i < rows.nrows; i++) {
         if (!strcmp(rows_cell(&rows, i, "Id"), id) &&
             !strcmp(rows_cell(&rows, i, "State"), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
-            run_fail(r, "backup %s is recorded as damaged: %s", id, rows_cell(&rows, i, "Error"));
+            run_fail(r, ERROR_backup_damaged, "backup %s is recorded as damaged: %s", id,
+                     rows_cell(&rows, i, "Error"));
         }
     }
     return run_ok(r);

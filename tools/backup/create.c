@@ -65,7 +65,8 @@ static bool create_open_server(struct creation *c)
     }
     return run_ok(r) && create_log_in(c) &&
            (local_server_is(r, &c->local, &c->server) ||
-            run_fail(r, "the server at %s does not use the data directory %s", c->server.name,
+            run_fail(r, ERROR_wrong_data_directory,
+                     "the server at %s does not use the data directory %s", c->server.name,
                      c->local.dir));
 }
 
@@ -88,7 +89,7 @@ static bool create_check_server(struct creation *c, bool is_copied)
     server_look(r, s);
     run_read_cluster(r);
     if (run_ok(r) && server_is_source(r, s) != c->manifest.is_of_source) {
-        return run_fail(r, "the server's role changed during the backup");
+        return run_fail(r, ERROR_role_changed, "the server's role changed during the backup");
     }
     if (!is_copied) {
         run_check_no_change(r);
@@ -142,7 +143,7 @@ static bool create_publish(struct creation *c)
     c->manifest.era = strtoull(rows_cell(&r->rows, 0, "Next_file"), NULL, 10);
     if (run_ok(r) && (archive_open(&c->place.access, c->place.cluster, &archive, &em) ||
                       backup_put_manifest(archive, &c->manifest, &em))) {
-        run_fail(r, "%s", em.text);
+        run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     archive_close(archive);
     return run_ok(r) && catalog_finish(r, &c->manifest);
@@ -234,8 +235,9 @@ static bool create_begin(struct creation *c)
         if (!run_ok(r)) {
             catalog_fail(r, s->server_id, "");
         }
-        return c->options->if_due ? run_ok(r)
-                                  : run_fail(r, "another backup of this server is running");
+        return c->options->if_due
+                   ? run_ok(r)
+                   : run_fail(r, ERROR_already_running, "another backup of this server is running");
     }
     backup_sessions_await_end(r, s); /* a CLONE that a killed command has left */
     if (!run_read_status_and_gtids(r)) {

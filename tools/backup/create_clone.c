@@ -37,14 +37,15 @@ static bool staging_check_space(struct creation *c, uint64_t needed)
 {
     struct statvfs fs;
     if (statvfs(staging_parent(c), &fs)) {
-        return run_fail(c->r, "the staging directory %s does not exist", staging_parent(c));
+        return run_fail(c->r, ERROR_file_error, "the staging directory %s does not exist",
+                        staging_parent(c));
     }
     uint64_t reserve = (uint64_t)fs.f_blocks * fs.f_frsize / 20,
              available = (uint64_t)fs.f_bavail * fs.f_frsize;
     reserve = reserve < RESERVE_MIN ? RESERVE_MIN : reserve > RESERVE_MAX ? RESERVE_MAX : reserve;
     return available >= needed + reserve ||
            run_fail(
-               c->r,
+               c->r, ERROR_no_space,
                "not enough space in %s: %s is free, the copy needs about %s in all, and %s has to stay free. Choose another place with --staging-dir",
                staging_parent(c), units_size_text(available).text, units_size_text(c->size).text,
                units_size_text(reserve).text);
@@ -54,7 +55,8 @@ bool create_check_clone(struct creation *c)
 {
     char tar[PATH_MAX];
     if (!c->server.dialect.has_clone) {
-        return run_fail(c->r, "MySQL %s has no CLONE. Use XtraBackup: --command xtrabackup",
+        return run_fail(c->r, ERROR_server_unsupported,
+                        "MySQL %s has no CLONE. Use XtraBackup: --command xtrabackup",
                         c->manifest.server_version);
     }
     return program_need(c->r, "tar", tar) &&
@@ -134,7 +136,7 @@ static struct watchdog staging_start_watchdog(struct creation *c, struct server 
     int ends[2] = {-1, -1};
     pid_t pid = !run_ok(c->r) || pipe2(ends, O_CLOEXEC) ? -1 : fork();
     if (pid < 0) {
-        run_fail(c->r, "cannot start a process: %s", strerror(errno));
+        run_fail(c->r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
     } else if (!pid) {
         staging_watch(c, id, dir, ends[0]);
     }
@@ -173,7 +175,7 @@ static void staging_run_clone(struct creation *c, const char *dir, bool *is_dead
     while (rv == E_TIMEOUT && create_watch(c) && staging_check_space(c, 0)) {
         if ((*is_deadlocked = staging_is_deadlocked(c, dir, &stall))) {
             run_fail(
-                r,
+                r, ERROR_copy_stalled,
                 "CLONE was cancelled, because neither it nor the replica's appliers made progress");
             break;
         }
@@ -187,7 +189,8 @@ static void staging_run_clone(struct creation *c, const char *dir, bool *is_dead
     progress_clear();
     if (rv && create_watch(c)) {
         run_fail(
-            r, "CLONE failed: %s\nThe server itself must be able to write to %s; see --staging-dir",
+            r, ERROR_copy_failed,
+            "CLONE failed: %s\nThe server itself must be able to write to %s; see --staging-dir",
             em.text, staging_parent(c));
     }
 }
@@ -258,7 +261,7 @@ static bool staging_check_visible(struct creation *c, const char *dir)
     LOCAL_STR(path) = mem_printf("%s%s", root, dir);
     return access(root, F_OK) || !access(path, F_OK) ||
            run_fail(
-               c->r,
+               c->r, ERROR_file_error,
                "the server cannot see %s, probably because its unit has PrivateTmp. Choose another place with --staging-dir",
                staging_parent(c));
 }

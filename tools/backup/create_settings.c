@@ -80,7 +80,7 @@ bool create_read_settings(struct creation *c)
     settings_put_system_zone(&c->local, &settings);
     snprintf(m->settings, sizeof m->settings, "%s", buf_cstr(&settings));
     if (settings.err) {
-        run_fail(c->r, "the server's settings are too long for a manifest");
+        run_fail(c->r, ERROR_limit_exceeded, "the server's settings are too long for a manifest");
     }
     return run_ok(c->r);
 }

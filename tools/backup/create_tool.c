@@ -30,7 +30,8 @@ static bool create_parse_position(struct run *r, const char *text, struct gtid_s
 {
     return (text && !gtid_set_parse(gtids, text, strlen(text), NULL) &&
             !gtid_set_is_empty(gtids)) ||
-           run_fail(r, "the backup tool did not report a GTID position");
+           run_fail(r, ERROR_backup_position_unknown,
+                    "the backup tool did not report a GTID position");
 }
 
 /* MariaDB updates gtid_slave_pos in a separate commit after DDL or a non-transactional change, and

@@ -32,7 +32,7 @@ bool create_watch(struct creation *c)
     c->locked_since = !is_locked ? 0 : c->locked_since > 0 ? c->locked_since : clock_seconds();
     if (is_locked && clock_seconds() - c->locked_since > limit) {
         run_fail(
-            r,
+            r, ERROR_blocks_clients,
             "the backup was cancelled, because sessions have waited for the backup lock for %.0f s. "
             "The usual causes are long DDL, large tables that are not InnoDB, and a slow archive; --wait DURATION allows more time",
             limit);
@@ -56,7 +56,7 @@ bool create_upload(struct creation *c, struct program_options options, struct bu
     struct run *r = c->r;
     int ends[2];
     if (!run_ok(r) || pipe2(ends, O_CLOEXEC)) {
-        return run_fail(r, "cannot create a pipe: %s", strerror(errno));
+        return run_fail(r, ERROR_system_error, "cannot create a pipe: %s", strerror(errno));
     }
     options.out = ends[1];
     LOCAL_TRANSFER(upload) = transfer_upload(r, &c->place.access, c->place.cluster, c->manifest.id,
@@ -81,5 +81,6 @@ bool create_upload(struct creation *c, struct program_options options, struct bu
         create_collect_positions(program, positions);
     }
     c->manifest.stream = transfer_result(upload);
-    return c->manifest.stream.size || run_fail(r, "the backup tool has written nothing");
+    return c->manifest.stream.size ||
+           run_fail(r, ERROR_program_failed, "the backup tool has written nothing");
 }

@@ -155,7 +155,7 @@ bool backup_host_store(struct run *r, const char *dir, struct backup_host host)
         } else if (file_read_config(value, &content, &owner)) {
             host_write(r, dir, item->name, &content);
         } else {
-            run_fail(r, "cannot read %s: %s", value, strerror(errno));
+            run_fail(r, ERROR_file_error, "cannot read %s: %s", value, strerror(errno));
         }
     }
     return host_write(r, dir, "options", &options);

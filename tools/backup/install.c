@@ -25,19 +25,21 @@ static bool install_check_directory(struct run *r, const char *dir)
     struct owner owner;
     struct errmsg em;
     if (!local_clusters_own_dir(dir) && geteuid() != 0) {
-        return run_fail(r, "run this command as root, or name a directory with --dir");
+        return run_fail(r, ERROR_needs_root,
+                        "run this command as root, or name a directory with --dir");
     }
     if (r->options.dry_run && access(path, F_OK)) {
         return true;
     }
     if (!file_make_directory(path, 0755, NULL)) {
-        return run_fail(r, "cannot create %s: %s", path, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot create %s: %s", path, strerror(errno));
     }
     if (owner_find(path, &owner, &em)) {
-        return run_fail(r, "%s", em.text);
+        return run_fail(r, ERROR_unsafe_owner, "%s", em.text);
     }
     return owner.uid == geteuid() ||
-           run_fail(r, "another user controls %s, and could read the credentials there", path);
+           run_fail(r, ERROR_unsafe_owner,
+                    "another user controls %s, and could read the credentials there", path);
 }
 
 /* Returns 0 if this host has no server. */
@@ -81,7 +83,7 @@ static bool install_try_archive(struct run *r, const struct archive_access *acce
     if (catalog_find_place(r, access, NULL, &place) &&
         (archive_open(&place.access, place.cluster, &archive, &em) ||
          backup_list(archive, &ids, &n, &em))) {
-        run_fail(r, "this host cannot read the archive: %s", em.text);
+        run_fail(r, ERROR_archive_error, "this host cannot read the archive: %s", em.text);
     }
     archive_close(archive);
     mem_free(ids);

@@ -54,7 +54,7 @@ static void private_check_zone_file(struct run *r, const char *zone)
     LOCAL_STR(path) = mem_printf("/usr/share/zoneinfo/%s", zone);
     bool is_rule = strpbrk(zone, "0123456789") && zone[strcspn(zone, "/,")] != '/';
     if (!is_rule && access(path, R_OK)) {
-        run_fail(r,
+        run_fail(r, ERROR_unknown_time_zone,
                  "the server's time zone is %s, which this machine does not know. Install tzdata",
                  zone);
     }
@@ -80,7 +80,8 @@ static bool private_put_settings(struct run *r, const struct backup_manifest *m,
                                               : !value[strspn(value, VALUE_CHARACTERS)])) {
             buf_printf(lines, "--loose-%s=%s\n", name, value);
         } else if (name[0] || value) {
-            run_fail(r, "the backup has an unknown or invalid setting: %.64s=%.100s", name,
+            run_fail(r, ERROR_backup_damaged,
+                     "the backup has an unknown or invalid setting: %.64s=%.100s", name,
                      value ? value : "");
         }
     }
@@ -110,7 +111,8 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
     if (o->config) {
         AS_OWNER(o->owner);
         if (access(o->config, R_OK)) {
-            return run_fail(r, "the server's user cannot read %s: %s", o->config, strerror(errno));
+            return run_fail(r, ERROR_file_error, "the server's user cannot read %s: %s", o->config,
+                            strerror(errno));
         }
     }
     const char *argv[] = {path, "--no-defaults", "--version", NULL}, *version = NULL;
@@ -123,7 +125,7 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
     struct dialect found = dialect_of_greeting(version);
     if (!dialect_can_open_data(&found, &data)) {
         run_fail(
-            r,
+            r, ERROR_wrong_server_version,
             "the backup is of version %s, but %s has version %.*s. Install that version, or name its server with --server-program",
             m->server_version, path, (int)strcspn(version, " "), version);
     }
@@ -145,7 +147,8 @@ static bool private_write_init_file(struct run *r, struct private_server *p, uin
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     if (password_make(p->password) || getentropy(server_id, sizeof *server_id)) {
-        return run_fail(r, "cannot generate a password: no random numbers are available");
+        return run_fail(r, ERROR_system_error,
+                        "cannot generate a password: no random numbers are available");
     }
     *server_id = *server_id >> 2 | 1u << 30;
     snprintf(p->user, sizeof p->user, "holdfast_private_%08" PRIx32, *server_id);
@@ -202,7 +205,7 @@ static bool private_connect(struct run *r, struct private_server *p)
     while (!s->conn && run_check_interrupt(r)) {
         progress_show(0, 0, "starting the private server");
         if ((program_poll(r, p->process, 10) || refused) && run_ok(r)) {
-            run_fail(r, "cannot log in to the private server: %s",
+            run_fail(r, ERROR_program_failed, "cannot log in to the private server: %s",
                      refused ? em.text : "it has ended");
             program_explain(r, p->process);
         } else if (run_ok(r)) {

@@ -64,7 +64,8 @@ bool program_find(const char *names, char path[PATH_MAX])
 bool program_need(struct run *r, const char *names, char path[PATH_MAX])
 {
     if (!program_find(names, path)) {
-        run_fail(r, "cannot find the program %.*s. Install it, or add its directory to PATH",
+        run_fail(r, ERROR_program_missing,
+                 "cannot find the program %.*s. Install it, or add its directory to PATH",
                  (int)strcspn(names, strchr(names, '/') ? "" : " "), names);
     }
     return run_ok(r);
@@ -172,7 +173,7 @@ struct program *program_start(struct run *r, const struct program_options *o)
     }
     p->lifeline = ends[1];
     if (p->watchdog <= 0) {
-        run_fail(r, "cannot start a process: %s", strerror(errno));
+        run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
         program_free(&p);
     }
     close(ends[0]);
@@ -202,7 +203,7 @@ bool program_poll(struct run *r, struct program *p, int ms)
     p->has_ended = true;
     p->has_exited = info.si_code == CLD_EXITED && info.si_status < 126;
     if (run_ok(r) && (info.si_code != CLD_EXITED || info.si_status)) {
-        run_fail(r, "%s %s %d:", p->name,
+        run_fail(r, ERROR_program_failed, "%s %s %d:", p->name,
                  info.si_code == CLD_EXITED ? "failed with exit status" : "was ended by signal",
                  info.si_status);
         program_explain(r, p);

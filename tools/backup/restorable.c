@@ -35,7 +35,7 @@ static void restorable_check_engines(struct creation *c)
             : "Engine NOT IN ('INNODB', 'BLACKHOLE', 'MYISAM', 'MRG_MYISAM', 'ARIA', 'CSV', 'ARCHIVE')");
     if (tables) {
         run_fail(
-            c->r,
+            c->r, ERROR_not_restorable,
             "the rows of these tables could not be restored from a backup by %s: %s. Convert them with ALTER TABLE ... ENGINE=InnoDB%s",
             backup_method_name(c->manifest.method), tables,
             clones ? ", or use --command xtrabackup for MyISAM" : "");
@@ -51,7 +51,7 @@ static void restorable_check_paths(struct creation *c)
         "OR Name = 'innodb_system' AND @@innodb_data_file_path LIKE '%/%'");
     if (outside) {
         run_fail(
-            c->r,
+            c->r, ERROR_not_restorable,
             "these tablespaces are outside of the data directory, and could not be restored: %s",
             outside);
     }
@@ -78,7 +78,7 @@ static void restorable_check_hidden_folders(struct creation *c)
         if (entry->d_name[0] == '.' && strcmp(entry->d_name, "..") != 0 &&
             restorable_is_folder_without_files(path)) {
             run_fail(
-                c->r,
+                c->r, ERROR_not_restorable,
                 "a backup could not be restored, because mariadb-backup mistakes %s for a database. Remove that directory, or create an empty file in it",
                 path);
         }
@@ -105,7 +105,7 @@ static void restorable_check_encryption(struct creation *c)
     /* The private server would have to share the live keyring, and MySQL writes to it. */
     if (c->manifest.method == BACKUP_CLONE) {
         run_fail(
-            c->r,
+            c->r, ERROR_needs_keyring,
             "the server has encrypted data (%s), and a clone would not include its keyring. Use XtraBackup: --command xtrabackup",
             encrypted);
         return;
@@ -128,7 +128,7 @@ bool restorable_check(struct creation *c)
             "SHOW GLOBAL STATUS WHERE Variable_name LIKE '%%open_temp_tables' AND Value > 0 AND @@GLOBAL.binlog_format <> 'ROW'")
             [0]) {
         run_fail(
-            c->r,
+            c->r, ERROR_not_restorable,
             "the applier has temporary tables, which later statements of the binlog may need, and no backup includes. Use binlog_format = ROW on the source");
     }
     return run_ok(c->r);

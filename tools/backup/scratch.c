@@ -174,22 +174,23 @@ bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct o
         return false;
     }
     if (owner_find(parent, &keeper, &em)) {
-        return run_fail(r, "%s%s", em.text, advice);
+        return run_fail(r, ERROR_unsafe_owner, "%s%s", em.text, advice);
     }
     if (!geteuid() && keeper.uid && keeper.uid != owner.uid) {
-        return run_fail(r, "another user controls %s%s", parent, advice);
+        return run_fail(r, ERROR_unsafe_owner, "another user controls %s%s", parent, advice);
     }
     if (!realpath(parent, real)) {
-        return run_fail(r, "cannot use %s: %s%s", parent, strerror(errno), advice);
+        return run_fail(r, ERROR_file_error, "cannot use %s: %s%s", parent, strerror(errno),
+                        advice);
     }
     scratch_sweep(real, owner, keeper);
     if (!scratch_create(s, real, keeper)) {
-        return run_fail(r, "cannot create a directory for user %u in %s: %s%s", (unsigned)owner.uid,
-                        parent, strerror(errno), advice);
+        return run_fail(r, ERROR_file_error, "cannot create a directory for user %u in %s: %s%s",
+                        (unsigned)owner.uid, parent, strerror(errno), advice);
     }
     if (pipe2(ends, O_CLOEXEC) || (s->remover = fork()) < 0) {
         s->remover = 0;
-        return run_fail(r, "cannot start a process: %s", strerror(errno));
+        return run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
     }
     if (!s->remover) {
         scratch_remove_when_unused(s, keeper, ends[0]);
@@ -211,7 +212,7 @@ bool scratch_write(struct run *r, const struct scratch *s, const char *name,
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
     bool written = file && (!content->len || fwrite(content->data, content->len, 1, file));
     if ((file && fclose(file)) || !written) {
-        run_fail(r, "cannot write %s: %s", path, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot write %s: %s", path, strerror(errno));
     }
     return run_ok(r);
 }

@@ -203,7 +203,7 @@ static struct transfer *transfer_start(struct run *r, struct transfer_job job)
         transfer_work(&job, parent);
     }
     if (t->pid < 0) {
-        run_fail(r, "cannot start a process: %s", strerror(errno));
+        run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
         transfer_free(&t);
     }
     if (job.fd >= 0) {
@@ -245,7 +245,7 @@ bool transfer_poll(struct run *r, struct transfer *t, int ms)
     }
     t->pid = 0;
     if (status) {
-        run_fail(r, "%s",
+        run_fail(r, ERROR_archive_error, "%s",
                  t->report->error.text[0] ? t->report->error.text
                                           : "the process that transfers the backup was killed");
     }

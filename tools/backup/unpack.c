@@ -43,7 +43,7 @@ static void unpack_tick(struct run *r, void *arg)
     }
     if (u->private.process && !statvfs(u->private.dir, &fs) &&
         (uint64_t)fs.f_bavail * fs.f_frsize < SPACE_MIN) {
-        run_fail(r, "no space is left in %s", u->private.dir);
+        run_fail(r, ERROR_no_space, "no space is left in %s", u->private.dir);
     }
     l->next_tick = clock_seconds() + 1;
 }
@@ -142,12 +142,13 @@ static bool unpack_check_position(struct run *r, const struct unpack_options *o,
     if (!gtid_set_is_empty(ahead) &&
         (s->applied || !o->are_empty || !o->are_empty(r, buf_cstr(&text)))) {
         u->is_damaged = run_check_interrupt(r) && (s->applied || o->are_empty);
-        run_fail(r,
+        run_fail(r, ERROR_backup_damaged,
                  "the data is ahead of the manifest: it has %.500s, but the manifest says %.500s",
                  buf_cstr(&text), buf_cstr(&stated));
     } else if (m->method == BACKUP_CLONE && !gtid_set_subset(m->gtids, data)) {
         u->is_damaged = true;
-        run_fail(r, "the data is missing transactions listed in the manifest, which says %.500s",
+        run_fail(r, ERROR_backup_damaged,
+                 "the data is missing transactions listed in the manifest, which says %.500s",
                  buf_cstr(&stated));
     }
     return run_ok(r);
@@ -176,7 +177,8 @@ static bool unpack_check_space(struct run *r, const struct backup_manifest *m, c
 {
     uint64_t available = scratch_free_space(dir);
     return (available > SERVER_SPACE && available - SERVER_SPACE >= m->restored_size) ||
-           run_fail(r, "not enough space in %s: backup %s needs at least %s, and %s is free", dir,
+           run_fail(r, ERROR_no_space,
+                    "not enough space in %s: backup %s needs at least %s, and %s is free", dir,
                     m->id, units_size_text(m->restored_size + SERVER_SPACE).text,
                     units_size_text(available).text);
 }
@@ -192,7 +194,7 @@ static bool unpack_one(struct run *r, const struct unpack_options *o, const char
     }
     if (m->is_encrypted && !o->server.config) {
         return run_fail(
-            r,
+            r, ERROR_needs_keyring,
             "backup %s has encrypted tables. Give the options of the server's keyring with --server-config FILE",
             m->id);
     }
@@ -221,13 +223,13 @@ static bool unpack_try(struct run *r, const struct unpack_options *o, struct arc
     }
     u->is_damaged = u->has_bad_object = rv == E_CORRUPT;
     if (rv) {
-        run_fail(r, "%s", em.text);
+        run_fail(r, ERROR_archive_error, "%s", em.text);
         return u->is_damaged || rv == E_NOTFOUND || rv == E_VERSION;
     }
     if ((o->has_cluster && !unpack_check_record(r, u->lease, id, o->id)) ||
         (o->has_cluster && !r->options.dry_run && !unpack_take_lease(r, u->lease, id)) ||
         (o->accept && !o->accept(r, m, o->arg))) {
-        return r->failure.outcome == OUTCOME_FAILED;
+        return outcome_of(r->failure.name) == OUTCOME_FAILED;
     }
     return !unpack_one(r, o, dir, u) && u->is_damaged;
 }
@@ -239,7 +241,7 @@ size_t unpack_list(struct run *r, struct archive *archive, const char *id, struc
     struct errmsg em;
     size_t n = 0;
     if (backup_list(archive, ids, &n, &em)) {
-        run_fail(r, "%s", em.text);
+        run_fail(r, ERROR_archive_error, "%s", em.text);
         return 0;
     }
     for (size_t i = 0; id && i < n; i++) {
@@ -249,9 +251,10 @@ size_t unpack_list(struct run *r, struct archive *archive, const char *id, struc
         }
     }
     if (id) {
-        run_fail(r, "the archive has no backup %s; see holdfast backup list", id);
+        run_fail(r, ERROR_unknown_backup, "the archive has no backup %s; see holdfast backup list",
+                 id);
     } else if (!n) {
-        run_fail(r, "the archive has no backup; holdfast backup create makes one");
+        run_fail(r, ERROR_no_backup, "the archive has no backup; holdfast backup create makes one");
     }
     return id ? 0 : n;
 }
@@ -297,7 +300,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
         return false;
     }
     if (archive_open(o->access, o->cluster, &archive, &em)) {
-        return run_fail(r, "%s", em.text);
+        return run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     u->lease = mem_new(sizeof *u->lease);
     u->lease->user = r;
@@ -305,6 +308,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
     r->tick = unpack_tick;
     r->tick_arg = u;
     size_t n = unpack_list(r, archive, o->id, &ids);
+    struct causes causes = {.n = 0};
     size_t recorded = unpack_sort(&u->lease->cluster, o, ids, n);
     for (size_t i = 0; i < n && run_check_interrupt(r); i++) {
         const char *id = ids[i].text;
@@ -326,13 +330,15 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
         if (i < REASONS_SHOWN) {
             buf_printf(&reasons, "\n  %s: %.1500s", id, r->failure.text);
         }
+        run_add_causes(r, &causes);
         run_recover(r, attempt, NULL);
         unpack_discard(u);
         if (!r->options.dry_run) {
             scratch_empty_directory(dir, o->server.owner);
         }
         if (i + 1 == n) {
-            run_fail(r, "none of the %zu backups can be used:%s", n, buf_cstr(&reasons));
+            run_fail_because(r, ERROR_no_usable_backup, causes,
+                             "none of the %zu backups can be used:%s", n, buf_cstr(&reasons));
         }
     }
     mem_free(ids);

@@ -50,7 +50,7 @@ bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct o
         struct dialect tool = at ? dialect_parse(data.flavour, at + strlen(label)) : data;
         if (!dialect_is_same_series(&tool, &data)) {
             run_fail(
-                r,
+                r, ERROR_wrong_server_version,
                 "the backup is of version %s, and needs the mariadb-backup of that series, not %s",
                 m->server_version, line);
         }
@@ -107,7 +107,7 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, const 
                          NULL};
     int ends[2];
     if (!program_need(r, METHODS[m->method].extractor, path) || pipe2(ends, O_CLOEXEC)) {
-        return run_fail(r, "cannot create a pipe: %s", strerror(errno));
+        return run_fail(r, ERROR_system_error, "cannot create a pipe: %s", strerror(errno));
     }
     LOCAL_PROGRAM(p) = program_start(
         r, &(struct program_options){m->method == BACKUP_CLONE ? tar : stream,
@@ -115,7 +115,7 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, const 
     LOCAL_TRANSFER(t) = transfer_download(r, o->access, o->cluster, m, dup(ends[1]));
     while (run_check_interrupt(r) && !transfer_poll(r, t, POLL_MS)) {
         if (program_poll(r, p, 0) && run_ok(r)) {
-            run_fail(r, "%s did not read the whole backup", path);
+            run_fail(r, ERROR_program_failed, "%s did not read the whole backup", path);
             program_explain(r, p);
         }
         progress_show(transfer_bytes(t), m->stream.size, "%s of %s unpacked",
@@ -206,12 +206,13 @@ bool unpack_files(struct run *r, const struct unpack_options *o, const char *dir
     int found = unpack_walk(dir, owner, find_link);
     if (found) { /* it could lead to the files of a running server */
         u->is_damaged = found > 0;
-        return run_fail(
-            r, "%s", found > 0 ? "the backup contains a link or a special file" : strerror(errno));
+        return run_fail(r, found > 0 ? ERROR_backup_damaged : ERROR_file_error, "%s",
+                        found > 0 ? "the backup contains a link or a special file"
+                                  : strerror(errno));
     }
     unpack_read_noted_position(dir, owner, noted);
     if (unpack_prepare(r, o, dir, u) && unpack_walk(dir, owner, remove_inherited)) {
-        run_fail(r, "cannot remove a file in %s: %s", dir, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot remove a file in %s: %s", dir, strerror(errno));
     }
     return run_ok(r);
 }
@@ -230,7 +231,8 @@ bool unpack_sync(struct run *r, const char *dir, struct owner owner)
 {
     int failure = run_ok(r) ? unpack_walk(dir, owner, sync_entry) : 0;
     if (failure) {
-        run_fail(r, "cannot sync %s: %s", dir, strerror(failure < 0 ? errno : failure));
+        run_fail(r, ERROR_file_error, "cannot sync %s: %s", dir,
+                 strerror(failure < 0 ? errno : failure));
     }
     progress_clear();
     return run_ok(r);

@@ -21,11 +21,11 @@ int cli_change(struct cli *cli, const char *sql)
     LOCAL_RESULT(r);
     int rv = node_try(&cli->node, sql, &r);
     unsigned number = cli->node.error_number;
-    if (number == ADMIN_SOURCE_RUNS_MYSQL || number == ADMIN_SOURCE_RUNS_MARIADB) {
+    if (number == ER_REPLICA_RUNS_MYSQL || number == ER_REPLICA_RUNS_MARIADB) {
         /* The node's message names an SQL statement; people who use this program need the command.
          */
-        return report_numbered(
-            rv, number,
+        return report_failure(
+            &(struct error){.name = ERROR_source_is_followed, .number = number},
             "the source is being followed. First run: holdfast source release; or holdfast source stop, if commits there may wait");
     }
     if (rv) {
@@ -59,18 +59,19 @@ int cli_done(struct cli *cli, int outcome, const char *text)
     return outcome;
 }
 
-static void cli_put_failure(struct json *j, int outcome)
+static void cli_put_failure(struct json *j)
 {
-    static const char *const names[] = {[OUTCOME_FAILED] = "failed",
-                                        [OUTCOME_USAGE] = "usage",
-                                        [OUTCOME_UNREACHABLE] = "unreachable"};
-    unsigned number = report_failure_number();
-    const char *name = admin_error_name(number);
+    const struct error *error = report_first_error();
     json_bool(j, "ok", false);
     json_open(j, "error", '{');
-    json_str(j, "name", name ? name : names[outcome]);
-    if (number) {
-        json_u64(j, "number", number);
+    json_str(j, "name", error_name_text(error->name));
+    json_open(j, "causes", '[');
+    for (size_t i = 0; i < error->causes.n; i++) {
+        json_str(j, NULL, error->causes.names[i]);
+    }
+    json_close(j, ']');
+    if (error->number) {
+        json_u64(j, "number", error->number);
     } else {
         json_str(j, "number", NULL);
     }
@@ -81,7 +82,7 @@ static void cli_put_failure(struct json *j, int outcome)
 void cli_put_outcome(struct cli *cli, struct json *j, int outcome)
 {
     if (outcome) {
-        cli_put_failure(j, outcome);
+        cli_put_failure(j);
     } else {
         json_bool(j, "ok", true);
     }
@@ -133,7 +134,9 @@ int cli_confirm_on_terminal(struct cli *cli, const char *warning)
         return OUTCOME_OK;
     }
     int rv = node_connect(&cli->node); /* first, so that nobody answers in vain */
-    return rv || input_confirm("Continue?") ? rv : report_error("nothing was changed");
+    return rv || input_confirm("Continue?")
+               ? rv
+               : report_error(ERROR_not_confirmed, "nothing was changed");
 }
 
 int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,
@@ -144,7 +147,8 @@ int cli_read_status(struct cli *cli, enum status_variable variable, struct resul
     int rv = node_query(&cli->node, sql, rows);
     *value = status_value(rows, variable);
     if (!rv && !*value) {
-        return report_error("this is not a Holdfast node: %s is missing (server version %s)",
+        return report_error(ERROR_not_a_node,
+                            "this is not a Holdfast node: %s is missing (server version %s)",
                             STATUS_NAMES[variable], conn_version(cli->node.conn));
     }
     return rv;
@@ -161,7 +165,7 @@ int cli_read_machine(struct cli *cli, const char *command, struct local_clusters
     }
     if (local_clusters_become_owner(cli->dir, &em) || local_clusters_read(list, dir, &em) ||
         (!list->n && !local_clusters_pick(list, dir, NULL, &em))) {
-        return report_error("%s", em.text);
+        return report_error(ERROR_file_error, "%s", em.text);
     }
     return OUTCOME_OK;
 }

@@ -24,7 +24,7 @@ static struct survey survey_of(const struct cli *cli)
 
 static int archive_failed(int rv, const struct errmsg *em)
 {
-    return report_fail(rv == E_INVALID ? OUTCOME_USAGE : OUTCOME_FAILED, "%s", em->text);
+    return report_error(rv == E_INVALID ? ERROR_usage : ERROR_archive_error, "%s", em->text);
 }
 
 static void put_name(struct buf *b, const struct archive_name *name, const char *after)
@@ -215,7 +215,9 @@ int cmd_archive_list(struct cli *cli)
     for (size_t i = 0; i < s.n; i++) {
         ok = ok && s.files[i].file.name.era;
     }
-    rv = ok ? OUTCOME_OK : report_error("some files are unreadable; run holdfast archive verify");
+    rv = ok ? OUTCOME_OK
+            : report_error(ERROR_archive_damaged,
+                           "some files are unreadable; run holdfast archive verify");
     if (cli->json) {
         struct json j = begin_document(cli, &s, rv);
         json_list(&j, &s);
@@ -237,7 +239,8 @@ int cmd_archive_verify(struct cli *cli)
         return archive_failed(rv, &em);
     }
     size_t damages = survey_count_damages(&s);
-    rv = damages ? report_error("the archive is damaged, or has a gap") : OUTCOME_OK;
+    rv = damages ? report_error(ERROR_archive_damaged, "the archive is damaged, or has a gap")
+                 : OUTCOME_OK;
     uint64_t bytes = 0;
     for (size_t i = 0; i < s.n; i++) {
         bytes += s.files[i].file.size;
@@ -309,7 +312,8 @@ int cmd_archive_fetch(struct cli *cli)
         return archive_failed(rv, &em);
     }
     rv = survey_count_damages(&s)
-             ? report_error("the files in %s are not the whole binlog", directory)
+             ? report_error(ERROR_archive_damaged, "the files in %s are not the whole binlog",
+                            directory)
              : OUTCOME_OK;
     if (cli->json) {
         struct json j = begin_document(cli, &s, rv);

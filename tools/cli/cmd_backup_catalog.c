@@ -177,7 +177,7 @@ static int list_manifests(struct cli *cli)
     mem_free(ids);
     if (rv) {
         buf_reset(&cli->out);
-        return report_fail(rv == E_INVALID ? OUTCOME_USAGE : OUTCOME_FAILED, "%s", em.text);
+        return report_error(rv == E_INVALID ? ERROR_usage : ERROR_archive_error, "%s", em.text);
     }
     if (cli->json) {
         json_end(&j, ']');
@@ -201,7 +201,7 @@ int cmd_backup_delete(struct cli *cli)
     struct run *r = procedure_begin(cli);
     struct attempt attempt = run_attempt(r);
     bool is_last = !run_sql(r, "ALTER BACKUP '%s' DELETE DRY RUN", id) &&
-                   r->failure.number == ADMIN_STEP_REFUSED && run_recover(r, attempt, NULL);
+                   r->failure.number == ERROR_step_refused && run_recover(r, attempt, NULL);
     if (!run_ok(r) && !r->failure.number &&
         backup_host_load(cli->dir, &(struct backup_host){.command = NULL})) {
         run_explain(r, "Database hosts cannot delete backups; run this command on a node.");

@@ -42,6 +42,7 @@ static int certificates_check_member(const struct result *r, size_t row, const c
     struct errmsg em;
     if (!tls_cert_describe(pem, 0, &names)) {
         return report_error(
+            ERROR_member_unreachable,
             "node %s is missing from the file: %s.\nRun this command again when the node is back; see holdfast member list",
             id, rows_cell(r, row, "Note"));
     }
@@ -50,10 +51,12 @@ static int certificates_check_member(const struct result *r, size_t row, const c
     }
     if (!names.self_signed) {
         return report_error(
+            ERROR_certificate_unusable,
             "node %s is missing from the file: its certificate is from the CA '%s'.\nGive clients the certificate of that CA",
             id, names.issuer);
     }
     return report_error(
+        ERROR_certificate_unusable,
         "the file does not verify node %s: %s.\nEach certificate needs a unique subject, and must not have expired. "
         "If the node generated it, remove server-cert.pem from its data directory, and restart the node",
         id, em.text);

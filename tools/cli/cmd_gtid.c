@@ -80,7 +80,7 @@ int cli_compare_gtids(struct cli *cli, const char *set)
     }
     LOCAL_GTIDS(held) = gtid_set_new(gtid_set_flavour(given));
     if (gtid_set_parse(held, text, strlen(text), &em)) {
-        return report_error("the node's GTIDs: %s", em.text);
+        return report_error(ERROR_invalid_answer, "the node's GTIDs: %s", em.text);
     }
     gtids_put_difference(&here, given, held);
     gtids_put_difference(&there, held, given);
@@ -114,6 +114,7 @@ int cmd_gtid_wait(struct cli *cli)
     int rv = node_query(&cli->node, buf_cstr(&sql), &r);
     if (!rv && strcmp(rows_cell(&r, 0, "answer"), "0") != 0) {
         rv = report_error(
+            ERROR_timeout,
             "gtid wait: the cluster does not hold the whole set after %u seconds; to see what is missing: holdfast check --gtids SET",
             cli->node.timeout);
     }

@@ -157,7 +157,8 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
     buf_str(&sql, cli->options.verify.rebuild ? " REBUILD" : "");
     int rv = node_query(&cli->node, buf_cstr(&sql), &r);
     if (!rv && (r.nrows != 1 || r.ncols < 6)) {
-        rv = report_error("log verify: the node's answer for %s is invalid", name);
+        rv = report_error(ERROR_invalid_answer, "log verify: the node's answer for %s is invalid",
+                          name);
     } else if (!rv) {
         int status = state_name_find(FILE_STATUS_NAMES, FILE_STATUSES, rows_cell(&r, 0, "State"));
         *sound = status == FILE_IS_SOUND || status == FILE_INDEX_IS_REBUILT;
@@ -221,7 +222,8 @@ int cmd_log_verify(struct cli *cli)
         return rv;
     }
     if (files.ncols < 3) {
-        return report_error("log verify: the node's list of files is invalid");
+        return report_error(ERROR_invalid_answer,
+                            "log verify: the node's list of files is invalid");
     }
     if (cli->json) {
         j = json_begin(&cli->out, '{');
@@ -235,7 +237,7 @@ int cmd_log_verify(struct cli *cli)
     }
     rv = log_verify_files(cli, &files, cli->json ? &j : NULL, &bad);
     if (!rv && bad) {
-        rv = report_error("log verify: %zu of the files have errors", bad);
+        rv = report_error(ERROR_binlog_damaged, "log verify: %zu of the files have errors", bad);
     }
     if (cli->json) {
         json_close(&j, ']');
@@ -272,7 +274,7 @@ static int log_run_purge(struct cli *cli, const char *sql)
         for (size_t i = 0; i < r.nrows; i++) {
             report_warn("%s", rows_cell(&r, i, "Message"));
             kept_all = kept_all ||
-                       strtoul(rows_cell(&r, i, "Code"), NULL, 10) == ADMIN_NOTHING_PURGED;
+                       strtoul(rows_cell(&r, i, "Code"), NULL, 10) == ERROR_nothing_purged;
         }
     }
     cli_done_with(cli,

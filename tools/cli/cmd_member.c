@@ -131,6 +131,7 @@ static int member_watch(struct cli *cli, const char *id, const struct member_cha
         }
         if (wait ? spent > wait : progress == PROGRESS_AWAITED && spent > COME_S) {
             return report_error(
+                ERROR_timeout,
                 "the change of node %s is not complete yet; the cluster continues automatically. To see the progress: holdfast member list%s",
                 id,
                 progress == PROGRESS_AWAITED
@@ -357,7 +358,7 @@ int cmd_member_lead(struct cli *cli)
     int rv = node_try(&cli->node, sql, &r);
     /* The chosen node has to win an election. If it stalls just then, a third node wins. In that
      * case the winner is asked to hand over. */
-    if (cli->node.error_number == ADMIN_OTHER_LEADER) {
+    if (cli->node.error_number == ERROR_other_leader) {
         rv = node_try(&cli->node, sql, &r);
     }
     if (rv) {
@@ -372,6 +373,7 @@ int cmd_member_lead(struct cli *cli)
         usleep(TRANSFER_LOOK_US);
     }
     return report_error(
+        ERROR_timeout,
         "member lead: node %s is still the leader after %d s; holdfast status shows whether the other node is reachable and has caught up",
         before, TRANSFER_S);
 }

@@ -22,5 +22,5 @@ int cmd_archive_pull(struct cli *cli)
     }
     access.url = cli->words[0];
     (void)archive_pull(&access, cli->options.archive.cluster, data_dir, bytes, &em);
-    return report_error("%s", em.text);
+    return report_error(ERROR_archive_error, "%s", em.text);
 }

@@ -32,8 +32,8 @@ static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
     if (was_off && rows_cell(&r, 0, "Recovery_fault")[0]) {
         rv = cli_change(cli, "SET GLOBAL holdfast_durability = 'server'");
         return rv ? rv
-                  : report_numbered(
-                        OUTCOME_FAILED, 0,
+                  : report_error(
+                        ERROR_setting_conflict,
                         "the source has to keep syncing, because %s. Correct that, and repeat this command",
                         rows_cell(&r, 0, "Recovery_fault"));
     }

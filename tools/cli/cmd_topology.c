@@ -120,7 +120,8 @@ static int list_check(const struct topology *t)
     for (const struct topology_item *item = t->items; item < t->items + t->n; item++) {
         n += list_takes(item);
         if (!strcmp(item->role, SERVER_ROLE_NAMES[SERVER_CHANGING])) {
-            return report_error("the source is being changed; try again afterwards");
+            return report_error(ERROR_source_changing,
+                                "the source is being changed; try again afterwards");
         }
         if (item->delay) {
             report_note("%s is not listed: it is intentionally delayed", item->address);
@@ -132,7 +133,8 @@ static int list_check(const struct topology *t)
         }
     }
     return n ? OUTCOME_OK
-             : report_error("no replica to list; holdfast replica move HOST makes one known");
+             : report_error(ERROR_no_replica,
+                            "no replica to list; holdfast replica move HOST makes one known");
 }
 
 static void list_put_hosts(const struct topology *t, struct buf *out)

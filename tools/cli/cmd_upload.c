@@ -119,7 +119,8 @@ int cmd_archive_off(struct cli *cli)
             url);
     }
     if (!rv && url[0] && !cli->options.run.yes && !input_confirm("Stop archiving?")) {
-        return report_error("nothing was changed; --yes stops archiving without a prompt");
+        return report_error(ERROR_not_confirmed,
+                            "nothing was changed; --yes stops archiving without a prompt");
     }
     return cli_done(cli, rv ? rv : cli_change(cli, "ALTER ARCHIVE OFF"),
                     url[0] ? "Archiving is off. The objects stay." : "There is no archive.");

@@ -245,8 +245,8 @@ int cmd_user_add(struct cli *cli)
     rv = user_grant_roles(cli, &account, grants);
     if (rv == OUTCOME_FAILED) {
         int dropped = user_run_statement(cli, "DROP USER", &account, NULL, NULL, "");
-        return report_fail(
-            rv,
+        return report_error(
+            ERROR_statement_refused,
             dropped
                 ? "the account was created, but has no role; remove it with holdfast user drop, and try again"
                 : "the account was not created");

@@ -87,7 +87,7 @@ int main(int argc, char **argv)
     }
     if (cli.out.len || cli.out.err) {
         if (out_print(STDOUT_FILENO, &cli.out, &em) && !rv) {
-            rv = report_error("%s", em.text);
+            rv = report_error(ERROR_file_error, "%s", em.text);
         }
     }
     node_close(&cli.node);

@@ -30,6 +30,6 @@ int holdfastd_exec(const char *command, char *const *args)
 {
     exec_installed(args);
     execvp(args[0], args);
-    return report_error("%s: cannot run %s: %s; install it on this machine", command, args[0],
-                        strerror(errno));
+    return report_error(ERROR_program_missing, "%s: cannot run %s: %s; install it on this machine",
+                        command, args[0], strerror(errno));
 }

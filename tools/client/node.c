@@ -137,10 +137,19 @@ int node_try(struct node *node, const char *sql, struct result *result)
     return OUTCOME_UNREACHABLE;
 }
 
+enum error_name node_error_name(const struct node *node, int outcome)
+{
+    if (outcome != OUTCOME_FAILED) {
+        return outcome == OUTCOME_USAGE ? ERROR_usage : ERROR_unreachable;
+    }
+    return node->error_number ? error_name_of(node->error_number) : ERROR_login_refused;
+}
+
 int node_report(const struct node *node, int outcome)
 {
     if (outcome && !node->is_quiet) {
-        report_numbered(outcome, node->error_number, "%s", node->error);
+        struct error error = {.name = node_error_name(node, outcome), .number = node->error_number};
+        report_failure(&error, "%s", node->error);
     }
     return outcome;
 }

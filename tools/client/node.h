@@ -55,6 +55,8 @@ struct node {
  * - OUTCOME_FAILED: the node has refused the statement (error_number is set) or the login.
  * - OUTCOME_UNREACHABLE: there is no connection, or it was lost (`unanswered` is set). */
 int node_try(struct node *node, const char *sql, struct result *result);
+/* Returns the name of the failure of the last call, which has returned `outcome`. */
+enum error_name node_error_name(const struct node *node, int outcome);
 /* Reports the failure of the last call, unless `outcome` is OUTCOME_OK. Returns `outcome`. */
 int node_report(const struct node *node, int outcome);
 /* node_try and node_report in one */

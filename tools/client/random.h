@@ -14,7 +14,7 @@ static inline int random_hex(char *text, size_t n)
 {
     uint8_t bytes[RANDOM_BYTES_MAX];
     if (n > sizeof bytes || getrandom(bytes, n, 0) != (ssize_t)n) {
-        return report_error("no random numbers are available");
+        return report_error(ERROR_system_error, "no random numbers are available");
     }
     hex_write(text, bytes, n);
     return OUTCOME_OK;

@@ -136,5 +136,5 @@ int token_redeem(const struct env_addr *member, const struct token *token,
 {
     struct errmsg why;
     int rv = token_try_redeem(member, token, request, seconds, answer, own, &why);
-    return rv ? report_fail(rv, "%s", why.text) : rv;
+    return rv ? report_error(token_error_name(rv), "%s", why.text) : rv;
 }

@@ -32,4 +32,10 @@ int token_try_redeem(const struct env_addr *member, const struct token *token,
                      const struct token_request *request, unsigned seconds,
                      struct token_answer *answer, struct env_addr *own, struct errmsg *why);
 
+/* Returns the name of a failure of token_try_redeem, which has returned `outcome`. */
+static inline enum error_name token_error_name(int outcome)
+{
+    return outcome == OUTCOME_UNREACHABLE ? ERROR_unreachable : ERROR_token_refused;
+}
+
 #endif

@@ -230,7 +230,8 @@ static int status_read(struct node *node, enum status_form form, struct report *
     const char *leader = status_value(&r->own, STATUS_leader_id),
                *self = status_value(&r->own, STATUS_node_id);
     if (!status_value(&r->own, STATUS_protected) || !leader || !self) {
-        return report_error("this is not a Holdfast node: the server identifies itself as %s",
+        return report_error(ERROR_not_a_node,
+                            "this is not a Holdfast node: the server identifies itself as %s",
                             conn_version(node->conn));
     }
     /* Only the leader knows the source. Without a leader the answer of this node is used. */

@@ -58,6 +58,7 @@ int topology_read(struct node *node, struct topology *t)
     }
     if (in.bad) {
         return report_error(
+            ERROR_invalid_answer,
             "cannot understand the node: %s is missing, or has an unknown value. Do holdfast and holdfastd have the same version?",
             in.bad);
     }

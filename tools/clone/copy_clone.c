@@ -173,7 +173,7 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
     for (double seen_at = clock_seconds(); rv == E_TIMEOUT && run_check_interrupt(r);) {
         seen_at = c->recipient->conn ? clock_seconds() : seen_at;
         if (clock_seconds() > seen_at + END_S) {
-            run_fail(r, "%s no longer responds", c->recipient->name);
+            run_fail(r, ERROR_server_unreachable, "%s no longer responds", c->recipient->name);
             break;
         }
         uint64_t done = clone_show_progress(c);
@@ -186,7 +186,7 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
         *is_deadlocked = appliers_are_stalled(r, c->donor, &stall);
         run_recover(r, attempt, NULL);
         if (*is_deadlocked) {
-            run_fail(r,
+            run_fail(r, ERROR_copy_stalled,
                      "CLONE was cancelled, because neither it nor the appliers of %s made progress",
                      c->donor->name);
             break;
@@ -199,7 +199,8 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
             "the copy is complete, and %s has shut down. Nothing restarts it, so start it now",
             c->recipient->name);
     } else if (rv && run_ok(r)) {
-        run_fail(r, "CLONE on %s failed: %s\nThat server must be able to connect to %s",
+        run_fail(r, ERROR_copy_failed,
+                 "CLONE on %s failed: %s\nThat server must be able to connect to %s",
                  c->recipient->name, em.text, c->donor->name);
     }
 }
@@ -256,8 +257,8 @@ bool clone_check(struct copy *c)
     privileges_need(c->r, c->donor, (const char *[]){"BACKUP_ADMIN", "CREATE USER", NULL});
     if (c->donor->tls_mode >= TLS_VERIFY_CA &&
         !server_value(c->r, c->recipient, "SELECT @@ssl_ca")[0]) {
-        run_fail(c->r, "%s cannot verify its donor; set ssl_ca in its configuration",
-                 c->recipient->name);
+        run_fail(c->r, ERROR_certificate_unusable,
+                 "%s cannot verify its donor; set ssl_ca in its configuration", c->recipient->name);
     }
     return privileges_need(c->r, c->recipient, (const char *[]){"CLONE_ADMIN", NULL});
 }
@@ -273,7 +274,7 @@ bool clone_copy(struct copy *c)
     const char *require = d->tls_mode >= TLS_REQUIRED ? " REQUIRE SSL" : "";
     if (!value_is_yes(
             server_value(r, d, "SELECT GET_LOCK(%s, 3)", server_lock_name(r, DONOR_LOCK).sql))) {
-        return run_fail(r, "%s is being copied to another server", d->name);
+        return run_fail(r, ERROR_already_running, "%s is being copied to another server", d->name);
     }
     clone_install(r, d);
     replica_make_password(r, password);

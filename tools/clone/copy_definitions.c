@@ -87,7 +87,7 @@ static void definitions_add(struct run *r, struct buf *script, const char *what,
     buf_lenenc_str(script, what);
     buf_lenenc_bytes(script, statements->data, statements->len);
     if (statements->err || script->err) {
-        run_fail(r, "the accounts and definitions are too large for a dump");
+        run_fail(r, ERROR_limit_exceeded, "the accounts and definitions are too large for a dump");
     }
 }
 
@@ -135,7 +135,8 @@ static void definitions_put_create(struct reading *in, const char *keyword,
     const char *text = result_value(shown, 0, column, &n),
                *charset = result_get(shown, 0, "character_set_client");
     if (!text) {
-        run_fail(r, "%s does not show a definition to this account", in->catalog->name);
+        run_fail(r, ERROR_missing_privilege, "%s does not show a definition to this account",
+                 in->catalog->name);
         return;
     }
     for (size_t i = 0; i < sizeof variables / sizeof *variables; i++) {
@@ -282,7 +283,7 @@ bool dump_load_script(struct run *r, struct dumping *g, struct buf *script)
             run_explain(r, "The dump was creating %.*s.", (int)what.len, (const char *)what.data);
         }
         if (postponed.err) {
-            run_fail(r, "cannot load the views: %s", err_text(postponed.err));
+            run_fail(r, ERROR_copy_failed, "cannot load the views: %s", err_text(postponed.err));
         }
         may_postpone = postponed.len < script->len;
         buf_move(script, &postponed);

@@ -74,7 +74,7 @@ static void dump_check_definitions(struct run *r, struct server *d)
         r, d, "SELECT TABLE_NAME FROM information_schema.TABLES WHERE " IS_USER_TABLE_IN_SYS);
     if (table[0]) {
         run_fail(
-            r,
+            r, ERROR_dump_inexact,
             "a dump leaves out the schema sys, and so the table sys.%s of %s. Move that table to another database",
             table, d->name);
     }
@@ -85,7 +85,7 @@ static void dump_check_definitions(struct run *r, struct server *d)
                    *printed = rows_cell(&columns, i, "printed");
         bool is_known = column_definitions_read(r, d, &columns, i, &values);
         if (is_known && column_definitions_is_lost(d, &columns, i, &values)) {
-            run_fail(r,
+            run_fail(r, ERROR_dump_inexact,
                      "no dump can copy %s exactly: the server prints %s. Build the replica with %s",
                      what, printed, d->dialect.backup_tool);
         } else if (!is_known && run_ok(r)) {
@@ -108,7 +108,7 @@ static void dump_check_time_zone(struct copy *c)
     }
     if (!time_zone_is_utc(r, &source) || !time_zone_is_utc(r, c->donor)) {
         run_fail(
-            r,
+            r, ERROR_dump_inexact,
             "no dump can copy %s exactly: it depends on the time zone, which is not UTC on the source or the donor. Build the replica with %s",
             buf_cstr(&names), source.dialect.backup_tool);
     }
@@ -157,7 +157,7 @@ static bool dump_begin(struct dumping *g, struct server *s, const char *sql, siz
 {
     struct errmsg em;
     return dump_watch(g) && (!conn_begin(s->conn, sql, n, answer, &em) ||
-                             run_fail(g->c->r, "%s: %s", s->name, em.text));
+                             run_fail(g->c->r, ERROR_server_error, "%s: %s", s->name, em.text));
 }
 
 /* Returns true if the statement is still running after `ms`. */
@@ -167,7 +167,7 @@ static bool dump_poll(struct dumping *g, struct server *s, unsigned ms, struct r
     conn_set_timeout(s->conn, ms);
     int rv = conn_await(s->conn, answer, &em);
     if (rv && rv != E_TIMEOUT) {
-        run_fail_as(g->c->r, OUTCOME_FAILED, answer->code, "%s: %s", s->name, em.text);
+        run_fail_numbered(g->c->r, ERROR_server_error, answer->code, "%s: %s", s->name, em.text);
     }
     return rv == E_TIMEOUT;
 }

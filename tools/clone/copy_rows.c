@@ -33,7 +33,7 @@ bool dump_check_history(struct copy *c)
         "WHERE GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE <> 'timestamp' LIMIT 1");
     if (by_ids[0]) {
         return run_fail(
-            r,
+            r, ERROR_dump_inexact,
             "%s is versioned by transaction ids, so no dump can copy its history. Build the replica with mariadb-backup",
             by_ids);
     }
@@ -75,7 +75,7 @@ static bool dump_on_inexact(void *arg)
 {
     struct copy *c = ((struct dumped_table *)arg)->c;
     return run_fail(
-        c->r,
+        c->r, ERROR_dump_inexact,
         "no dump can copy %s exactly: it has a JSON document with a value that text cannot represent, such as a date or a DECIMAL. Build the replica with XtraBackup",
         c->locked_table);
 }

@@ -36,7 +36,7 @@ static void donor_open_memory_tables(struct run *r, struct server *d)
             server_ask(r, d, "SELECT 1 FROM %s LIMIT 1", buf_cstr(&name));
         } else if (!server_value(r, d, "SHOW OPEN TABLES FROM %s", buf_cstr(&where))[0]) {
             run_fail(
-                r,
+                r, ERROR_memory_table,
                 "%s has the MEMORY table %s, and may write an errant transaction when it opens the table. Read the table there once",
                 d->name, buf_cstr(&name));
         }
@@ -58,14 +58,15 @@ static bool donor_objects(struct copy *c)
     bool exact = c->clones &&
                  (!d->dialect.clones_within_series || !s->dialect.clones_within_series);
     if (d->server_id == s->server_id) {
-        run_fail(r, "%s is %s itself, or has its server_id", d->name, s->name);
+        run_fail(r, ERROR_same_server_id, "%s is %s itself, or has its server_id", d->name,
+                 s->name);
     } else if (run_ok(r) && (exact ? !dialect_is_same_version(&d->dialect, &s->dialect)
                                    : !dialect_is_same_series(&d->dialect, &s->dialect))) {
-        run_fail(r, "%s has version %s, and %s has %s", d->name, conn_version(d->conn), s->name,
-                 conn_version(s->conn));
+        run_fail(r, ERROR_wrong_server_version, "%s has version %s, and %s has %s", d->name,
+                 conn_version(d->conn), s->name, conn_version(s->conn));
     } else if (c->from_source && c->has_unsafe_tables) {
         run_fail(
-            r,
+            r, ERROR_not_innodb,
             "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or use a backup: set backup_from_source=on, run holdfast backup create on the source, and then this command on the new server, with -h NODE -u ADMINISTRATOR",
             d->name);
     }
@@ -101,13 +102,15 @@ static void donor_confirm_source(struct copy *c)
 }
 
 /* Returns false, and appends the reason, if this server does not fit. */
-static bool donor_try(struct copy *c, const char *address, struct buf *reasons)
+static bool donor_try(struct copy *c, const char *address, struct buf *reasons,
+                      struct causes *causes)
 {
     struct attempt attempt = run_attempt(c->r);
     if (server_open(c->r, c->donor, address) && !donor_objects(c)) {
         return true;
     }
     buf_printf(reasons, "\n  %s", c->r->failure.text);
+    run_add_causes(c->r, causes);
     run_recover(c->r, attempt, NULL);
     return false;
 }
@@ -116,6 +119,7 @@ bool donor_choose(struct copy *c, const char *named)
 {
     struct run *r = c->r;
     LOCAL_BUF(reasons, RUN_TEXT_MAX);
+    struct causes causes = {.n = 0};
     bool found = false;
     if (!run_ok(r)) {
         return false;
@@ -124,13 +128,14 @@ bool donor_choose(struct copy *c, const char *named)
     for (size_t i = 0; !named && !found && i < r->n_servers; i++) {
         const struct known_server *k = &r->servers[i];
         found = k->address[0] && k->server_id != c->recipient->server_id &&
-                !known_server_is_source(r, k) && donor_try(c, k->address, &reasons);
+                !known_server_is_source(r, k) && donor_try(c, k->address, &reasons, &causes);
     }
     r->connect_quickly = false;
     LOCAL_STR(last) = mem_str(named ? named : run_status(r, STATUS_source));
-    if (!found && !donor_try(c, last, &reasons)) {
-        return run_fail(r, "%s:%s", named ? "that donor cannot be copied" : "there is no donor",
-                        buf_cstr(&reasons));
+    if (!found && !donor_try(c, last, &reasons, &causes)) {
+        return run_fail_because(r, ERROR_no_donor, causes, "%s:%s",
+                                named ? "that donor cannot be copied" : "there is no donor",
+                                buf_cstr(&reasons));
     }
     for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
         if (k->status.match == MATCH_SOURCE_ODD) {

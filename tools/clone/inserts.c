@@ -88,7 +88,7 @@ static bool rows_next(struct run *r, const struct inserts_sink *sink, struct ser
         rv = conn_next_row(reader->conn, row, &em);
     }
     if (rv < 0 && run_ok(r)) {
-        run_fail(r, "%s: %s", reader->name, em.text);
+        run_fail(r, ERROR_server_error, "%s: %s", reader->name, em.text);
     }
     return rv > 0;
 }
@@ -105,7 +105,7 @@ static uint64_t rows_stream(struct run *r, struct server *reader, const struct e
     LOCAL_RESULT(row);
     result_init(&row, ROW_MAX);
     if (run_ok(r) && conn_begin(reader->conn, select, strlen(select), &row, &em)) {
-        run_fail(r, "%s: %s", reader->name, em.text);
+        run_fail(r, ERROR_server_error, "%s: %s", reader->name, em.text);
     }
     for (bool more = run_ok(r); more;) {
         more = rows_next(r, sink, reader, &row);
@@ -118,7 +118,8 @@ static uint64_t rows_stream(struct run *r, struct server *reader, const struct e
             n++;
         }
         if (sql.err) {
-            more = run_fail(r, "%s has a row that is too large for a dump", from);
+            more = run_fail(r, ERROR_limit_exceeded, "%s has a row that is too large for a dump",
+                            from);
         } else if (sql.len >= (more ? STATEMENT_SIZE : 1)) {
             sink->take(sink->arg, &sql);
             buf_reset(&sql);

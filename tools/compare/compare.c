@@ -158,11 +158,12 @@ static void proof_check_table(struct proof *p, struct table *t)
     p->is_corrupt = !strcasecmp(last, "Corrupt");
     if (p->is_corrupt) {
         run_fail(
-            p->r,
+            p->r, ERROR_table_corrupt,
             "%s is corrupt on %s: %s.\nKeep clients away from %s, and rebuild it: holdfast replica add %s --replace",
             t->quoted, name, first, name, name);
     } else if (!strcasecmp(type, "error") || !strcasecmp(last, "Operation failed")) {
-        run_fail(p->r, "%s: CHECK TABLE %s failed: %s", name, t->quoted, first);
+        run_fail(p->r, ERROR_table_corrupt, "%s: CHECK TABLE %s failed: %s", name, t->quoted,
+                 first);
     }
 }
 
@@ -261,13 +262,13 @@ static bool proof_conclude(struct proof *p)
     bool differs = p->is_corrupt || (p->differing && run_ok(r));
     if (p->differing) {
         run_fail(
-            r,
+            r, ERROR_data_differs,
             "%s differs between %s and the source.\n"
             "Either server may have the right version. Keep clients away from %s, repair or waive the difference, and run: holdfast replica rejoin %s\n"
             "Only if it has nothing that you need, rebuild it instead: holdfast replica add %s --replace",
             p->differing, name, name, name, name);
     } else if (p->gap) {
-        run_fail(r, "%s", p->gap);
+        run_fail(r, ERROR_comparison_incomplete, "%s", p->gap);
     } else if (p->n_mismatches && run_ok(r)) {
         report_warn(
             "the differences are waived, or the source is known to be wrong; holdfast verify %s lists them",

@@ -391,7 +391,7 @@ static void definitions_compare_lines(struct listing *l)
             definitions_report(l, lists, quiet == QUIET_ROUNDS);
         } else {
             run_fail(
-                c->r,
+                c->r, ERROR_lock_timeout,
                 "the definitions cannot be read while a table is locked; SHOW PROCESSLIST on %s and %s shows by whom",
                 c->source.name, c->servers[REPLICA]->name);
         }

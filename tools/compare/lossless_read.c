@@ -118,7 +118,8 @@ struct gtid_set *lossless_begin_unlocked_snapshot(struct run *r, struct server *
     /* BINLOG_GTID_POS returns NULL if it cannot tell, and "" for a server without transactions. */
     if (run_ok(r) &&
         (!result_value(&r->rows, 0, 0, NULL) || gtid_set_parse(gtids, text, strlen(text), NULL))) {
-        run_fail(r, "%s does not report the GTIDs of a snapshot", source->name);
+        run_fail(r, ERROR_server_unsupported, "%s does not report the GTIDs of a snapshot",
+                 source->name);
     }
     return gtids;
 }

@@ -50,12 +50,13 @@ bool pair_open(struct comparison *c, struct run *r, struct server *replica, stru
                              .worked_s = r->options.unattended ? 0 : -FREE_WORK_S,
                              .checked_at = clock_seconds()};
     if (replica->delay) {
-        return run_fail(r, "%s replicates with a delay, so it cannot be compared with the source",
+        return run_fail(r, ERROR_replica_delayed,
+                        "%s replicates with a delay, so it cannot be compared with the source",
                         replica->name);
     }
     if (server_open(r, &c->source, run_status(r, STATUS_source)) &&
         c->source.server_id == replica->server_id) {
-        return run_fail(r, "%s is the source", replica->name);
+        return run_fail(r, ERROR_is_source, "%s is the source", replica->name);
     }
     /* When a MEMORY table is first opened after a start, the server logs that it is empty now. That
      * would be an errant transaction. */
@@ -93,7 +94,7 @@ bool pair_check_source(struct comparison *c)
     c->checked_at = clock_seconds();
     if (run_read_changes(r) && run_check_no_change(r) && run_read_status(r) &&
         !server_is_source(r, &c->source)) {
-        run_fail(r, "%s is no longer the source", c->source.name);
+        run_fail(r, ERROR_role_changed, "%s is no longer the source", c->source.name);
     }
     r->failure.number = 0; /* not an error about a table: see pass_run_steps */
     return run_ok(r);
@@ -267,9 +268,11 @@ static bool pair_has_applied(struct run *r, struct server *s, struct gtid_set *t
     bool has_all = replica_has_caught_up(r, s, state);
     r->held = held;
     if (!s->applies || !s->receives) {
-        run_fail(r, "%s is not replicating, so it cannot be compared with the source", s->name);
+        run_fail(r, ERROR_not_replicating,
+                 "%s is not replicating, so it cannot be compared with the source", s->name);
     } else if (!has_all && missing_rows_put_imported(r, s, &imported)) {
-        run_fail(r, "%s " MISSING_ROWS_IMPORTED " (%s)", s->name, buf_cstr(&imported));
+        run_fail(r, ERROR_missing_imported, "%s " MISSING_ROWS_IMPORTED " (%s)", s->name,
+                 buf_cstr(&imported));
     }
     return has_all || !run_ok(r);
 }

@@ -203,8 +203,8 @@ bool table_describe(struct comparison *c, struct table *t)
                   strtoull(rows_cell(&r->rows, 0, "DATA_LENGTH"), NULL, 10) <= SMALL_BYTES;
     lossless_describe(r, &c->source, t->database, t->name, &t->exact);
     if (!is_listed || !t->exact.n) {
-        return run_fail_as(r, OUTCOME_FAILED, NO_TABLE, "%s: the definition of %s has changed",
-                           c->source.name, t->quoted);
+        return run_fail_numbered(r, ERROR_comparison_incomplete, NO_TABLE,
+                                 "%s: the definition of %s has changed", c->source.name, t->quoted);
     }
     buf_str(&t->from, t->label);
     if (!t->exact.has_history) {

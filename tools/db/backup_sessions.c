@@ -11,7 +11,7 @@
 static bool backup_sessions_take(struct run *r, struct server *s, const char *mark)
 {
     return value_is_yes(server_value(r, s, "SELECT GET_LOCK(%s, 0)", mark)) ||
-           run_fail(r, "session %s of %s holds the named lock of the backup",
+           run_fail(r, ERROR_already_running, "session %s of %s holds the named lock of the backup",
                     server_value(r, s, "SELECT IS_USED_LOCK(%s)", mark), s->name);
 }
 

@@ -196,7 +196,7 @@ static bool channel_check_reset(struct run *r, const struct server *s, uint32_t 
 {
     if (!channel_can_refetch(r, s)) {
         run_fail(
-            r,
+            r, ERROR_binlog_purged,
             "the replication files of %s are damaged, and the cluster has purged transactions that it has not applied. Rebuild it: holdfast replica add %s --replace",
             s->name, s->name);
     }
@@ -261,7 +261,7 @@ static void channel_restart(struct run *r, struct server *s, const char *thread,
     /* MariaDB changes options only while both threads are stopped, and deletes its relay log. */
     if (stops_both && !(channel_can_refetch(r, s) && gtid_set_subset(unapplied, r->held))) {
         run_fail(
-            r,
+            r, ERROR_relay_log_needed,
             "its relay log would be deleted, and the nodes are missing transactions that it has not applied yet");
     }
     if (!channel_begin_change(r, s)) {
@@ -361,7 +361,7 @@ bool channel_repair(struct run *r, struct server *s)
     if (is_resumed || channel_is_damaged(r, s)) {
         if (!is_resumed && channel_must_stay_stopped(r, s, k.unfinished)) {
             return run_fail(
-                r,
+                r, ERROR_channel_damaged,
                 "the replication files of %s are damaged, but its replication was stopped intentionally. To repair and start it: holdfast replica rejoin %s",
                 s->name, s->name);
         }

@@ -343,7 +343,7 @@ bool errant_fill(struct run *r, struct server *source, const struct gtid_set *gt
     }
     errant_put_fill(gtids, &sql);
     if (sql.err) {
-        return run_fail(r, "there are too many transactions to fill in");
+        return run_fail(r, ERROR_limit_exceeded, "there are too many transactions to fill in");
     }
     LOCAL_STR(statements) = mem_str(buf_cstr(&sql));
     for (char *rest = statements; rest[0] && run_ok(r);) {

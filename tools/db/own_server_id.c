@@ -72,7 +72,7 @@ bool own_id_check_may_replicate(struct run *r, struct server *s)
 {
     if (own_id_find_gap(r, s) == OWN_ID_WOULD_SKIP) {
         run_fail(
-            r,
+            r, ERROR_would_skip_own,
             "%s " OWN_ID_WOULD_SKIP_TEXT
             ".\nWas it restored from an old backup, or started with init_rpl_role=SLAVE? Rebuild it: holdfast replica add %s --replace",
             s->name, s->name);
@@ -83,7 +83,7 @@ bool own_id_check_may_replicate(struct run *r, struct server *s)
 bool own_id_check_complete(struct run *r, struct server *s)
 {
     if (own_id_check_may_replicate(r, s) && own_id_find_gap(r, s) != OWN_ID_COMPLETE) {
-        run_fail(r,
+        run_fail(r, ERROR_may_have_skipped_own,
                  "%s " OWN_ID_MAY_HAVE_SKIPPED_TEXT
                  ".\nCompare it with the source: holdfast replica rejoin %s",
                  s->name, s->name);

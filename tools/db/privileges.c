@@ -16,12 +16,13 @@ bool privileges_need(struct run *r, struct server *s, const char *const *names)
     server_ask(r, s, "SHOW GRANTS"); /* it includes the roles that are active, and no others */
     for (; *names; names++) {
         if (!privileges_have(&r->rows, *names)) {
-            return run_fail(r, "the account of --db-user is missing the privilege %s on %s", *names,
+            return run_fail(r, ERROR_missing_privilege,
+                            "the account of --db-user is missing the privilege %s on %s", *names,
                             s->name);
         }
         if (grants_withhold(&r->rows, *names, "")) {
             return run_fail(
-                r,
+                r, ERROR_missing_privilege,
                 "the account of --db-user is missing the privilege %s for a database on %s: SHOW GRANTS has a REVOKE or a DENY",
                 *names, s->name);
         }

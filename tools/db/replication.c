@@ -40,7 +40,8 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
     if (!known || node->is_path ||
         (!via && env_host_is_loopback(node->host) && !env_host_is_loopback(s->addr.host))) {
         run_fail(
-            r, "the address at which %s reaches a node is unknown; give it with --via HOST:PORT%s",
+            r, ERROR_node_address_unknown,
+            "the address at which %s reaches a node is unknown; give it with --via HOST:PORT%s",
             s->name, usual ? "" : ", or set [mysql] advertise on the nodes");
     }
     return run_ok(r);
@@ -183,7 +184,7 @@ static bool replica_check_position_is_clear(struct run *r, const struct server *
             LOCAL_BUF(sql, RUN_TEXT_MAX);
             replica_put_position(s, NULL, &sql);
             return run_fail(
-                r,
+                r, ERROR_position_unknown,
                 "the binlog of %s is ahead of its gtid_slave_pos, so it is unknown which transactions it has.\nIf it is a copy of a source, with that source's binlog, run there: %s\nIf its gtid_slave_pos is right, run RESET MASTER there",
                 s->name, buf_cstr(&sql));
         }
@@ -218,7 +219,7 @@ static bool replica_check_gtids_complete(struct run *r, const struct server *s)
     LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, NULL);
     if (gtid_set_equal(lacking, r->held) || gtid_lacking_is_gap(lacking, s->has)) {
         run_fail(
-            r,
+            r, ERROR_would_apply_twice,
             "%s reads by file and position, and its gtid_executed is missing older transactions, so by GTID it might apply them twice.\nIf it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first",
             s->name);
     }
@@ -268,7 +269,8 @@ void replica_put_detach(const struct server *s, struct buf *sql)
 bool replica_make_password(struct run *r, char password[64])
 {
     if (password_make(password)) {
-        return run_fail(r, "cannot generate a password: no random numbers are available");
+        return run_fail(r, ERROR_system_error,
+                        "cannot generate a password: no random numbers are available");
     }
     return run_ok(r);
 }
@@ -427,7 +429,8 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
     }
     if (!run_ok(r) || s->apply_failed ||
         (!c->may_point && s->stop_error[0] && !gtid_set_is_empty(d.lacking))) {
-        return run_fail(r, "replication on %s has stopped: %s", s->name, s->stop_error);
+        return run_fail(r, ERROR_replication_stopped, "replication on %s has stopped: %s", s->name,
+                        s->stop_error);
     }
     if (c->may_point && applying && !s->applies) {
         return replica_start_applier(r, s) && r->options.dry_run;
@@ -453,7 +456,7 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
     while (!replica_has_caught_up(r, s, &c) && run_ok(r)) {
         if (missing_rows_put_imported(r, s, &finding)) {
             return run_fail(
-                r,
+                r, ERROR_missing_imported,
                 "%s " MISSING_ROWS_IMPORTED
                 " (%s).\nLoad the same dump there, or rebuild it. If it has that data, add the GTIDs to its gtid_purged",
                 s->name, buf_cstr(&finding));

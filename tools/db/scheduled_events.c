@@ -263,7 +263,8 @@ bool events_disable_on_replica(struct run *r, struct server *s)
 {
     events_alter(r, s, "STATUS = 'ENABLED'", s->dialect.disable_on_replica);
     if (server_value(r, s, "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")[0]) {
-        run_fail(r, "%s still has scheduled events that are enabled", s->name);
+        run_fail(r, ERROR_events_enabled, "%s still has scheduled events that are enabled",
+                 s->name);
     }
     return run_ok(r);
 }

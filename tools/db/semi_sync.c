@@ -14,7 +14,7 @@ enum { HANDSHAKE_S = 40 }; /* the same without an error: a distant leader needs 
 
 static bool semi_sync_has_plugin(struct run *r, const struct server *s)
 {
-    return s->plugin || run_fail(r, "%s has no semi-sync plugin", s->name);
+    return s->plugin || run_fail(r, ERROR_no_semi_sync, "%s has no semi-sync plugin", s->name);
 }
 
 /* ---- the plugin ---- */
@@ -26,7 +26,8 @@ bool semi_sync_install(struct run *r, struct server *s)
         return run_ok(r);
     }
     if (s->dialect.has_builtin_semi_sync) {
-        return run_fail(r, "%s has no semi-sync; MariaDB 10.3 or later is needed", s->name);
+        return run_fail(r, ERROR_no_semi_sync,
+                        "%s has no semi-sync; MariaDB 10.3 or later is needed", s->name);
     }
     bool super = value_is_yes(server_value(r, s, "SELECT @@GLOBAL.super_read_only"));
     /* A server that was restored from an SQL dump may have the plugin's row in mysql.plugin without
@@ -57,10 +58,10 @@ bool semi_sync_install(struct run *r, struct server *s)
         server_change(r, s, "SET GLOBAL super_read_only = ON");
     }
     r->must_finish = had_to_finish;
-    if (failure.outcome) {
+    if (failure.name) {
         run_recover(r, attempt, "cannot restore the server's settings");
-        return run_fail_as(r, failure.outcome, failure.number,
-                           "cannot install the semi-sync plugin: %s", failure.text);
+        return run_fail_numbered(r, failure.name, failure.number,
+                                 "cannot install the semi-sync plugin: %s", failure.text);
     }
     s->plugin = plugin;
     return run_ok(r);
@@ -151,14 +152,14 @@ bool semi_sync_check_no_waiting(struct run *r, struct server *s)
     bool waits = semi_sync_count(r, s).waiting;
     if (waits && s->applies && s->read_only) {
         run_fail(
-            r,
+            r, ERROR_replica_waits_for_acks,
             "%s is a replica, but waits for ACKs like a source, so its replication hangs.\n"
             "Remove the semi-sync lines from its configuration file. Then kill it with SIGKILL, and start "
             "it",
             s->name);
     } else if (waits) {
         run_fail(
-            r,
+            r, ERROR_commits_wait,
             "commits on %s are waiting for an ACK that will not arrive.\n"
             "Do not disable semi-sync there, and do not KILL them: their clients would be told that they succeeded.\n"
             "Kill the server with SIGKILL (not SIGTERM). If it has the gate, then start it again.\n"
@@ -181,7 +182,8 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
         }
         server_ask(r, s, "DO 1"); /* fails at once if the server has died */
         if (phase == SOURCE_REFUSED) {
-            return run_fail(r, "the cluster cannot follow %s: %s", s->name, error);
+            return run_fail(r, ERROR_cannot_follow, "the cluster cannot follow %s: %s", s->name,
+                            error);
         }
         /* the cluster is still copying the server's binlog: extend the timeout */
         if (strcmp(run_status(r, STATUS_source_lag), "0") != 0) {

@@ -189,7 +189,7 @@ static void config_read_file(struct run *r, struct server_config *config, const 
     }
     if (!file_read_config(path, &text, &owner)) {
         if (!depth || !config->skips_unreadable) {
-            run_fail(r, "cannot read %s: %s", path, strerror(errno));
+            run_fail(r, ERROR_file_error, "cannot read %s: %s", path, strerror(errno));
         }
         return;
     }
@@ -254,13 +254,14 @@ bool server_config_find_user(struct run *r, const struct server_config *config, 
         *user = (struct owner){named->pw_uid, named->pw_gid};
         return true;
     }
-    return !rv || run_fail(r, "%s", em.text);
+    return !rv || run_fail(r, ERROR_file_error, "%s", em.text);
 }
 
 bool server_config_become(struct run *r, struct owner user)
 {
     struct errmsg em;
-    return run_ok(r) && (!owner_become(user, &em) || run_fail(r, "%s", em.text));
+    return run_ok(r) &&
+           (!owner_become(user, &em) || run_fail(r, ERROR_unsafe_owner, "%s", em.text));
 }
 
 char *server_config_path(const char *dir, const char *name, const char *ending)

@@ -85,7 +85,8 @@ bool strict_gtids_await_next(struct run *r, struct server *s)
     while (s->dialect.has_gtid_domains && server_look(r, s) && strict_gtids_pass_errant(r, s) &&
            strict_gtids_end_with_errant(r, s)) {
         if (s->apply_failed) {
-            return run_fail(r, "replication on %s has stopped: %s", s->name, s->stop_error);
+            return run_fail(r, ERROR_replication_stopped, "replication on %s has stopped: %s",
+                            s->name, s->stop_error);
         }
         run_wait(
             r, &w,

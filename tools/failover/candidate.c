@@ -53,9 +53,10 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             .urgent = !planned,
                             .allow_errant = options->allow_errant};
     LOCAL_BUF(against, RUN_TEXT_MAX);
+    struct causes causes = {.n = 0};
 
     if (run_ok(r) && server_is_source(r, s)) {
-        return run_fail(r,
+        return run_fail(r, ERROR_is_source,
                         s->channels
                             ? "%s cannot become the source: it has the same server_id as the source"
                             : "%s is already the source",
@@ -75,15 +76,19 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     enum fitness fitness = promotion_of(r, s, &in).fitness,
                  needed = promotion_needs(planned ? SOURCE_CHANGE_SWITCHOVER
                                                   : SOURCE_CHANGE_FAILOVER);
-    promotion_put_reasons(r, s, &in, needed, &against);
+    promotion_put_reasons(r, s, &in, needed, &against, &causes);
     /* The operator may know that nothing is missing, or may prefer a loss to an outage. */
     if (fitness == FIT_WITH_LOSS && !planned && !options->best) {
-        consent_loss(r, "%s: %s", s->name, buf_cstr(&against));
+        if (!consent_loss(r, "%s: %s", s->name, buf_cstr(&against))) {
+            r->failure.causes = causes;
+        }
     } else if (fitness < needed) {
-        run_fail(r, "%s cannot become the source: %s%s", s->name, buf_cstr(&against),
-                 fitness == FIT_WITH_LOSS && !planned
-                     ? ". To promote it anyway, name only this server, and give --accept-data-loss"
-                     : "");
+        run_fail_because(
+            r, ERROR_not_promotable, causes, "%s cannot become the source: %s%s", s->name,
+            buf_cstr(&against),
+            fitness == FIT_WITH_LOSS && !planned
+                ? ". To promote it anyway, name only this server, and give --accept-data-loss"
+                : "");
     }
     if (!run_ok(r)) {
         return false;
@@ -121,6 +126,7 @@ struct ranking {
     bool planned;
     struct candidates *list;
     struct buf *refusals;
+    struct causes causes;
 };
 
 static void candidate_rank(struct run *r, const char *address, void *arg)
@@ -137,6 +143,7 @@ static void candidate_rank(struct run *r, const char *address, void *arg)
         server_close(&c.server);
         if (k->options->best) {
             buf_printf(k->refusals, "%s%s", k->refusals->len ? "; " : "", r->failure.text);
+            run_add_causes(r, &k->causes);
             run_recover(r, attempt, "left out");
         }
         return;
@@ -163,9 +170,10 @@ bool candidates_find(struct run *r, const struct candidate_options *options, boo
     }
     known_candidates_each(r, options->named, candidate_rank, &k);
     if (!list->n) {
-        run_fail(r, "there is no candidate: %s",
-                 refusals.len ? buf_cstr(&refusals)
-                              : "name the replica to promote; holdfast topology lists them");
+        run_fail_because(r, ERROR_no_candidate, k.causes, "there is no candidate: %s",
+                         refusals.len
+                             ? buf_cstr(&refusals)
+                             : "name the replica to promote; holdfast topology lists them");
     }
     return run_ok(r);
 }

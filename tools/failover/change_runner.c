@@ -74,7 +74,7 @@ static bool change_reach(struct change_runner *c, struct server *s)
         struct known_server k = known_server_find(r, wanted);
         server_open(r, s, old && k.address[0] ? k.address : old ? c->from : c->to);
         if (run_ok(r) && s->server_id != wanted) {
-            run_fail(r,
+            run_fail(r, ERROR_other_server,
                      "%s now points to a different server (server_id %" PRIu32 ", not %" PRIu32 ")",
                      s->name, s->server_id, wanted);
             server_close(s);
@@ -121,7 +121,7 @@ static void change_complete_new(struct change_runner *c)
     run_read_cluster(r);
     if (c->planned &&
         missing_rows_gtids_went_back(r, &c->new)) { /* since the candidate was checked */
-        run_fail(r, MISSING_ROWS_GTIDS_WENT_BACK);
+        run_fail(r, ERROR_gtids_went_back, MISSING_ROWS_GTIDS_WENT_BACK);
     }
     run_say(r, "The binlog of %s ends at %s: no node acknowledges anything after that.", c->from,
             run_status(r, STATUS_committed_position));
@@ -143,11 +143,12 @@ static void change_decide(struct change_runner *c)
     if (c->planned && !r->options.dry_run && server_ask(r, &c->old, "SELECT @@GLOBAL.read_only")) {
         if (!dialect_is_read_only(result_value(&r->rows, 0, 0, NULL)) ||
             (server_look(r, &c->old) && gtid_brings_more(r->held, c->old.has))) {
-            run_fail(r, "%s has not stayed read-only", c->from);
+            run_fail(r, ERROR_source_not_fenced, "%s has not stayed read-only", c->from);
         }
     }
     if (!c->planned && !c->accepts_loss && run_ok(r) && release_mark_is_on(r, &c->new)) {
-        run_fail(r, "source release has just run without a majority, so %s may continue to commit",
+        run_fail(r, ERROR_source_released,
+                 "source release has just run without a majority, so %s may continue to commit",
                  c->from);
     }
     run_record(r, SOURCE_CHANGE_FINAL);
@@ -239,7 +240,8 @@ static void change_demote_old(struct change_runner *c)
     if (!r->options.dry_run && semi_sync_check_no_waiting(r, s) &&
         read_only_stop_all_writes(r, s) && server_look(r, s) && run_read_status_and_gtids(r) &&
         gtid_brings_more(r->held, s->has)) {
-        run_fail(r, "it has errant transactions: holdfast check %s", s->name);
+        run_fail(r, ERROR_errant_transactions, "it has errant transactions: holdfast check %s",
+                 s->name);
     }
     bool has_restarted = read_only_is_closed(r, s); /* a rejoin then has to check it */
     /* On MariaDB, writes of administrators wait for our lock, and would run once it is released. */
@@ -394,7 +396,8 @@ void change_runner_undo(struct change_runner *c)
     run_recover(r, attempt,
                 "the chosen server is not replicating; holdfast replica rejoin fixes that");
     if (!writable) {
-        run_fail(r, "if %s is lost: holdfast failover %s", c->from, c->to);
+        run_fail(r, ERROR_server_unreachable, "if %s is lost: holdfast failover %s", c->from,
+                 c->to);
     }
     run_record(r, SOURCE_CHANGE_UNDONE);
 }
@@ -478,7 +481,7 @@ void change_runner_choose_number(struct run *r)
 static void change_choose_runner(struct run *r)
 {
     if (getrandom(&r->change.runner, sizeof r->change.runner, 0) != sizeof r->change.runner) {
-        run_fail(r, "no random numbers are available");
+        run_fail(r, ERROR_system_error, "no random numbers are available");
     }
 }
 
@@ -509,7 +512,8 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
     run_read_changes(r);
     /* See release_with_majority in release.c. */
     if (!c->planned && !c->accepts_loss && run_read_settings(r) && run_mode(r) == MODE_COPY) {
-        run_fail(r, "source release has just run, so %s may continue to commit", c->from);
+        run_fail(r, ERROR_source_released,
+                 "source release has just run, so %s may continue to commit", c->from);
     }
     change_runner_drive(c);
     if (run_ok(r)) {

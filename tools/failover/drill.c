@@ -25,7 +25,7 @@ void drill_failover(struct run *r)
     }
     /* Sent only once: a second drill would change the source again. */
     if (!run_try(r, dry ? "START DRILL DRY RUN" : "START DRILL")) {
-        run_fail_as(r, OUTCOME_FAILED, r->node->error_number, "%s", r->node->error);
+        run_fail_node(r, r->node->conn ? OUTCOME_FAILED : OUTCOME_UNREACHABLE);
         return;
     }
     struct waiting w = run_begin_wait(r, DRILL_S);
@@ -37,10 +37,10 @@ void drill_failover(struct run *r)
     }
     if (strcmp(term, run_status(r, STATUS_term)) != 0) {
         run_fail(
-            r,
+            r, ERROR_outcome_unknown,
             "the leader changed in the meantime; holdfast history shows the outcome of the drill");
     } else if (drill_state(r) != DRILL_PASSED) {
-        run_fail(r, "the drill failed: %s", run_status(r, STATUS_drill_result));
+        run_fail(r, ERROR_drill_failed, "the drill failed: %s", run_status(r, STATUS_drill_result));
     }
     json_number(&r->json, "node_id", run_status(r, STATUS_node_id));
     json_str(&r->json, "source", run_status(r, STATUS_source));

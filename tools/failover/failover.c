@@ -100,11 +100,11 @@ static bool failover_check_source_is_gone(struct failover_run *p)
             (run_source_phase(r) == SOURCE_STREAMING &&
              !value_is_yes(rows_find(&r->status, "", STATUS_NAMES[STATUS_source_stalled]))) ||
             run_status_is_yes(r, STATUS_source_starting)) {
-            run_fail(r, "%s is back, so it stays the source", p->from);
+            run_fail(r, ERROR_source_answers, "%s is back, so it stays the source", p->from);
         }
     } else if (run_source_phase(r) == SOURCE_STREAMING && !p->options->force) {
         run_fail(
-            r,
+            r, ERROR_source_answers,
             "%s still answers. For a switchover: holdfast switchover. If it hangs, --force promotes anyway",
             p->from);
     }
@@ -207,8 +207,9 @@ static bool failover_await_candidate(struct failover_run *p, struct server *chos
         run_read_status(r);
         failover_check_source_is_gone(p);
         if (p->fenced && !failover_source_has_waited(r)) {
-            run_fail(r, "%s may now commit without the cluster, so it stays the source: %s",
-                     p->from, run_status(r, STATUS_source_fenced_reason));
+            run_fail(r, ERROR_source_not_fenced,
+                     "%s may now commit without the cluster, so it stays the source: %s", p->from,
+                     run_status(r, STATUS_source_fenced_reason));
         }
     }
     return false;

@@ -58,7 +58,8 @@ static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
         "@@GLOBAL.rpl_semi_sync_master_enabled, 0, @@GLOBAL.rpl_semi_sync_master_timeout)) AS UNSIGNED)",
         wanted);
     if (!run_status_is_yes(r, STATUS_source_registered)) {
-        run_fail(r, "the cluster is not acknowledging the commits of %s yet, so they would wait",
+        run_fail(r, ERROR_not_acknowledged,
+                 "the cluster is not acknowledging the commits of %s yet, so they would wait",
                  s->name);
     }
     semi_sync_apply(r, s, &settings, false);
@@ -83,7 +84,7 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
             !(server_open(r, &other, k->address) && other.channels)) {
             run_recover(r, attempt, NULL);
             run_fail(
-                r,
+                r, ERROR_is_replica,
                 "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel",
                 s->name, k->address,
                 run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address);
@@ -128,7 +129,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     if (k.durability == SYNC_LOST ||
         (k.durability == SYNC_RELAXED && server_start_time(r, s) != k.checked_start)) {
         return run_fail(
-            r,
+            r, ERROR_needs_recovery,
             "%s did not sync its commits before its restart, and its gate has not confirmed that it has them all",
             s->name);
     }

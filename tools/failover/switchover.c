@@ -36,12 +36,12 @@ static void switchover_check_cluster(struct run *r, const char *from)
 {
     if (run_check_no_change(r) && run_source_phase(r) != SOURCE_STREAMING) {
         run_fail(
-            r,
+            r, ERROR_source_not_streaming,
             "the cluster is not receiving the binlog of %s. If that server is lost: holdfast failover",
             from);
     } else if (run_mode(r) != MODE_MANAGED) {
         run_fail(
-            r,
+            r, ERROR_wrong_mode,
             "a switchover needs managed mode, and the cluster is in %s mode. To enter it: holdfast source manage HOST...",
             MODE_NAMES[run_mode(r)]);
     }
@@ -65,29 +65,36 @@ static void switchover_await_long_statements(struct run *r, struct server *s)
 static void switchover_check_old(struct run *r, struct server *s)
 {
     LOCAL_BUF(against, RUN_TEXT_MAX);
+    struct causes causes = {.n = 0};
     struct inspection in = {.as = OF_SOURCE, .policy = run_policy(r), .planned = true};
     struct check_report report;
     inspect_server(r, s, &in);
     findings_describe(&in.found, s->name, &report);
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         if (in.found.failed.has[id] && policy_effect(&in.policy, id) >= CHECK_DELAYS) {
+            causes_add(&causes, CHECK_ROWS[id].name);
             switchover_object(&against, report.text[id]);
             buf_printf(&against, " [%s]", CHECK_ROWS[id].name);
         }
     }
     if (!server_is_source(r, s)) {
+        causes_add(&causes, error_name_text(ERROR_other_server));
         switchover_object(
             &against, "from this machine, its address leads to a different server than from the "
                       "nodes");
     }
     if (s->read_only || s->channels) {
+        causes_add(&causes,
+                   error_name_text(s->read_only ? ERROR_server_read_only : ERROR_is_replica));
         switchover_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
     }
     if (server_put_long_statements(r, s, LONG_STATEMENT_S, &against)) {
+        causes_add(&causes, error_name_text(ERROR_long_statement));
         buf_str(&against, ". KILL such statements, or give --wait DURATION");
     }
     if (against.len) {
-        run_fail(r, "%s is not ready for a switchover: %s", s->name, buf_cstr(&against));
+        run_fail_because(r, ERROR_checks_failed, causes, "%s is not ready for a switchover: %s",
+                         s->name, buf_cstr(&against));
     }
 }
 
@@ -131,7 +138,8 @@ static void switchover_await_caught_up(struct run *r, struct server *s)
     } while (run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false) &&
              clock_seconds() - began > CLOSE_S && run_wait(r, &w, "%s is not keeping up", s->name));
     if (run_recover(r, attempt, "the new source has not caught up")) {
-        run_fail(r, "%s is lagging; --wait DURATION waits longer for it", s->name);
+        run_fail(r, ERROR_replica_lags, "%s is lagging; --wait DURATION waits longer for it",
+                 s->name);
     }
 }
 

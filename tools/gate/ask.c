@@ -78,9 +78,8 @@ static bool ask_send(struct asker *a, const char *sql, struct result *answer)
     }
     int rv = node_try(node, sql, answer);
     a->denied = false;
-    return !rv ||
-           ask_failed(a, rv != OUTCOME_UNREACHABLE && !admin_error_passes(node->error_number),
-                      node->error);
+    return !rv || ask_failed(a, rv != OUTCOME_UNREACHABLE && !error_passes(node->error_number),
+                             node->error);
 }
 
 bool ask_alter(struct asker *a, const char *fmt, ...)
@@ -96,7 +95,7 @@ bool ask_is_other_server(struct asker *a, const char *lock)
 {
     LOCAL_RESULT(answer);
     LOCAL_STR(sql) = mem_printf("CHECK SERVER %" PRIu32 " HAS LOCK '%s'", a->server_id, lock);
-    bool is_other = !ask_send(a, sql, &answer) && a->r->node->error_number == ADMIN_OTHER_SERVER;
+    bool is_other = !ask_send(a, sql, &answer) && a->r->node->error_number == ERROR_other_server;
     a->denied = false; /* an error of this check says nothing about other statements */
     return is_other;
 }

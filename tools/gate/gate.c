@@ -85,7 +85,7 @@ static bool gate_await_no_server(struct gate *g)
     double end = clock_seconds() + DYING_S;
     while (local_server_locker(g->s)) {
         if (clock_seconds() > end) {
-            return run_fail(g->r, "a server is running on %s", g->s->dir);
+            return run_fail(g->r, ERROR_server_running, "a server is running on %s", g->s->dir);
         }
         usleep(EAGER_US);
     }
@@ -100,7 +100,7 @@ static bool gate_try_rewind(struct gate *g)
     struct run rewind; /* of its own, because it has its own JSON */
     if (local_marker_read(g->s) == MARKER_WRITABLE) {
         run_fail(
-            g->r,
+            g->r, ERROR_rewind_would_lose_commits,
             "cannot rewind: the server was opened with holdfast gate override --writable, so its commits have returned without an ACK");
         return true;
     }
@@ -110,7 +110,7 @@ static bool gate_try_rewind(struct gate *g)
         &rewind, &(struct rewind_options){.data_dir = g->s->dir, .gate_config = &g->s->config});
     g->rewound = run_ok(&rewind);
     if (decided && !g->rewound) {
-        run_fail(g->r, "%s", rewind.failure.text);
+        run_fail(g->r, rewind.failure.name, "%s", rewind.failure.text);
     }
     run_recover(&rewind, attempt, NULL);
     LOCAL_BUF(unused, RUN_TEXT_MAX);
@@ -265,8 +265,9 @@ static bool gate_decide_after_loss(struct gate *g)
     }
     struct attempt attempt = run_attempt(g->r);
     local_marker_set(g->r, g->s, MARKER_NONE);
-    if (!(action == RECOVERY_REPLAYS ? recovery_prepare(g->r, g->s)
-                                     : run_fail(g->r, LOST ", and %s", obstacle))) {
+    if (!(action == RECOVERY_REPLAYS
+              ? recovery_prepare(g->r, g->s)
+              : run_fail(g->r, ERROR_needs_recovery, LOST ", and %s", obstacle))) {
         gate_report_refusal(g, attempt);
     }
     g->start = (struct start){.mode = START_CLOSED, .recovers = true};
@@ -370,7 +371,8 @@ void gate_pass(struct run *r, struct local_server *s)
         usleep(clock_seconds() < g.began + EAGER_S && !asker.denied ? EAGER_US : PATIENT_US);
     }
     if (password_make(s->password)) {
-        run_fail(r, "cannot generate a password: no random numbers are available");
+        run_fail(r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
     }
     local_news_keep(r, s, g.role ? NULL : &g.news);
     start_write(r, s, g.start);

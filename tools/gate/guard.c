@@ -106,7 +106,7 @@ static bool guard_answer_write(struct asker *a, const struct local_server *s, st
     sql_literal(&refusal, "REFUSED ", reason);
     if (!ask_alter(a, "%s", buf_cstr(&report)) || !ask_alter(a, "%s", buf_cstr(&refusal))) {
         a->denied = false;
-        return r->node->error_number == ADMIN_STEP_REFUSED;
+        return r->node->error_number == ERROR_step_refused;
     }
     w->reports++;
     if (!has_session) {

@@ -35,7 +35,7 @@
 static bool install_check_root(struct run *r)
 {
     return !geteuid() || r->options.dry_run ||
-           run_fail(r, "this command changes files in /etc; run it as root");
+           run_fail(r, ERROR_needs_root, "this command changes files in /etc; run it as root");
 }
 
 static bool install_read_server(struct run *r, struct local_server *s)
@@ -61,7 +61,7 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
     if (!realpath(server_value(r, session, "SELECT @@GLOBAL.datadir"), dir) ||
         strcmp(dir, s->dir) != 0 ||
         strtoul(server_value(r, session, "SELECT @@GLOBAL.server_id"), NULL, 10) != s->server_id) {
-        run_fail(r,
+        run_fail(r, ERROR_wrong_data_directory,
                  "the server at %s does not have the datadir %s and the server_id %" PRIu32
                  ". Name its configuration file with --server-config FILE",
                  session->name, s->dir, s->server_id);
@@ -76,7 +76,8 @@ static bool install_check_cluster_account(struct run *r, struct server *session,
     read_only_check_cluster_login(r, session, user, "\n", &remedy);
     if (remedy.len) {
         run_fail(
-            r, "the cluster's account could not log in to an offline server. Run on the source:%s",
+            r, ERROR_missing_privilege,
+            "the cluster's account could not log in to an offline server. Run on the source:%s",
             buf_cstr(&remedy));
     }
     return run_ok(r);
@@ -102,7 +103,8 @@ static bool install_check_access(struct run *r, const struct local_server *s, co
                                  int mode)
 {
     AS_OWNER(s->user);
-    return !access(path, mode) || run_fail(r, "the owner of %s has no access to %s", s->dir, path);
+    return !access(path, mode) ||
+           run_fail(r, ERROR_file_error, "the owner of %s has no access to %s", s->dir, path);
 }
 
 /* ---- the accounts ---- */
@@ -114,7 +116,8 @@ static void install_local_account(struct run *r, struct local_server *s, struct 
     bool super = s->dialect.has_super_read_only &&
                  value_is_yes(server_value(r, session, "SELECT @@GLOBAL.super_read_only"));
     if (password_make(s->password)) {
-        run_fail(r, "cannot generate a password: no random numbers are available");
+        run_fail(r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
     }
     start_put_account(s, s->password, &statements);
     start_put_account(s, "...", &shown);
@@ -170,7 +173,7 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
     LOCAL_SERVER(session);
     char absolute[PATH_MAX];
     if (!install_read_server(r, s) || !local_server_locker(s)) {
-        run_fail(r, NOT_RUNNING, s->dir);
+        run_fail(r, ERROR_server_not_running, NOT_RUNNING, s->dir);
         return;
     }
     bool is_missing = r->options.dry_run && access(dir, F_OK);
@@ -180,7 +183,7 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
     if (is_missing) {
         snprintf(absolute, sizeof absolute, "%s", dir);
     } else if (!file_resolve(dir, absolute)) {
-        run_fail(r, "cannot create %s: %s", dir, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot create %s: %s", dir, strerror(errno));
         return;
     }
     e.token = *token;
@@ -209,7 +212,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     struct installation in = {0};
     char program[PATH_MAX];
     if (!install_read_server(r, s) || p.fd < 0) {
-        run_fail(r, NOT_RUNNING, s->dir);
+        run_fail(r, ERROR_server_not_running, NOT_RUNNING, s->dir);
     }
     if (!run_ok(r) || !install_check_root(r) || !systemd_plan(r, s, p.pid, unit, &in)) {
         return;
@@ -279,7 +282,7 @@ static void uninstall_remove(struct run *r, const struct installation *in)
     LOCAL_STR(mark) = server_config_path(in->data_dir, GATE_UNSYNCED_FILE, "");
     if (!access(mark, F_OK)) {
         run_fail(
-            r,
+            r, ERROR_needs_recovery,
             "the disk of %s may be missing commits, which only its gate can restore. Start the server if it is down, and first run: holdfast setting set durability=server",
             in->unit);
         return;

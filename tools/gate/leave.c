@@ -82,7 +82,7 @@ static bool leave_stop_commits(struct run *r, const struct local_server *s)
      * commit that waits for its ACK must not be killed, because it would take effect. */
     if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, attempt, NULL)) {
         if (semi_sync_count(r, &session).waiting) {
-            return run_fail(r, "commits are waiting for an ACK");
+            return run_fail(r, ERROR_commits_wait, "commits are waiting for an ACK");
         }
         read_only_end_sessions(r, &session, LOCAL_S - 1);
         leave_set_read_only(r, &session);

@@ -25,7 +25,7 @@ static bool override_confirm_writable(struct run *r, const struct local_server *
         run_say(r, "No majority of the nodes answers: %s", a.error);
     } else if (state.role != SERVER_SOURCE && state.role != SERVER_UNMANAGED) {
         return run_fail(
-            r,
+            r, ERROR_not_source,
             "a majority of the nodes says that server %" PRIu32
             " is not the source (role: %s). To make it the source: holdfast switchover, or holdfast failover",
             s->server_id, SERVER_ROLE_NAMES[state.role]);
@@ -63,7 +63,7 @@ void gate_override(struct run *r, const struct local_server *s, bool writable)
 {
     if (local_server_locker(s) && unsynced_read(s).stage > UNSYNCED_RELAXED) {
         run_fail(
-            r,
+            r, ERROR_needs_recovery,
             "the server lost writes when its host crashed. Wait for its recovery, or stop it and repeat this command");
         return;
     }

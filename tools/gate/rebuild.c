@@ -95,7 +95,9 @@ static bool rebuild_await_permission(struct run *r, struct asker *asker)
             return false;
         }
     }
-    return state.rebuild == REBUILD_ALLOWED ? run_ok(r) : run_fail(r, "%s", reasons[state.rebuild]);
+    return state.rebuild == REBUILD_ALLOWED
+               ? run_ok(r)
+               : run_fail(r, ERROR_rebuild_refused, "%s", reasons[state.rebuild]);
 }
 
 /* Waits for the lock, and returns the result of the attempt after this change; NULL: there was
@@ -127,7 +129,8 @@ static bool rebuild_request(struct run *r, const struct local_server *s, uint64_
     }
     return unlink(path)
                ? run_ok(r)
-               : run_fail(r, "no service has picked up the request; repeat holdfast gate install");
+               : run_fail(r, ERROR_rebuild_failed,
+                          "no service has picked up the request; repeat holdfast gate install");
 }
 
 bool rebuild_server(struct run *r, const struct local_server *s, struct asker *asker,
@@ -160,7 +163,7 @@ bool rebuild_server(struct run *r, const struct local_server *s, struct asker *a
         local_server_write(r, s, REBUILD_RECORD, &text);
     }
     if (!result || strcmp(result, RESTORED) != 0) {
-        return run_fail(r,
+        return run_fail(r, ERROR_rebuild_failed,
                         "the attempt failed (to allow another, delete %s/" REBUILD_RECORD "): %s",
                         s->dir, result && result[0] ? result : INTERRUPTED);
     }
@@ -193,14 +196,16 @@ void rebuild_serve_request(struct run *r, const struct local_server *s, const ch
 {
     int record = rebuild_take_request(s);
     if (record < 0) {
-        run_fail(r, "the gate of %s has not requested a rebuild: %s", s->dir, strerror(errno));
+        run_fail(r, ERROR_rebuild_refused, "the gate of %s has not requested a rebuild: %s", s->dir,
+                 strerror(errno));
         return;
     }
     if (!backup_host_use_account(host_dir, r->node)) {
-        run_fail(r, "this host has no backup configuration; see holdfast backup install");
+        run_fail(r, ERROR_rebuild_refused,
+                 "this host has no backup configuration; see holdfast backup install");
     }
     if (run_read_settings(r) && strcmp(run_setting(r, "auto_rebuild"), "on") != 0) {
-        run_fail(r, "auto_rebuild is off");
+        run_fail(r, ERROR_rebuild_refused, "auto_rebuild is off");
     }
     replacement_restore(r, s, host_dir);
     AS_OWNER(s->user);

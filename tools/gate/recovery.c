@@ -45,7 +45,8 @@ static bool PRINTF_LIKE(2) recovery_give_up(struct recovery_run *c, const char *
     BUF_FORMAT(&reason, fmt);
     unsynced_give_up(c->r, c->local, c->has_diverged ? UNSYNCED_DIVERGED : UNSYNCED_FAILED,
                      buf_cstr(&reason));
-    return run_fail(c->r, "cannot recover the server: %s", buf_cstr(&reason));
+    return run_fail(c->r, ERROR_recovery_failed, "cannot recover the server: %s",
+                    buf_cstr(&reason));
 }
 
 static bool recovery_require_none(struct recovery_run *c, const struct gtid_set *set,
@@ -88,7 +89,7 @@ static bool recovery_read_stored_gtids(struct recovery_run *c)
                    rows_cell(&r->rows, i, "interval_end"));
     }
     if (!server_look(r, c->s) || gtid_set_parse(stored, buf_cstr(&text), text.len, NULL)) {
-        return run_fail(r, "cannot read mysql.gtid_executed");
+        return run_fail(r, ERROR_recovery_failed, "cannot read mysql.gtid_executed");
     }
     (void)gtid_set_subtract(stored, c->s->has);
     return recovery_add_gtids(c, stored);
@@ -110,7 +111,8 @@ static bool recovery_check_server(struct recovery_run *c)
         return recovery_give_up(c, "it has a replication channel");
     }
     if (server_put_skipping(r, c->s, false, &skipping)) {
-        return run_fail(r, "the replay would skip or alter changes; remove the setting %s",
+        return run_fail(r, ERROR_skips_changes,
+                        "the replay would skip or alter changes; remove the setting %s",
                         buf_cstr(&skipping));
     }
     return run_ok(r);
@@ -237,7 +239,7 @@ static bool recovery_create_channel(struct recovery_run *c)
                (unsigned)r->node->conn_addr.port, p, p, p);
     if (r->node->tls.ca) {
         if (input_read_path(r->node->tls.ca, &ca)) {
-            run_fail(r, "cannot read %s", r->node->tls.ca);
+            run_fail(r, ERROR_file_error, "cannot read %s", r->node->tls.ca);
         }
         local_server_write(r, c->local, CA_FILE, &ca);
         buf_printf(&sql, ", %s_SSL_CA=", p);
@@ -245,7 +247,8 @@ static bool recovery_create_channel(struct recovery_run *c)
     }
     server_ask(r, c->s, "%s" FOR_CHANNEL, buf_cstr(&sql));
     if (server_look(r, c->s) && c->s->filters) {
-        run_fail(r, "the replay would skip changes; remove the server's replication filters");
+        run_fail(r, ERROR_replication_filters,
+                 "the replay would skip changes; remove the server's replication filters");
     }
     return run_ok(r);
 }
@@ -281,13 +284,14 @@ static bool recovery_await_end(struct recovery_run *c)
         connected_at = s->running ? clock_seconds() : connected_at;
         if (s->apply_failed && (s->sql_errno == LOCK_WAIT_TIMEOUT || s->sql_errno == DEADLOCK)) {
             run_fail(
-                c->r,
+                c->r, ERROR_lock_timeout,
                 "the replay is waiting for a lock; InnoDB may still be rolling back a transaction");
         } else if (s->apply_failed) {
             recovery_give_up(c, "it needs a rebuild, because the replay has stopped: %s",
                              appliers_read_error(c->r, s));
         } else if (clock_seconds() > connected_at + CONNECT_S) {
-            run_fail(c->r, "the replay cannot read from %s: %s", s->source, s->io_error);
+            run_fail(c->r, ERROR_not_replicating, "the replay cannot read from %s: %s", s->source,
+                     s->io_error);
         }
     }
     return run_ok(c->r);
@@ -322,7 +326,7 @@ bool recovery_replay(struct run *r, const struct local_server *s)
     struct recovery_run c = {.r = r, .local = s, .s = &session};
     struct unsynced mark = unsynced_read(s);
     if (recovery_log_in(&c) && recovery_was_bypassed(&mark)) {
-        return run_fail(r, RECOVERY_BYPASSED);
+        return run_fail(r, ERROR_recovery_failed, RECOVERY_BYPASSED);
     }
     /* Reading the changes waits until the node is up to date. */
     if (recovery_remove_channel(&c) && run_read_changes(r) && run_read_status_and_gtids(r) &&

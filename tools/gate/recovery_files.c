@@ -92,7 +92,7 @@ static void files_set_aside(struct run *r, const char *path)
     const char *name = strrchr(path, '/') + 1;
     LOCAL_STR(aside) = mem_printf("%.*s" ASIDE_PREFIX "%s", (int)(name - path), path, name);
     if (run_ok(r) && rename(path, aside)) {
-        run_fail(r, "cannot rename %s: %s", path, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot rename %s: %s", path, strerror(errno));
     }
 }
 
@@ -127,7 +127,8 @@ static bool files_write_empty_binlog(struct run *r, const struct local_server *s
         }
     }
     if (!content.len) {
-        return run_fail(r, "no binlog file beside %s has a readable header", mark->binlog);
+        return run_fail(r, ERROR_binlog_damaged, "no binlog file beside %s has a readable header",
+                        mark->binlog);
     }
     char *dot = strrchr(mark->binlog, '.');
     snprintf(dot, sizeof mark->binlog - (size_t)(dot - mark->binlog), ".%06lu", last + 1);
@@ -145,7 +146,8 @@ bool recovery_prepare(struct run *r, const struct local_server *s)
                            mark.binlog);
     }
     if (s->config.prevents_rollback[0]) {
-        return run_fail(r, "cannot recover the server while its configuration has %s",
+        return run_fail(r, ERROR_server_setting,
+                        "cannot recover the server while its configuration has %s",
                         s->config.prevents_rollback);
     }
     mark.stage = UNSYNCED_RECOVERING;

@@ -67,7 +67,7 @@ static void schema_make_directory(struct run *r, const struct local_server *s, c
         buf_str(&path, text);
     }
     if (mkdir(buf_cstr(&path), 0750)) {
-        run_fail(r, "cannot create %s: %s", buf_cstr(&path), strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot create %s: %s", buf_cstr(&path), strerror(errno));
     }
     run_say(r, "Created the missing directory of the schema %s.", name);
 }
@@ -114,12 +114,12 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
         "FROM information_schema.SCHEMATA WHERE SCHEMA_NAME <> 'information_schema'",
         &schemas);
     if (run_ok(r) && !rows_find(&schemas, "", "mysql")) {
-        return run_fail(r, "the gate's account cannot see all schemas");
+        return run_fail(r, ERROR_missing_privilege, "the gate's account cannot see all schemas");
     }
     bool has_removed = false;
     DIR *dir = run_ok(r) ? opendir(s->dir) : NULL;
     if (!dir) {
-        return run_fail(r, "cannot read %s: %s", s->dir, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot read %s: %s", s->dir, strerror(errno));
     }
     bool *has_directory = mem_array(schemas.nrows + 1, sizeof *has_directory);
     for (const struct dirent *entry; (entry = readdir(dir));) {

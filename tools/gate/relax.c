@@ -23,8 +23,9 @@ static int relax_lock(struct run *r, const struct local_server *s, double second
     for (double end = clock_seconds() + seconds; fd < 0 || flock(fd, LOCK_EX | LOCK_NB);
          clock_nap()) {
         if (errno != EWOULDBLOCK || clock_seconds() >= end) {
-            run_fail_as(r, OUTCOME_FAILED, (unsigned)errno, "cannot lock %s: %s", s->dir,
-                        errno == EWOULDBLOCK ? "another gate command is running" : strerror(errno));
+            run_fail(r, errno == EWOULDBLOCK ? ERROR_already_running : ERROR_file_error,
+                     "cannot lock %s: %s", s->dir,
+                     errno == EWOULDBLOCK ? "another gate command is running" : strerror(errno));
             if (fd >= 0) {
                 close(fd);
             }
@@ -45,8 +46,8 @@ static void relax_check_rebuild(struct run *r, const struct local_server *s)
 {
     uint64_t size = swap_check(r, s) ? swap_data_size(s) : 0;
     if (scratch_free_space(s->dir) < size) {
-        run_fail(r, "a rebuild would need %s of free space in %s", units_size_text(size).text,
-                 s->dir);
+        run_fail(r, ERROR_no_space, "a rebuild would need %s of free space in %s",
+                 units_size_text(size).text, s->dir);
     }
 }
 
@@ -57,13 +58,13 @@ static void relax_begin(struct asker *a, const struct local_server *s, pid_t ser
     local_server_log_in(r, s, &session);
     relax_flush(r, &session); /* proves that the account can restore the syncs */
     if (dialect_is_read_only(server_value(r, &session, "SELECT @@GLOBAL.read_only"))) {
-        run_fail(r, "the server is read-only");
+        run_fail(r, ERROR_server_read_only, "the server is read-only");
     }
     if (run_ok(r) && !session.dialect.recovers_from_log) {
         relax_check_rebuild(r, s);
     }
     if (run_ok(r) && !ask_tell_durability(a, NULL, SYNC_RELAXED, "")) {
-        run_fail(r, "%s", a->error);
+        run_fail(r, ERROR_step_refused, "%s", a->error);
     }
     if (unsynced_read(s).stage == UNSYNCED_NONE) {
         unsynced_begin(r, s, server, session.dialect.recovers_from_log);
@@ -144,7 +145,7 @@ static void relax_take_step(struct asker *a, const struct local_server *s,
     struct run *r = a->r;
     struct attempt attempt = run_attempt(r);
     if (relax_lock(r, s, 0) < 0) {
-        if (r->failure.number == EWOULDBLOCK) { /* `gate leave` is restoring the syncs */
+        if (r->failure.name == ERROR_already_running) { /* `gate leave` is restoring the syncs */
             run_recover(r, attempt, NULL);
         }
         return;
@@ -160,7 +161,7 @@ static void relax_take_step(struct asker *a, const struct local_server *s,
             local_process_kill(r, server);
         }
     } else if (mark.stage == UNSYNCED_RELAXED && !is_cached) {
-        run_fail(r, RECOVERY_BYPASSED);
+        run_fail(r, ERROR_recovery_failed, RECOVERY_BYPASSED);
     } else if (may_relax && !mark.reason[0]) {
         if (mark.stage == UNSYNCED_RELAXED && !mark.is_recoverable) {
             relax_recheck(r, s);

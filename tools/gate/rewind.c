@@ -73,7 +73,7 @@ struct rewind {
 
 static bool rewind_io(struct rewind *w, bool ok, const char *verb, const char *path)
 {
-    return ok || run_fail(w->r, "cannot %s %s: %s", verb, path, strerror(errno));
+    return ok || run_fail(w->r, ERROR_file_error, "cannot %s %s: %s", verb, path, strerror(errno));
 }
 
 /* Paths in the server's configuration and index may be relative to its data directory. */
@@ -119,7 +119,7 @@ static void rewind_check_options(struct rewind *w)
     }
     if (!is_same_file(datadir, w->dir)) {
         run_fail(
-            w->r,
+            w->r, ERROR_wrong_data_directory,
             "%s is not the datadir of %s. Name this server's configuration file with --server-config FILE",
             w->dir, given ? given : "/etc/my.cnf or /etc/mysql/my.cnf");
     }
@@ -129,7 +129,7 @@ static void rewind_check_options(struct rewind *w)
     }
     if (harmful[0]) {
         run_fail(
-            w->r,
+            w->r, ERROR_server_setting,
             "the server's configuration has %s, so it would not roll back what is cut. Remove that option, and run this command again",
             harmful);
     }
@@ -185,7 +185,7 @@ static bool rewind_read_index(struct rewind *w)
     rewind_find_index(w);
     if (!w->index_path || input_read_path(w->index_path, &w->index)) {
         return run_fail(
-            w->r,
+            w->r, ERROR_file_error,
             "cannot read the binlog's index %s.\nIf log_bin was changed in the server's configuration, change it back: the server has to find this binlog at its next start",
             w->index_path ? w->index_path : "");
     }
@@ -196,7 +196,8 @@ static bool rewind_read_index(struct rewind *w)
                                                       .index_end = rest ? (size_t)(rest - lines)
                                                                         : w->index.len};
     }
-    return w->n_files || run_fail(w->r, "%s lists no binlog file", w->index_path);
+    return w->n_files ||
+           run_fail(w->r, ERROR_binlog_damaged, "%s lists no binlog file", w->index_path);
 }
 
 static bool rewind_map(struct rewind *w, struct binlog_file *f)
@@ -226,17 +227,18 @@ static bool rewind_find_change(struct rewind *w)
         return false;
     }
     if (tail_read_head(last->bytes, last->n, &h, &em)) {
-        return run_fail(w->r, "cannot rewind %s: %s." REBUILD, last->path, em.text);
+        return run_fail(w->r, ERROR_binlog_damaged, "cannot rewind %s: %s." REBUILD, last->path,
+                        em.text);
     }
     if (h.server_id == strtoul(run_status(w->r, STATUS_source_server_id), NULL, 10)) {
         return run_fail(
-            w->r,
+            w->r, ERROR_is_source,
             "this server is still the source: no other one was promoted. If it is down, just start it; the cluster then takes its last transactions and acknowledges them");
     }
     w->change = changes_that_replaced(&w->r->changes, h.server_id);
     if (!w->change) {
         return run_fail(
-            w->r,
+            w->r, ERROR_not_replaced,
             "this cluster has not promoted another server in place of this one (server_id %" PRIu32
             "). Is it the right cluster? holdfast history lists its source changes",
             h.server_id);
@@ -246,19 +248,19 @@ static bool rewind_find_change(struct rewind *w)
     if (!w->options->gate_config && known_server_read(w->r, h.server_id, &k) &&
         !known_server_has_gate(&k)) {
         return run_fail(
-            w->r,
+            w->r, ERROR_no_gate,
             "this server has no gate, so it cannot be rewound. Keep clients away from it, start it, and run: holdfast replica rejoin %s",
             w->change->from);
     }
     if (w->running) {
         return run_fail(
-            w->r,
+            w->r, ERROR_server_running,
             "a server is running on %s.\nIf it is an old source whose commits hang, kill it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\nIf it has been restarted, try: holdfast replica rejoin HOST",
             w->dir);
     }
     return !w->change->doubt[0] ||
            run_fail(
-               w->r,
+               w->r, ERROR_rewind_would_lose_commits,
                "cannot rewind, because the server may have committed what the cluster is missing: %s." REBUILD,
                w->change->doubt);
 }
@@ -274,7 +276,7 @@ static bool rewind_compare_end(struct rewind *w)
     struct binlog_file *f = &w->files[w->first];
     if (w->first == w->n_files || !rewind_map(w, f) || f->n < end) {
         return run_fail(
-            w->r,
+            w->r, ERROR_binlog_too_short,
             "cannot rewind: the server holds less than the cluster, whose copy ends at %s:%" PRIu64
             ". Its disk has lost data, so rebuild it: holdfast replica add HOST --replace",
             name, end);
@@ -287,7 +289,7 @@ static bool rewind_compare_end(struct rewind *w)
     }
     return crc == w->change->checksum ||
            run_fail(
-               w->r,
+               w->r, ERROR_binlog_differs,
                "cannot rewind: %s differs from the cluster's copy. It is damaged, or this server belongs to another cluster." REBUILD,
                f->path);
 }
@@ -300,7 +302,7 @@ static bool rewind_check_not_released(struct rewind *w)
         size_t from = i == w->first ? w->change->position : 0;
         if (tail_may_have_statement(f->bytes, f->n, from, RELEASED_STATEMENT)) {
             return run_fail(
-                w->r,
+                w->r, ERROR_source_released,
                 "cannot rewind: " RELEASED_FINDING
                 ", so this server has commits that returned to clients, and that the new source is missing. Save them before a rebuild." REBUILD);
         }
@@ -342,13 +344,13 @@ static bool rewind_read_tail(struct rewind *w)
                             i == w->first ? w->change->position : EVENT_MAGIC_SIZE, &em);
     }
     if (rv || tail_end(&w->tail, &em)) {
-        return run_fail(w->r, "cannot rewind: %s." REBUILD, em.text);
+        return run_fail(w->r, ERROR_tail_not_rewindable, "cannot rewind: %s." REBUILD, em.text);
     }
     /* The server may have kept running after the cluster last saw it. If its semi-sync timeout can
      * have passed since then, the waiting commits may have returned to their clients. */
     if (w->tail.found && (uint64_t)time(NULL) >= w->change->fenced_until) {
         run_fail(
-            w->r,
+            w->r, ERROR_rewind_would_lose_commits,
             "cannot rewind: the cluster has not seen the server for longer than its semi-sync timeout, so these commits may have returned without an ACK." REBUILD);
     }
     return run_ok(w->r);
@@ -464,7 +466,7 @@ static void rewind_cut(struct rewind *w)
                     ? "*"
                     : buf_cstr(&w->tail.tables));
     if (!run_sql(w->r, "ALTER SERVER %" PRIu32 " %s", w->change->server_id, buf_cstr(&sql))) {
-        w->unanswered = !w->r->failure.number || admin_error_passes(w->r->failure.number);
+        w->unanswered = !w->r->failure.number || error_passes(w->r->failure.number);
     }
     cut_store(w->r, w->change, &w->tail.rows.list);
     rewind_save(w, &w->files[at], buf_cstr(&gtids));
@@ -536,7 +538,7 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
     tail_init(&w->tail, r->held);
     if (!r->changes.n) {
         run_fail(
-            r,
+            r, ERROR_not_replaced,
             "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them");
     }
     if (rewind_become_server_user(w) && rewind_io(w, !access(w->dir, W_OK), "write to", w->dir)) {

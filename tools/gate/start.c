@@ -114,7 +114,8 @@ static void start_put_users_file(struct run *r, const struct local_server *s, st
         errno == EACCES) { /* in version 0.2.0 root read the file, and the server started */
         report_warn("skipping the server's init_file %s: its user cannot read it", path);
     } else if (rv) { /* the server would not start either */
-        run_fail(r, "cannot read the server's init_file %s: %s", path, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot read the server's init_file %s: %s", path,
+                 strerror(errno));
     }
     buf_printf(sql, "%s\n%s", buf_cstr(&text), start_lacks_semicolon(buf_cstr(&text)) ? ";\n" : "");
 }

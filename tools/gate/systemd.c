@@ -122,8 +122,8 @@ char *systemd_service_of(struct run *r, pid_t pid)
 static bool systemd_check_word(struct run *r, const char *word)
 {
     return !word[strcspn(word, " \t\n\"'\\$%;#")] ||
-           run_fail(r, "'%s' has a character that needs quoting in a unit; use a simpler name",
-                    word);
+           run_fail(r, ERROR_service_setup,
+                    "'%s' has a character that needs quoting in a unit; use a simpler name", word);
 }
 
 bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const char *unit,
@@ -133,17 +133,18 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
     LOCAL_STR(etc) = directory_of(HOLDFAST_CONFIG_FILE);
     if (!systemd_is_running()) {
         return run_fail(
-            r,
+            r, ERROR_service_setup,
             "systemd is not running here. Give --dir DIR, and put the gate around the server's command");
     }
     if (s->config.instance_group[0]) {
         return run_fail(
-            r,
+            r, ERROR_service_setup,
             "the configuration has the section %s, so the gate's options would also reach another server. Give each server its own file, and name it with --server-config FILE",
             s->config.instance_group);
     }
     if (!name || strchr(name, '/') || strlen(name) >= sizeof in->unit) {
-        return run_fail(r, "the server's systemd unit is unknown; name it with --unit NAME");
+        return run_fail(r, ERROR_service_setup,
+                        "the server's systemd unit is unknown; name it with --unit NAME");
     }
     snprintf(in->unit, sizeof in->unit, "%s", name);
     LOCAL_STR(stem) = systemd_stem(in);
@@ -151,7 +152,8 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
     snprintf(in->credentials, sizeof in->credentials, "%s/gate-%s.cnf", etc, stem);
     snprintf(in->data_dir, sizeof in->data_dir, "%s", s->dir);
     if (s->options.server_config && !realpath(s->options.server_config, in->server_config)) {
-        run_fail(r, "cannot find %s: %s", s->options.server_config, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot find %s: %s", s->options.server_config,
+                 strerror(errno));
     }
     return systemd_check_word(r, in->unit) && systemd_check_word(r, in->server_config) &&
            systemd_check_word(r, in->data_dir) && run_ok(r);
@@ -162,7 +164,7 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
     LOCAL_BUF(text, TEXT_MAX);
     *in = (struct installation){0};
     if (input_read_path(path, &text)) {
-        return run_fail(r, "cannot read %s: %s", path, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot read %s: %s", path, strerror(errno));
     }
     char *rest = strstr(buf_cstr(&text), "[X-Holdfast]\n");
     for (char *line; (line = strsep(&rest, "\n"));) {
@@ -173,7 +175,8 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
         }
     }
     return (ends_with(in->unit, SERVICE) && in->option_file[0]) ||
-           run_fail(r, "%s was changed manually: its section [X-Holdfast] is incomplete", path);
+           run_fail(r, ERROR_service_setup,
+                    "%s was changed manually: its section [X-Holdfast] is incomplete", path);
 }
 
 /* ---- files and commands ---- */
@@ -199,7 +202,7 @@ bool systemd_remove(struct run *r, const char *path)
     if (run_ok(r) && !access(path, F_OK)) {
         run_say(r, "  remove %s", path);
         if (!r->options.dry_run && !file_remove(path)) {
-            run_fail(r, "cannot remove %s: %s", path, strerror(errno));
+            run_fail(r, ERROR_file_error, "cannot remove %s: %s", path, strerror(errno));
         }
     }
     return run_ok(r);
@@ -220,8 +223,8 @@ static bool systemd_set_include(struct run *r, const struct installation *in, bo
     (void)owner_find(dir, &owner, NULL);
     AS_OWNER(owner);
     if (stat(in->included_from, &st) || !file_read_config(in->included_from, &old, NULL)) {
-        return (!wanted && errno == ENOENT) ||
-               run_fail(r, "cannot read %s: %s", in->included_from, strerror(errno));
+        return (!wanted && errno == ENOENT) || run_fail(r, ERROR_file_error, "cannot read %s: %s",
+                                                        in->included_from, strerror(errno));
     }
     const char *text = buf_cstr(&old), *at = strstr(text, line);
     const char *after = at ? at + strlen(line) : "";
@@ -281,7 +284,8 @@ bool systemd_add_options(struct run *r, const struct local_server *s, struct ins
         systemd_remove(r, in->option_file);
     }
     if (!s->config.last_file[0] || !file_resolve(s->config.last_file, in->included_from)) {
-        return run_fail(r, "name the server's configuration file with --server-config FILE");
+        return run_fail(r, ERROR_service_setup,
+                        "name the server's configuration file with --server-config FILE");
     }
     /* Oracle's RPM does not include this directory, but SELinux labels its files for the server. */
     bool is_rpm = !strcmp(in->included_from, "/etc/my.cnf") && !s->config.last_include_dir[0] &&
@@ -305,7 +309,8 @@ static void systemd_put_command(struct run *r, const struct installation *in, co
 {
     char program[PATH_MAX] = "";
     if (!realpath("/proc/self/exe", program)) {
-        run_fail(r, "cannot find the path of this program: %s", strerror(errno));
+        run_fail(r, ERROR_system_error, "cannot find the path of this program: %s",
+                 strerror(errno));
     }
     systemd_check_word(r, program);
     buf_printf(text, "%s%s gate %s", key, program, verb);

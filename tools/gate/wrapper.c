@@ -71,7 +71,7 @@ static void wrapper_exec_server(const struct wrapper *w)
     signal(SIGPIPE, SIG_DFL);
     sigprocmask(SIG_SETMASK, &w->mask_before, NULL);
     execvp(argv[0], argv);
-    report_error("cannot run %s: %s", argv[0], strerror(errno));
+    report_error(ERROR_program_failed, "cannot run %s: %s", argv[0], strerror(errno));
     _exit(CANNOT_RUN);
 }
 
@@ -161,7 +161,7 @@ static bool wrapper_await_gate(struct wrapper *w, pid_t gate, int *status)
         if (!local_process_has_ended(&process, REQUEST_POLL_MS) && !rebuild &&
             rebuild_is_requested(w->s) && !(rebuild = fork())) {
             rebuild_serve_request(w->r, w->s, w->host_dir);
-            _exit(w->r->failure.outcome);
+            _exit(outcome_of(w->r->failure.name));
         }
     }
     return ended == gate;
@@ -182,7 +182,7 @@ static bool wrapper_pass_gate(struct wrapper *w)
             _exit(OUTCOME_OK);
         }
     } else if (pid < 0 || !wrapper_await_gate(w, pid, &status)) {
-        run_fail(w->r, "cannot run the gate: %s", strerror(errno));
+        run_fail(w->r, ERROR_system_error, "cannot run the gate: %s", strerror(errno));
     } else if (status) {
         wrapper_end_like(w, status);
     }
@@ -209,7 +209,7 @@ void gate_wrap(struct run *r, struct local_server *s, const char *host_dir)
     sigprocmask(SIG_BLOCK, &w.handled, &w.mask_before);
     pid_t pid = fork();
     if (pid < 0) {
-        run_fail(r, "cannot start the server: %s", strerror(errno));
+        run_fail(r, ERROR_system_error, "cannot start the server: %s", strerror(errno));
         return;
     }
     if (!pid) {

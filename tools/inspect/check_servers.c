@@ -60,7 +60,7 @@ static bool check_roles_are_unchanged(struct run *r)
     uint64_t before = r->changes.n ? changes_newest(&r->changes)->number : 0;
     if (run_read_changes(r) && r->changes.n &&
         (changes_unfinished(&r->changes) || changes_newest(&r->changes)->number != before)) {
-        run_fail(r, "the source is being changed; see holdfast history");
+        run_fail(r, ERROR_source_changing, "the source is being changed; see holdfast history");
     }
     return run_ok(r);
 }
@@ -254,7 +254,8 @@ static unsigned check_server(struct run *r, const struct known_server *k)
     struct check_report report;
     struct attempt attempt = run_attempt(r);
     if (server_open(r, &s, k->address) && s.server_id != k->server_id) {
-        run_fail(r, "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
+        run_fail(r, ERROR_other_server,
+                 "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s.server_id, k->server_id);
     }
     check_await_channel(r, &s);
@@ -315,7 +316,8 @@ bool check_servers(struct run *r)
     blocking += fit ? 0 : unfit;
     json_bool(&r->json, "blocked", blocking != 0);
     if (!checked) {
-        run_fail(r, "the cluster has no known servers. Begin with holdfast source protect");
+        run_fail(r, ERROR_no_source,
+                 "the cluster has no known servers. Begin with holdfast source protect");
     }
     bool is_known = is_live || !check_judges_all_replicas(r);
     run_done(r, blocking    ? "Correct the checks marked \"blocks\", and check again."

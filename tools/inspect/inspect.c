@@ -510,7 +510,7 @@ static void ask_cluster_account(struct question *q)
     sql_literal(&sql, "CHECK LOGIN AT ", q->s->name);
     /* The statement changes nothing, so it is repeated if the lead has just moved. */
     if (run_ok(r) && !run_try(r, buf_cstr(&sql)) &&
-        (r->node->error_number != ADMIN_OUTCOME_UNKNOWN || !run_try(r, buf_cstr(&sql)))) {
+        (r->node->error_number != ERROR_outcome_unknown || !run_try(r, buf_cstr(&sql)))) {
         found(q, FOUND_LOGIN_FAILS, r->node->error);
         return;
     }
@@ -1036,13 +1036,13 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
     struct known_server k = known_server_find(r, s->server_id);
     struct check_report report;
     if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
-        run_fail(r, "%s: %s", s->name, SERVER_STATE_MEANINGS[k.status.state]);
+        run_fail(r, ERROR_not_rejoined, "%s: %s", s->name, SERVER_STATE_MEANINGS[k.status.state]);
     }
     if (k.durability == SYNC_LOST) {
-        run_fail(r, "%s: " SERVER_IS_UNSYNCED, s->name);
+        run_fail(r, ERROR_needs_recovery, "%s: " SERVER_IS_UNSYNCED, s->name);
     }
     if (k.differences[0] && !k.differs_harmlessly) {
-        run_fail(r, "%s differs from the source in %s", s->name, k.differences);
+        run_fail(r, ERROR_data_differs, "%s differs from the source in %s", s->name, k.differences);
     }
     inspect_server(r, s, &in);
     struct attempt attempt = run_attempt(r);
@@ -1051,7 +1051,8 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
     findings_describe(&in.found, s->name, &report);
     for (size_t i = 0; i < CHECK_COUNT; i++) {
         if (checks.has[i] && in.found.failed.has[i]) {
-            run_fail(r, "%s: %s", s->name, report.text[i]);
+            struct causes causes = {{CHECK_ROWS[i].name}, 1};
+            run_fail_because(r, ERROR_checks_failed, causes, "%s: %s", s->name, report.text[i]);
         }
     }
     return run_ok(r);

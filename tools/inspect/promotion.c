@@ -11,12 +11,16 @@ struct promotion promotion_of(const struct run *r, const struct server *s,
 }
 
 void promotion_put_reasons(const struct run *r, const struct server *s, const struct inspection *in,
-                           enum fitness needed, struct buf *reasons)
+                           enum fitness needed, struct buf *reasons, struct causes *causes)
 {
     struct known_server k = known_server_find(r, s->server_id);
     struct promotion p = promotion_of(r, s, in);
     struct check_report report;
     findings_describe(&in->found, s->name, &report);
+    if (p.by_state < needed) {
+        causes_add(causes, error_name_text(k.status.is_unsynced ? ERROR_needs_recovery
+                                                                : ERROR_not_rejoined));
+    }
     if (p.by_state < needed && k.refusal[0]) {
         buf_printf(reasons, "it was refused: %s", k.refusal);
     } else if (p.by_state < needed && k.status.is_unsynced) {
@@ -27,6 +31,7 @@ void promotion_put_reasons(const struct run *r, const struct server *s, const st
     }
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         if (p.by_check[id] < needed && report.text[id][0]) {
+            causes_add(causes, CHECK_ROWS[id].name);
             buf_printf(reasons, "%s%s [%s]", reasons->len ? "; " : "", report.text[id],
                        CHECK_ROWS[id].name);
         }
@@ -52,7 +57,8 @@ void promotion_find_doubt(struct run *r, struct server *s, char *doubt, size_t s
     struct attempt attempt = run_attempt(r);
     if (known_servers_read_local(r) && server_identify(r, s) && !server_is_source(r, s)) {
         inspect_server(r, s, &in);
-        promotion_put_reasons(r, s, &in, promotion_needs(SOURCE_CHANGE_FAILOVER), &reasons);
+        promotion_put_reasons(r, s, &in, promotion_needs(SOURCE_CHANGE_FAILOVER), &reasons,
+                              &(struct causes){.n = 0});
         missing_rows_store(r, in.suspect);
     }
     if (run_recover(r, attempt, "cannot finish the check for missing rows") && !reasons.len) {

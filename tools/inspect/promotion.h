@@ -9,7 +9,7 @@ struct promotion promotion_of(const struct run *r, const struct server *s,
                               const struct inspection *in);
 /* Appends what makes the server less fit than `needed`. */
 void promotion_put_reasons(const struct run *r, const struct server *s, const struct inspection *in,
-                           enum fitness needed, struct buf *reasons);
+                           enum fitness needed, struct buf *reasons, struct causes *causes);
 /* Prints a warning for each failed check that is not waived. */
 void promotion_warn(const struct server *s, const struct inspection *in);
 

@@ -17,7 +17,8 @@ static void mark_create_account(struct run *r, struct server *s)
 {
     char password[PASSWORD_SIZE];
     if (password_make(password)) {
-        run_fail(r, "cannot generate a password: no random numbers are available");
+        run_fail(r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
         return;
     }
     server_limit_lock_waits(r, s, LOCK_WAIT_S);
@@ -69,7 +70,7 @@ static void check_none_is_promoted(struct run *r, const struct server *source)
     for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
         if (may_be_promoted(&r->servers[i], source) && seems_promoted(r, &r->servers[i])) {
             run_fail(
-                r,
+                r, ERROR_source_changing,
                 "%s is not released, because the other nodes seem to have promoted %s, or to be doing so.\nOnly if that is certainly wrong, run on %s: SET GLOBAL %s_enabled = OFF",
                 source->name, r->servers[i].address, source->name, source->plugin);
         }

@@ -329,7 +329,7 @@ static void examine_refuse_waiting(struct run *r, struct server *s)
     bool one = counters.waiting == 1;
     if (counters.waiting && !counters.clients) {
         run_fail(
-            r,
+            r, ERROR_commits_wait,
             "%" PRIu64
             " commit%s on %s wait%s for an ACK that will not arrive, and no other server has %s.\n"
             "Do not disable semi-sync there: the clients would be told that their commits succeeded.\n"

@@ -32,7 +32,7 @@ static bool enrol_send(struct run *r, struct enrolment *e, const struct token_re
     int rv = run_ok(r) ? token_try_redeem(&e->member, &e->token, request, r->node->timeout,
                                           &e->cluster, NULL, &em)
                        : OUTCOME_OK;
-    return rv ? run_fail_as(r, rv, 0, "%s", em.text) : run_ok(r);
+    return rv ? run_fail(r, token_error_name(rv), "%s", em.text) : run_ok(r);
 }
 
 /* Finds this gate's password in an option file that enrol_write_credentials has made. */
@@ -72,9 +72,10 @@ bool enrol_ask(struct run *r, struct enrolment *e)
         return true;
     }
     if (e->cluster.has_gate_account) {
-        run_fail(r, GATE_ACCOUNT_EXISTS, e->user, e->user);
+        run_fail(r, ERROR_account_exists, GATE_ACCOUNT_EXISTS, e->user, e->user);
     } else if (e->cluster.is_used_up) {
-        run_fail(r, "the token is used up; on a node run: holdfast token create --for %s", kind);
+        run_fail(r, ERROR_token_used_up,
+                 "the token is used up; on a node run: holdfast token create --for %s", kind);
     }
     return run_ok(r);
 }
@@ -134,7 +135,8 @@ static void enrol_use_token(struct run *r, struct enrolment *e, struct buf *firs
     request.uses = true;
     if (!enrol_read_password(e, UNFINISHED, request.claim) &&
         getrandom(request.claim, sizeof request.claim, 0) != (ssize_t)sizeof request.claim) {
-        run_fail(r, "cannot generate a password: no random numbers are available");
+        run_fail(r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
     }
     hex_write(r->node->password, request.claim, sizeof request.claim);
     enrol_write_credentials(r, e, UNFINISHED);
@@ -145,7 +147,7 @@ static void enrol_use_token(struct run *r, struct enrolment *e, struct buf *firs
     while (run_ok(r) && !enrol_try_login(r, e, request.claim, first, all)) {
         if (clock_seconds() > end) {
             run_fail(
-                r,
+                r, ERROR_login_refused,
                 "%s\nRun this command again when that is fixed; it does not count as another use of the token",
                 r->node->error);
         }
@@ -177,7 +179,7 @@ bool enrol_finish(struct run *r, struct enrolment *e)
     node_list_begin(&first, buf_cstr(&authorities), e->cluster.client_address,
                     e->cluster.certificate);
     if (!file_make_directory(e->dir, 0700, &e->owner)) {
-        return run_fail(r, "cannot create %s: %s", e->dir, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot create %s: %s", e->dir, strerror(errno));
     }
     LOCAL_BUF(copy, NODE_LIST_MAX);
     buf_str(&copy, buf_cstr(&first));
@@ -187,7 +189,8 @@ bool enrol_finish(struct run *r, struct enrolment *e)
     node->tls = (struct tls_choice){.has_mode = true, .mode = TLS_VERIFY_CA, .ca = new_list};
     node->naddrs = node_list_addresses(buf_cstr(&first), node->addrs);
     if (!node->naddrs) {
-        run_fail(r, "the member named in the token has no port for clients");
+        run_fail(r, ERROR_node_address_unknown,
+                 "the member named in the token has no port for clients");
     }
     if (!enrol_try_stored(r, e, "", &first, &all) &&
         !enrol_try_stored(r, e, UNFINISHED, &first, &all)) {

@@ -218,13 +218,15 @@ static bool torn_check_unacked(struct run *r, const struct local_server *s, cons
             break;
         }
         if (tail_may_have_statement(w.bytes, w.n, from, RELEASED_STATEMENT)) {
-            return run_fail(r, "its torn end may contain commits, because the source was released");
+            return run_fail(r, ERROR_source_released,
+                            "its torn end may contain commits, because the source was released");
         }
         if (is_acked_file) {
             return true;
         }
     }
-    return run_fail(r, "it is torn, and is missing %s:%" PRIu64 ", where the cluster's copy ends",
+    return run_fail(r, ERROR_binlog_too_short,
+                    "it is torn, and is missing %s:%" PRIu64 ", where the cluster's copy ends",
                     acked_file, acked_position);
 }
 
@@ -238,16 +240,16 @@ static void torn_truncate(struct run *r, const struct binlog_walk *w, uint64_t e
     buf_bytes(&removed, w->bytes + end, w->n - end);
     int fd = open(w->path, O_WRONLY | O_CLOEXEC);
     if (fd < 0) {
-        run_fail(r, "cannot open %s: %s", w->path, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot open %s: %s", w->path, strerror(errno));
         return;
     }
     if (removed.err) {
-        run_fail(r, "cannot save the end of %s: out of memory", w->path);
+        run_fail(r, ERROR_system_error, "cannot save the end of %s: out of memory", w->path);
     } else if (!local_server_write(r, s, saved, &removed)) {
         LOCAL_STR(partial) = mem_printf("%s.new", saved);
         (void)unlink(partial); /* it may have filled the disk */
     } else if (ftruncate(fd, (off_t)end) || fsync(fd)) {
-        run_fail(r, "cannot truncate %s: %s", w->path, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot truncate %s: %s", w->path, strerror(errno));
     }
     close(fd);
     run_say(r,
@@ -267,7 +269,7 @@ void local_binlog_cut_torn_end(struct run *r, const struct local_server *s, cons
     }
     uint64_t held = strcmp(walk_file_name(&w), acked_file) ? EVENT_MAGIC_SIZE : acked_position;
     if (tail_find_intact_end(w.bytes, w.n, held, &end, &em)) {
-        run_fail(r, "cannot check the end of %s: %s", w.path, em.text);
+        run_fail(r, ERROR_binlog_damaged, "cannot check the end of %s: %s", w.path, em.text);
     } else if (end < w.n && torn_check_unacked(r, s, acked_file, acked_position)) {
         torn_truncate(r, &w, end);
     }

@@ -44,8 +44,9 @@ static const char *local_read(const struct local_server *s, const char *name, st
 bool local_file_write(struct run *r, const char *path, struct buf *content, uid_t uid, gid_t gid,
                       mode_t mode)
 {
-    return run_ok(r) && (file_replace(path, content, uid, gid, mode) ||
-                         run_fail(r, "cannot write %s: %s", path, strerror(errno)));
+    return run_ok(r) &&
+           (file_replace(path, content, uid, gid, mode) ||
+            run_fail(r, ERROR_file_error, "cannot write %s: %s", path, strerror(errno)));
 }
 
 bool local_server_write(struct run *r, const struct local_server *s, const char *name,
@@ -53,15 +54,16 @@ bool local_server_write(struct run *r, const struct local_server *s, const char 
 {
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
     CHECK(geteuid() == s->user.uid);
-    return run_ok(r) && (file_replace_as_is(path, content, 0600) ||
-                         run_fail(r, "cannot write %s: %s", path, strerror(errno)));
+    return run_ok(r) &&
+           (file_replace_as_is(path, content, 0600) ||
+            run_fail(r, ERROR_file_error, "cannot write %s: %s", path, strerror(errno)));
 }
 
 bool local_server_remove(struct run *r, const struct local_server *s, const char *name)
 {
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
     if (run_ok(r) && (unlink(path) ? errno != ENOENT : !file_sync_directory_of(path))) {
-        run_fail(r, "cannot remove %s: %s", path, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot remove %s: %s", path, strerror(errno));
     }
     return run_ok(r);
 }
@@ -222,7 +224,7 @@ static char *local_innodb_path(const struct local_server *s)
 static bool local_fail_directory(struct run *r, const char *dir)
 {
     return run_fail(
-        r,
+        r, ERROR_file_error,
         "cannot use the data directory %s: %s.\nRun this command as root or as the server's user, and name the server's configuration file with --server-config FILE",
         dir, strerror(errno));
 }
@@ -237,16 +239,18 @@ static bool local_find_directory(struct run *r, struct local_server *s)
         return local_fail_directory(r, dir);
     }
     if (strchr(s->dir, '\n')) { /* each further line would become an option of the server */
-        return run_fail(r, "%s leads to a directory whose path contains a newline", dir);
+        return run_fail(r, ERROR_wrong_data_directory,
+                        "%s leads to a directory whose path contains a newline", dir);
     }
     if (!server_config_find_user(r, &s->config, dir, &s->user) ||
         !server_config_find_user(r, &s->config, s->dir, &again) || again.uid != s->user.uid) {
-        return run_fail(r, "%s leads to %s, which belongs to another user", dir, s->dir);
+        return run_fail(r, ERROR_unsafe_owner, "%s leads to %s, which belongs to another user", dir,
+                        s->dir);
     }
     /* Otherwise the author could choose the user, by naming one of that user's directories. */
     if (!s->options.data_dir && s->config.author && s->config.author != s->user.uid) {
         return run_fail(
-            r,
+            r, ERROR_unsafe_owner,
             "the server's configuration can be changed by a user who does not own %s. If that is the right data directory, name it with --data-dir",
             dir);
     }
@@ -256,7 +260,8 @@ static bool local_find_directory(struct run *r, struct local_server *s)
     }
     LOCAL_STR(innodb) = local_innodb_path(s);
     if (access(innodb, F_OK) && !swap_is_interrupted(s)) {
-        return run_fail(r, "%s is missing. Initialize the server's data directory first", innodb);
+        return run_fail(r, ERROR_wrong_data_directory,
+                        "%s is missing. Initialize the server's data directory first", innodb);
     }
     snprintf(s->config.datadir, sizeof s->config.datadir, "%s", s->dir);
     s->dialect = dialect_of_data_directory(swap_finds(s, "mysql.ibd"),
@@ -291,7 +296,8 @@ bool local_server_read(struct run *r, struct local_server *s, bool after_gate)
     }
     s->server_id = s->server_id ? s->server_id : local_binlog_server_id(s);
     return s->server_id ||
-           run_fail(r, "the server in %s has no server_id. Set one in its configuration", s->dir);
+           run_fail(r, ERROR_server_setting,
+                    "the server in %s has no server_id. Set one in its configuration", s->dir);
 }
 
 bool local_server_enter(struct run *r, struct local_server *s, bool after_gate)
@@ -347,12 +353,13 @@ struct local_process local_server_process(struct run *r, const struct local_serv
 {
     struct local_process p = {.pid = local_server_locker(s), .fd = -1};
     if (p.pid < 0) {
-        run_fail(r, "the server on %s runs in another pid namespace. Run this command there",
-                 s->dir);
+        run_fail(r, ERROR_system_error,
+                 "the server on %s runs in another pid namespace. Run this command there", s->dir);
     } else if (p.pid) {
         p = local_process_open(p.pid);
         if (p.fd < 0 && errno != ESRCH) {
-            run_fail(r, "cannot watch the server's process %d: %s (this needs Linux 5.3 or later)",
+            run_fail(r, ERROR_system_error,
+                     "cannot watch the server's process %d: %s (this needs Linux 5.3 or later)",
                      (int)p.pid, strerror(errno));
         }
         /* Look at the lock again: the pid may have gone to another process meanwhile. */
@@ -371,7 +378,8 @@ bool local_process_has_ended(const struct local_process *p, int wait_ms)
 bool local_process_kill(struct run *r, const struct local_process *p)
 {
     return !syscall(SYS_pidfd_send_signal, p->fd, SIGKILL, NULL, 0) || errno == ESRCH ||
-           run_fail(r, "cannot kill the server's process %d: %s", (int)p->pid, strerror(errno));
+           run_fail(r, ERROR_system_error, "cannot kill the server's process %d: %s", (int)p->pid,
+                    strerror(errno));
 }
 
 void local_process_close(struct local_process *p)
@@ -418,7 +426,8 @@ bool local_server_is(struct run *r, const struct local_server *s, struct server 
 bool local_server_log_in(struct run *r, const struct local_server *s, struct server *session)
 {
     if (!s->password[0]) {
-        return run_fail(r, "no password in %s/" GATE_LAST_FILE ": no gate has started this server",
+        return run_fail(r, ERROR_no_gate,
+                        "no password in %s/" GATE_LAST_FILE ": no gate has started this server",
                         s->dir);
     }
     r->options.user = GATE_LOCAL_USER;
@@ -430,9 +439,10 @@ bool local_server_take_lock(struct run *r, struct server *session, char name[SER
 {
     uint8_t random[SERVER_LOCK_SIZE / 2];
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        return run_fail(r, "cannot name a lock: no random numbers are available");
+        return run_fail(r, ERROR_system_error,
+                        "cannot name a lock: no random numbers are available");
     }
     hex_write(name, random, sizeof random);
     return value_is_yes(server_value(r, session, "SELECT GET_LOCK('%s', 0)", name)) ||
-           run_fail(r, "%s refuses GET_LOCK", session->name);
+           run_fail(r, ERROR_server_error, "%s refuses GET_LOCK", session->name);
 }

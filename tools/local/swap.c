@@ -53,7 +53,7 @@ static bool swap_rename(struct run *r, const struct local_server *s, const char 
     LOCAL_STR(a) = server_config_path(s->dir, from, "");
     LOCAL_STR(b) = server_config_path(s->dir, to, "");
     if (run_ok(r) && (rename(a, b) || !file_sync_directory_of(b) || !file_sync_directory_of(a))) {
-        run_fail(r, "cannot move %s to %s: %s", a, b, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot move %s to %s: %s", a, b, strerror(errno));
     }
     return run_ok(r);
 }
@@ -66,7 +66,7 @@ static bool swap_each(struct run *r, const struct local_server *s, const char *d
     struct dirent **entries;
     int n = scandir(path, &entries, NULL, alphasort);
     if (n < 0) {
-        return run_fail(r, "cannot read %s: %s", path, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot read %s: %s", path, strerror(errno));
     }
     for (int i = 0; i < n; i++) {
         if (run_ok(r) && strcmp(entries[i]->d_name, ".") != 0 &&
@@ -124,7 +124,7 @@ static void swap_check_entry(struct run *r, const struct local_server *s, const 
     if ((swap_is_data(s, name) || !strcmp(name, SWAP_PARENT)) && !stat(s->dir, &dir) &&
         !lstat(path, &entry) &&
         (S_ISLNK(entry.st_mode) || (S_ISDIR(entry.st_mode) && entry.st_dev != dir.st_dev))) {
-        run_fail(r, "%s is a symbolic link or a mount point", path);
+        run_fail(r, ERROR_data_not_replaceable, "%s is a symbolic link or a mount point", path);
     }
 }
 
@@ -136,7 +136,8 @@ bool swap_check(struct run *r, const struct local_server *s)
     for (size_t i = 0; i < sizeof dirs / sizeof *dirs; i++) {
         LOCAL_STR(path) = server_config_path(s->dir, dirs[i], "");
         if (!swap_is_same_file(path, s->dir)) {
-            run_fail(r, "the server keeps files in %s, outside of its data directory", path);
+            run_fail(r, ERROR_data_not_replaceable,
+                     "the server keeps files in %s, outside of its data directory", path);
         }
     }
     return swap_each(r, s, ".", swap_check_entry);
@@ -218,7 +219,7 @@ static void swap_move_binlog(struct run *r, const struct local_server *s, const 
         return;
     }
     if (input_read_path(index, &text)) {
-        run_fail(r, "cannot read %s", index);
+        run_fail(r, ERROR_file_error, "cannot read %s", index);
     }
     LOCAL_STR(lines) = mem_str(buf_cstr(&text));
     for (char *rest = lines, *line; (line = strsep(&rest, "\n")) && strchr(line, '.');) {
@@ -257,13 +258,13 @@ bool swap_resume(struct run *r, const struct local_server *s)
     }
     if (local_server_locker(s)) {
         return run_fail(
-            r,
+            r, ERROR_server_running,
             "a server was started on %s while its data was being replaced. Stop it, and try again",
             s->dir);
     }
     AS_OWNER(s->user);
     if ((mkdir(aside, 0700) && errno != EEXIST) || (mkdir(system, 0700) && errno != EEXIST)) {
-        return run_fail(r, "cannot create %s: %s", aside, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot create %s: %s", aside, strerror(errno));
     }
     if (swap_has(s, READY)) {
         if (local_server_is_remembered(s)) {
@@ -279,7 +280,7 @@ bool swap_resume(struct run *r, const struct local_server *s)
         swap_each(r, s, MOVING "/" SWAP_PARENT, swap_move_system_in);
     }
     if (swap_has(s, MOVING) && swap_each(r, s, MOVING, swap_move_in) && rmdir(moving)) {
-        run_fail(r, "cannot remove %s: %s", moving, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot remove %s: %s", moving, strerror(errno));
     }
     swap_rename(r, s, ASIDE, old);
     run_say(r, "The old data is in %s/%s. Delete it when you no longer need it.", s->dir, old);
@@ -289,7 +290,7 @@ bool swap_resume(struct run *r, const struct local_server *s)
 bool swap_commit(struct run *r, const struct local_server *s)
 {
     if (local_server_locker(s)) {
-        return run_fail(r, "a server is running on %s", s->dir);
+        return run_fail(r, ERROR_server_running, "a server is running on %s", s->dir);
     }
     AS_OWNER(s->user);
     return swap_rename(r, s, SWAP_NEW, READY) && swap_resume(r, s);

@@ -26,5 +26,5 @@ bool systemctl_run(struct run *r, const char *verb, const char *unit)
     return r->options.dry_run ||
            (!posix_spawnp(&pid, program, NULL, NULL, argv, environ) &&
             waitpid(pid, &status, 0) == pid && !status) ||
-           run_fail(r, "systemctl %s has failed", verb);
+           run_fail(r, ERROR_program_failed, "systemctl %s has failed", verb);
 }

@@ -142,7 +142,7 @@ static bool unsynced_sync(struct run *r, const struct local_server *s, struct un
         LOCAL_STR(dir) = unsynced_directory(s, mark, i);
         int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         if (fd < 0) {
-            return run_fail(r, "cannot open %s: %s", dir, strerror(errno));
+            return run_fail(r, ERROR_file_error, "cannot open %s: %s", dir, strerror(errno));
         }
         if (syncfs(fd)) {
             snprintf(mark->reason, sizeof mark->reason,
@@ -159,23 +159,23 @@ bool unsynced_begin(struct run *r, const struct local_server *s, pid_t pid, bool
     struct unsynced mark = {UNSYNCED_RELAXED, pid, .is_recoverable = is_recoverable};
     LOCAL_STR(binlog) = local_binlog_file_after(s, "");
     if (!binlog || !strchr(strrchr(binlog, '/'), '.')) {
-        return run_fail(r, "the gate cannot find the server's binlog");
+        return run_fail(r, ERROR_file_error, "the gate cannot find the server's binlog");
     }
     snprintf(mark.binlog, sizeof mark.binlog, "%s", binlog);
     unsynced_identify_cache(s, &mark);
     return unsynced_sync(r, s, &mark) ? unsynced_write(r, s, &mark)
-                                      : run_fail(r, "%s", mark.reason);
+                                      : run_fail(r, ERROR_needs_recovery, "%s", mark.reason);
 }
 
 bool unsynced_end(struct run *r, const struct local_server *s)
 {
     struct unsynced mark = unsynced_read(s);
     if (mark.stage >= UNSYNCED_FAILED) {
-        return run_fail(r, "%s", mark.reason);
+        return run_fail(r, ERROR_needs_recovery, "%s", mark.reason);
     }
     if (mark.stage != UNSYNCED_NONE && !unsynced_sync(r, s, &mark)) {
         unsynced_write(r, s, &mark);
-        return run_fail(r, "%s", mark.reason);
+        return run_fail(r, ERROR_needs_recovery, "%s", mark.reason);
     }
     return local_server_remove(r, s, GATE_UNSYNCED_FILE);
 }

@@ -147,7 +147,7 @@ static bool connect_to_source(struct log_columns *c)
     run_read_status(r);
     LOCAL_STR(address) = mem_str(run_status(r, STATUS_source));
     if (!address[0]) {
-        return run_fail(r, "the cluster has no source");
+        return run_fail(r, ERROR_no_source, "the cluster has no source");
     }
     struct attempt attempt = run_attempt(r);
     if (c->source.conn && !strcmp(c->source.name, address) && !server_ask(r, &c->source, "DO 0")) {
@@ -167,7 +167,8 @@ static bool check_caught_up(struct run *r)
     while (run_read_status(r) && (run_source_phase(r) != SOURCE_STREAMING ||
                                   strcmp(run_status(r, STATUS_source_lag), "0") != 0)) {
         if (clock_seconds() > end) {
-            return run_fail(r, "the cluster may be missing its latest DDL; see holdfast status");
+            return run_fail(r, ERROR_source_not_streaming,
+                            "the cluster may be missing its latest DDL; see holdfast status");
         }
         clock_nap();
     }
@@ -269,7 +270,8 @@ const struct table_map *log_columns_of(struct log_columns *c, const struct log_i
 {
     const struct log_table *logged = item->table;
     if (logged->unreadable) {
-        run_fail(c->r, "cannot read the columns of %s.%s in the binlog: %s", logged->map.db,
+        run_fail(c->r, ERROR_binlog_unreadable,
+                 "cannot read the columns of %s.%s in the binlog: %s", logged->map.db,
                  logged->map.table, logged->unreadable);
     }
     bool has_names = logged->map.logged & TABLE_MAP_NAMES;

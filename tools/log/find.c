@@ -222,7 +222,7 @@ static void write_lines(struct search *s)
     struct errmsg em;
     progress_clear();
     if (out_print(STDOUT_FILENO, &s->out, &em)) {
-        run_fail(s->r, "%s", em.text);
+        run_fail(s->r, ERROR_file_error, "%s", em.text);
     }
     s->is_over = s->is_over || s->out.len; /* the pipe is closed */
     s->write_at = clock_seconds() + WRITE_AFTER;

@@ -181,7 +181,8 @@ static void add_line(struct run *r, struct txn_names *names, char *line)
         name = line + strlen(json) + strspn(line + strlen(json), " \"");
         name[strcspn(name, "\"")] = 0;
     } else if (line[0] == '{' || !strncmp(line, LOG_INCOMPLETE, strlen(LOG_INCOMPLETE))) {
-        run_fail(r, "the input is not the complete output of a successful holdfast log find");
+        run_fail(r, ERROR_invalid_input,
+                 "the input is not the complete output of a successful holdfast log find");
     } else if (strncmp(line, "TIME ", 5) != 0) {
         name = line;
     }
@@ -198,7 +199,7 @@ static void add_input(struct run *r, struct txn_names *names)
         add_line(r, names, line);
     }
     if (ferror(stdin)) {
-        run_fail(r, "cannot read standard input");
+        run_fail(r, ERROR_file_error, "cannot read standard input");
     }
     free(line);
 }
@@ -342,7 +343,8 @@ bool txn_names_check_found(struct run *r, const struct txn_names *names)
         }
     }
     return run_fail(
-        r, "the cluster's binlog does not have %.*s%s. holdfast log find lists what it has",
+        r, ERROR_unknown_transaction,
+        "the cluster's binlog does not have %.*s%s. holdfast log find lists what it has",
         MISSING_SHOWN, buf_cstr(&list), list.len > MISSING_SHOWN ? "..." : "");
 }
 

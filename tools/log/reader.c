@@ -346,13 +346,15 @@ bool log_reader_next(struct log_reader *reader, struct log_item *item)
             }
         } else {
             if (txn_is_open(&reader->tracker)) {
-                run_fail(s->r, "the node ended the binlog in the middle of a transaction");
+                run_fail(s->r, ERROR_binlog_unreadable,
+                         "the node ended the binlog in the middle of a transaction");
             }
             break;
         }
     }
     if (rv < 0) {
-        run_fail(s->r, "cannot read the event at %" PRIu64 "/%s:%" PRIu64 ": %s", s->next.era,
+        run_fail(s->r, ERROR_binlog_unreadable,
+                 "cannot read the event at %" PRIu64 "/%s:%" PRIu64 ": %s", s->next.era,
                  s->next.file, s->next.offset - reader->event.len, em.text);
     }
     if (rv <= 0) {

@@ -52,7 +52,7 @@ static void write_output(struct show *s)
     struct errmsg em;
     progress_clear();
     if (out_print(STDOUT_FILENO, &s->out, &em)) {
-        run_fail(s->r, "%s", em.text);
+        run_fail(s->r, ERROR_file_error, "%s", em.text);
     }
     s->is_closed = s->out.len > 0;
 }
@@ -276,7 +276,8 @@ static void print_json_diffs(struct show *s, struct json *j, const char *key,
         json_close(j, '}');
     }
     if (!cur_done(&diffs)) {
-        run_fail(s->r, "cannot read the changes of column %zu of %s.%s in %s", column + 1, map->db,
+        run_fail(s->r, ERROR_binlog_unreadable,
+                 "cannot read the changes of column %zu of %s.%s in %s", column + 1, map->db,
                  map->table, s->name);
     }
 }
@@ -425,8 +426,8 @@ static void take_rows(struct show *s, struct log_item *item)
     }
     if (rv < 0) {
         log_txn_name(item->txn, s->name);
-        run_fail(s->r, "cannot read the rows of %s.%s in %s: %s", map->db, map->table, s->name,
-                 em.text);
+        run_fail(s->r, ERROR_binlog_unreadable, "cannot read the rows of %s.%s in %s: %s", map->db,
+                 map->table, s->name, em.text);
     }
 }
 

@@ -105,7 +105,8 @@ bool shown_read(struct run *r, const struct table_map *map, size_t column, const
     buf_reset(&value->text);
     buf_reset(&value->exact);
     if (value_exact(&map->columns[column], cell, &value->exact, &em)) {
-        return run_fail(r, "cannot read column %zu of %s.%s in the binlog: %s", column + 1, map->db,
+        return run_fail(r, ERROR_binlog_unreadable,
+                        "cannot read column %zu of %s.%s in the binlog: %s", column + 1, map->db,
                         map->table, em.text);
     }
     value->kind = read_text(map, &map->columns[column], cell, value);
@@ -113,7 +114,8 @@ bool shown_read(struct run *r, const struct table_map *map, size_t column, const
         buf_bytes(&value->text, value->exact.data, value->exact.len);
     }
     (void)buf_cstr(&value->text); /* so that text.data is a C string */
-    return !value->text.err || run_fail(r, "a value of %s.%s is too large", map->db, map->table);
+    return !value->text.err ||
+           run_fail(r, ERROR_limit_exceeded, "a value of %s.%s is too large", map->db, map->table);
 }
 
 void shown_free(struct shown *value)

@@ -125,9 +125,9 @@ static void lose_connection(struct log_stream *s, bool is_final, const char *why
     node_close(node);
     if (is_final || (s->lost_since && clock_seconds() > s->lost_since + patience)) {
         progress_clear();
-        run_fail_as(s->r, is_final ? OUTCOME_FAILED : OUTCOME_UNREACHABLE, 0,
-                    "cannot read the binlog beyond %" PRIu64 "/%s:%" PRIu64 ": %s", s->next.era,
-                    s->next.file, s->next.offset, why);
+        run_fail(s->r, is_final ? ERROR_binlog_unreadable : ERROR_unreachable,
+                 "cannot read the binlog beyond %" PRIu64 "/%s:%" PRIu64 ": %s", s->next.era,
+                 s->next.file, s->next.offset, why);
         if (!is_final) {
             run_explain(s->r,
                         "A node must be running and able to reach a majority: see holdfast status");
@@ -163,7 +163,7 @@ static void request_dump(struct log_stream *s)
                s->next.offset);
     rv = rv ? rv : node_try(&s->node, buf_cstr(&sql), &answer);
     if (rv) {
-        bool may_pass = rv == OUTCOME_UNREACHABLE || admin_error_passes(s->node.error_number);
+        bool may_pass = rv == OUTCOME_UNREACHABLE || error_passes(s->node.error_number);
         lose_connection(s, !may_pass && ++s->refusals >= s->node.naddrs, s->node.error);
         return;
     }

@@ -142,7 +142,9 @@ static int move_lead(const struct maintenance *m, const struct local_cluster *cl
     int rv = m->dry_run ? OUTCOME_OK : node_try(&node, sql, &r);
     node_close(&node);
     if (rv) {
-        return report_error("%s: %s", cluster->name, node.error);
+        return report_error(node.error_number ? error_name_of(node.error_number)
+                                              : ERROR_member_unreachable,
+                            "%s: %s", cluster->name, node.error);
     }
     maintenance_tell(m, cluster->name, m->dry_run ? "ready" : "moved",
                      "leadership %s to node %" PRIu64 " on %s",

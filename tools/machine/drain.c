@@ -35,8 +35,8 @@ static int write_drain_file(const struct maintenance *m, bool drained)
     bool done = drained ? file_replace(path, &empty, geteuid(), getegid(), 0644)
                         : (file_remove(path) || errno == ENOENT) && file_sync_directory_of(path);
     return done ? OUTCOME_OK
-                : report_error("cannot %s %s: %s", drained ? "write" : "remove", path,
-                               strerror(errno));
+                : report_error(ERROR_file_error, "cannot %s %s: %s", drained ? "write" : "remove",
+                               path, strerror(errno));
 }
 
 /* ---- drain ---- */
@@ -130,7 +130,8 @@ int machine_drain(const struct maintenance *m, const struct local_clusters *list
     }
     if (needed) {
         return report_error(
-            "this machine must not go down: %zu of %zu clusters may need it%s", needed, list->n,
+            ERROR_node_needed, "this machine must not go down: %zu of %zu clusters may need it%s",
+            needed, list->n,
             m->dry_run
                 ? ""
                 : "\nIt stays drained. Run holdfast drain again later, or holdfast undrain.");
@@ -176,6 +177,7 @@ int machine_undrain(const struct maintenance *m, const struct local_clusters *li
     mem_free(all);
     if (missed) {
         return report_error(
+            ERROR_member_unreachable,
             "%zu of %zu nodes may still be drained; run holdfast undrain again when they answer",
             missed, list->n);
     }

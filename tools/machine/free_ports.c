@@ -53,7 +53,7 @@ static int read_named_ports(const char *dir, const char *except, struct named_po
                                  !strcmp(file->d_name, SERVICE_WATCH_FILE));
         if (counts && strcmp(path, except) != 0 && ini_parse(path, note_named_ports, ports) == -1 &&
             errno != ENOENT) {
-            rv = report_error("cannot read %s: %s", path, strerror(errno));
+            rv = report_error(ERROR_file_error, "cannot read %s: %s", path, strerror(errno));
         }
     }
     if (files) {
@@ -147,10 +147,11 @@ int free_ports_choose(const char *dir, const char *except, struct env_addr *addr
         return report_usage("--address: %s is not an address of this machine", addr->host);
     }
     if (failure == EADDRINUSE) {
-        return report_error("port %u at %s is in use, or is named in a file in %s; choose another",
+        return report_error(ERROR_cannot_listen,
+                            "port %u at %s is in use, or is named in a file in %s; choose another",
                             (unsigned)addr->port, addr->host, dir);
     }
-    return failure ? report_error("cannot listen on port %u of %s: %s", (unsigned)addr->port,
-                                  addr->host, strerror(failure))
+    return failure ? report_error(ERROR_cannot_listen, "cannot listen on port %u of %s: %s",
+                                  (unsigned)addr->port, addr->host, strerror(failure))
                    : OUTCOME_OK;
 }

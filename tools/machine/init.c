@@ -23,6 +23,7 @@ static int init_check_repeated(const struct new_node *n)
     if (!asks_itself || strcmp(c->raft.host, n->address.host) != 0 ||
         (n->address.port && n->address.port != c->raft.port) || access(n->secret, F_OK)) {
         return report_error(
+            ERROR_name_taken,
             "the name '%s' is taken by the node in %s, which this command did not create; choose another name with --name",
             c->name, c->config);
     }

@@ -14,7 +14,8 @@ int maintenance_lock(const struct maintenance *m)
     const char *path = local_clusters_dir(m->dir);
     if (!m->dry_run && local_clusters_lock(path, false) < 0) {
         return report_error(
-            "cannot lock %s: %s", path,
+            errno == EWOULDBLOCK ? ERROR_already_running : ERROR_file_error, "cannot lock %s: %s",
+            path,
             errno == EWOULDBLOCK
                 ? "another holdfast command is changing this machine; wait for it to finish"
                 : strerror(errno));

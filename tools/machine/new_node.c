@@ -93,7 +93,7 @@ static int new_node_make_directory(const char *path, mode_t mode)
     for (char *slash = made; (slash = strchr(slash + 1, '/'));) {
         *slash = 0;
         if (!file_make_directory(made, mode, NULL)) {
-            return report_error("cannot create %s: %s", made, strerror(errno));
+            return report_error(ERROR_file_error, "cannot create %s: %s", made, strerror(errno));
         }
         *slash = '/';
     }
@@ -105,7 +105,8 @@ static int new_node_find_directory(struct new_node *n)
     const char *dir = local_clusters_dir(n->options->dir);
     char here[LOCAL_PATH_SIZE] = "";
     if (dir[0] != '/' && !getcwd(here, sizeof here)) {
-        return report_error("the current directory is unknown: %s", strerror(errno));
+        return report_error(ERROR_system_error, "the current directory is unknown: %s",
+                            strerror(errno));
     }
     LOCAL_STR(path) = mem_printf("%s%s%s", here, here[0] ? "/" : "", dir);
     for (size_t end = strlen(path); end > 1 && path[end - 1] == '/';) {
@@ -129,10 +130,10 @@ static int new_node_enter_directory(struct new_node *n)
         return OUTCOME_FAILED;
     }
     if (local_clusters_become_owner(n->options->dir, &em)) {
-        return report_error("%s", em.text);
+        return report_error(ERROR_unsafe_owner, "%s", em.text);
     }
     return !n->options->dry_run && (n->lock = local_clusters_lock(n->dir, true)) < 0
-               ? report_error("cannot lock %s: %s", n->dir, strerror(errno))
+               ? report_error(ERROR_file_error, "cannot lock %s: %s", n->dir, strerror(errno))
                : OUTCOME_OK;
 }
 
@@ -149,7 +150,9 @@ int new_node_open(struct new_node *n, const struct setup_options *options,
     rv = rv ? rv : new_node_find_user(n);
     rv = rv ? rv : new_node_find_directory(n);
     rv = rv ? rv : new_node_enter_directory(n);
-    return !rv && local_clusters_read(&n->clusters, n->dir, &em) ? report_error("%s", em.text) : rv;
+    return !rv && local_clusters_read(&n->clusters, n->dir, &em)
+               ? report_error(ERROR_file_error, "%s", em.text)
+               : rv;
 }
 
 void new_node_close(struct new_node *n)
@@ -195,7 +198,8 @@ int new_node_name(struct new_node *n, const char *name)
         return report_usage("the name '%s' is reserved; give another one with --name", name);
     }
     if (found && found->error) {
-        return report_error("cannot read %s: %s", found->config, strerror(found->error));
+        return report_error(ERROR_file_error, "cannot read %s: %s", found->config,
+                            strerror(found->error));
     }
     snprintf(n->pending, sizeof n->pending, "%s/%s" PENDING_SUFFIX, n->dir, name);
     snprintf(n->secret, sizeof n->secret, "%s/%s%s%s", n->dir, name, n->detached ? "/" : ".",
@@ -234,6 +238,7 @@ int new_node_refuse(const struct new_node *n, const char *why)
     setup_list_remains(n->options->dir, n->cluster, &remains);
     remains.len--; /* the last line break */
     return report_error(
+        ERROR_name_taken,
         "%s. Choose another name with --name. Or, if the earlier node is stopped permanently, delete what is left of it:\n%s",
         why, buf_cstr(&remains));
 }
@@ -259,7 +264,7 @@ static int new_node_write(const struct new_node *n, const char *path, struct buf
 {
     return n->options->dry_run || file_replace(path, text, uid, gid, mode)
                ? OUTCOME_OK
-               : report_error("cannot write %s: %s", path, strerror(errno));
+               : report_error(ERROR_file_error, "cannot write %s: %s", path, strerror(errno));
 }
 
 static int refuse_any_key(void *arg, const char *section, const char *key, const char *value)
@@ -365,7 +370,8 @@ int new_node_write_first_start(struct new_node *n)
     /* Root gives the directory away last, and only if it is still root's. */
     struct owner owner;
     return owner_find(dir, &owner, NULL) || (!owner.uid && lchown(dir, n->uid, n->gid))
-               ? report_error("cannot change the owner of %s: %s", dir, strerror(errno))
+               ? report_error(ERROR_file_error, "cannot change the owner of %s: %s", dir,
+                              strerror(errno))
                : OUTCOME_OK;
 }
 
@@ -375,7 +381,7 @@ int new_node_write_config(struct new_node *n, const struct env_addr *member, con
     char mysql[300], raft[300], other[300];
     LOCAL_BUF(text, FILE_MAX);
     if (!file_read_config(c->config, &text, NULL) && errno != ENOENT) {
-        return report_error("cannot read %s: %s", c->config, strerror(errno));
+        return report_error(ERROR_file_error, "cannot read %s: %s", c->config, strerror(errno));
     }
     env_addr_format(&c->mysql, mysql, sizeof mysql);
     env_addr_format(&c->raft, raft, sizeof raft);
@@ -405,5 +411,6 @@ int new_node_finish(struct new_node *n)
 {
     return n->options->dry_run || file_remove(n->pending) || errno == ENOENT
                ? OUTCOME_OK
-               : report_error("cannot remove %s: %s", n->pending, strerror(errno));
+               : report_error(ERROR_file_error, "cannot remove %s: %s", n->pending,
+                              strerror(errno));
 }

@@ -63,7 +63,7 @@ static int configure_watch(const struct new_node *n, struct service *watch)
     new_node_say(n, "  write %s", path);
     return n->options->dry_run || file_replace(path, &text, geteuid(), getegid(), 0644)
                ? OUTCOME_OK
-               : report_error("cannot write %s: %s", path, strerror(errno));
+               : report_error(ERROR_file_error, "cannot write %s: %s", path, strerror(errno));
 }
 
 static void start_watch(const struct new_node *n)
@@ -140,8 +140,8 @@ static int wait_for_role(const struct new_node *n, struct node *node)
                 n->cluster->name, (unsigned)n->result->voters);
         }
         if (!node->conn && !service_runs(&n->result->service)) {
-            return report_error("the node of %s exited; for the reason see: %s", n->cluster->name,
-                                log);
+            return report_error(ERROR_node_exited, "the node of %s exited; for the reason see: %s",
+                                n->cluster->name, log);
         }
         if (strcmp(state, before) != 0) {
             memcpy(before, state, sizeof before);
@@ -150,6 +150,7 @@ static int wait_for_role(const struct new_node *n, struct node *node)
         progress_show(0, 0, "%s", state);
         if (n->options->wait ? now - begin > n->options->wait : now - changed > STALLED_S) {
             return report_error(
+                ERROR_timeout,
                 "the node of %s is not ready yet (%s). It continues automatically; repeat this command to wait for it.\n%sDoes a firewall let the members reach port %u here? See: %s",
                 n->cluster->name, state, has_advised ? "Do the other nodes run? " : "",
                 (unsigned)n->cluster->raft.port, log);

@@ -49,7 +49,7 @@ static int check_configuration(const struct local_cluster *cluster)
     int status = 1;
     struct errmsg em;
     if (local_cluster_check(cluster, &em)) {
-        return report_error("%s; no node was restarted", em.text);
+        return report_error(ERROR_unsafe_owner, "%s; no node was restarted", em.text);
     }
     pid_t pid = fork();
     if (!pid) {
@@ -58,12 +58,13 @@ static int check_configuration(const struct local_cluster *cluster)
         dup2(STDIN_FILENO, STDOUT_FILENO);
         closefrom(STDERR_FILENO + 1);
         _exit(!access(cluster->data_dir, F_OK) && owner_become_of(cluster->data_dir, &em)
-                  ? report_error("%s", em.text)
+                  ? report_error(ERROR_unsafe_owner, "%s", em.text)
                   : holdfastd_exec("restart", (char *const *)(uintptr_t)args));
     }
     return pid > 0 && waitpid(pid, &status, 0) == pid && !status
                ? OUTCOME_OK
-               : report_error("%s does not pass holdfastd --check-config; no node was restarted",
+               : report_error(ERROR_invalid_configuration,
+                              "%s does not pass holdfastd --check-config; no node was restarted",
                               cluster->config);
 }
 
@@ -126,13 +127,14 @@ static int restart_wait_until_back(struct restart *r, const struct service *serv
             return OUTCOME_OK;
         }
         if (r->readiness.state == READINESS_STOPPED && !service_runs(service)) {
-            return report_error("%s was restarted, but its process exited again; see: %s",
+            return report_error(ERROR_node_exited,
+                                "%s was restarted, but its process exited again; see: %s",
                                 r->cluster->name, log);
         }
         progress_show(r->done, r->total, "%s is catching up", r->cluster->name);
     }
     return report_error(
-        "%s was restarted, but has not caught up with a leader within %u s; see: %s",
+        ERROR_timeout, "%s was restarted, but has not caught up with a leader within %u s; see: %s",
         r->cluster->name, restart_limit_s(r), log);
 }
 
@@ -148,6 +150,7 @@ static int restart_node(struct restart *r)
     if (!service_runs(&service)) {
         if (!node_open(&r->node) || !node_is_stopped(&r->node)) {
             return report_error(
+                ERROR_service_setup,
                 "%s: its node does not run as %s; restart it the way it was started", name,
                 service.dir[0] ? "a process that holdfast has started" : service.unit);
         }
@@ -155,6 +158,7 @@ static int restart_node(struct restart *r)
         r->is_refused = true;
         maintenance_tell(m, name, READINESS_NAMES[r->readiness.state], "%s", r->readiness.text);
         return report_error(
+            ERROR_node_needed,
             "%s was not restarted, because commits might stop. To restart it anyway: holdfast -C %s restart --force",
             name, name);
     }

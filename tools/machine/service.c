@@ -103,7 +103,8 @@ static int systemctl(const struct service *s, const char *verb)
     LOCAL_STR(log) = service_log_command(s);
     return systemctl_succeeds(s, verb)
                ? OUTCOME_OK
-               : report_error("systemctl %s %s failed; see: %s", verb, s->unit, log);
+               : report_error(ERROR_program_failed, "systemctl %s %s failed; see: %s", verb,
+                              s->unit, log);
 }
 
 /* 0: the service does not run, or systemd does not answer. */
@@ -154,7 +155,7 @@ static void detached_exec(const struct service *s)
     int pid_file = open(pid_path, O_WRONLY | O_CREAT, 0644);
     if (pid_file < 0 || fcntl(pid_file, F_SETLK, &(struct flock){.l_type = F_WRLCK}) ||
         ftruncate(pid_file, 0) || dprintf(pid_file, "%d\n", (int)getpid()) < 0 || chdir("/")) {
-        report_error("cannot lock and write %s: %s", pid_path, strerror(errno));
+        report_error(ERROR_file_error, "cannot lock and write %s: %s", pid_path, strerror(errno));
         return;
     }
     holdfastd_exec("start", (char *const *)(uintptr_t)(s->listens.is_path ? node : watch));
@@ -186,7 +187,7 @@ static int detached_report_end(const struct service *s, int log, off_t from)
     off_t end = lseek(log, 0, SEEK_END);
     ssize_t n = pread(log, text, LOG_END, end - from > LOG_END ? end - LOG_END : from);
     text[n > 0 ? n - 1 : 0] = 0;
-    return report_error("%s exited during startup; %s/%s/log says:\n%s",
+    return report_error(ERROR_node_exited, "%s exited during startup; %s/%s/log says:\n%s",
                         s->listens.is_path ? "holdfastd" : "holdfast-watch", s->dir, s->name, text);
 }
 
@@ -201,8 +202,8 @@ static int detached_wait_ready(const struct service *s, pid_t child, int log, of
             return OUTCOME_OK;
         }
     }
-    return report_error("%s did not start within %d s; see %s/%s/log", s->name, START_S, s->dir,
-                        s->name);
+    return report_error(ERROR_timeout, "%s did not start within %d s; see %s/%s/log", s->name,
+                        START_S, s->dir, s->name);
 }
 
 /* Root has become the owner of DIR, unless that is root. Then no part of the service may belong to
@@ -216,7 +217,8 @@ static int detached_check_owner(const struct service *s)
     for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         struct owner owner;
         if (owner_find(paths[i], &owner, NULL) ? errno != ENOENT : owner.uid != geteuid()) {
-            return report_error("%s and %s have different owners; give both to the same user",
+            return report_error(ERROR_unsafe_owner,
+                                "%s and %s have different owners; give both to the same user",
                                 s->dir, paths[i]);
         }
     }
@@ -236,12 +238,13 @@ static int detached_start(const struct service *s)
     (void)mkdir(dir, 0700);
     int log = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (log < 0) {
-        return report_error("cannot open %s: %s", path, strerror(errno));
+        return report_error(ERROR_file_error, "cannot open %s: %s", path, strerror(errno));
     }
     off_t from = lseek(log, 0, SEEK_END);
     pid_t child = detached_fork(s, log);
-    int rv = child < 0 ? report_error("cannot start a process: %s", strerror(errno))
-                       : detached_wait_ready(s, child, log, from);
+    int rv = child < 0
+                 ? report_error(ERROR_system_error, "cannot start a process: %s", strerror(errno))
+                 : detached_wait_ready(s, child, log, from);
     close(log);
     return rv;
 }
@@ -250,11 +253,13 @@ static int detached_stop(const struct service *s)
 {
     pid_t pid = detached_pid(s);
     if (pid && kill(pid, SIGTERM) && errno != ESRCH) {
-        return report_error("cannot stop %s (pid %d): %s", s->name, (int)pid, strerror(errno));
+        return report_error(ERROR_system_error, "cannot stop %s (pid %d): %s", s->name, (int)pid,
+                            strerror(errno));
     }
     for (double begin = clock_seconds(); pid && detached_pid(s) == pid; usleep(LOOK_US)) {
         if (clock_seconds() - begin > STOP_S) {
-            return report_error("%s (pid %d) did not stop within %d s; see %s/%s/log", s->name,
+            return report_error(ERROR_timeout,
+                                "%s (pid %d) did not stop within %d s; see %s/%s/log", s->name,
                                 (int)pid, STOP_S, s->dir, s->name);
         }
     }
@@ -276,7 +281,8 @@ static int detached_restart(const struct service *s)
     }
     return child > 0 && waitpid(child, &status, 0) == child && !status
                ? OUTCOME_OK
-               : report_error("cannot restart %s; see %s/%s/log", s->name, s->dir, s->name);
+               : report_error(ERROR_program_failed, "cannot restart %s; see %s/%s/log", s->name,
+                              s->dir, s->name);
 }
 
 /* ---- both ways ---- */

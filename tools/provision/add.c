@@ -58,12 +58,13 @@ static void add_check_not_source(struct run *r, struct server *s)
 {
     LOCAL_SERVER(source);
     if (server_is_source(r, s)) {
-        run_fail(r, "%s is the source, or has its server_id. The source is never replaced",
-                 s->name);
+        run_fail(r, ERROR_is_source,
+                 "%s is the source, or has its server_id. The source is never replaced", s->name);
     } else if (run_check_no_change(r) && !add_source_is_lost(r) &&
                server_open(r, &source, run_status(r, STATUS_source)) &&
                server_is_same(r, s, &source)) {
-        run_fail(r, "%s is the source %s. The source is never replaced", s->name, source.name);
+        run_fail(r, ERROR_is_source, "%s is the source %s. The source is never replaced", s->name,
+                 source.name);
     }
 }
 
@@ -75,23 +76,25 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
     privileges_need_to_see(r, s, true); /* otherwise it may only seem to be empty */
     if (server_has_readers(r, s)) {
         run_fail(
-            r,
+            r, ERROR_has_replicas,
             "%s has replicas, or readers of its binlog. Move them first: holdfast replica move HOST",
             s->name);
     } else if (s->channels > 1) {
-        run_fail(r, "%s replicates over several channels, so it has data that no donor has",
-                 s->name);
+        run_fail(r, ERROR_several_channels,
+                 "%s replicates over several channels, so it has data that no donor has", s->name);
     } else if (s->filters || missing_rows_has_global_filters(r, s)) {
-        run_fail(r, "%s has replication filters, so it would not stay identical to the source",
+        run_fail(r, ERROR_replication_filters,
+                 "%s has replication filters, so it would not stay identical to the source",
                  s->name);
     }
     if (!value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_bin"))) {
-        run_fail(r, "%s has no binlog. Set log_bin in its configuration, and restart it", s->name);
+        run_fail(r, ERROR_no_binlog,
+                 "%s has no binlog. Set log_bin in its configuration, and restart it", s->name);
     }
     /* The proof takes the GTIDs of MariaDB from its binlog. */
     if (s->dialect.has_gtid_domains &&
         !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_slave_updates"))) {
-        run_fail(r,
+        run_fail(r, ERROR_no_binlog,
                  "%s needs log_slave_updates = ON. Set that in its configuration, and restart it",
                  s->name);
     }
@@ -102,7 +105,8 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
             run_recover(r, attempt,
                         NULL); /* the recipient takes the place of a server that is gone */
         } else if (other.server_id == s->server_id && !server_is_same(r, s, &other)) {
-            run_fail(r, "%s has the same server_id as %s", s->name, other.name);
+            run_fail(r, ERROR_same_server_id, "%s has the same server_id as %s", s->name,
+                     other.name);
         }
     }
 }
@@ -157,7 +161,8 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
     }
     if (!replace && !is_ours) {
         return run_fail(
-            r, "%s is not empty: it %s %s. To destroy its data and rebuild it, give --replace",
+            r, ERROR_not_empty,
+            "%s is not empty: it %s %s. To destroy its data and rebuild it, give --replace",
             s->name, databases.len ? "has" : "is a replica of",
             databases.len ? buf_cstr(&databases) : s->source);
     }
@@ -403,7 +408,7 @@ static void add_copy_backup(struct copy *c, const struct add_options *options,
         add_check_recipient(r, s, k);
         if (!gtid_set_subset(errant, before)) {
             run_fail(
-                r,
+                r, ERROR_errant_transactions,
                 "a client wrote to %s during the restore, so its data was not replaced; see holdfast check %s",
                 s->name, s->name);
         }
@@ -463,7 +468,7 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     struct cleanup cleanup = run_cleanup_begin(r);
     /* A copy whose replication has failed must be made again. If it still replicates, the
      * comparison may only have lacked a confirmation. */
-    bool is_useless = cleanup.before.outcome && server_look_at_replication(r, s) &&
+    bool is_useless = cleanup.before.name && server_look_at_replication(r, s) &&
                       (s->stop_error[0] || (is_final && !s->running));
     if (is_useless) {
         known_server_mark(r, s->server_id, UNFINISHED_COPY, UNFINISHED_PROOF);

@@ -33,7 +33,7 @@ bool provision_resume_swap(struct run *r, const struct add_options *options)
     if (!r->options.dry_run && provision_find_local(r, options, &local) &&
         swap_is_interrupted(&local) && swap_resume(r, &local)) {
         run_fail(
-            r,
+            r, ERROR_server_not_running,
             "an interrupted copy to %s is now complete. Start the server, and repeat this command",
             local.dir);
     }
@@ -58,7 +58,8 @@ bool provision_can_use_backup(struct run *r, const struct add_options *options, 
     bool is_local = provision_find_local(r, options, local) && local_server_is(r, local, s);
     struct attempt attempt = run_attempt(r);
     if (!is_local) {
-        run_fail(r, "that requires running this command as root on %s", s->addr.host);
+        run_fail(r, ERROR_needs_root, "that requires running this command as root on %s",
+                 s->addr.host);
     } else {
         swap_check(r, local);
     }
@@ -143,7 +144,7 @@ void provision_restore_stopped(struct run *r, const struct add_options *options)
     if (run_ok(r) && replacement_restore(r, &local, options->host_dir) &&
         known_server_read(r, k.server_id, &now) && now.starts != k.starts) {
         run_fail(
-            r,
+            r, ERROR_server_running,
             "%s was started during the restore, so its data was not replaced. Stop its service, and repeat this command",
             k.address);
     }

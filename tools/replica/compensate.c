@@ -136,7 +136,7 @@ static void compensate_check_purged(struct run *r, const struct difference *d)
     }
     gtid_set_print(gone, &text);
     run_fail(
-        r,
+        r, ERROR_errant_transactions,
         "%s has transactions that the cluster does not hold and that are no longer in its binlogs: %s.\n"
         "The cluster could not follow it as a source. Remove their GTIDs there (the data stays), then run this command again:\n"
         "  STOP %s;\n"
@@ -158,7 +158,7 @@ static void compensate_check_unlogged(struct run *r, struct server *s)
         if (gtid_set_newest(r->held, applied.domain, &end) && applied.server == end.server &&
             applied.gno > end.gno) {
             run_fail(
-                r,
+                r, ERROR_ahead_of_cluster,
                 "%s is ahead of the cluster, and runs with log_slave_updates=OFF, so no other server can get its last transactions. Choose another server",
                 s->name);
         }
@@ -175,12 +175,12 @@ static void compensate_check_replica(struct run *r, const struct server *s)
 {
     if (!s->channels) {
         run_fail(
-            r,
+            r, ERROR_not_a_replica,
             "%s is not a replica, so it has no replication account. Set an account, and a node of the cluster as its source, with %s",
             s->name, s->dialect.change_source);
     } else if (s->has_named_channel) {
         run_fail(
-            r,
+            r, ERROR_several_channels,
             "%s replicates over several channels, or a named channel; point the right one at the cluster manually",
             s->name);
     } else if (s->delay && run_ok(r)) {
@@ -199,7 +199,7 @@ static void compensate_check_complete(struct run *r, struct server *s)
         LOCAL_DIFFERENCE(d) = difference_of(r, s);
         if (d.n_lacking) {
             run_fail(
-                r,
+                r, ERROR_source_answers,
                 "%s has everything that the cluster held at the beginning; meanwhile %" PRIu64
                 " transactions arrived from the source.\nThe source is still being followed (to stop that: holdfast source stop). Run this command again",
                 s->name, d.n_lacking);

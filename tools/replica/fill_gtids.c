@@ -26,7 +26,7 @@ static void fill_judge_server(struct run *r, const char *address, struct server 
     LOCAL_GTIDS(own) = gtid_lacking(s.has, source->has, NULL);
     if (errant_classify(r, &s, own, NULL, &why) != ERRANT_HARMLESS) {
         run_fail(
-            r,
+            r, ERROR_errant_transactions,
             "%s has errant transactions, and %s. Nothing was changed.\nholdfast check %s lists them. After you have reverted their changes, run: holdfast replica rejoin %s --allow-errant",
             s.name, why.text, s.name, s.name);
     }
@@ -54,7 +54,8 @@ void fill_gtids(struct run *r, struct server_list named)
     r->options.wait = r->options.wait ? r->options.wait : READ_S;
     run_check_no_change(r);
     if (server_open(r, &source, run_status(r, STATUS_source)) && !server_is_source(r, &source)) {
-        run_fail(r, "%s is not the server that the cluster has followed", source.name);
+        run_fail(r, ERROR_other_server, "%s is not the server that the cluster has followed",
+                 source.name);
     }
     for (size_t i = 0; i < named.n; i++) {
         fill_judge_server(r, named.addresses[i], &source, all);

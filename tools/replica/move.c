@@ -83,7 +83,7 @@ static struct gtid_set *moving_parse_gtids(struct moving *m, const char *text)
 {
     struct gtid_set *set = gtid_set_new(m->s->dialect.flavour);
     if (gtid_set_parse(set, text, strlen(text), NULL)) {
-        run_fail(m->r, "%s: its GTIDs cannot be read", m->source->name);
+        run_fail(m->r, ERROR_server_error, "%s: its GTIDs cannot be read", m->source->name);
     }
     return set;
 }
@@ -97,7 +97,8 @@ static struct gtid_set *moving_gtids_at(struct moving *m, const char *file, uint
                                     "SELECT IFNULL(BINLOG_GTID_POS(%s, %" PRIu64 "), '?')",
                                     buf_cstr(&literal), position);
     if (text[0] == '?') {
-        run_fail(m->r, "%s no longer has %s:%" PRIu64 "", m->source->name, file, position);
+        run_fail(m->r, ERROR_binlog_purged, "%s no longer has %s:%" PRIu64 "", m->source->name,
+                 file, position);
     }
     return moving_parse_gtids(m, text);
 }
@@ -145,43 +146,47 @@ static void moving_check_server(struct moving *m)
     m->applies = s->applies || was_stopped_by_us;
     m->uses_list = source_list_is_in_use(r, s);
     if (server_is_source(r, s)) {
-        run_fail(r, "%s is the source, or has its server_id", s->name);
+        run_fail(r, ERROR_is_source, "%s is the source, or has its server_id", s->name);
     }
     run_check_no_change(r);
     known_server_check_uuid(r, s);
     own_id_check_may_replicate(r, s);
     bool is_marked = missing_rows_check_before_move(r, s);
     if (m->known.unfinished & UNFINISHED_BUILD) {
-        run_fail(r, "%s is not built yet. To finish building it: holdfast replica add %s", s->name,
+        run_fail(r, ERROR_not_built,
+                 "%s is not built yet. To finish building it: holdfast replica add %s", s->name,
                  s->name);
     } else if (m->known.status.replaced_by || m->known.refusal[0]) {
-        run_fail(r, "%s may differ from the source. Check it: holdfast replica rejoin %s", s->name,
+        run_fail(r, ERROR_not_rejoined,
+                 "%s may differ from the source. Check it: holdfast replica rejoin %s", s->name,
                  s->name);
     } else if (s->channels && known_server_find(r, s->source_id).status.data == DATA_SUSPECT) {
-        run_fail(r, "%s replicates from a server that may be missing tables; repoint it manually",
+        run_fail(r, ERROR_may_lack_tables,
+                 "%s replicates from a server that may be missing tables; repoint it manually",
                  s->name);
     } else if (moving_account_is_limited(m, is_marked)) {
-        run_fail(r, "%s reads through an account that is limited to tables; repoint it manually",
+        run_fail(r, ERROR_may_lack_tables,
+                 "%s reads through an account that is limited to tables; repoint it manually",
                  s->name);
     } else if (!s->channels) {
-        run_fail(r, "%s is not a replica. To make it one: holdfast replica add %s", s->name,
-                 s->name);
+        run_fail(r, ERROR_not_a_replica,
+                 "%s is not a replica. To make it one: holdfast replica add %s", s->name, s->name);
     } else if (s->has_named_channel) {
-        run_fail(r,
+        run_fail(r, ERROR_several_channels,
                  "%s replicates over several channels, or a named one; point the right one "
                  "manually",
                  s->name);
     } else if (m->uses_list && source_list_look(r, s, &m->nodes).is_foreign) {
-        run_fail(r,
+        run_fail(r, ERROR_own_source_list,
                  "%s has its own list of sources, and would go back to them. Empty that list first",
                  s->name);
     } else if (s->has_until) {
-        run_fail(r,
+        run_fail(r, ERROR_replicates_until,
                  "replication on %s was started with UNTIL, and a move would cancel that condition",
                  s->name);
     } else if (!s->receives && !s->io_errno && !was_stopped_by_us) {
         run_fail(
-            r,
+            r, ERROR_not_replicating,
             "the receiver of %s is stopped. If it is safe to do so, start it: START %s IO_THREAD",
             s->name, s->dialect.replica);
     }
@@ -211,7 +216,7 @@ static void moving_check_position(struct moving *m)
         strtoull(rows_either(&m->before, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos"), NULL, 10);
     if (!moving_is_direct(m)) {
         run_fail(
-            r,
+            r, ERROR_position_unknown,
             "%s reads by file and position, and not from the source, so its GTIDs cannot be checked. Switch it to GTIDs first",
             s->name);
     }
@@ -226,7 +231,7 @@ static void moving_check_position(struct moving *m)
         for (size_t at = 0; gtid_set_next(there, &at, &wanted, NULL);) {
             if (!gtid_set_newest(s->applied, wanted.domain, &applied) || applied.gno < wanted.gno) {
                 run_fail(
-                    r,
+                    r, ERROR_would_apply_twice,
                     "the gtid_slave_pos of %s is behind its position, so it would apply transactions twice.\nStop its replication, and set it to BINLOG_GTID_POS() of that position on the source. That is currently '%s'",
                     s->name, buf_cstr(&text));
             }
@@ -243,12 +248,12 @@ static void moving_check_position(struct moving *m)
     int order = strverscmp(first.file, file);
     if (!first.file[0]) {
         run_fail(
-            r,
+            r, ERROR_would_apply_twice,
             "the gtid_executed of %s is missing transactions that cannot be read on the source: %s\nIf they are from before its position, it would apply them twice. In that case, add them to its gtid_purged",
             s->name, em.text);
     } else if (order < 0 || (order == 0 && first.end <= position)) {
         run_fail(
-            r,
+            r, ERROR_would_apply_twice,
             "the gtid_executed of %s is missing transactions from before its position, so it would apply them twice.\nAdd them to its gtid_purged",
             s->name);
     }
@@ -325,7 +330,7 @@ static void moving_check_not_behind(struct moving *m)
     m->keeps_relay_log = moving_can_keep_relay_log(s, needed);
     if (!m->keeps_relay_log) {
         run_fail(
-            r,
+            r, ERROR_binlog_purged,
             "%s has not applied transactions that are older than the binlog of %s (%s).\nMove it when it has applied them. If it cannot, rebuild it: holdfast replica add %s --replace",
             s->name, moving_target_name(m), buf_cstr(&named), s->name);
     }
@@ -360,7 +365,8 @@ static void moving_check_not_ahead(struct moving *m)
     LOCAL_BUF(named, RUN_TEXT_MAX);
     double end = clock_seconds() + AHEAD_S;
     if (gtid_set_is_empty(got)) {
-        run_fail(r, "%s has no transactions from the cluster's source", s->name);
+        run_fail(r, ERROR_position_unknown, "%s has no transactions from the cluster's source",
+                 s->name);
     }
     while (m->to_source ? moving_open_source(m) : run_read_status_and_gtids(r)) {
         const struct gtid_set *there = m->to_source ? m->source->has : r->held;
@@ -371,7 +377,7 @@ static void moving_check_not_ahead(struct moving *m)
             LOCAL_GTIDS(ahead) = gtid_lacking(got, there, NULL);
             gtid_lacking_print(ahead, there, NAMED_MAX, &named);
             run_fail(
-                r,
+                r, ERROR_ahead_of_cluster,
                 "%s has received transactions that %s is missing (%s).\nIf the cluster is still catching up, try again later. After a failover: holdfast replica rejoin %s",
                 s->name, moving_target_name(m), buf_cstr(&named), s->name);
         }
@@ -391,13 +397,13 @@ static void moving_check_acks(struct moving *m)
     uint64_t wanted = semi_sync_acks_wanted(r, m->source);
     if (wanted > 1 && m->clients <= wanted) {
         run_fail(
-            r,
+            r, ERROR_acks_needed,
             "commits on %s wait for %" PRIu64
             " ACKs, and would not get them without %s.\nSet %s there to 1: one ACK of the cluster means that a majority of the nodes has the commit",
             m->source->name, wanted, m->s->name, rows_cell(&r->rows, 0, "Variable_name"));
     } else if (!run_status_is_yes(r, STATUS_source_registered)) {
         run_fail(
-            r,
+            r, ERROR_not_acknowledged,
             "commits on %s may depend on the ACKs of %s, because the cluster is not sending any. See holdfast status",
             m->source->name, m->s->name);
     }
@@ -421,7 +427,7 @@ static void moving_find_target(struct moving *m)
     m->s->lacks_tls |= r->rows.nrows && !value_is_yes(rows_cell(&r->rows, 0, "Value"));
     /* While CREATE USER waits for its ACK, nobody can log in. */
     if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
-        run_fail(r,
+        run_fail(r, ERROR_not_acknowledged,
                  "the new account would wait for an ACK on %s, and the cluster is not sending any",
                  m->source->name);
     }
@@ -510,7 +516,7 @@ static void moving_try_address(struct moving *m)
     /* A replica that keeps its relay log may have gone on to another address of its list. */
     LOCAL_STR(plain) = mem_printf("%s:%u", m->target.host, (unsigned)m->target.port);
     if (!r->options.dry_run && strcmp(s->source, plain) != 0) {
-        run_fail(r, "%s cannot reach %s", s->name, name);
+        run_fail(r, ERROR_node_not_reached, "%s cannot reach %s", s->name, name);
     }
     if (s->has_ca) {
         run_explain(r, "%s accepts only a certificate signed by its CA.", s->name);
@@ -535,7 +541,7 @@ static void moving_clean_source(struct moving *m)
         server_value(r, m->source, "SELECT 1 FROM mysql.user WHERE User = '%s' AND Host = '%%'",
                      user)[0]) {
         if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
-            run_fail(r, "the cluster is not sending ACKs");
+            run_fail(r, ERROR_not_acknowledged, "the cluster is not sending ACKs");
         }
         server_change(r, m->source, "DROP USER IF EXISTS '%s'", user);
     }
@@ -584,8 +590,8 @@ static void moving_await_replicating(struct moving *m)
     while (server_look(r, s) &&
            !(s->connected && s->applies == m->applies && clock_seconds() >= w.began + SETTLE_S)) {
         if (!s->receives || (m->applies && s->apply_failed)) {
-            run_fail(r, "%s was moved, but its replication has stopped: %s", s->name,
-                     s->stop_error);
+            run_fail(r, ERROR_replication_stopped,
+                     "%s was moved, but its replication has stopped: %s", s->name, s->stop_error);
         }
         run_wait(r, &w, "%s is not replicating yet. %s", s->name, s->io_error);
     }
@@ -619,8 +625,7 @@ static void moving_change(struct moving *m)
     }
     revert_if_failed(r);
     struct cleanup cleanup = run_cleanup_begin(r);
-    if (!cleanup.before.outcome ||
-        (server_look_at_replication(r, s) && s->receives && s->applies)) {
+    if (!cleanup.before.name || (server_look_at_replication(r, s) && s->receives && s->applies)) {
         known_server_mark(r, s->server_id, 0, UNFINISHED_MOVE);
     }
     run_cleanup_end(r, &cleanup);
@@ -719,17 +724,19 @@ static void moving_one(struct run *r, const char *address, bool to_source)
 void move_each_replica(struct run *r, const struct move_options *options)
 {
     LOCAL_BUF(failures, RUN_TEXT_MAX);
+    struct causes causes = {.n = 0};
     json_open(&r->json, "moved", '[');
     for (size_t i = 0; i < options->named.n && run_check_interrupt(r); i++) {
         struct attempt attempt = run_attempt(r);
         moving_one(r, options->named.addresses[i], options->to_source);
+        run_add_causes(r, &causes);
         if (options->named.n > 1 && run_recover(r, attempt, NULL)) {
             buf_printf(&failures, "\n%s", r->failure.text);
         }
     }
     json_close(&r->json, ']');
     if (failures.len) {
-        run_fail(r, "not all replicas were moved:");
+        run_fail_because(r, ERROR_not_all_moved, causes, "not all replicas were moved:");
         run_explain(r, "%s", buf_cstr(&failures) + 1);
     }
 }

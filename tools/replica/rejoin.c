@@ -109,14 +109,14 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, const struct gti
         if (!cut && !unservable && gtid_set_subset(suspects, local) &&
             !known_server_find(r, s->server_id).status.replaced_by) {
             return run_fail(
-                r,
+                r, ERROR_errant_transactions,
                 "%s has transactions that the cluster does not hold (%s), so its tables may differ from the source's.\n"
                 "holdfast check %s lists them. Revert their changes there, and run: holdfast replica rejoin %s --allow-errant\n"
                 "Rebuild it if that is not possible: holdfast replica add %s --replace",
                 s->name, buf_cstr(&named), s->name, s->name, s->name);
         }
         run_fail(
-            r,
+            r, ERROR_cut_transactions,
             "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast check %s lists them. Rebuild it after you have saved what you need: holdfast replica add %s --replace",
             s->name, cut ? "were cut from the old source" : "the cluster does not hold",
             buf_cstr(&named), s->name, s->name);
@@ -145,7 +145,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
     if (cut && s.channels && replica_stop(r, &s)) {
         if (rejoin_check_gtids(r, &s, NULL, &differs)) {
             run_fail(
-                r,
+                r, ERROR_cut_transactions,
                 "%s has cut transactions in its relay log. Do not start its replication; holdfast replica rejoin %s discards them",
                 s.name, s.name);
         }
@@ -172,17 +172,19 @@ struct rejoining {
 static void rejoin_check_cluster(struct run *r, const struct server *s)
 {
     if (server_is_source(r, s)) {
-        run_fail(r, "%s is the source%s", s->name, s->channels ? ", or has its server_id" : "");
+        run_fail(r, ERROR_is_source, "%s is the source%s", s->name,
+                 s->channels ? ", or has its server_id" : "");
     }
     run_check_no_change(r);
     if (known_server_find(r, s->server_id).durability == SYNC_LOST) {
-        run_fail(r, "%s lost writes when its host crashed, and its gate has not recovered it yet",
+        run_fail(r, ERROR_needs_recovery,
+                 "%s lost writes when its host crashed, and its gate has not recovered it yet",
                  s->name);
     }
     known_server_check_uuid(r, s);
     if (s->has_named_channel) {
         run_fail(
-            r,
+            r, ERROR_several_channels,
             "%s replicates over several channels, or a named channel; point the right one at a node manually",
             s->name);
     }
@@ -194,7 +196,8 @@ static void rejoin_check_unattended(struct rejoining *j)
 {
     if (strcmp(j->known.address, j->s->name) != 0 || j->known.status.state == STATE_DEPOSED ||
         j->known.status.state == STATE_DETACHED) {
-        run_fail(j->r, "%s is not the server that is waiting to rejoin", j->s->name);
+        run_fail(j->r, ERROR_other_server, "%s is not the server that is waiting to rejoin",
+                 j->s->name);
     }
 }
 
@@ -241,10 +244,11 @@ static void rejoin_choose_scope(struct rejoining *j)
         j->is_filtered = false;
     }
     if (j->options->no_checksum && j->options->allow_errant) {
-        run_fail(r,
+        run_fail(r, ERROR_needs_comparison,
                  "--allow-errant compares all data, so it cannot be combined with --no-checksum");
     } else if (j->options->no_checksum && j->is_filtered) {
-        run_fail(r, "%s has to be compared: " KNOWN_SERVER_FILTERED, j->s->name);
+        run_fail(r, ERROR_needs_comparison, "%s has to be compared: " KNOWN_SERVER_FILTERED,
+                 j->s->name);
     } else if (j->options->no_checksum) {
         j->scope = COMPARE_NOTHING;
     } else if (j->is_filtered || j->errant || j->known.unfinished & UNFINISHED_BUILD ||
@@ -275,7 +279,7 @@ static void rejoin_choose_scope(struct rejoining *j)
     if (j->scope == COMPARE_ALL && r->options.unattended) {
         j->differs = run_ok(r);
         run_fail(
-            r,
+            r, ERROR_needs_comparison,
             "%s may be missing rows, so all tables have to be compared. That puts load on the source, so an operator has to start it",
             j->s->name);
     }
@@ -351,7 +355,8 @@ static void rejoin_compare(struct rejoining *j, const struct change *change)
     /* The same accident on two replicas would outvote the source. */
     for (size_t i = 0; j->errant && i < rec->ahead.n; i++) {
         if (differing_match(&rec->ahead.all[i]) != MATCH_DIFFERS) {
-            run_fail(r, "%s differs between %s and the source", rec->ahead.all[i].name, j->s->name);
+            run_fail(r, ERROR_data_differs, "%s differs between %s and the source",
+                     rec->ahead.all[i].name, j->s->name);
         }
     }
     if (j->errant && !run_ok(r)) {
@@ -424,7 +429,8 @@ static void rejoin_accept_errant(struct rejoining *j)
     run_read_cluster(r); /* the comparison may have taken hours */
     run_check_no_change(r);
     if (server_open(r, &source, run_status(r, STATUS_source)) && !server_is_source(r, &source)) {
-        run_fail(r, "%s is not the server that the cluster has followed", source.name);
+        run_fail(r, ERROR_other_server, "%s is not the server that the cluster has followed",
+                 source.name);
     }
     errant_fill(r, &source, j->errant);
 }

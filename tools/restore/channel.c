@@ -139,7 +139,7 @@ void channel_close(struct restore *x)
         x->has_channel = !(tuning_take_back(x, note_of(x->user)) &&
                            server_change(r, s, "RESET %s ALL", s->dialect.replica));
     }
-    if (cleanup.before.outcome) {
+    if (cleanup.before.name) {
         run_recover(r, attempt, "cannot clean up");
     }
     run_cleanup_end(r, &cleanup);
@@ -183,7 +183,7 @@ bool channel_close_leftover(struct restore *x)
     bool may_accept = s->dialect.gtids_can_outlive_rows; /* see also fast_log_flush */
     if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(
-            r,
+            r, ERROR_crashed_in_restore,
             "%s has crashed during a restore (or, if it has no binlog, was restarted), while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
             "Load the backup again, after STOP %s and RESET %s ALL%s",
             s->name, s->dialect.replica, s->dialect.replica,
@@ -193,7 +193,7 @@ bool channel_close_leftover(struct restore *x)
     }
     if (tuning_restart_may_reorder(x, note_of(user)) && server_start_time(r, s) != started) {
         return run_fail(
-            r,
+            r, ERROR_crashed_in_restore,
             "%s was restarted during a restore, and has parallel appliers again. They may have applied the GTID domains in the wrong order.\n"
             "Load the backup again, after STOP SLAVE and RESET SLAVE ALL",
             s->name);
@@ -219,13 +219,15 @@ static bool channel_name_account(struct restore *x, const char *note, char passw
                         : 0;
     uint32_t random;
     if (password_make(password) || getentropy(&random, sizeof random)) {
-        return run_fail(r, "cannot generate a password: no random numbers are available");
+        return run_fail(r, ERROR_system_error,
+                        "cannot generate a password: no random numbers are available");
     }
     password[PASSWORD_MAX] = 0;
     LOCAL_STR(user) = mem_printf(USER_PREFIX "%0*" PRIu32 "_%" PRIu64 "_%" PRIu64 "%s",
                                  RANDOM_DIGITS, random % 1000000, started, file, note);
     if (strlen(user) >= sizeof x->user) {
-        return run_fail(r, "too many settings of %s would have to be changed", x->server->name);
+        return run_fail(r, ERROR_limit_exceeded, "too many settings of %s would have to be changed",
+                        x->server->name);
     }
     if (run_ok(r)) {
         memcpy(x->user, user, strlen(user) + 1);
@@ -328,9 +330,11 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
     struct server *s = x->server;
     double now = clock_seconds();
     if (!s->receives && !s->io_error[0]) {
-        run_fail(r, "another session has stopped replication on %s", s->name);
+        run_fail(r, ERROR_replication_stopped, "another session has stopped replication on %s",
+                 s->name);
     } else if ((!s->receives && ++w->refusals >= w->nodes.n) || now > w->connected_at + GIVE_UP_S) {
-        run_fail(r, "%s is not receiving the binlog from %s: %s", s->name, s->source, s->io_error);
+        run_fail(r, ERROR_not_replicating, "%s is not receiving the binlog from %s: %s", s->name,
+                 s->source, s->io_error);
         if (s->receives) {
             run_explain(r, "If it reaches that address under another name, give --via HOST:PORT.");
         }
@@ -353,7 +357,7 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
 static void fail_to_apply(struct run *r, struct server *s)
 {
     run_fail(
-        r,
+        r, ERROR_replication_stopped,
         "%s cannot apply a transaction: %s\nDoes its backup have all tables, and the right GTID position? Does it have an account or a table that the log creates?",
         s->name, appliers_read_error(r, s));
 }
@@ -376,10 +380,11 @@ static bool channel_await_point(struct restore *x, struct watch *w, const char *
         if (s->apply_failed) {
             fail_to_apply(r, s);
         } else if (!s->applies) {
-            run_fail(r, "another session has stopped replication on %s", s->name);
-        } else if (r->options.wait && clock_seconds() > w->began + r->options.wait) {
-            run_fail(r, "after %u s: %s has not reached the recovery target", r->options.wait,
+            run_fail(r, ERROR_replication_stopped, "another session has stopped replication on %s",
                      s->name);
+        } else if (r->options.wait && clock_seconds() > w->began + r->options.wait) {
+            run_fail(r, ERROR_timeout, "after %u s: %s has not reached the recovery target",
+                     r->options.wait, s->name);
         } else if (s->running) {
             w->connected_at = clock_seconds();
         } else if (unsent) {
@@ -423,12 +428,13 @@ bool channel_run(struct restore *x)
         channel_make_account(x, password) && channel_choose_node(x, &w, &node) &&
         channel_point(x, &node, password) && server_look_at_replication(r, s) && s->filters) {
         run_fail(
-            r,
+            r, ERROR_replication_filters,
             "%s would skip changes without an error: it has replication filters. Start it without them",
             s->name);
     }
     if (run_ok(r) && strcmp(s->source_user, x->user) != 0) {
-        run_fail(r, "%s did not store the full name of the account %s", s->name, x->user);
+        run_fail(r, ERROR_server_unsupported, "%s did not store the full name of the account %s",
+                 s->name, x->user);
     }
     LOCAL_STR(lines) = mem_str(buf_cstr(&settings));
     for (char *rest = lines; rest[0];) {

@@ -70,7 +70,7 @@ static void take_older_file(struct restore *x)
         return;
     }
     if (rv) {
-        run_fail(x->r, "%s", em.text);
+        run_fail(x->r, ERROR_archive_error, "%s", em.text);
         return;
     }
     const struct archive_name *previous = f->n ? &f->files[f->n - 1].previous : NULL;
@@ -98,7 +98,7 @@ static bool follows_reset(struct restore *x, size_t at)
         rv = archive_describe(f->archive, &f->names[at - 1], &older, &em);
     }
     if (rv && !archive_may_skip(f->archive, rv)) {
-        run_fail(x->r, "%s", em.text);
+        run_fail(x->r, ERROR_archive_error, "%s", em.text);
     }
     bool is_reset = older.after && (!file.before || !gtid_set_subset(older.after, file.before));
     archive_file_free(&file);
@@ -155,7 +155,7 @@ bool from_archive_open(struct restore *x)
     if (archive_open(&x->options->from, x->options->cluster, &f->archive, &em) ||
         archive_list_pieces(f->archive, &pieces, &n_pieces, &em) ||
         archive_list_names(f->archive, &f->names, &f->n_names, &em)) {
-        run_fail(r, "%s", em.text);
+        run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     choose_history(x);
     while (run_ok(r) && !f->n && f->n_names) {
@@ -170,7 +170,7 @@ bool from_archive_open(struct restore *x)
     }
     mem_free(pieces);
     if (!newest || !newest->after) {
-        return run_fail(r, "the archive has no transaction with a GTID");
+        return run_fail(r, ERROR_no_gtids, "the archive has no transaction with a GTID");
     }
     remote_on_tick(archive_remote(f->archive), goes_on, r);
     gtid_set_free(r->held);
@@ -199,7 +199,7 @@ bool from_archive_check_server(struct restore *x)
 {
     return x->server->server_id != x->from->files->server_id ||
            run_fail(
-               x->r,
+               x->r, ERROR_is_source,
                "%s is the last source of that archive, or has its server_id. A restore needs a spare server.\n" IF_A_COPY,
                x->server->name);
 }
@@ -223,7 +223,8 @@ static bool find_needed_files(struct restore *x)
     }
     progress_clear();
     return (f->n && f->files->after) ||
-           run_fail(x->r, "the archive has a gap after the backup: %s is lost. Load a newer backup",
+           run_fail(x->r, ERROR_binlog_gap,
+                    "the archive has a gap after the backup: %s is lost. Load a newer backup",
                     x->gap);
 }
 
@@ -322,7 +323,7 @@ bool from_archive_serve(struct restore *x)
     if (find_needed_files(x) &&
         scratch_make(x->r, &f->node.dir, NULL, (struct owner){geteuid(), getegid()}) &&
         (download_newest(f, &em) || write_seed(x, &em))) {
-        run_fail(x->r, "%s", em.text);
+        run_fail(x->r, ERROR_archive_error, "%s", em.text);
     }
     return run_ok(x->r) && temporary_node_start(x->r, &f->node, x->server) && run_read_status(x->r);
 }

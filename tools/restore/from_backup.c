@@ -109,11 +109,12 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
 {
     struct backup_restore *b = arg;
     struct restore *x = &b->x;
-    if (b->hopeless.outcome) {
+    if (b->hopeless.name) {
         return run_fail_usage(r, "%s", b->hopeless.text); /* ends the search */
     }
     if (from_backup_is_past(&b->options, m->gtids)) {
-        return run_fail(r, "backup %s is newer than the recovery target", m->id);
+        return run_fail(r, ERROR_backup_too_new, "backup %s is newer than the recovery target",
+                        m->id);
     }
     from_backup_forget(b);
     b->planned = (struct server){.name = "The backup",
@@ -128,7 +129,7 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
     x->usual_era = b->options.backup ? m->era : b->has_cluster ? UINT64_MAX : 0;
     if (from_archive_open(x) && !from_archive_has_era(x, m->era)) {
         return run_fail(
-            r,
+            r, ERROR_other_history,
             "backup %s belongs to another history: the source was reset. Its history is --era %" PRIu64,
             m->id, m->era);
     }
@@ -188,7 +189,7 @@ static bool from_backup_run(struct backup_restore *b, const char *dir, struct ow
     }
     b->unpacked.must_succeed = o->is_rehearsal && !o->server_config && !o->server_program;
     if (!unpack_backup(r, &unpack, dir, &b->unpacked)) {
-        r->failure = b->hopeless.outcome ? b->hopeless : r->failure;
+        r->failure = b->hopeless.name ? b->hopeless : r->failure;
         return false;
     }
     json_str(&r->json, "backup", b->unpacked.manifest.id);

@@ -55,7 +55,7 @@ static bool walk_read_named(struct walk *w)
         return run_fail_usage(r, "--%s-gtid: %s", o->until_gtid ? "until" : "before", em.text);
     }
     return !text || gtid_set_contains(r->held, &w->named) ||
-           run_fail(r, "the binlog has no transaction %s", text);
+           run_fail(r, ERROR_unknown_transaction, "the binlog has no transaction %s", text);
 }
 
 /* Call it when reading has stopped before the point. If a binlog file is lost, names it in the
@@ -69,7 +69,7 @@ static void walk_report_gap(struct restore *x)
         "binlog has a gap: %s is lost. Restore to a target before the gap, or load a backup taken after it",
         x->gap);
     if (x->gap[0] && run_ok(x->r)) {
-        run_fail(x->r, "the %s", text);
+        run_fail(x->r, ERROR_binlog_gap, "the %s", text);
     } else if (x->gap[0]) {
         run_explain(x->r, "The %s", text);
     }
@@ -89,7 +89,7 @@ static bool walk_open(struct walk *w)
     if (!r->rows.nrows) {
         x->needs_other_backup = true;
         return run_fail(
-            r,
+            r, ERROR_backup_too_old,
             "the binlog begins after %s, which has the GTIDs '%.*s': the transactions between them were purged, or have expired.\nLoad a newer backup",
             x->backup_name, GTIDS_SHOWN, buf_cstr(&text));
     }
@@ -131,7 +131,7 @@ static bool backup_has(struct restore *x, const struct gtid *gtid)
     x->needs_other_backup = gtid->server == position.server && gtid->gno > position.gno;
     return !x->needs_other_backup ||
            run_fail(
-               x->r,
+               x->r, ERROR_other_history,
                "%s ends with %s, which is not in the binlog: it has transactions that the cluster never held. Load another backup",
                x->backup_name, text);
 }
@@ -140,7 +140,7 @@ static void walk_check_complete(struct walk *w)
 {
     if (w->hole[0]) {
         run_fail(
-            w->x->r,
+            w->x->r, ERROR_binlog_gap,
             "the binlog has a gap: %s is an incident, at which the source did not log some changes, or a transaction without a GTID.\nRestore to a target before the gap, or load a backup taken after it",
             w->hole);
     }
@@ -178,11 +178,11 @@ static bool walk_include(struct walk *w, const struct log_txn *txn)
     }
     w->hole[0] = 0;
     if (gtid_set_add(p->gtids, &txn->gtid)) {
-        run_fail(x->r, "the binlog has too many GTIDs, or an invalid one");
+        run_fail(x->r, ERROR_binlog_unreadable, "the binlog has too many GTIDs, or an invalid one");
     } else if (lacks && txn->server_id == x->server->server_id) {
         log_txn_name(txn, name);
         run_fail(
-            x->r,
+            x->r, ERROR_would_skip_own,
             "%s would skip %s without an error, because that transaction has its own server_id %" PRIu32
             ".\nStart it with a server_id that no source has had",
             x->server->name, name, txn->server_id);
@@ -277,8 +277,9 @@ static bool point_check_backup(struct restore *x)
         gtid_set_print(related, &text);
         if (!x->server->dialect.has_gtid_sets || !point_are_all_empty(x->r, buf_cstr(&text))) {
             x->needs_other_backup = true;
-            return run_fail(x->r, "%s is newer than the recovery target: it has %.*s. %s",
-                            x->backup_name, GTIDS_SHOWN, buf_cstr(&text),
+            return run_fail(x->r, ERROR_backup_too_new,
+                            "%s is newer than the recovery target: it has %.*s. %s", x->backup_name,
+                            GTIDS_SHOWN, buf_cstr(&text),
                             gtid_set_subset(x->r->held, x->point.gtids)
                                 ? "The binlog ends there, so it has nothing to add to this backup"
                                 : "An older backup is required");
@@ -337,7 +338,7 @@ static void point_check_times_rise(struct walk *w)
     log_time_text(w->x->point.next.time, time);
     if (earlier > 1 && earlier > seen / 2) {
         run_fail(
-            r,
+            r, ERROR_times_out_of_order,
             "the timestamps in the binlog are out of order: %s has %s UTC, but %u of the next %u transactions are not later than --until.\nFind the recovery target with holdfast log find, and give it with --before-gtid or --until-gtid",
             name, time, earlier, seen);
     } else if (earlier) {
@@ -359,19 +360,20 @@ static void point_check_time(struct walk *w)
         log_time_text(p->next.time, time);
         if (point_check_backup(w->x)) {
             run_fail(
-                r,
+                r, ERROR_time_before_binlog,
                 "the binlog begins at %s UTC, after --until. Give a later time, or load a backup from that time",
                 time);
         }
     } else if (!p->has_last) {
-        run_fail(r, "the binlog has no transactions, so the age of the backup is unknown");
+        run_fail(r, ERROR_no_gtids,
+                 "the binlog has no transactions, so the age of the backup is unknown");
     } else if (p->has_next) {
         point_check_times_rise(w);
     } else if (!w->is_current) {
         log_txn_name(&p->last, name);
         log_time_text(p->last.time, time);
         run_fail(
-            r,
+            r, ERROR_time_after_binlog,
             "the binlog ends at %s UTC, and the source may have committed more up to --until.\nTo restore everything available: --until-gtid %s",
             time, name);
     }
@@ -409,7 +411,7 @@ bool point_find(struct restore *x)
         if (w.named.flavour && gtid_set_contains(x->point.gtids, &w.named)) {
             x->needs_other_backup = true;
             run_fail(
-                r,
+                r, ERROR_backup_too_new,
                 "%s is newer than the recovery target: it already contains %s. An older backup is required",
                 x->backup_name, o->until_gtid ? o->until_gtid : o->before_gtid);
         }
@@ -419,7 +421,7 @@ bool point_find(struct restore *x)
     if (run_ok(r) && o->until) {
         point_check_time(&w);
     } else if (w.named.flavour && !w.is_reached) { /* MariaDB's numbers have gaps */
-        run_fail(r, "the binlog has no transaction %s",
+        run_fail(r, ERROR_unknown_transaction, "the binlog has no transaction %s",
                  o->until_gtid ? o->until_gtid : o->before_gtid);
     }
     if (run_ok(r) && point_check_backup(x)) {

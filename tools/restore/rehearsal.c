@@ -33,7 +33,7 @@ static bool rehearsal_check_tables(struct run *r, struct server *s, void *is_cor
                 *(bool *)is_corrupt = !strcmp(rows_cell(&r->rows, row, "Msg_type"), "error") &&
                                       strcasestr(rows_cell(&r->rows, r->rows.nrows - 1, "Msg_text"),
                                                  "corrupt");
-                run_fail(r, "CHECK TABLE %s: %s", buf_cstr(&name), text);
+                run_fail(r, ERROR_table_corrupt, "CHECK TABLE %s: %s", buf_cstr(&name), text);
             }
         }
     }
@@ -70,7 +70,7 @@ static void rehearsal_run(struct run *r, const struct restore_options *o,
     int rv = backup_get_manifest(archive, o->backup, &m, &em);
     bool is_damaged = rv == E_CORRUPT;
     if (rv) {
-        run_fail(r, "%s", em.text);
+        run_fail(r, is_damaged ? ERROR_backup_damaged : ERROR_archive_error, "%s", em.text);
     } else if (o->is_rehearsal) { /* unpack_backup reports the damage that it finds */
         restore_scratch(r, o, rehearsal_check_tables, &is_damaged);
         is_damaged = is_damaged && !m.is_encrypted; /* a wrong key looks the same */
@@ -100,7 +100,7 @@ void restore_verify_backup(struct run *r, const struct restore_options *given)
     struct errmsg em;
     if (catalog_find_place(r, &o.from, o.cluster, &place) &&
         archive_open(&place.access, place.cluster, &archive, &em)) {
-        run_fail(r, "%s", em.text);
+        run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     size_t n = run_ok(r) ? unpack_list(r, archive, o.backup, &ids) : 0;
     if (n) {

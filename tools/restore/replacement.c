@@ -17,7 +17,7 @@ static bool replacement_make_room(struct run *r, const struct local_server *s, c
     scratch_remove_tree(into, s->user); /* left by an interrupted run, and stale by now */
     AS_OWNER(s->user);
     return !mkdir(parent, 0700) || errno == EEXIST ||
-           run_fail(r, "cannot create %s: %s", parent, strerror(errno));
+           run_fail(r, ERROR_file_error, "cannot create %s: %s", parent, strerror(errno));
 }
 
 bool replacement_restore(struct run *r, const struct local_server *s, const char *host_dir)

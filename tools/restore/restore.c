@@ -86,14 +86,15 @@ bool restore_prove(struct restore *x, const struct gtid_set *logged)
     const struct gtid_set *has = s->applied ? s->applied : s->has;
     if (s->channels || channel_count_missing(x, has)) {
         gtid_set_print(has, &text);
-        return run_fail(r, "%s is not at the recovery target: its GTIDs are '%s'%s", s->name,
+        return run_fail(r, ERROR_target_not_reached,
+                        "%s is not at the recovery target: its GTIDs are '%s'%s", s->name,
                         buf_cstr(&text), s->channels ? ", and it has a replication channel" : "");
     }
     LOCAL_GTIDS(surplus) = restore_surplus(x, logged);
     gtid_set_print(surplus, &text);
     return gtid_set_is_empty(surplus) ||
            run_fail(
-               r,
+               r, ERROR_errant_transactions,
                "%s reached the recovery target, but another client wrote to it during the restore: %s.\nKeep clients away from it, and load the backup again",
                s->name, buf_cstr(&text));
 }

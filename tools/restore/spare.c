@@ -28,16 +28,17 @@ bool spare_check_unknown(struct restore *x)
     if (server_is_source(r, s) || !strcmp(s->name, run_status(r, STATUS_source)) ||
         (same && known_server_is_source(r, same))) {
         run_fail(
-            r, "%s is the source, or has its identity. A restore needs a spare server.\n" IF_A_COPY,
+            r, ERROR_is_source,
+            "%s is the source, or has its identity. A restore needs a spare server.\n" IF_A_COPY,
             s->name);
     } else if (same) {
         run_fail(
-            r,
+            r, ERROR_server_in_use,
             "%s is the cluster's %s %s, or has its identity. A restore needs a spare server.\n" IF_A_COPY
             ".\nTo make the cluster forget that server: holdfast replica remove %s",
             s->name, same->candidate ? "candidate" : "known server", same->address, same->address);
     } else if (missing_rows_is_marked(r, s)) {
-        run_fail(r,
+        run_fail(r, ERROR_may_lack_tables,
                  "%s cannot be restored to: " KNOWN_SERVER_FILTERED
                  ".\nIf it has since been loaded from a complete backup, give it another server_id",
                  s->name);
@@ -51,15 +52,17 @@ static void spare_check_unused(struct restore *x)
     struct server *s = x->server;
     if (s->channels > 1) {
         run_fail(
-            r,
+            r, ERROR_several_channels,
             "%s has %zu replication channels. If it is a spare server, run there: STOP %s; RESET %s ALL",
             s->name, s->channels, s->dialect.replica, s->dialect.replica);
     } else if (!x->has_channel && (s->receives || s->applies)) {
         run_fail(
-            r, "%s is replicating from %s. If it is a spare server, run STOP %s there immediately",
+            r, ERROR_is_replica,
+            "%s is replicating from %s. If it is a spare server, run STOP %s there immediately",
             s->name, s->source, s->dialect.replica);
     } else if (server_has_readers(r, s)) {
-        run_fail(r, "%s has replicas, or readers of its binlog. A restore needs a spare server",
+        run_fail(r, ERROR_has_replicas,
+                 "%s has replicas, or readers of its binlog. A restore needs a spare server",
                  s->name);
     }
 }
@@ -68,7 +71,7 @@ bool spare_check(struct restore *x)
 {
     spare_check_unused(x);
     if (own_id_find_gap(x->r, x->server) == OWN_ID_MAY_HAVE_SKIPPED) {
-        run_fail(x->r,
+        run_fail(x->r, ERROR_may_have_skipped_own,
                  "%s cannot be restored to: it " OWN_ID_MAY_HAVE_SKIPPED_TEXT
                  ".\nLoad the backup again, and give it a server_id that no source has had",
                  x->server->name);
@@ -100,7 +103,7 @@ static void spare_check_mariadb_position(struct restore *x)
     if (is_beyond) {
         gtid_set_print_position(position, &text);
         run_fail(
-            x->r,
+            x->r, ERROR_position_unknown,
             "the position of the backup on %s is unclear: its binlog has GTIDs of the cluster beyond its gtid_slave_pos.\n"
             "If it was loaded from a dump, run there: RESET MASTER\n"
             "If it is a copy of a source's data directory: SET GLOBAL gtid_strict_mode = OFF; SET GLOBAL gtid_slave_pos = '%s'",
@@ -121,7 +124,7 @@ bool spare_read_backup(struct restore *x)
     gtid_set_print(r->held, &text);
     if (s->uuid[0] && strstr(buf_cstr(&text), s->uuid)) {
         return run_fail(
-            r,
+            r, ERROR_same_server_uuid,
             "%s has the server_uuid of a source, so its own writes could not be distinguished from that source's.\nIf it is a copy, start it without the file auto.cnf",
             s->name);
     }
@@ -132,7 +135,7 @@ bool spare_read_backup(struct restore *x)
                      "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA" IS_USER_SCHEMA
                      " LIMIT 1")[0]) {
         run_fail(
-            r,
+            r, ERROR_position_unknown,
             "%s has tables, but no GTID from this binlog, so the position of its backup is unknown.\nSet it there: SET GLOBAL %s = '...'",
             s->name, s->applied ? "gtid_slave_pos" : "gtid_purged");
     }

@@ -134,11 +134,11 @@ bool table_definition_read(struct table_restore *x, struct recovered_table *t)
     t->is_versioned = *definition_find(at, " WITH SYSTEM VERSIONING");
     definition_read_triggers(x, t);
     if (strncmp(at, "\n)", 2) != 0 || t->create.err || t->omitted.err) {
-        run_fail(r, "cannot parse the definition of %s", t->label);
+        run_fail(r, ERROR_table_unsupported, "cannot parse the definition of %s", t->label);
     }
     if (!x->db && !definition_is_safe_in_script(buf_cstr(&t->create))) {
         run_fail(
-            r,
+            r, ERROR_table_unsupported,
             "a name in the definition of %s contains a backslash or a control character, which a client could misread in a script. Use --as",
             t->label);
     }

@@ -59,11 +59,12 @@ static bool load_check_source(struct table_restore *x)
     if (run_read_changes(r) && run_read_status(r) &&
         (changes_unfinished(&r->changes) || !server_is_source(r, &x->source))) {
         run_fail(
-            r,
+            r, ERROR_source_changing,
             "the source is changing or has changed. Repeat the command when holdfast status shows the new source");
     }
     if (dialect_is_read_only(server_value(r, &x->source, "SELECT @@GLOBAL.read_only"))) {
-        run_fail(r, "%s is read-only. Make it writable, or use --output", x->source.name);
+        run_fail(r, ERROR_server_read_only, "%s is read-only. Make it writable, or use --output",
+                 x->source.name);
     }
     return run_ok(r);
 }
@@ -75,7 +76,8 @@ static bool load_connect(struct table_restore *x)
     run_read_status(r);
     LOCAL_STR(address) = mem_str(run_status(r, STATUS_source));
     if (!address[0]) {
-        run_fail(r, "the cluster has no source. See holdfast status, or use --output");
+        run_fail(r, ERROR_no_source,
+                 "the cluster has no source. See holdfast status, or use --output");
     }
     if (!run_ok(r) || !server_connect(r, s, address) || !server_identify(r, s) ||
         !load_check_source(x)) {
@@ -93,7 +95,7 @@ static bool load_connect(struct table_restore *x)
     LOCAL_STR(purpose) = mem_printf("load%s", strchr(x->staging + 1, '_'));
     return value_is_yes(server_value(r, s, "SELECT GET_LOCK(%s, %d)",
                                      server_lock_name(r, purpose).sql, LOCK_S)) ||
-           run_fail(r, "another restore is loading %s", x->options->as);
+           run_fail(r, ERROR_already_running, "another restore is loading %s", x->options->as);
 }
 
 static void load_list_tables(struct table_restore *x, struct result *tables)
@@ -117,7 +119,7 @@ static bool load_check_name_is_free(struct table_restore *x)
     LOCAL_BUF(db, RUN_TEXT_MAX);
     sql_literal(&db, "", x->db);
     if (!value_is_yes(server_value(r, &x->source, "SELECT %s" IS_USER_SCHEMA, buf_cstr(&db)))) {
-        run_fail(r, "--as: %s is a system database", x->db);
+        run_fail(r, ERROR_invalid_input, "--as: %s is a system database", x->db);
     }
     bool folds = value_is_yes(server_value(r, &x->source, "SELECT @@lower_case_table_names > 0"));
     load_list_tables(x, &tables);
@@ -125,7 +127,7 @@ static bool load_check_name_is_free(struct table_restore *x)
         const char *name = rows_cell(&tables, i, "TABLE_NAME");
         if (x->table ? !(folds ? strcasecmp : strcmp)(name, x->table) : !load_is_staging(x, name)) {
             run_fail(
-                r,
+                r, ERROR_already_exists,
                 "%s already exists on %s, and a restore never overwrites. Give another name with --as",
                 x->options->as, x->source.name);
         }
@@ -217,7 +219,8 @@ bool table_load_insert(struct table_restore *x, struct buf *sql)
     struct run *r = x->r;
     struct server *s = &x->source;
     if (sql->len + 1 >= strtoull(server_value(r, s, "SELECT @@max_allowed_packet"), NULL, 10)) {
-        run_fail(r, "%s needs a statement of %zu bytes. Raise max_allowed_packet on %s",
+        run_fail(r, ERROR_server_setting,
+                 "%s needs a statement of %zu bytes. Raise max_allowed_packet on %s",
                  x->current->label, sql->len, s->name);
     }
     /* A MyISAM table cannot roll back, so the source is also checked before the INSERT. */
@@ -247,7 +250,7 @@ bool table_load_is_equal(struct table_restore *x, const struct recovered_table *
     const char *found = server_value(r, &x->source, "%s%s%s", buf_cstr(&sql), t->destination,
                                      history);
     if (strtoull(rows_cell(&r->rows, 0, "n"), NULL, 10) != t->rows) {
-        run_fail(r, "the copy of %s has %s rows instead of %" PRIu64, t->label,
+        run_fail(r, ERROR_copy_failed, "the copy of %s has %s rows instead of %" PRIu64, t->label,
                  rows_cell(&r->rows, 0, "n"), t->rows);
     }
     return run_ok(r) && !strcmp(found, expected);

@@ -36,10 +36,11 @@ static bool tables_open_file(struct table_restore *x)
     struct errmsg em;
     struct stat st;
     if (!lstat(path, &st)) {
-        return run_fail(x->r, "%s already exists, and a restore never overwrites", given);
+        return run_fail(x->r, ERROR_already_exists,
+                        "%s already exists, and a restore never overwrites", given);
     }
     if (new_file_open(&x->file, path, tables_directory_length(path), &em)) {
-        return run_fail(x->r, "%s", em.text);
+        return run_fail(x->r, ERROR_file_error, "%s", em.text);
     }
     (void)fchmod(x->file.fd, 0600);
     return true;
@@ -50,7 +51,7 @@ static bool tables_write(struct table_restore *x, struct buf *sql)
     struct errmsg em;
     if (run_ok(x->r) && (new_file_write(&x->file, (struct span){sql->data, sql->len}, &em) ||
                          new_file_write(&x->file, (struct span){(const uint8_t *)";\n", 2}, &em))) {
-        run_fail(x->r, "%s", em.text);
+        run_fail(x->r, ERROR_file_error, "%s", em.text);
     }
     return run_ok(x->r);
 }
@@ -72,7 +73,7 @@ static bool tables_end_file(struct table_restore *x)
     if (run_ok(x->r) &&
         (new_file_publish(&x->file, &em) ||
          new_file_sync_path(x->file.path, tables_directory_length(x->file.path), &em))) {
-        run_fail(x->r, "%s", em.text);
+        run_fail(x->r, ERROR_file_error, "%s", em.text);
     }
     return run_ok(x->r);
 }
@@ -150,10 +151,12 @@ static bool tables_choose(struct table_restore *x)
         }
     }
     if (!x->n) {
-        return run_fail(r, "no table matches %s at the recovery target", wanted.patterns);
+        return run_fail(r, ERROR_no_table, "no table matches %s at the recovery target",
+                        wanted.patterns);
     }
     if (x->table && x->n > 1) {
-        return run_fail(r, "%zu tables match %s, so --as needs the name of a new database", x->n,
+        return run_fail(r, ERROR_invalid_input,
+                        "%zu tables match %s, so --as needs the name of a new database", x->n,
                         wanted.patterns);
     }
     tables_warn_of_unmatched(x, wanted.ignores_case);

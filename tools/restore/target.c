@@ -31,7 +31,7 @@ static bool target_list(struct run *r, const char *path, struct buf *names)
 {
     DIR *dir = opendir(path);
     if (!dir) {
-        return run_fail(r, "cannot read %s: %s", path, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot read %s: %s", path, strerror(errno));
     }
     for (const struct dirent *entry; errno = 0, (entry = readdir(dir));) {
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
@@ -40,7 +40,7 @@ static bool target_list(struct run *r, const char *path, struct buf *names)
         }
     }
     if (errno || names->err) {
-        run_fail(r, "cannot read all of %s", path);
+        run_fail(r, ERROR_file_error, "cannot read all of %s", path);
     }
     closedir(dir);
     return run_ok(r);
@@ -70,7 +70,7 @@ static bool target_write_marker(struct run *r, struct restore_target *t, const c
     t->has_marker = true;
     return (file_replace_as_is(path, &text, 0600) && !renameat(AT_FDCWD, path, t->fd, MARKER) &&
             !fsync(t->fd)) ||
-           run_fail(r, "cannot write in %s: %s", t->path, strerror(errno));
+           run_fail(r, ERROR_file_error, "cannot write in %s: %s", t->path, strerror(errno));
 }
 
 /* Fails if the directory has anything but the remains of a restore. */
@@ -92,11 +92,11 @@ static bool target_scan(struct run *r, const struct restore_target *t, struct ow
         }
         if (!strstr(buf_cstr(&marker), entry)) {
             run_fail(
-                r,
+                r, ERROR_not_empty,
                 "%s is not empty: it contains %s. A restore never overwrites data; move it away, or name another directory",
                 t->path, name);
         } else if (removes && strcmp(name, MARKER) != 0 && !scratch_remove_tree(path, owner)) {
-            run_fail(r, "cannot remove %s: %s", path, strerror(errno));
+            run_fail(r, ERROR_file_error, "cannot remove %s: %s", path, strerror(errno));
         }
     }
     return run_ok(r);
@@ -112,10 +112,10 @@ static bool target_lock(struct run *r, struct restore_target *t, const char *pat
                        again.uid == keeper.uid;
     AS_OWNER(keeper);
     if (!is_resolved || (t->fd = open(t->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
-        return run_fail(r, "cannot use %s: %s", path, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot use %s: %s", path, strerror(errno));
     }
     return !flock(t->fd, LOCK_EX | LOCK_NB) ||
-           run_fail(r, "another restore into %s is running", path);
+           run_fail(r, ERROR_already_running, "another restore into %s is running", path);
 }
 
 bool target_open(struct run *r, struct restore_target *t, const char *path, const char *user)
@@ -132,23 +132,25 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
     }
     if (is_new && r->options.dry_run) {
         return realpath(parent, t->path) ||
-               run_fail(r, "cannot use %s: %s", parent, strerror(errno));
+               run_fail(r, ERROR_file_error, "cannot use %s: %s", parent, strerror(errno));
     }
     if (is_new && !(file_make_directory(plain, 0750, NULL) && file_sync_directory_of(plain))) {
-        return run_fail(r, "cannot create %s: %s", path, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot create %s: %s", path, strerror(errno));
     }
     if (owner_find(path, &keeper, &em)) {
-        return run_fail(r, "%s", em.text);
+        return run_fail(r, ERROR_unsafe_owner, "%s", em.text);
     }
     if (keeper.uid && keeper.uid != t->owner.uid) {
-        return run_fail(r, "%s belongs to a user other than the server's", path);
+        return run_fail(r, ERROR_unsafe_owner, "%s belongs to a user other than the server's",
+                        path);
     }
     if (!target_lock(r, t, path, keeper) || !target_scan(r, t, keeper, false) ||
         r->options.dry_run) {
         return run_ok(r);
     }
     if (keeper.uid != t->owner.uid && fchown(t->fd, t->owner.uid, t->owner.gid)) {
-        return run_fail(r, "cannot change the owner of %s: %s", path, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot change the owner of %s: %s", path,
+                        strerror(errno));
     }
     return target_scan(r, t, t->owner, true) && scratch_make(r, &t->scratch, t->path, t->owner) &&
            target_write_marker(r, t, "");
@@ -158,7 +160,7 @@ static void target_move(struct run *r, const struct restore_target *t, const cha
 {
     LOCAL_STR(from) = mem_printf("%s/%s", t->scratch.path, name);
     if (run_ok(r) && renameat(AT_FDCWD, from, t->fd, name)) {
-        run_fail(r, "cannot move %s: %s", from, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot move %s: %s", from, strerror(errno));
     }
 }
 
@@ -189,7 +191,7 @@ bool target_complete(struct run *r, struct restore_target *t)
                       (access(last, F_OK) ? unlinkat(t->fd, MARKER, 0)
                                           : renameat(AT_FDCWD, last, t->fd, MARKER)) ||
                       fsync(t->fd))) {
-        run_fail(r, "cannot complete %s: %s", t->path, strerror(errno));
+        run_fail(r, ERROR_file_error, "cannot complete %s: %s", t->path, strerror(errno));
     }
     return run_ok(r);
 }

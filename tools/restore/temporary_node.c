@@ -61,8 +61,8 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
     char listen_text[SERVER_NAME_SIZE];
     LOCAL_BUF(text, RUN_TEXT_MAX);
     if (!find_own_address(s->addr.host, &listen) || !find_own_address("127.0.0.1", &raft)) {
-        return run_fail(r, "cannot find an address of this machine for %s: %s", s->name,
-                        strerror(errno));
+        return run_fail(r, ERROR_system_error, "cannot find an address of this machine for %s: %s",
+                        s->name, strerror(errno));
     }
     via = listen;
     if (r->options.via && !env_addr_parse(r->options.via, listen.port, &via, NULL)) {
@@ -82,7 +82,8 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
     LOCAL_SECRET(secret, RUN_TEXT_MAX);
     char password[64];
     if (password_make(password)) {
-        return run_fail(r, "cannot generate a password: no random numbers are available");
+        return run_fail(r, ERROR_system_error,
+                        "cannot generate a password: no random numbers are available");
     }
     buf_str(&secret, password);
     return scratch_write(r, &t->dir, "holdfast.conf", &text) &&
@@ -116,11 +117,12 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
     struct errmsg em;
     *r->node = (struct node){.naddrs = 1, .timeout = r->node->timeout};
     if (env_addr_parse(socket_path, 0, r->node->addrs, &em)) {
-        return run_fail(r, "%s", em.text);
+        return run_fail(r, ERROR_system_error, "%s", em.text);
     }
     if (!write_config(r, t, s) || (t->pid = fork()) < 0) {
         t->pid = 0;
-        return run_fail(r, "cannot start a temporary node: %s", strerror(errno));
+        return run_fail(r, ERROR_system_error, "cannot start a temporary node: %s",
+                        strerror(errno));
     }
     if (!t->pid) {
         become_node(t, parent);
@@ -130,9 +132,10 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
          run_check_interrupt(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
         if (waitpid(t->pid, NULL, WNOHANG)) {
             t->pid = 0;
-            run_fail(r, "the temporary node exited");
+            run_fail(r, ERROR_node_exited, "the temporary node exited");
         } else if (clock_seconds() > end) {
-            run_fail(r, "the temporary node does not answer: %s", r->node->error);
+            run_fail(r, ERROR_node_exited, "the temporary node does not answer: %s",
+                     r->node->error);
         }
         usleep(POLL_US);
     }

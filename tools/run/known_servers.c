@@ -130,8 +130,8 @@ bool known_server_check_uuid(struct run *r, const struct server *s)
 {
     const struct known_server *twin = known_server_with_same_uuid(r, s);
     if (twin) {
-        run_fail(r, "%s has the same server_uuid as %s.\n%s", s->name, twin->address,
-                 CHECK_ROWS[CHECK_server_uuid].remedy);
+        run_fail(r, ERROR_same_server_uuid, "%s has the same server_uuid as %s.\n%s", s->name,
+                 twin->address, CHECK_ROWS[CHECK_server_uuid].remedy);
     }
     return run_ok(r);
 }
@@ -267,6 +267,7 @@ const struct known_server *known_server_at(struct run *r, const char *address)
             return &r->servers[i];
         }
     }
-    run_fail(r, "unknown server %s; holdfast server list shows the known ones", address);
+    run_fail(r, ERROR_unknown_server,
+             "unknown server %s; holdfast server list shows the known ones", address);
     return NULL;
 }

@@ -8,6 +8,7 @@
 #include "tools/run/run.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/client/progress.h"
 #include "tools/run/known_servers.h"
@@ -67,7 +68,8 @@ static void run_end_document(struct run *r)
 int run_end(struct run *r, struct buf *out)
 {
     if (!run_ok(r)) {
-        report_numbered(r->failure.outcome, r->failure.number, "%s", r->failure.text);
+        const struct failure *f = &r->failure;
+        report_failure(&(struct error){f->name, f->number, f->causes}, "%s", f->text);
     } else if (r->options.json) {
         run_end_document(r);
         buf_move(out, &r->document);
@@ -86,22 +88,41 @@ int run_end(struct run *r, struct buf *out)
     mem_free(r->servers);
     mem_free(r->targets);
     explicit_bzero(r->password, sizeof r->password);
-    return r->failure.outcome;
+    return outcome_of(r->failure.name);
 }
 
 /* ---- errors ---- */
 
-bool run_fail_as(struct run *r, int outcome, unsigned number, const char *fmt, ...)
+bool run_fail_with(struct run *r, const struct error *error, const char *fmt, ...)
 {
     va_list ap;
+    CHECK(error->name);
     if (run_ok(r)) {
         va_start(ap, fmt);
         vsnprintf(r->failure.text, sizeof r->failure.text, fmt, ap);
         va_end(ap);
-        r->failure.outcome = outcome;
-        r->failure.number = number;
+        r->failure.name = error->name;
+        r->failure.number = error->number;
+        r->failure.causes = error->causes;
     }
     return false;
+}
+
+bool run_fail_node(struct run *r, int outcome)
+{
+    const struct node *node = r->node;
+    return run_fail_numbered(r, node_error_name(node, outcome), node->error_number, "%s",
+                             node->error);
+}
+
+void run_add_causes(const struct run *r, struct causes *causes)
+{
+    if (!run_ok(r)) {
+        causes_add(causes, error_name_text(r->failure.name));
+        for (size_t i = 0; i < r->failure.causes.n; i++) {
+            causes_add(causes, r->failure.causes.names[i]);
+        }
+    }
 }
 
 void run_explain(struct run *r, const char *fmt, ...)
@@ -122,21 +143,21 @@ bool run_recover(struct run *r, struct attempt attempt, const char *what)
     if (what) {
         report_warn("%s: %s", what, r->failure.text);
     }
-    r->failure.outcome = OUTCOME_OK;
+    r->failure.name = ERROR_NONE;
     return true;
 }
 
 struct cleanup run_cleanup_begin(struct run *r)
 {
     struct cleanup cleanup = {r->failure, r->must_finish};
-    r->failure.outcome = OUTCOME_OK;
+    r->failure.name = ERROR_NONE;
     r->must_finish = true;
     return cleanup;
 }
 
 void run_cleanup_end(struct run *r, const struct cleanup *cleanup)
 {
-    if (cleanup->before.outcome) {
+    if (cleanup->before.name) {
         r->failure = cleanup->before;
     }
     r->must_finish = cleanup->had_to_finish;
@@ -145,7 +166,7 @@ void run_cleanup_end(struct run *r, const struct cleanup *cleanup)
 bool run_fail_version(struct run *r, const char *what)
 {
     return run_fail(
-        r,
+        r, ERROR_invalid_answer,
         "cannot understand the node: %s is missing, or has an unknown value.\nDo holdfast and holdfastd have the same version? After an upgrade, restart the nodes",
         what);
 }
@@ -209,16 +230,16 @@ static bool run_query(struct run *r, const char *sql, struct result *result)
         }
         bool unreachable = rv == OUTCOME_UNREACHABLE;
         bool again = unreachable ? ++lost < CONNECT_TRIES
-                                 : admin_error_passes(node->error_number) && clock_seconds() < end;
+                                 : error_passes(node->error_number) && clock_seconds() < end;
         if (again) {
             clock_nap();
         } else {
-            run_fail_as(r, rv, node->error_number, "%s", node->error);
+            run_fail_node(r, rv);
             if (unanswered && !node->unanswered) {
                 run_explain(r, "It is unknown whether the node carried out the request.");
             }
         }
-        unanswered = unanswered || node->unanswered || node->error_number == ADMIN_OUTCOME_UNKNOWN;
+        unanswered = unanswered || node->unanswered || node->error_number == ERROR_outcome_unknown;
         r->may_have_run = r->may_have_run || unanswered;
     }
     return false;
@@ -227,7 +248,7 @@ static bool run_query(struct run *r, const char *sql, struct result *result)
 bool run_connect(struct run *r)
 {
     int rv = run_ok(r) ? node_open(r->node) : OUTCOME_OK;
-    return rv ? run_fail_as(r, rv, 0, "%s", r->node->error) : run_ok(r);
+    return rv ? run_fail_node(r, rv) : run_ok(r);
 }
 
 bool run_sql(struct run *r, const char *fmt, ...)
@@ -323,7 +344,7 @@ static bool run_is_interrupted(void)
 bool run_check_interrupt(struct run *r)
 {
     if (!r->must_finish && run_is_interrupted()) {
-        return run_fail(r, "interrupted");
+        return run_fail(r, ERROR_interrupted, "interrupted");
     }
     if (r->tick && !r->must_finish) {
         r->tick(r, r->tick_arg);
@@ -347,7 +368,7 @@ bool run_wait(struct run *r, struct waiting *w, const char *what, ...)
     LOCAL_BUF(text, RUN_TEXT_MAX);
     BUF_FORMAT(&text, what);
     if (waited >= w->timeout) {
-        return run_fail(r, "after %.0f s: %s", w->timeout, buf_cstr(&text));
+        return run_fail(r, ERROR_timeout, "after %.0f s: %s", w->timeout, buf_cstr(&text));
     }
     if (waited >= 0.5 && run_ok(r)) { /* a shorter wait would only flicker */
         progress_show(0, 0, "%s", buf_cstr(&text));
@@ -413,7 +434,7 @@ bool run_read_status_and_gtids(struct run *r)
     r->held = gtid_set_new(strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB);
     if (!text[0] || gtid_set_parse(r->held, text, strlen(text), NULL)) {
         run_fail(
-            r,
+            r, ERROR_no_gtids,
             "the cluster holds no transaction with a GTID. Protect a source first: holdfast source protect HOST");
     }
     return run_ok(r);
@@ -433,7 +454,7 @@ bool run_read_cluster(struct run *r)
 bool run_check_no_change(struct run *r)
 {
     if (changes_unfinished(&r->changes)) {
-        run_fail(r, "a source change is not finished; see holdfast history");
+        run_fail(r, ERROR_source_changing, "a source change is not finished; see holdfast history");
     }
     return run_ok(r);
 }

@@ -47,8 +47,9 @@ struct run_options {
 };
 
 struct failure {
-    int outcome;     /* OUTCOME_OK: nothing has failed */
-    unsigned number; /* the error number that a node or server has answered; 0: none */
+    enum error_name name; /* ERROR_NONE: nothing has failed */
+    unsigned number;      /* the error number that a node or server has answered; 0: none */
+    struct causes causes;
     char text[8192];
 };
 
@@ -112,17 +113,28 @@ int run_end(struct run *r, struct buf *out);
 
 static inline bool run_ok(const struct run *r)
 {
-    return r->failure.outcome == OUTCOME_OK;
+    return r->failure.name == ERROR_NONE;
 }
 
-/* All three return false. Only the first failure is kept. */
-bool run_fail_as(struct run *r, int outcome, unsigned number, const char *fmt, ...) PRINTF_LIKE(4);
-#define run_fail(r, ...) run_fail_as(r, OUTCOME_FAILED, 0, __VA_ARGS__)
-#define run_fail_usage(r, ...) run_fail_as(r, OUTCOME_USAGE, 0, __VA_ARGS__)
+/* All of these return false. Only the first failure is kept. */
+bool run_fail_with(struct run *r, const struct error *error, const char *fmt, ...) PRINTF_LIKE(3);
+#define run_fail(r, error_name, ...) \
+    run_fail_with(r, &(struct error){.name = error_name}, __VA_ARGS__)
+#define run_fail_usage(r, ...) run_fail(r, ERROR_usage, __VA_ARGS__)
+#define run_fail_because(r, error_name, why, ...) \
+    run_fail_with(r, &(struct error){.name = error_name, .causes = why}, __VA_ARGS__)
+#define run_fail_numbered(r, error_name, code, ...) \
+    run_fail_with(r, &(struct error){.name = error_name, .number = code}, __VA_ARGS__)
+/* Fails with the error of the last call on r->node, which has returned `outcome`. */
+bool run_fail_node(struct run *r, int outcome);
 /* `what` is missing in a node's answer, or has an unknown value. */
 bool run_fail_version(struct run *r, const char *what);
 /* Adds a line to the message of the failure, if there is one. */
 void run_explain(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+
+/* Adds the failure, and its own causes, to those of a later error that will sum it up. Call it
+ * before run_recover. */
+void run_add_causes(const struct run *r, struct causes *causes);
 
 /* Steps that are allowed to fail go between run_attempt and run_recover. */
 struct attempt {

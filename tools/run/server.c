@@ -32,13 +32,14 @@ static bool server_failed(struct run *r, struct server *s, int rv, const struct 
         conn_close(s->conn);
         s->conn = NULL;
     }
-    return run_fail_as(r, OUTCOME_FAILED, refused ? answer->code : 0, "%s: %s", s->name, em->text);
+    return run_fail_numbered(r, refused ? ERROR_server_error : ERROR_server_unreachable,
+                             refused ? answer->code : 0, "%s: %s", s->name, em->text);
 }
 
 static bool server_is_usable(struct run *r, const struct server *s)
 {
-    return run_check_interrupt(r) &&
-           (s->conn || run_fail(r, "%s: the connection was lost", s->name));
+    return run_check_interrupt(r) && (s->conn || run_fail(r, ERROR_server_unreachable,
+                                                          "%s: the connection was lost", s->name));
 }
 
 /* In seconds. During a source change clients wait, and the replica has applied all that is
@@ -213,7 +214,8 @@ bool server_convert_sql(struct run *r, struct server *s, const char *sql, const 
             server_value(r, s, "SELECT CAST(%s AS BINARY), CONVERT(%s USING utf8mb4) AS back",
                          buf_cstr(&call), buf_cstr(&call)));
     if (strcmp(rows_cell(&r->rows, 0, "back"), sql) != 0) {
-        run_fail(r, "%s: a name cannot be represented in the character set %s", s->name, charset);
+        run_fail(r, ERROR_table_unsupported,
+                 "%s: a name cannot be represented in the character set %s", s->name, charset);
     }
     return run_ok(r);
 }
@@ -241,12 +243,14 @@ bool server_look_at_gtids(struct run *r, struct server *s)
     s->read_only = dialect_is_read_only(read_only);
     if (server_read_gtids(s, has, &s->has, &em) ||
         (s->dialect.has_gtid_domains && server_read_gtids(s, third, &s->applied, &em))) {
-        return run_fail(r, "%s: its GTIDs cannot be read: %s", s->name, em.text);
+        return run_fail(r, ERROR_server_error, "%s: its GTIDs cannot be read: %s", s->name,
+                        em.text);
     }
     if (s->dialect.has_gtid_sets && (!third || strcasecmp(third, "ON") != 0)) {
         return run_fail(
-            r, "%s: its gtid_mode is %s, but must be ON: transactions are compared by GTID",
-            s->name, third ? third : "unknown");
+            r, ERROR_no_gtids,
+            "%s: its gtid_mode is %s, but must be ON: transactions are compared by GTID", s->name,
+            third ? third : "unknown");
     }
     return true;
 }
@@ -422,7 +426,7 @@ uint64_t server_start_time(struct run *r, struct server *s)
         now = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
     }
     if (now != before) {
-        run_fail(r, "%s answers too slowly to tell when it was started", s->name);
+        run_fail(r, ERROR_timeout, "%s answers too slowly to tell when it was started", s->name);
     }
     return now - uptime;
 }
@@ -496,7 +500,8 @@ bool server_check_skips_nothing(struct run *r, struct server *s, bool is_tuned)
 {
     LOCAL_BUF(settings, RUN_TEXT_MAX);
     if (server_put_skipping(r, s, is_tuned, &settings)) {
-        run_fail(r, "%s would skip changes without an error: %s. Start it without that setting",
+        run_fail(r, ERROR_skips_changes,
+                 "%s would skip changes without an error: %s. Start it without that setting",
                  s->name, buf_cstr(&settings));
     }
     return run_ok(r);
@@ -528,7 +533,7 @@ bool server_put_long_statements(struct run *r, struct server *s, unsigned second
 bool server_check_flavour(struct run *r, const struct server *s)
 {
     if (run_ok(r) && r->held && s->dialect.flavour != gtid_set_flavour(r->held)) {
-        run_fail(r, "%s is a %s server, but the source is not", s->name,
+        run_fail(r, ERROR_wrong_server_version, "%s is a %s server, but the source is not", s->name,
                  flavour_name(s->dialect.flavour));
     }
     return run_ok(r);
@@ -572,7 +577,7 @@ bool server_connect(struct run *r, struct server *s, const char *address)
     server_close(s);
     *s = (struct server){.dialect = dialect_of(FLAVOUR_MYSQL, 0)};
     if (rv) {
-        return run_fail(r, "%s", em.text);
+        return run_fail(r, ERROR_invalid_input, "%s", em.text);
     }
     s->addr = addr;
     env_addr_format(&addr, s->name, sizeof s->name);
@@ -595,7 +600,7 @@ bool server_reconnect(struct run *r, struct server *s)
 bool server_open(struct run *r, struct server *s, const char *address)
 {
     if (server_connect(r, s, address) && server_is_node(s)) {
-        return run_fail(r, "%s is a Holdfast node, not a database server", s->name);
+        return run_fail(r, ERROR_is_node, "%s is a Holdfast node, not a database server", s->name);
     }
     server_check_flavour(r, s);
     server_limit_lock_waits(r, s, 1);
@@ -606,8 +611,8 @@ bool server_open(struct run *r, struct server *s, const char *address)
     }
     if (s->dialect.has_named_connections && server_ask(r, s, "SHOW ALL SLAVES STATUS") &&
         (r->rows.nrows > 1 || rows_cell(&r->rows, 0, "Connection_name")[0])) {
-        return run_fail(r, "%s replicates over a named connection; change its role manually",
-                        s->name);
+        return run_fail(r, ERROR_several_channels,
+                        "%s replicates over a named connection; change its role manually", s->name);
     }
     server_find_plugin(r, s);
     return server_look(r, s);
@@ -655,7 +660,7 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
         usleep(LOCK_PAUSE_US);
     }
     return run_fail(
-        r,
+        r, ERROR_lock_timeout,
         "%s: %s did not get its lock within %d ms, in %d attempts. SHOW PROCESSLIST there shows what is blocking it",
         s->name, sql, LOCK_MS, LOCK_TRIES);
 }
@@ -671,7 +676,7 @@ bool server_check_clients_go_on(struct run *r, struct server *s, const char *tab
         r->failure.number == LOCK_WAIT_TIMEOUT) {
         run_recover(r, attempt, NULL);
         run_fail(
-            r,
+            r, ERROR_blocks_clients,
             "%s was ended, because a statement on the source is waiting for it, and so are all clients of %s",
             work, table);
     }

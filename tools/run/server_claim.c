@@ -126,7 +126,8 @@ bool server_claim(struct run *r, struct server *s, bool by_force)
         (by_force && claim_take_by_force(r, s) && server_ask(r, s, "DO %s", job_locks))) {
         return claim_check_runner(r);
     }
-    return run_fail(r, "another holdfast command is working on %s (session %lu)", s->name,
+    return run_fail(r, ERROR_already_running,
+                    "another holdfast command is working on %s (session %lu)", s->name,
                     s->conn ? claim_holder(r, s, "role") : 0);
 }
 

@@ -207,7 +207,8 @@ static bool login_read_policy(struct run *r, struct login_target *t)
         return true;
     }
     if (rv) {
-        return t->has_policy || run_fail_as(r, rv, error, "%s", r->node->error);
+        return t->has_policy ||
+               run_fail_numbered(r, node_error_name(r->node, rv), error, "%s", r->node->error);
     }
     t->has_policy = true;
     t->is_known = value_is_yes(rows_cell(&policy, 0, "Known"));
@@ -265,7 +266,7 @@ static bool login_choose_tls(struct run *r, const struct login_target *t, struct
     } else if (opts->tls_mode >= TLS_VERIFY_CA && t->ca[0]) {
         if (input_load("db-ssl-ca", t->ca, "", ca, &em)) {
             return run_fail(
-                r,
+                r, ERROR_certificate_unusable,
                 "%s. The cluster verifies its servers with that file; name a copy of it with --db-ssl-ca",
                 em.text);
         }
@@ -292,7 +293,7 @@ static void login_note_key(struct run *r, struct server *s, struct login_target 
     if (changed) {
         conn_close(s->conn);
         s->conn = NULL;
-        run_fail(r, "the key of %s has changed", s->name);
+        run_fail(r, ERROR_key_changed, "the key of %s has changed", s->name);
         run_explain(r, "If that is the server's own key: holdfast server trust %s %s", s->name,
                     changed);
     } else if (may_pin && seen->tls[0] && strcmp(seen->tls, FINGERPRINT_NO_TLS) != 0) {
@@ -311,7 +312,7 @@ bool server_authenticate(struct run *r, struct server *s)
         return false;
     }
     if (!t->is_typed && !t->is_known && (r->has_login_policy || !s->addr.is_path)) {
-        return run_fail(r,
+        return run_fail(r, ERROR_address_not_named,
                         "no login to %s was tried, because no administrator has named that address",
                         s->name);
     }
@@ -331,7 +332,7 @@ bool server_authenticate(struct run *r, struct server *s)
     if (run_ok(r) && login_choose_tls(r, t, &opts, &ca) &&
         conn_open(&opts, &s->conn, &refused, &em)) {
         run_fail(
-            r,
+            r, refused ? ERROR_login_refused : ERROR_server_unreachable,
             refused && !server_key_changed(&t->trust.pin, &seen)
                 ? "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
                 : "cannot connect to %s: %s",
@@ -386,7 +387,8 @@ bool server_check_identity(struct run *r, struct server *s)
 {
     if (run_ok(r) && r->options.unattended && !s->dialect.has_server_key &&
         s->tls_mode < TLS_VERIFY_CA && r->password[0] && !login_server_knows_password(r, s)) {
-        run_fail(r, "%s cannot prove that it has the account %s, so it may be an impostor", s->name,
+        run_fail(r, ERROR_server_unproven,
+                 "%s cannot prove that it has the account %s, so it may be an impostor", s->name,
                  r->options.user);
     }
     return run_ok(r);

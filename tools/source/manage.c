@@ -201,7 +201,8 @@ void manage_source(struct run *r, const struct manage_options *options)
         return;
     }
     if (!run_is_upgraded(r)) {
-        run_fail(r, "managed mode can be entered only after all nodes have been upgraded");
+        run_fail(r, ERROR_not_upgraded,
+                 "managed mode can be entered only after all nodes have been upgraded");
     }
     struct preflight *p = mem_new(sizeof *p);
     p->policy = run_policy(r);
@@ -238,7 +239,8 @@ void unmanage_source(struct run *r)
     manage_read_cluster(r);
     run_check_no_change(r);
     if (run_mode(r) == MODE_MANAGED && !run_is_upgraded(r)) {
-        run_fail(r, "managed mode can be left only after all nodes have been upgraded");
+        run_fail(r, ERROR_not_upgraded,
+                 "managed mode can be left only after all nodes have been upgraded");
     }
     durability_restore_syncs(r);
     run_set(r, "failover", "off");

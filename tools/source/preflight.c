@@ -19,12 +19,14 @@ static void preflight_list(struct preflight *p, const char *server, enum check_i
 {
     buf_printf(&p->obstacles, "\n%s: %s [%s]\n  Fix: ", server, text, CHECK_ROWS[id].name);
     findings_put_remedy(id, server, &p->obstacles);
+    causes_add(&p->causes, CHECK_ROWS[id].name);
     p->may_waive.waived.has[id] = check_is_in_profile(id) && check_may_be_waived(id) &&
                                   !check_doubts_data(id);
 }
 
 static void preflight_list_failure(struct run *r, struct preflight *p, struct attempt attempt)
 {
+    run_add_causes(r, &p->causes);
     if (run_recover(r, attempt, NULL)) {
         buf_printf(&p->obstacles, "\n%s", r->failure.text);
     }
@@ -42,7 +44,7 @@ static void preflight_add(struct run *r, const char *address, void *arg)
         }
     }
     if (p->n == SERVERS_MAX) {
-        run_fail(r, "more than %d servers", SERVERS_MAX);
+        run_fail(r, ERROR_limit_exceeded, "more than %d servers", SERVERS_MAX);
         return;
     }
     struct preflight_server *e = &p->all[p->n];
@@ -53,8 +55,8 @@ static void preflight_add(struct run *r, const char *address, void *arg)
         if (other->is_open && other->server.server_id == e->server.server_id) {
             is_new = false;
             if (!server_is_same(r, &other->server, &e->server)) {
-                run_fail(r, "%s and %s have the same server_id", other->server.name,
-                         e->server.name);
+                run_fail(r, ERROR_same_server_id, "%s and %s have the same server_id",
+                         other->server.name, e->server.name);
             }
         }
     }
@@ -115,6 +117,7 @@ static void preflight_check_grants(struct run *r, struct preflight *p, struct se
     buf_str(&lines, privileges_have(&r->rows, "CREATE USER") ? "" : "CREATE USER ON *.*\n");
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
     if (missing[0]) {
+        causes_add(&p->causes, error_name_text(ERROR_missing_privilege));
         buf_printf(&p->obstacles,
                    "\n%s: the account of this command cannot create the failover account", s->name);
     }
@@ -140,6 +143,7 @@ static void preflight_check_source(struct run *r, struct preflight *p, struct se
         preflight_list(p, s->name, CHECK_one_ack, "its commits wait for more than one ACK");
     }
     if (s->channels) {
+        causes_add(&p->causes, error_name_text(ERROR_is_replica));
         buf_printf(
             &p->obstacles,
             "\n%s: it is a replica of %s, and a new source would not be\n  Fix: Remove that channel, or stay in protected mode",
@@ -160,6 +164,7 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
     struct check_report report;
     findings_describe(&in->found, s->name, &report);
     if (e != p->source && e->is_open && promotion.by_state < needed) {
+        causes_add(&p->causes, error_name_text(ERROR_not_rejoined));
         buf_printf(&p->obstacles, "\n%s: %s\n  Fix: Run holdfast replica rejoin %s", s->name,
                    SERVER_STATE_MEANINGS[known_server_find(r, s->server_id).status.state], s->name);
     }
@@ -235,7 +240,9 @@ bool preflight_run(struct run *r, struct preflight *p, struct server_list named)
         preflight_inspect(r, p, &p->all[i]);
     }
     if (p->obstacles.len) {
-        run_fail(r, "the servers are not ready, and none was changed:%s", buf_cstr(&p->obstacles));
+        run_fail_because(r, ERROR_checks_failed, p->causes,
+                         "the servers are not ready, and none was changed:%s",
+                         buf_cstr(&p->obstacles));
     }
     if (memcmp(&p->may_waive.waived, &p->policy.waived, sizeof p->policy.waived) != 0) {
         policy_put_waivers(&p->may_waive, &waivers);

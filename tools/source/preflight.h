@@ -19,6 +19,7 @@ struct preflight {
     size_t n;
     bool is_followed; /* the cluster follows the source, and holds GTIDs of it */
     struct buf obstacles;
+    struct causes causes;
     struct policy may_waive; /* with the waivers that would remove obstacles */
 };
 

@@ -100,18 +100,19 @@ static void protect_check_server(struct protection *p)
     protect_read_variables(p);
     if (!value_is_yes(protect_variable(p, "log_bin"))) {
         run_fail(
-            r,
+            r, ERROR_no_binlog,
             "%s writes no binlog. Put log_bin = mysql-bin into its configuration, and restart it",
             s->name);
     }
     if (protect_variable(p, "binlog_storage_engine")[0]) {
         run_fail(
-            r,
+            r, ERROR_no_binlog,
             "%s keeps its binlog inside a storage engine, so it cannot wait for ACKs.\nRemove binlog_storage_engine from its configuration, and restart it",
             s->name);
     }
     if (s->dialect.has_builtin_semi_sync && !s->plugin) {
-        run_fail(r, "%s has no semi-sync; MariaDB 10.3 or later is needed", s->name);
+        run_fail(r, ERROR_no_semi_sync, "%s has no semi-sync; MariaDB 10.3 or later is needed",
+                 s->name);
     }
 }
 
@@ -144,7 +145,7 @@ static void protect_check_cluster(struct protection *p)
     p->cluster_protects = p->follows && run_mode(r) != MODE_COPY;
     if (p->follows && (strcmp(host, addr->host) != 0 || strtoul(port, NULL, 10) != addr->port)) {
         run_fail(
-            r,
+            r, ERROR_other_source,
             "the cluster follows %s:%s. To protect %s instead, run holdfast source %s, and then this command again",
             host, port, p->s->name, value_is_yes(io) ? "release" : "stop");
     }
@@ -164,7 +165,7 @@ static void protect_check_is_complete(struct protection *p)
     p->was_replica = known_server_find(r, s->server_id).address[0] && !server_is_source(r, s);
     if ((p->replaces_source || p->give_up_after) && run_mode(r) == MODE_MANAGED) {
         run_fail(
-            r, "%s. To leave that mode: holdfast source unmanage",
+            r, ERROR_wrong_mode, "%s. To leave that mode: holdfast source unmanage",
             p->replaces_source
                 ? "in managed mode, only holdfast switchover and holdfast failover change the source"
                 : "managed mode allows no semi-sync timeout");
@@ -173,7 +174,7 @@ static void protect_check_is_complete(struct protection *p)
         LOCAL_BUF(sql, RUN_TEXT_MAX);
         replica_put_detach(s, &sql);
         run_fail(
-            r,
+            r, ERROR_is_replica,
             "%s still has its channel to %s. A restart would start it, and old transactions could overwrite new ones. Run there first:\n%s",
             s->name, s->source, buf_cstr(&sql));
     } else if (doubt[0]) {
@@ -297,15 +298,16 @@ static void protect_await_caught_up(struct protection *p)
             failing_since = now;
         }
         if (phase == SOURCE_REFUSED) {
-            run_fail(r, "the cluster cannot follow %s: %s", p->s->name, error);
+            run_fail(r, ERROR_cannot_follow, "the cluster cannot follow %s: %s", p->s->name, error);
         } else if (failing_since > 0 && !admitted &&
                    cluster_account_admit_denied(r, p->s, &p->account, error)) {
             admitted = true;
         } else if (failing_since > 0 && now - failing_since >= LOGIN_S) {
-            run_fail(r, "the cluster cannot reach %s: %s", p->s->name, error);
+            run_fail(r, ERROR_server_unreachable, "the cluster cannot reach %s: %s", p->s->name,
+                     error);
         } else if (r->options.wait && now - began >= r->options.wait) {
             run_fail(
-                r,
+                r, ERROR_timeout,
                 "the cluster has not caught up after %u s. It keeps what it has: run this command again to continue from there",
                 r->options.wait);
         } else if (streams && !caught_up) {
@@ -389,7 +391,7 @@ static void protect_watch_acks(struct protection *p)
         }
         if (took >= WATCH_S) {
             run_fail(
-                r,
+                r, ERROR_not_acknowledged,
                 "commits on %s are not acknowledged. For the reason see holdfast status, and the log of the leader",
                 p->s->name);
         } else if (now.timed_out != first.timed_out) {
@@ -535,7 +537,7 @@ static void protect_say_verdict(struct run *r, const struct direct_replicas *rep
     run_say(r, "%s", "");
     if (cluster_verdict_print(r) >= CLUSTER_VERDICT_UNPROTECTED) {
         run_fail(
-            r,
+            r, ERROR_not_protected,
             "commits are not protected yet. The set-up stays; commits are protected once the cause is removed.\n"
             "holdfast check shows the statements for that");
         if (replicas->n && semi_sync_clients > 1) {

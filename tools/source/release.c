@@ -136,7 +136,7 @@ static void release_check_is_source(struct run *r, struct server *s, bool has_le
     if (!has_leader) {
         if (run_read_own_status(r) && strcmp(run_status(r, STATUS_source), s->name) != 0) {
             run_fail(
-                r,
+                r, ERROR_no_leader,
                 "nothing was changed: the cluster has no leader, so it cannot tell whether %s is its source.\nIt follows %s: run holdfast source release --db-user USER without a host",
                 s->name, run_status(r, STATUS_source));
         }
@@ -147,10 +147,11 @@ static void release_check_is_source(struct run *r, struct server *s, bool has_le
     const char *followed = rows_either(&r->rows, "Source_Server_Id", "Master_Server_Id"),
                *host = rows_either(&r->rows, "Source_Host", "Master_Host");
     if (r->rows.nrows && !followed[0]) {
-        run_fail(r, "nothing was changed: the cluster did not report the server_id of its source");
+        run_fail(r, ERROR_invalid_answer,
+                 "nothing was changed: the cluster did not report the server_id of its source");
     } else if (followed[0] && strcmp(followed, "0") != 0 && strcmp(followed, id) != 0) {
         run_fail(
-            r,
+            r, ERROR_not_source,
             "nothing was changed: %s is not the server that the cluster follows. That is %s; to release it, run holdfast source release without a host",
             s->name, host[0] ? host : "another one");
     }
@@ -164,7 +165,7 @@ static void release_check_no_acks(struct run *r, struct server *s)
     sleep(1);
     if (semi_sync_count(r, s).acknowledged > before) {
         run_fail(
-            r,
+            r, ERROR_still_acknowledged,
             "nothing was changed: commits on %s are being acknowledged, so only this node has no leader.\n"
             "To end the protection anyway, run this command on another node",
             s->name);
@@ -207,7 +208,8 @@ static void release_with_majority(struct run *r, struct server *s)
         return;
     }
     if (run_read_changes(r) && r->changes.n && changes_newest(&r->changes)->number != last_change) {
-        run_fail(r, "%s is not released: a source change has just begun; see holdfast history",
+        run_fail(r, ERROR_source_changing,
+                 "%s is not released: a source change has just begun; see holdfast history",
                  s->name);
     }
     bool was_sent = run_ok(r);
@@ -252,7 +254,7 @@ static void release_by_cluster(struct run *r)
     }
     /* Without --dry-run, the node refuses that by itself. */
     if (r->options.dry_run && run_read_own_status(r) && !run_status(r, STATUS_source)[0]) {
-        run_fail(r, "no source is set");
+        run_fail(r, ERROR_no_source, "no source is set");
     }
     run_hold_signals();
     if (run_ok(r) && !run_change(r, "RELEASE REPLICATION SOURCE") && r->failure.number) {
@@ -278,7 +280,7 @@ void release_source(struct run *r, char *address)
         run_read_own_status(r);
         snprintf(source, sizeof source, "%s", run_status(r, STATUS_source));
         if (!source[0]) {
-            run_fail(r, "no source is set");
+            run_fail(r, ERROR_no_source, "no source is set");
         }
         release_on_server(r, source);
     } else {

@@ -251,11 +251,13 @@ static int open_outputs(const char *path)
     /* only for its owner: the record has statements and rows */
     int fd = path ? open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600) : -1;
     if (path && fd < 0) {
-        return report_error("cannot open %s: %s", path, strerror(errno));
+        return report_error(ERROR_file_error, "cannot open %s: %s", path, strerror(errno));
     }
     tap.terminal = tap_output_open(STDOUT_FILENO, "standard output");
     tap.file = path ? tap_output_open(fd, path) : NULL;
-    return tap.terminal && (tap.file || !path) ? OUTCOME_OK : report_error("cannot start a thread");
+    return tap.terminal && (tap.file || !path)
+               ? OUTCOME_OK
+               : report_error(ERROR_system_error, "cannot start a thread");
 }
 
 int tap_run(const char *listen, const char *target, const struct tap_options *options)
@@ -286,7 +288,7 @@ int tap_run(const char *listen, const char *target, const struct tap_options *op
     struct pollfd waits[] = {{.fd = open_socket(&own, true, &why), .events = POLLIN},
                              {.fd = signalfd(-1, &stop, SFD_CLOEXEC), .events = POLLIN}};
     if (waits[0].fd < 0 || waits[1].fd < 0) {
-        return report_error("cannot listen at %s: %s", listen,
+        return report_error(ERROR_cannot_listen, "cannot listen at %s: %s", listen,
                             waits[0].fd < 0 ? why : strerror(errno));
     }
     rv = open_outputs(options->write);
@@ -306,5 +308,5 @@ int tap_run(const char *listen, const char *target, const struct tap_options *op
     (void)tap_output_flush(tap.terminal);
     return !tap.file || tap_output_flush(tap.file)
                ? OUTCOME_OK
-               : report_error("lines are missing from %s", options->write);
+               : report_error(ERROR_file_error, "lines are missing from %s", options->write);
 }

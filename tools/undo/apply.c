@@ -273,7 +273,7 @@ static bool read_now(struct undo *u, struct now *now)
                                     "SELECT CONCAT(NOW(6), ' ', UNIX_TIMESTAMP())");
     if (sscanf(text, "%u-%u-%u %u:%u:%u.%u %lu", &now->year, &now->month, &now->day, &now->hour,
                &now->minute, &now->second, &now->micros, &unix_time) != 8) {
-        run_fail(u->r, "%s: cannot read its time: '%s'", u->source.name, text);
+        run_fail(u->r, ERROR_server_error, "%s: cannot read its time: '%s'", u->source.name, text);
     }
     now->unix_time = (uint32_t)unix_time;
     return run_ok(u->r);
@@ -384,7 +384,7 @@ bool apply_prepare(struct undo *u)
     }
     log_reader_format(u->reader, &event);
     if (event_build_format(&format, event.data, event.len, EVENT_FDE_CREATED_0, &em)) {
-        return run_fail(u->r, "%s", em.text);
+        return run_fail(u->r, ERROR_binlog_unreadable, "%s", em.text);
     }
     if (send_events(u, &format) && u->source.dialect.has_gtid_sets) {
         server_ask(u->r, &u->source, "SET gtid_next = AUTOMATIC"); /* that event has unset it */

@@ -226,8 +226,8 @@ static void take_rows(struct undo *u, struct log_item *item)
         u->cascades_from = u->n_changes;
     }
     if (rv < 0) {
-        run_fail(u->r, "cannot read the rows of %s in %s: %s", t->label, txn_name(item->txn),
-                 em.text);
+        run_fail(u->r, ERROR_binlog_unreadable, "cannot read the rows of %s in %s: %s", t->label,
+                 txn_name(item->txn), em.text);
     }
 }
 

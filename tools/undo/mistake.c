@@ -26,7 +26,8 @@ static const char *temporary_directory(void)
 
 static bool file_failed(struct undo *u)
 {
-    return run_fail(u->r, "cannot keep the rows in a temporary file in %s: %s. Set TMPDIR",
+    return run_fail(u->r, ERROR_file_error,
+                    "cannot keep the rows in a temporary file in %s: %s. Set TMPDIR",
                     temporary_directory(), errno ? strerror(errno) : "it is too short");
 }
 
@@ -99,7 +100,8 @@ enum rows_kind change_load(struct undo *u, struct table *t, uint32_t change)
         }
     }
     if (!cur_done(&c)) {
-        run_fail(u->r, "the temporary file in %s is damaged", temporary_directory());
+        run_fail(u->r, ERROR_file_error, "the temporary file in %s is damaged",
+                 temporary_directory());
         memset(t->before, 0, t->map.n * sizeof *t->before);
         memset(t->after, 0, t->map.n * sizeof *t->after);
     }
@@ -235,7 +237,8 @@ bool mistake_add_change(struct undo *u, struct table *t, enum rows_kind kind)
 {
     uint64_t key = change_key(u, t, kind);
     if (u->n_changes == NONE - 1) {
-        return run_fail(u->r, "too many rows; undo fewer transactions at a time");
+        return run_fail(u->r, ERROR_limit_exceeded,
+                        "too many rows; undo fewer transactions at a time");
     }
     if (u->n_changes % GROW_BY == 0) {
         u->changes = mem_grow(u->changes, (size_t)u->n_changes + GROW_BY, sizeof *u->changes);
@@ -249,7 +252,8 @@ bool mistake_add_change(struct undo *u, struct table *t, enum rows_kind kind)
         *row = (struct row){.last = NONE, .table = t->number};
         row_set_key(u, row, key);
     } else if (row->table != t->number) {
-        return run_fail(u->r, "two keys of different tables have the same hash; use --table");
+        return run_fail(u->r, ERROR_limit_exceeded,
+                        "two keys of different tables have the same hash; use --table");
     }
     u->changes[u->n_changes] = (struct row_change){.offset = (u->file_size + u->unwritten.len) &
                                                              INT64_MAX,

@@ -181,7 +181,7 @@ static void write_script(struct undo *u, struct buf *out)
 {
     struct errmsg em;
     if (run_ok(u->r) && out_write(STDOUT_FILENO, out, &em)) {
-        run_fail(u->r, "%s", em.text);
+        run_fail(u->r, ERROR_file_error, "%s", em.text);
     }
     buf_reset(out);
 }

@@ -39,7 +39,8 @@ struct table *table_get(struct undo *u, const char *db, const char *name)
         number++;
     }
     if (number >= UINT16_MAX) {
-        run_fail(u->r, "more than %d tables are involved; name fewer with --table", UINT16_MAX);
+        run_fail(u->r, ERROR_limit_exceeded,
+                 "more than %d tables are involved; name fewer with --table", UINT16_MAX);
     }
     sql_name(&quoted, "", db);
     sql_name(&quoted, ".", name);

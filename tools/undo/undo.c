@@ -29,7 +29,8 @@ bool undo_refuse(struct undo *u, const char *reason, const char *fmt, ...)
     LOCAL_BUF(text, RUN_TEXT_MAX);
     BUF_FORMAT(&text, fmt);
     u->refusal = run_ok(u->r) ? reason : u->refusal;
-    return run_fail(u->r, "cannot undo: %s", buf_cstr(&text));
+    struct causes causes = {{reason}, 1};
+    return run_fail_because(u->r, ERROR_undo_refused, causes, "cannot undo: %s", buf_cstr(&text));
 }
 
 /* ---- the source ---- */
@@ -62,7 +63,7 @@ static bool open_source(struct undo *u)
     run_read_status(r);
     LOCAL_STR(address) = mem_str(run_status(r, STATUS_source));
     if (!address[0]) {
-        run_fail(r, "the cluster has no source. See holdfast status");
+        run_fail(r, ERROR_no_source, "the cluster has no source. See holdfast status");
     }
     return run_ok(r) && server_connect(r, &u->source, address) && server_identify(r, &u->source) &&
            set_up_session(u);
@@ -104,7 +105,8 @@ static bool check_not_replica(struct undo *u)
 static bool check_no_source_change(struct undo *u)
 {
     if (run_read_changes(u->r) && changes_unfinished(&u->r->changes)) {
-        run_fail(u->r, "a source change is under way. Run the command again when it is done");
+        run_fail(u->r, ERROR_source_changing,
+                 "a source change is under way. Run the command again when it is done");
     }
     return run_ok(u->r);
 }
@@ -144,7 +146,8 @@ static bool decide_range(struct undo *u, struct range range, bool lock)
     bool again = true;
     for (unsigned i = 0; again && run_ok(u->r); i++) {
         if (i == TRIES) {
-            return run_fail(u->r, "primary keys keep changing while the rows are compared");
+            return run_fail(u->r, ERROR_timeout,
+                            "primary keys keep changing while the rows are compared");
         }
         conflicts_keep(u, conflicts);
         u->watched = range;
@@ -431,8 +434,9 @@ static void undo_steps(struct undo *u)
         return;
     }
     if (!u->n_changes) {
-        run_fail(r, options->tables ? "the transactions changed no rows of the tables in --table"
-                                    : "the transactions changed no rows");
+        run_fail(r, ERROR_nothing_to_undo,
+                 options->tables ? "the transactions changed no rows of the tables in --table"
+                                 : "the transactions changed no rows");
     }
     table_check_ignored_columns(u);
     if (!options->sql) {

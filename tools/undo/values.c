@@ -17,8 +17,8 @@ void value_set(struct undo *u, const struct table_map_column *column, const stru
     buf_reset(&to->text);
     to->is_null = cell->state != CELL_VALUE;
     if (!to->is_null && value_exact(column, cell, &to->text, &em)) {
-        run_fail(u->r, "cannot read a value of the column %s in the binlog: %s", column->name,
-                 em.text);
+        run_fail(u->r, ERROR_binlog_unreadable,
+                 "cannot read a value of the column %s in the binlog: %s", column->name, em.text);
     }
 }
 

@@ -210,7 +210,9 @@ static int read_node_id(struct push *p)
     LOCAL_STR(sql) = mem_printf("SHOW STATUS LIKE '%s'", STATUS_NAMES[STATUS_node_id]);
     int outcome = node_query(p->node, sql, &rows);
     p->node_id = strtoull(rows_cell(&rows, 0, "Value"), NULL, 10);
-    return outcome || p->node_id ? outcome : report_error("the node did not report its id");
+    return outcome || p->node_id
+               ? outcome
+               : report_error(ERROR_invalid_answer, "the node did not report its id");
 }
 
 int upload_push(struct node *node, const char *data_dir)
@@ -224,7 +226,7 @@ int upload_push(struct node *node, const char *data_dir)
         double began = clock_seconds();
         int rv = push_report(p);
         if (rv == E_VERSION || !node->conn) {
-            outcome = report_fail(OUTCOME_UNREACHABLE, "%s", p->em.text);
+            outcome = report_error(ERROR_unreachable, "%s", p->em.text);
         } else if (!rv) {
             trial_follow(p);
             push_tend_backups(p);

@@ -22,8 +22,8 @@ int push_query(struct push *p, const char *sql, struct result *rows)
     }
     /* A node that is behind has to leave the work to another member. */
     unsigned number = p->node->error_number;
-    bool passes = outcome == OUTCOME_UNREACHABLE || number == ADMIN_STEP_REFUSED ||
-                  (admin_error_passes(number) && number != ADMIN_NO_MAJORITY);
+    bool passes = outcome == OUTCOME_UNREACHABLE || number == ERROR_step_refused ||
+                  (error_passes(number) && number != ERROR_no_majority);
     return err_set(&p->em, passes ? E_AGAIN : E_PEER, "%.900s", p->node->error);
 }
 

@@ -36,7 +36,7 @@ static int ask_leader(struct setting_up *s, const char *sql, struct result *rows
     double until = clock_seconds() + s->node->timeout;
     int outcome;
     while ((outcome = node_try(s->node, sql, rows)) == OUTCOME_FAILED &&
-           admin_error_passes(s->node->error_number) && clock_seconds() < until) {
+           error_passes(s->node->error_number) && clock_seconds() < until) {
         clock_nap();
     }
     return outcome;
@@ -82,16 +82,18 @@ static int pass_step(struct setting_up *s, enum trial_step step)
     for (struct row_reader in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
         const char *node = row_text(&in, "Node"), *error = row_text(&in, "Trial_error");
         if (row_number(&in, "Trial") != s->id) {
-            return report_error("another holdfast archive set has taken over");
+            return report_error(ERROR_already_running,
+                                "another holdfast archive set has taken over");
         }
         if (row_number(&in, "Trial_step") != step) {
             outcome = report_error(
+                ERROR_member_unreachable,
                 row_is_yes(&in, "Up")
                     ? "node %s: timed out waiting for a result; see the log of that node"
                     : "node %s is unreachable; start it, or remove the member",
                 node);
         } else if (error[0]) {
-            outcome = report_error("node %s: %s", node, error);
+            outcome = report_error(ERROR_archive_error, "node %s: %s", node, error);
         }
     }
     return outcome;
@@ -103,9 +105,9 @@ static int check_keys(struct setting_up *s, bool force)
     LOCAL_RESULT(now);
     for (size_t row = 1; row < s->members.nrows; row++) {
         if (strcmp(rows_cell(&s->members, row, "Key_id"), key) != 0) {
-            return report_error("key mismatch: node %s and node %s have different key files",
-                                rows_cell(&s->members, 0, "Node"),
-                                rows_cell(&s->members, row, "Node"));
+            return report_error(
+                ERROR_key_mismatch, "key mismatch: node %s and node %s have different key files",
+                rows_cell(&s->members, 0, "Node"), rows_cell(&s->members, row, "Node"));
         }
     }
     int outcome = node_query(s->node, "SHOW ARCHIVE", &now);
@@ -114,6 +116,7 @@ static int check_keys(struct setting_up *s, bool force)
         return outcome;
     }
     return report_error(
+        ERROR_key_mismatch,
         "key mismatch: the current archive %s. %s, or start a new archive with --force",
         !old[0]   ? "is not encrypted"
         : !key[0] ? "is encrypted"

@@ -45,7 +45,7 @@ static bool results_update(struct recording *rec, uint32_t server_id,
         }
         verification_put_hex(&rec->stored, &hex);
         if (run_sql(r, "ALTER VERIFICATION '%s'", buf_cstr(&hex)) ||
-            r->failure.number != ADMIN_STEP_REFUSED || tries == WRITE_TRIES) {
+            r->failure.number != ERROR_step_refused || tries == WRITE_TRIES) {
             break;
         }
         run_recover(r, attempt, NULL);
@@ -163,7 +163,7 @@ static bool recording_fail_invalid(struct recording *rec)
 {
     rec->is_active = false;
     return run_fail(
-        rec->r,
+        rec->r, ERROR_role_changed,
         "the comparison of %s has to start again, because the state of that server has changed",
         rec->replica->name);
 }
@@ -294,7 +294,8 @@ void results_waive(struct run *r, const char *address, const char *tables)
     }
     json_close(&r->json, ']');
     if (!names.len) {
-        run_fail(r, "no such difference is recorded for %s; see holdfast server list", k->address);
+        run_fail(r, ERROR_unknown_difference,
+                 "no such difference is recorded for %s; see holdfast server list", k->address);
     } else if (r->options.dry_run) {
         run_done(r, "This would waive the differences in %s.", buf_cstr(&names));
     } else if (consent_loss(r, "a failover may promote %s, which differs in %s", k->address,

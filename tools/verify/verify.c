@@ -141,15 +141,16 @@ static bool verify_open(struct verifying *v, const char *address)
         return false;
     }
     if (server_is_source(r, s)) {
-        return run_fail(
-            r, before ? "%s has become the source" : "%s is the source, or has its server_id",
-            s->name);
+        return run_fail(r, ERROR_is_source,
+                        before ? "%s has become the source"
+                               : "%s is the source, or has its server_id",
+                        s->name);
     }
     if ((before && before != s->server_id) ||
         (r->options.unattended &&
          strcmp(known_server_find(r, s->server_id).address, s->name) != 0)) {
         v->rec.is_active = false;
-        return run_fail(r, "another server answers at %s", s->name);
+        return run_fail(r, ERROR_other_server, "another server answers at %s", s->name);
     }
     size_t n = 0;
     bool was_equal = results_was_equal(r, s->server_id);
@@ -204,7 +205,8 @@ static void verify_choose_turn(struct verifying *v)
     /* Its turn should come as soon as the cause is gone, unless the cause is meant to stay. */
     if (need == VERIFY_SUSPECT && !run_policy(r).waived.has[CHECK_filtered] &&
         missing_rows_may_recur(r, &v->replica)) {
-        run_fail(r, "it still filters or skips changes, or reads from another replica");
+        run_fail(r, ERROR_skips_changes,
+                 "it still filters or skips changes, or reads from another replica");
     }
 }
 
@@ -367,7 +369,7 @@ static bool verify_replica(struct run *r, const struct verify_options *o, const 
     }
     json_close(&r->json, ']');
     if (o->tables && !is_resumed && !v.n_tables && !v.n_mismatches && !v.omissions.len) {
-        v.is_complete = run_fail(r, "no table matches %s", o->tables);
+        v.is_complete = run_fail(r, ERROR_no_table, "no table matches %s", o->tables);
     }
     bool is_equal = verify_report(&v, address);
     json_close(&r->json, '}');
@@ -402,7 +404,8 @@ bool verify_replicas(struct run *r, const struct verify_options *o)
         }
     }
     if (!addresses.len) {
-        return run_fail(r, "the cluster has no known replicas; name one: holdfast verify HOST");
+        return run_fail(r, ERROR_no_replica,
+                        "the cluster has no known replicas; name one: holdfast verify HOST");
     }
     run_hold_signals();
     json_open(&r->json, "servers", '[');

@@ -329,12 +329,13 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
     char port[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *found = NULL;
     if (env_addr_parse(address, PORT_HTTP, &addr, &em)) {
-        return report_error("cannot listen at %s: %s", address, em.text);
+        return report_error(ERROR_cannot_listen, "cannot listen at %s: %s", address, em.text);
     }
     snprintf(port, sizeof port, "%u", addr.port);
     int rv = getaddrinfo(addr.host, port, &hints, &found);
     if (rv) {
-        return report_error("cannot listen at %s: %s", address, gai_strerror(rv));
+        return report_error(ERROR_cannot_listen, "cannot listen at %s: %s", address,
+                            gai_strerror(rv));
     }
     server.only = only;
     server.needs_login = cert != NULL;
@@ -356,5 +357,5 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
         CONNECTIONS_EACH * factor, MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, MHD_OPTION_ARRAY,
         cert ? tls : tls + 2, MHD_OPTION_END);
     freeaddrinfo(found);
-    return daemon ? OUTCOME_OK : report_error("cannot listen at %s", address);
+    return daemon ? OUTCOME_OK : report_error(ERROR_cannot_listen, "cannot listen at %s", address);
 }

@@ -83,7 +83,7 @@ struct watch *watch_new(const struct local_cluster *cluster, const char *alarm_c
     }
     int rv = pthread_create(&thread, NULL, watch_run, watch);
     if (rv) { /* alarms would be missed; the process is started again */
-        _exit(report_error("cannot start a thread: %s", strerror(rv)));
+        _exit(report_error(ERROR_system_error, "cannot start a thread: %s", strerror(rv)));
     }
     pthread_detach(thread);
     return watch;

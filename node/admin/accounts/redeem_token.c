@@ -204,8 +204,7 @@ static void redeem_continue(struct env_msg *msg)
         redeem_end(r);
     } else if (reply->kind == REPLY_ERROR) {
         redeem_refuse(control, r->ticket,
-                      admin_error_passes(reply->code) ? TOKEN_TRY_AGAIN : TOKEN_REFUSED,
-                      reply->message);
+                      error_passes(reply->code) ? TOKEN_TRY_AGAIN : TOKEN_REFUSED, reply->message);
         redeem_end(r);
     } else {
         r->step++;

@@ -19,17 +19,18 @@ static bool build_account(struct control *control, const void *what, struct repl
     const struct record_failover_account *account = what;
     bool drops_needed = !account->user[0] && state_mode(state) != MODE_COPY;
     if (drops_needed && state_mode(state) == MODE_MANAGED) {
-        return reply_fail(reply,
+        return reply_fail(reply, ERROR_failover_account_needed,
                           "managed mode needs this account; first run holdfast source unmanage");
     }
     if (drops_needed &&
         servers_status(state, servers_source_id(state)).startup == STARTUP_READ_ONLY) {
         return reply_fail(
-            reply, "the source starts read-only, and without this account no node could open it");
+            reply, ERROR_failover_account_needed,
+            "the source starts read-only, and without this account no node could open it");
     }
     if (drops_needed && servers_has_gate(state, servers_source_id(state))) {
         return reply_fail(
-            reply,
+            reply, ERROR_failover_account_needed,
             "the source's gate does not work without this account; first run on the source's machine: holdfast gate uninstall");
     }
     passwords_put_failover_account(control, account, entry);
@@ -45,7 +46,8 @@ void sql_alter_failover_account(struct sql_call *call)
     sql_need_word(call, "BY");
     sql_read_text(call, "IDENTIFIED BY", account.password, sizeof account.password);
     if (sql_expect_end(call) && (!account.user[0] || !state->has_source)) {
-        sql_fail(call, account.user[0] ? "no source is set" : "the name of the account is empty");
+        sql_fail(call, account.user[0] ? ERROR_no_source : ERROR_invalid_argument,
+                 account.user[0] ? "no source is set" : "the name of the account is empty");
     }
     if (!strncmp(state->source.ssl_mode, "verify", strlen("verify"))) {
         memcpy(account.ssl_mode, state->source.ssl_mode, sizeof account.ssl_mode);
@@ -70,11 +72,11 @@ void sql_check_failover_account(struct sql_call *call)
     const struct state *state = cluster_state(call->control->cluster);
     const struct record_failover_account *account = servers_account(state);
     if (!account) {
-        sql_fail(call, "the cluster has no failover account");
+        sql_fail(call, ERROR_no_failover_account, "the cluster has no failover account");
         return;
     }
     if (account->seal.key && account->seal.key != cluster_seal_key(call->control->cluster)->id) {
-        sql_fail(call, SERVERS_PASSWORD_IS_LOST, account->user);
+        sql_fail(call, ERROR_password_unreadable, SERVERS_PASSWORD_IS_LOST, account->user);
         return;
     }
     struct source_settings login = servers_login(state, account);

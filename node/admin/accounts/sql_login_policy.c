@@ -21,7 +21,8 @@ static bool read_fingerprints(struct sql_call *call, struct server_key *key)
     while (!call->failed && sql_take_word(call, "KEY")) {
         const char *text = sql_take_string(call);
         if (text && text[0] && !server_key_set(key, text)) {
-            sql_fail(call, "invalid fingerprint; expected tls: or rsa: and 64 hexadecimal digits");
+            sql_fail(call, ERROR_invalid_argument,
+                     "invalid fingerprint; expected tls: or rsa: and 64 hexadecimal digits");
         }
     }
     return sql_expect_end(call);
@@ -78,7 +79,7 @@ static bool build_trust(struct control *control, const void *what, struct reply 
     struct key_trust old = pins_trust(cluster_state(control->cluster), record.pin.address);
     if (old.rule != TRUST_PINNED && (key->tls[0] || key->rsa[0])) {
         return reply_fail(
-            reply,
+            reply, ERROR_not_supported,
             "MariaDB servers have no pinned keys; to verify them, set the source's ssl_mode and ssl_ca");
     }
     if (key->tls[0] || key->rsa[0]) { /* the other kind of key stays pinned */

@@ -206,7 +206,7 @@ void sql_show_create_user(struct sql_call *call)
     account_secret_open(&secret, cluster_seal_key(call->control->cluster));
     if (secret.cold && !secret.stored.thousands) {
         sql_fail(
-            call,
+            call, ERROR_password_unreadable,
             "the password of '%s'@'%s' was encrypted with a different [raft] secret_file; set it again: holdfast user passwd %s@%s",
             who.name, who.host, who.name, who.host);
         return;

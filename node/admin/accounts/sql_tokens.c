@@ -126,12 +126,13 @@ static bool build_new_token(struct control *control, const void *what, struct re
 {
     struct record r = {.kind = RECORD_TOKEN, .token = *(const struct record_token *)what};
     if (tokens_find(control, r.token.id)) {
-        return reply_fail(reply, "token %s exists already", r.token.id);
+        return reply_fail(reply, ERROR_already_exists, "token %s exists already", r.token.id);
     }
     r.token.slot = find_token_slot(control);
     if (r.token.slot >= TOKENS_MAX) {
-        return reply_fail(
-            reply, "there are already %d tokens; revoke one: holdfast token revoke ID", TOKENS_MAX);
+        return reply_fail(reply, ERROR_limit_exceeded,
+                          "there are already %d tokens; revoke one: holdfast token revoke ID",
+                          TOKENS_MAX);
     }
     entry_put_record(entry, &r);
     return true;
@@ -140,15 +141,16 @@ static bool build_new_token(struct control *control, const void *what, struct re
 static bool read_hex_string(struct sql_call *call, uint8_t *bytes, size_t n)
 {
     const char *text = sql_take_string(call);
-    return text &&
-           (hex_read(text, bytes, n) || sql_fail(call, "expected %zu hexadecimal digits", 2 * n));
+    return text && (hex_read(text, bytes, n) || sql_fail(call, ERROR_invalid_argument,
+                                                         "expected %zu hexadecimal digits", 2 * n));
 }
 
 static bool read_token_limit(struct sql_call *call, const char *word, uint64_t max, uint64_t *n)
 {
     return sql_need_word(call, word) && sql_read_number(call, n) &&
            ((*n && *n <= max) ||
-            sql_fail(call, "invalid number after %s (1-%llu)", word, (unsigned long long)max));
+            sql_fail(call, ERROR_invalid_argument, "invalid number after %s (1-%llu)", word,
+                     (unsigned long long)max));
 }
 
 void sql_create_token(struct sql_call *call)
@@ -172,7 +174,7 @@ void sql_create_token(struct sql_call *call)
         return;
     }
     if (tokens_check_kind(control, t.kind, &em)) {
-        sql_fail(call, "%s", em.text);
+        sql_fail(call, ERROR_invalid_argument, "%s", em.text);
         return;
     }
     token_derive_id(&token);
@@ -203,7 +205,8 @@ static bool build_revoked_token(struct control *control, const void *what, struc
     const struct token_change *change = what;
     const struct record_token *t = tokens_find(control, change->id);
     if (!t) {
-        return reply_fail(reply, "unknown token '%s'; see: holdfast token list", change->id);
+        return reply_fail(reply, ERROR_unknown_token,
+                          "unknown token '%s'; see: holdfast token list", change->id);
     }
     entry_put_record(entry, &(struct record){.kind = RECORD_TOKEN, .token.slot = t->slot});
     return true;
@@ -244,20 +247,22 @@ static bool build_used_token(struct control *control, const void *what, struct r
     struct entry_member plan;
     struct errmsg em;
     if (!t || tokens_is_expired(control, t)) {
-        return reply_fail(reply, "the token has expired or was revoked");
+        return reply_fail(reply, ERROR_unknown_token, "the token has expired or was revoked");
     }
     uint32_t at = find_earlier_use(control, t, change);
     if (at >= t->uses || at >= TOKEN_USES_MAX) {
-        return reply_fail(reply, "the token is used up; on a member run: holdfast token create");
+        return reply_fail(reply, ERROR_token_used_up,
+                          "the token is used up; on a member run: holdfast token create");
     }
     /* The holder names any server_id, and must not get the account of another server's gate. */
     if (at == t->used && tokens_account_exists(control, change->gate)) {
-        return reply_fail(reply, GATE_ACCOUNT_EXISTS, change->gate, change->gate);
+        return reply_fail(reply, ERROR_account_exists, GATE_ACCOUNT_EXISTS, change->gate,
+                          change->gate);
     }
     /* A node that cannot be added must not cost a use. */
     if (change->address[0] &&
         cluster_plan_newcomer(control->cluster, change->address, &plan, &em)) {
-        return reply_fail(reply, "%s", em.text);
+        return reply_fail(reply, ERROR_member_change_refused, "%s", em.text);
     }
     struct record r = {.kind = RECORD_TOKEN, .token = *t};
     memcpy(r.token.used_by[at], change->use, sizeof change->use);

@@ -195,12 +195,12 @@ static void check_account(const struct user_account *account, struct reply *repl
 {
     if (account->filter.tables[0] && account->roles & (ROLE_ADMIN | ROLE_GATE | ROLE_BACKUP)) {
         reply_free(reply);
-        reply_fail(reply,
+        reply_fail(reply, ERROR_invalid_argument,
                    "'%s'@'%s' cannot both be limited to tables and have the role admin or gate",
                    account->name, account->host);
     } else if (account->hold.max_bytes && !account->hold.id) {
         reply_free(reply);
-        reply_fail(reply,
+        reply_fail(reply, ERROR_invalid_argument,
                    "'%s'@'%s' has no hold that could be limited; give it a time too (--hold 7d)",
                    account->name, account->host);
     }
@@ -223,8 +223,8 @@ static bool build_users(struct control *control, const void *what, struct reply 
         n = 0;
     } else if (state->n_users + n > USERS_MAX && change->verb != USER_DROP) {
         reply_free(reply);
-        reply_fail(reply, "there are already %zu accounts; the maximum is %d", state->n_users,
-                   USERS_MAX);
+        reply_fail(reply, ERROR_limit_exceeded, "there are already %zu accounts; the maximum is %d",
+                   state->n_users, USERS_MAX);
         n = 0;
     } else if (n > 0) {
         passwords_put_users(control, users, n, entry);
@@ -271,7 +271,7 @@ static void change_users(struct sql_call *call, struct user_change *change)
 static struct user_item *read_next_account(struct sql_call *call, struct user_change *change)
 {
     if (change->n == ITEMS_MAX) {
-        sql_fail(call, "more than %d accounts in one statement", ITEMS_MAX);
+        sql_fail(call, ERROR_limit_exceeded, "more than %d accounts in one statement", ITEMS_MAX);
         return NULL;
     }
     struct user_item *item = &change->items[change->n++];
@@ -301,7 +301,8 @@ static bool set_new_password(struct sql_call *call, struct user_item *item, cons
 {
     size_t n = strlen(password);
     if (n > AUTH_PASSWORD_MAX) {
-        return sql_fail(call, "the password is longer than %d bytes", AUTH_PASSWORD_MAX);
+        return sql_fail(call, ERROR_invalid_argument, "the password is longer than %d bytes",
+                        AUTH_PASSWORD_MAX);
     }
     account_secret_set(&item->secret, password, n);
     if (n > 0) {
@@ -353,7 +354,8 @@ static bool read_hash(struct sql_call *call, struct user_item *item)
                          "The password hash doesn't have the expected format.");
     }
     if (item->secret.stored.thousands > ROUNDS_MAX) {
-        return sql_fail(call, "a hash of more than %d rounds is too costly to check at each login",
+        return sql_fail(call, ERROR_invalid_argument,
+                        "a hash of more than %d rounds is too costly to check at each login",
                         ROUNDS_MAX * 1000);
     }
     return true;
@@ -401,11 +403,13 @@ static bool read_tables(struct sql_call *call, struct user_change *change)
         return false;
     }
     if (strlen(list) >= sizeof change->tables) {
-        return sql_fail(call, "the list of tables is longer than %zu bytes; use wildcards",
+        return sql_fail(call, ERROR_invalid_argument,
+                        "the list of tables is longer than %zu bytes; use wildcards",
                         sizeof change->tables - 1);
     }
     memcpy(change->tables, list, strlen(list));
-    return !pattern_check_qualified(list, &em) || sql_fail(call, "%s", em.text);
+    return !pattern_check_qualified(list, &em) ||
+           sql_fail(call, ERROR_invalid_argument, "%s", em.text);
 }
 
 /* Reads what follows HOLD: seconds, or MAX and bytes. */
@@ -414,12 +418,13 @@ static bool read_hold(struct sql_call *call, struct user_change *change)
     enum { HOLD_MAX_S = 3650 * 86400 };
     if (sql_take_word(call, "MAX")) {
         return sql_read_number(call, &change->hold.max_bytes) &&
-               (change->hold.max_bytes || sql_fail(call, "HOLD MAX must not be 0"));
+               (change->hold.max_bytes ||
+                sql_fail(call, ERROR_invalid_argument, "HOLD MAX must not be 0"));
     }
     bool ok = sql_read_number(call, &change->hold.seconds);
     change->holds = change->hold.seconds ? TURN_ON : TURN_OFF;
-    return ok &&
-           (change->hold.seconds <= HOLD_MAX_S || sql_fail(call, "a hold lasts ten years at most"));
+    return ok && (change->hold.seconds <= HOLD_MAX_S ||
+                  sql_fail(call, ERROR_invalid_argument, "a hold lasts ten years at most"));
 }
 
 /* Reads one option of an account. The PASSWORD options of other servers have no effect, and are
@@ -488,7 +493,8 @@ static void read_limit(struct sql_call *call, struct account_limit *limit)
     const char *name = sql_take_string(call);
     const char *file = name ? store_split_name(name, &limit->era) : NULL;
     if (file && (!limit->era || !store_name_ok(file))) {
-        sql_fail(call, "UNTIL: invalid file; give it with its era, such as '1/mysql-bin.000007'");
+        sql_fail(call, ERROR_invalid_argument,
+                 "UNTIL: invalid file; give it with its era, such as '1/mysql-bin.000007'");
     } else if (file) {
         snprintf(limit->file, sizeof limit->file, "%s", file);
         sql_read_number(call, &limit->offset);

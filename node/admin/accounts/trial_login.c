@@ -62,7 +62,7 @@ static void trial_failed(void *owner, uint16_t code, const char *why)
         trial_store(r);
         return;
     }
-    reply_fail(&r->request->reply, "%s%s",
+    reply_fail(&r->request->reply, ERROR_login_refused, "%s%s",
                r->build ? "nothing was changed: the source refused the new login: " : "", why);
     control_reply(r->request);
     trial_free(r);
@@ -72,12 +72,13 @@ static void trial_lock_answered(void *owner, int status, const struct result *re
 {
     struct trial_login *r = owner;
     if (status || !result->nrows) {
-        reply_fail(&r->request->reply, "%s does not report who holds a lock", r->address);
+        reply_fail(&r->request->reply, ERROR_server_unproven, "%s does not report who holds a lock",
+                   r->address);
     } else if (result_value(result, 0, 0, NULL)) {
         reply_ok(&r->request->reply);
     } else {
-        reply_fail_as(&r->request->reply, ADMIN_OTHER_SERVER,
-                      "the cluster knows another server by this server_id: %s", r->address);
+        reply_fail(&r->request->reply, ERROR_other_server,
+                   "the cluster knows another server by this server_id: %s", r->address);
     }
     control_reply(r->request);
     trial_free(r);

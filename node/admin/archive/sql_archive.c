@@ -138,7 +138,7 @@ void sql_show_archive_files(struct sql_call *call)
     }
     size_t from = oldest ? state_archive_first(state) : state_archive_next(state);
     if (name && !filelist_find(state->files, era, name, &from)) {
-        sql_fail_as(call, ADMIN_STEP_REFUSED, "unknown binlog file %" PRIu64 "/%.200s", era, name);
+        sql_fail(call, ERROR_step_refused, "unknown binlog file %" PRIu64 "/%.200s", era, name);
         return;
     }
     if (!oldest && !name && from < filelist_first_local(state->files)) {
@@ -149,7 +149,7 @@ void sql_show_archive_files(struct sql_call *call)
                                "#Stored #Flavour #Server_id Server_uuid &Before &After");
     if (state_file(state) && describe_files(state, from, t, &em)) {
         table_free(t);
-        sql_fail(call, "%s", em.text);
+        sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
         return;
     }
     /* The state is ahead of the storage thread. Until that has caught up, the file may be shorter,
@@ -211,7 +211,7 @@ void sql_report_archive(struct sql_call *call)
     }
     int said = state_name_find(UPLOADER_STATE_NAMES, UPLOADER_STATE_COUNT, name);
     if (said < 0) {
-        sql_fail(call, "unknown state '%.64s'", name);
+        sql_fail(call, ERROR_invalid_argument, "unknown state '%.64s'", name);
         return;
     }
     uint64_t chosen =

@@ -56,7 +56,7 @@ static const struct record_trial *running_trial(const struct control *control, u
     const struct record_trial *trial =
         &records_get(&cluster_state(control->cluster)->records, RECORD_TRIAL)->trial;
     if (trial->id != id) {
-        reply_fail_as(reply, ADMIN_STEP_REFUSED, "another holdfast archive set has taken over");
+        reply_fail(reply, ERROR_step_refused, "another holdfast archive set has taken over");
     }
     return trial->id == id ? trial : NULL;
 }
@@ -101,8 +101,8 @@ static bool resume_archive(const struct state *state, const struct trial_change 
     filelist_walk_begin(&w, state->files, at);
     while (filelist_walk_next(&w) && w.file.place != FILE_LOCAL) {
         if (w.file.place == FILE_ARCHIVED) {
-            return reply_fail_as(
-                reply, ADMIN_STEP_REFUSED,
+            return reply_fail(
+                reply, ERROR_archive_incomplete,
                 "the new location is missing %" PRIu64
                 "/%.100s, which only the current archive has. Copy the archive there first, or give up such files with --force",
                 w.file.era, w.file.name);
@@ -175,7 +175,7 @@ void sql_alter_trial(struct sql_call *call)
         sql_need_word(call, "END");
     }
     if (sql_expect_end(call) && (!t->id || step > TRIAL_MARK)) {
-        sql_fail(call, "invalid trial or step");
+        sql_fail(call, ERROR_invalid_argument, "invalid trial or step");
     } else if (!call->failed) {
         t->step = (enum trial_step)step;
         sql_propose(call, build, &change, sizeof change);
@@ -288,7 +288,7 @@ static bool build_archive_step(struct control *control, const void *what, struct
     struct record record = archive_record(state);
     size_t at = 0;
     if (!record.archive.running || record.archive.epoch != step->epoch) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "the archive was changed meanwhile");
+        return reply_fail(reply, ERROR_step_refused, "the archive was changed meanwhile");
     }
     reply_ok(reply);
     bool is_listed = step->apply == apply_deleted ||

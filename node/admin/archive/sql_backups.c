@@ -78,7 +78,7 @@ struct backup_asked {
 bool sql_archive_is_running(const struct state *state, struct reply *reply)
 {
     const struct record_archive *a = state_archive(state);
-    return a->running || reply_fail(reply, "%s; run holdfast archive set first",
+    return a->running || reply_fail(reply, ERROR_no_archive, "%s; run holdfast archive set first",
                                     a->url[0] ? "the archive has been paused since holdfast recover"
                                               : "there is no archive");
 }
@@ -88,13 +88,14 @@ struct gtid_set *sql_parse_backup_gtids(const struct state *state, const char *t
 {
     struct errmsg em;
     if (!state->executed) {
-        reply_fail(reply, "the cluster has no binlog with GTIDs yet");
+        reply_fail(reply, ERROR_no_gtids, "the cluster has no binlog with GTIDs yet");
         return NULL;
     }
     enum flavour flavour = gtid_set_flavour(state->executed);
     struct gtid_set *gtids = gtid_set_new(flavour);
     if (gtid_set_parse(gtids, text, strlen(text), &em)) {
-        reply_fail(reply, "invalid GTIDs for a %s source: %.300s", flavour_name(flavour), em.text);
+        reply_fail(reply, ERROR_invalid_argument, "invalid GTIDs for a %s source: %.300s",
+                   flavour_name(flavour), em.text);
         gtid_set_free(gtids);
         return NULL;
     }
@@ -110,16 +111,17 @@ bool sql_find_file_after(const struct state *state, struct gtid_set *gtids,
     int rv = filelist_search(state->files, filelist_count(state->files), reader_has_all_before,
                              gtids, &at, &em);
     if (rv == E_NOTFOUND || (!rv && at < state_archive_first(state))) {
-        return reply_fail(reply, "the transactions after these GTIDs are not in the archive: they "
-                                 "are older than its oldest file. Make a new base backup");
+        return reply_fail(reply, ERROR_backup_too_old,
+                          "the transactions after these GTIDs are not in the archive: they "
+                          "are older than its oldest file. Make a new base backup");
     }
     if (rv) {
-        return reply_fail(reply, "%.400s", em.text);
+        return reply_fail(reply, ERROR_binlog_unreadable, "%.400s", em.text);
     }
     filelist_walk_begin(&w, state->files, at);
     while (filelist_walk_next(&w) && w.file.place != FILE_LOCAL) {
         if (w.file.place == FILE_LOST) {
-            return reply_fail(reply,
+            return reply_fail(reply, ERROR_binlog_gap,
                               "the archive has a gap after these GTIDs: %" PRIu64
                               "/%.200s is missing. Make a new base backup",
                               w.file.era, w.file.name);
@@ -141,7 +143,8 @@ static bool find_needed_file(const struct state *state, const char *text,
     if (!gtid_set_subset(related, state->executed) ||
         (gtid_set_is_empty(related) && !gtid_set_is_empty(gtids))) {
         return reply_fail(
-            reply, "the cluster does not hold these GTIDs; compare them with holdfast gtid show");
+            reply, ERROR_other_history,
+            "the cluster does not hold these GTIDs; compare them with holdfast gtid show");
     }
     return sql_find_file_after(state, gtids, file, reply);
 }
@@ -155,7 +158,7 @@ static bool build_keep(struct control *control, const void *what, struct reply *
     struct record_backup *b = &record.backup;
     struct filelist_file file;
     if (!state_archive(state)->url[0] || !state->executed) {
-        return reply_fail(reply, "%s",
+        return reply_fail(reply, state->executed ? ERROR_no_archive : ERROR_no_gtids, "%s",
                           state->executed ? "there is no archive; run holdfast archive set first"
                                           : "the cluster has no binlog with GTIDs yet");
     }
@@ -165,12 +168,13 @@ static bool build_keep(struct control *control, const void *what, struct reply *
     }
     if (find_backup_slot(state, b->name, &b->slot)) {
         if (strcmp(records_find(&state->records, &record)->backup.gtids, b->gtids) != 0) {
-            return reply_fail(
-                reply, "the base backup '%s' exists with other GTIDs; forget it first", b->name);
+            return reply_fail(reply, ERROR_already_exists,
+                              "the base backup '%s' exists with other GTIDs; forget it first",
+                              b->name);
         }
     } else if (!find_backup_slot(state, "", &b->slot) && b->slot >= BACKUPS_MAX) {
-        return reply_fail(reply, "there are already %d base backups; forget one first",
-                          BACKUPS_MAX);
+        return reply_fail(reply, ERROR_limit_exceeded,
+                          "there are already %d base backups; forget one first", BACKUPS_MAX);
     }
     if (!find_needed_file(state, asked->gtids, &file, reply)) {
         return false;
@@ -185,7 +189,8 @@ static bool build_keep(struct control *control, const void *what, struct reply *
 static bool read_backup_name(struct sql_call *call, struct record_backup *b)
 {
     return sql_read_text(call, "the name", b->name, sizeof b->name) &&
-           (b->name[0] || sql_fail(call, "the name of a base backup must not be empty"));
+           (b->name[0] ||
+            sql_fail(call, ERROR_invalid_argument, "the name of a base backup must not be empty"));
 }
 
 void sql_keep_backup(struct sql_call *call)
@@ -203,8 +208,8 @@ static bool build_forget(struct control *control, const void *what, struct reply
     const struct record_backup *b = what;
     struct record record = {.kind = RECORD_BACKUP};
     if (!find_backup_slot(cluster_state(control->cluster), b->name, &record.backup.slot)) {
-        return reply_fail(reply, "unknown base backup '%s'; holdfast archive show lists them",
-                          b->name);
+        return reply_fail(reply, ERROR_unknown_backup,
+                          "unknown base backup '%s'; holdfast archive show lists them", b->name);
     }
     entry_put_record(entry, &record);
     return true;

@@ -69,7 +69,7 @@ void sql_show_restore(struct sql_call *call)
                  : find_first_file(sub->catalog->files, backup, &at, &before, &em);
     }
     if (rv && rv != E_NOTFOUND) {
-        sql_fail(call, "%s", em.text);
+        sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
         return;
     }
     struct table *table = table_of("#Era Log_name Gtids_before First_lost");

@@ -53,7 +53,8 @@ static bool backup_pin_binlog(struct backup_change *c, bool must_be_held, struct
     LOCAL_GTIDS(gtids) = sql_parse_backup_gtids(c->state, c->step->text, reply);
     if (gtids && must_be_held &&
         (c->b->era <= c->state->era_floor || !gtid_set_subset(gtids, c->state->executed))) {
-        return reply_fail(reply, "it has transactions that the cluster does not hold");
+        return reply_fail(reply, ERROR_other_history,
+                          "it has transactions that the cluster does not hold");
     }
     if (!gtids || !sql_find_file_after(c->state, gtids, &file, reply)) {
         return false;
@@ -74,7 +75,8 @@ static bool backup_new_record(struct backup_change *c)
     inventory_make_id(earliest, set->now - ID_AGE_MAX_S, 0);
     inventory_make_id(latest, set->now + ID_AGE_MAX_S, 0);
     if (strcmp(c->step->id, earliest) < 0 || strcmp(c->step->id, latest) > 0) {
-        return reply_fail(c->reply, "the id of a new backup must begin with the current time");
+        return reply_fail(c->reply, ERROR_invalid_argument,
+                          "the id of a new backup must begin with the current time");
     }
     *c->b = (struct base_backup){.state = BACKUP_RUNNING,
                                  .server_id = (uint32_t)c->step->server_id,
@@ -89,7 +91,7 @@ static bool backup_new_record(struct backup_change *c)
     }
     return c->b->slot < BASE_BACKUPS_MAX ||
            reply_fail(
-               c->reply,
+               c->reply, ERROR_limit_exceeded,
                "there are already %d backups; shorten archive_expire, or run holdfast backup delete",
                BASE_BACKUPS_MAX);
 }
@@ -97,8 +99,8 @@ static bool backup_new_record(struct backup_change *c)
 static bool backup_check_server(struct backup_change *c, uint32_t server_id)
 {
     const char *why = inventory_refusal(c->control, server_id);
-    return !why || reply_fail_as(c->reply, ADMIN_STEP_REFUSED,
-                                 "cannot back up server %" PRIu32 ": %.400s", server_id, why);
+    return !why || reply_fail(c->reply, ERROR_step_refused,
+                              "cannot back up server %" PRIu32 ": %.400s", server_id, why);
 }
 
 static bool backup_expects_replica(const struct backup_change *c)
@@ -117,14 +119,15 @@ static bool backup_apply_start(struct backup_change *c)
 {
     uint32_t server_id = (uint32_t)c->step->server_id;
     if (c->old) {
-        return c->b->state != BACKUP_RUNNING && reply_fail(c->reply, "the id is in use");
+        return c->b->state != BACKUP_RUNNING &&
+               reply_fail(c->reply, ERROR_already_exists, "the id is in use");
     }
     if (!sql_archive_is_running(c->state, c->reply) || !backup_check_server(c, server_id)) {
         return false;
     }
     bool is_last_resort = server_id == servers_source_id(c->state) && backup_expects_replica(c);
     if (c->step->if_due && !decide_backup_turn(c->set, server_id, is_last_resort)) {
-        return reply_fail_as(c->reply, ADMIN_STEP_REFUSED, "no backup of this server is due");
+        return reply_fail(c->reply, ERROR_step_refused, "no backup of this server is due");
     }
     if (!backup_new_record(c) || !backup_pin_binlog(c, false, c->reply)) {
         return false;
@@ -136,11 +139,12 @@ static bool backup_apply_start(struct backup_change *c)
 static bool backup_check_running(struct backup_change *c)
 {
     if (c->b->state != BACKUP_RUNNING) {
-        return reply_fail(c->reply, "the cluster has abandoned backup %s%s%s", c->step->id,
+        return reply_fail(c->reply, ERROR_backup_abandoned,
+                          "the cluster has abandoned backup %s%s%s", c->step->id,
                           c->b->error[0] ? ": " : "", c->b->error);
     }
     if (!c->old->has_binlog) {
-        return reply_fail(c->reply,
+        return reply_fail(c->reply, ERROR_backup_too_old,
                           "the archive no longer has the binlog since the start of the backup");
     }
     return backup_check_server(c, c->b->server_id);
@@ -198,8 +202,8 @@ static bool backup_apply_use(struct backup_change *c)
         return false;
     }
     if (!backup_is_complete(c->b)) {
-        return reply_fail_as(c->reply, ADMIN_STEP_REFUSED, "backup %s is %s", c->b->id,
-                             c->b->state == BACKUP_DELETING ? "being deleted" : "incomplete");
+        return reply_fail(c->reply, ERROR_step_refused, "backup %s is %s", c->b->id,
+                          c->b->state == BACKUP_DELETING ? "being deleted" : "incomplete");
     }
     /* A shared lease is never released; it expires. */
     c->b->reader = backup_is_in_use(c->old) && c->b->reader != c->step->reader
@@ -260,7 +264,7 @@ static bool backup_apply_found(struct backup_change *c)
     const struct backup_step *step = c->step;
     struct reply why = {.kind = REPLY_OK};
     if (step->server_id != c->b->server_id) {
-        reply_fail(&why, "its manifest names another server");
+        reply_fail(&why, ERROR_other_server, "its manifest names another server");
     } else if (!c->b->size && backup_pin_binlog(c, true, &why)) {
         c->b->method = (enum backup_method)step->method;
         c->b->size = step->size;
@@ -278,7 +282,7 @@ static bool backup_apply_missing(struct backup_change *c)
 static bool backup_apply_expire(struct backup_change *c)
 {
     if (!c->plan.deletes) {
-        return reply_fail_as(c->reply, ADMIN_STEP_REFUSED, "the backup has not expired");
+        return reply_fail(c->reply, ERROR_step_refused, "the backup has not expired");
     }
     if (c->b->state == BACKUP_RUNNING) {
         backup_mark_failed(c, BACKUP_HOST_IS_SILENT);
@@ -301,16 +305,17 @@ static bool backup_apply_deleted(struct backup_change *c)
 static bool backup_apply_delete(struct backup_change *c)
 {
     if (!c->old) {
-        return reply_fail(c->reply, "unknown backup %s; see holdfast backup list", c->step->id);
+        return reply_fail(c->reply, ERROR_unknown_backup,
+                          "unknown backup %s; see holdfast backup list", c->step->id);
     }
     if (backup_is_in_use(c->old)) {
         return reply_fail(
-            c->reply,
+            c->reply, ERROR_backup_in_use,
             "backup %s is in use by a restore; the lease of a killed restore ends after ten minutes",
             c->b->id);
     }
     if (!c->step->force && decide_backup_is_last(c->set, c->old->record)) {
-        return reply_fail_as(c->reply, ADMIN_STEP_REFUSED, "%s is the last good backup", c->b->id);
+        return reply_fail(c->reply, ERROR_step_refused, "%s is the last good backup", c->b->id);
     }
     if (c->b->state == BACKUP_RUNNING) {
         backup_mark_failed(c, "an operator canceled it");
@@ -363,7 +368,7 @@ static bool build_backup_step(struct control *control, const void *what, struct 
     }
     if (step->verb->by == BY_UPLOADER &&
         (!state_archive(c.state)->running || step->epoch != c.set->epoch)) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "the archive was changed meanwhile");
+        return reply_fail(reply, ERROR_step_refused, "the archive was changed meanwhile");
     }
     reply_ok(reply);
     if (!step->verb->apply(&c) || step->dry_run) {
@@ -377,7 +382,7 @@ static uint64_t backup_read_option(struct sql_call *call, const char *word, uint
 {
     uint64_t n = 0;
     if (sql_take_word(call, word) && sql_read_number(call, &n) && n > max) {
-        sql_fail(call, "invalid number after %s", word);
+        sql_fail(call, ERROR_invalid_argument, "invalid number after %s", word);
     }
     return n;
 }
@@ -411,7 +416,7 @@ void sql_alter_backup(struct sql_call *call)
         return;
     }
     if (!backup_id_is_valid(step.id)) {
-        sql_fail(call, "invalid backup id; see holdfast backup list");
+        sql_fail(call, ERROR_invalid_argument, "invalid backup id; see holdfast backup list");
     } else if (sql_require_level(call, LEVEL_BACKUPS)) {
         sql_propose(call, build_backup_step, &step, sizeof step);
     }

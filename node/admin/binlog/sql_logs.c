@@ -101,7 +101,7 @@ void sql_show_purged(struct sql_call *call)
     LOCAL_BUF(text, ENTRY_MAX);
     if (state_file(state) &&
         filelist_before(state->files, filelist_after_gap(state->files), &before, &em)) {
-        sql_fail(call, "%s", em.text);
+        sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
         return;
     }
     if (before) {
@@ -162,7 +162,8 @@ void sql_show_start(struct sql_call *call)
         return;
     }
     if (rv && rv != READER_NOT_YET) {
-        sql_fail(call, "%s%s", em.text,
+        sql_fail(call, rv == READER_UNKNOWN_FILE ? ERROR_binlog_purged : ERROR_binlog_unreadable,
+                 "%s%s", em.text,
                  rv == READER_UNKNOWN_FILE ? ": it was purged, or has never been here" : "");
     } else {
         struct table *table = table_of("#Era Log_name #Pos #Bytes_after Is_first");

@@ -27,7 +27,7 @@ static void source_answered(void *arg, const struct monitor_answer *answer)
     struct sql_request *request = arg;
     bool checks = request->statement->row->run == sql_check_source;
     if (answer->error) {
-        reply_fail(&request->reply,
+        reply_fail(&request->reply, ERROR_server_error,
                    checks ? "cannot check the source: %s"
                           : "cannot disable semi-sync on the source: %s",
                    answer->error);
@@ -45,9 +45,9 @@ static void ask_source(struct sql_call *call, enum monitor_question question)
     const struct control *control = call->control;
     const struct state *state = cluster_state(control->cluster);
     if (!cluster_leading(control->cluster)) {
-        sql_fail_as(call, ADMIN_NO_LEADER, "node %llu is not the leader; node %llu is",
-                    (unsigned long long)cluster_id(control->cluster),
-                    (unsigned long long)cluster_leader(control->cluster));
+        sql_fail(call, ERROR_no_leader, "node %llu is not the leader; node %llu is",
+                 (unsigned long long)cluster_id(control->cluster),
+                 (unsigned long long)cluster_leader(control->cluster));
     } else if (!state->has_source || !state->source.host[0]) {
         sql_error(call, 1200, "HY000",
                   "no source is set. To protect one: holdfast source protect HOST --db-user USER");
@@ -155,7 +155,7 @@ static void storage_drained(void *arg)
     struct store *store = cluster_store(run->control->cluster);
     if (verify_begin(run->control->loop, store, run->files, run->n, run->rate << 20, run->rebuild,
                      &handler, run, &run->verify, &em)) {
-        reply_fail(&run->request->reply, "%s", em.text);
+        reply_fail(&run->request->reply, ERROR_binlog_unreadable, "%s", em.text);
         finish_verify(run);
     }
 }
@@ -221,7 +221,7 @@ void sql_check_logs(struct sql_call *call)
         return;
     }
     if (control->verifying) {
-        sql_fail(call, "the binary logs are already being checked");
+        sql_fail(call, ERROR_already_running, "the binary logs are already being checked");
         return;
     }
     struct verify_run *run =

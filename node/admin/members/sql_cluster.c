@@ -111,12 +111,12 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_b
 {
     struct cluster *cluster = call->control->cluster;
     if (to == cluster_id(cluster)) {
-        sql_fail(call, "node %llu is already the leader", (unsigned long long)to);
+        sql_fail(call, ERROR_is_leader, "node %llu is already the leader", (unsigned long long)to);
         return;
     }
     if (member_is_drained(cluster, to)) {
         sql_fail(
-            call,
+            call, ERROR_node_drained,
             "node %llu is drained, and would give up leadership; run holdfast undrain on its machine first",
             (unsigned long long)to);
         return;
@@ -126,9 +126,10 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_b
                  : sql_source_is_calm(call->control) ? cluster_balance(cluster, to)
                                                      : E_AGAIN;
     if ((status == E_NOTFOUND || status == E_IO) && !to) {
-        sql_fail(call, "no other voter is reachable and can write; see holdfast member list");
+        sql_fail(call, ERROR_cannot_lead,
+                 "no other voter is reachable and can write; see holdfast member list");
     } else if (status) {
-        sql_fail(call, "node %llu cannot lead now: %s", (unsigned long long)to,
+        sql_fail(call, ERROR_cannot_lead, "node %llu cannot lead now: %s", (unsigned long long)to,
                  status == E_NOTFOUND ? "it is not a reachable voter"
                  : status == E_AGAIN  ? "leadership cannot be rebalanced at the moment"
                  : status == E_IO     ? "its disk hangs"
@@ -156,17 +157,17 @@ static void leader_transfer_failed(struct sql_call *call, uint64_t to)
         lacks = stored - target->stored;
     }
     if (target && !target->up) {
-        sql_fail(call,
+        sql_fail(call, ERROR_member_unreachable,
                  "the leader did not change: node %llu is unreachable (%s); node %llu still leads",
                  (unsigned long long)to, target->trouble, from);
     } else if (lacks) {
         sql_fail(
-            call,
+            call, ERROR_cannot_lead,
             "the leader did not change: node %llu did not catch up in time (it was missing %llu log entries at its last report); node %llu still leads",
             (unsigned long long)to, lacks, from);
     } else {
         sql_fail(
-            call,
+            call, ERROR_cannot_lead,
             "the leader did not change: the other node did not take over in time; node %llu still leads. Try again",
             from);
     }
@@ -179,15 +180,15 @@ static void watch_leader_transfer(struct sql_call *call, uint64_t to)
     bool over = env_now(call->control->loop) >= call->request->move.until;
     if (leader && leader != from) {
         if (to && leader != to) {
-            sql_fail_as(call, ADMIN_OTHER_LEADER,
-                        "node %llu did not become the leader: node %llu leads now",
-                        (unsigned long long)to, (unsigned long long)leader);
+            sql_fail(call, ERROR_other_leader,
+                     "node %llu did not become the leader: node %llu leads now",
+                     (unsigned long long)to, (unsigned long long)leader);
         }
     } else if (leader && ((cluster_leading(cluster) && !cluster_transferring(cluster)) || over)) {
         leader_transfer_failed(call, to);
     } else if (over) {
-        sql_fail_as(
-            call, ADMIN_NO_LEADER,
+        sql_fail(
+            call, ERROR_no_leader,
             "node %llu stepped down, and no other node leads yet; holdfast status shows which members are reachable",
             (unsigned long long)from);
     } else {
@@ -241,15 +242,26 @@ static bool read_member_address(struct sql_call *call, struct entry_member *wish
         return false;
     }
     if (env_addr_parse(text, RAFT_PORT, &addr, &em)) {
-        return sql_fail(call, "invalid member address '%s': %s", text, em.text);
+        return sql_fail(call, ERROR_invalid_argument, "invalid member address '%s': %s", text,
+                        em.text);
     }
     if (!config->tls_off && !config->raft_ssl_cert[0] && !config->raft_secret_file[0]) {
         return sql_fail(
-            call,
+            call, ERROR_invalid_configuration,
             "a cluster of several members needs a [raft] secret_file (the same on each node), or ssl_ca, ssl_cert and ssl_key. Set it in this node's configuration first, and restart the node");
     }
     env_addr_format(&addr, wish->address, sizeof wish->address);
     return true;
+}
+
+/* `rv` is the result of cluster_plan_member or cluster_plan_newcomer. */
+static bool refuse_member_plan(struct reply *reply, int rv, const struct errmsg *em)
+{
+    enum error_name name = rv == E_EXISTS     ? ERROR_already_exists
+                           : rv == E_NOTFOUND ? ERROR_unknown_member
+                           : rv == E_TOOBIG   ? ERROR_limit_exceeded
+                                              : ERROR_member_change_refused;
+    return reply_fail(reply, name, "%s", em->text);
 }
 
 static bool build_member_plan(struct control *control, const void *what, struct reply *reply,
@@ -258,8 +270,9 @@ static bool build_member_plan(struct control *control, const void *what, struct 
     const struct entry_member *wish = what;
     struct entry_member plan;
     struct errmsg em;
-    if (cluster_plan_member(control->cluster, wish, &plan, &em)) {
-        return reply_fail(reply, "%s", em.text);
+    int rv = cluster_plan_member(control->cluster, wish, &plan, &em);
+    if (rv) {
+        return refuse_member_plan(reply, rv, &em);
     }
     entry_put_member(entry, &plan);
     return true;
@@ -271,8 +284,9 @@ static bool build_newcomer_plan(struct control *control, const void *what, struc
     const struct entry_member *wish = what;
     struct entry_member plan;
     struct errmsg em;
-    if (cluster_plan_newcomer(control->cluster, wish->address, &plan, &em)) {
-        return reply_fail(reply, "%s", em.text);
+    int rv = cluster_plan_newcomer(control->cluster, wish->address, &plan, &em);
+    if (rv) {
+        return refuse_member_plan(reply, rv, &em);
     }
     if (plan.id) {
         entry_put_member(entry, &plan);
@@ -355,7 +369,7 @@ void sql_change_member(struct sql_call *call)
                                       .again = replaces};
     struct errmsg em;
     if (sql_read_number(call, &wish.id) && (!wish.id || wish.id > UINT32_MAX)) {
-        sql_fail(call, "invalid member id (1-%u)", UINT32_MAX);
+        sql_fail(call, ERROR_invalid_argument, "invalid member id (1-%u)", UINT32_MAX);
     }
     if (wish.fresh && !call->failed) {
         read_member_address(call, &wish, adds);
@@ -370,8 +384,11 @@ void sql_change_member(struct sql_call *call)
     }
     if (!dry) {
         sql_propose(call, build_member_plan, &wish, sizeof wish);
-    } else if (cluster_plan_member(call->control->cluster, &wish, &plan, &em)) {
-        sql_fail(call, "%s", em.text);
+        return;
+    }
+    int rv = cluster_plan_member(call->control->cluster, &wish, &plan, &em);
+    if (rv) {
+        refuse_member_plan(call->reply, rv, &em);
     } else {
         reply_plan_steps(call, &plan);
     }
@@ -382,6 +399,6 @@ void sql_accept_loss(struct sql_call *call)
     struct errmsg em;
     bool dry_run = sql_match(call, "DRY RUN");
     if (sql_expect_end(call) && cluster_accept_loss(call->control->cluster, dry_run, &em)) {
-        sql_fail(call, "%s", em.text);
+        sql_fail(call, ERROR_member_change_refused, "%s", em.text);
     }
 }

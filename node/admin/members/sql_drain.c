@@ -23,7 +23,7 @@ void sql_drain_node(struct sql_call *call)
     bool drains = !sql_row_has(call, "UNDRAIN"), limited = drains && sql_take_word(call, "FOR");
     uint64_t seconds = 0;
     if (limited && sql_read_number(call, &seconds) && seconds > DRAIN_MAX_S) {
-        sql_fail(call, "invalid number of seconds (0-%d)", DRAIN_MAX_S);
+        sql_fail(call, ERROR_invalid_argument, "invalid number of seconds (0-%d)", DRAIN_MAX_S);
     }
     if (!sql_expect_end(call)) {
         return;

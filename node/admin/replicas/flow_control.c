@@ -64,7 +64,7 @@ static void flow_control_observe(struct sql_call *call, struct sighting *s, cons
     struct source_status link;
     LOCAL_GTIDS(has) = gtid_set_new(gtid_set_flavour(held));
     if (gtid_set_parse(has, gtids, strlen(gtids), NULL)) {
-        sql_fail(call, "invalid GTIDs '%.64s'", gtids);
+        sql_fail(call, ERROR_invalid_argument, "invalid GTIDs '%.64s'", gtids);
         return;
     }
     source_get_status(control->source, &link);

@@ -168,7 +168,7 @@ static void read_sighting(struct sql_call *call, struct sighting *s)
     const char *name = sql_take_string(call);
     int state = state_name_find(REPLICATION_STATE_NAMES, REPLICATION_STATES, name);
     if (name && state < 0) {
-        sql_fail(call, "unknown state '%.64s'", name);
+        sql_fail(call, ERROR_invalid_argument, "unknown state '%.64s'", name);
     }
     s->state = state < 0 ? REPLICATION_UNKNOWN : (enum replication_state)state;
     if (sql_take_word(call, "LAG")) {
@@ -203,7 +203,8 @@ void sql_report_replica(struct sql_call *call)
     s.server_id = (uint32_t)id;
     if (id != s.server_id ||
         !servers_get(cluster_state(call->control->cluster), s.server_id).address[0]) {
-        sql_fail(call, "unknown server %llu; see holdfast server list", (unsigned long long)id);
+        sql_fail(call, ERROR_unknown_server, "unknown server %llu; see holdfast server list",
+                 (unsigned long long)id);
         return;
     }
     size_t i = roster_sighting_at(roster, s.server_id);

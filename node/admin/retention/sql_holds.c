@@ -57,7 +57,7 @@ static bool build_release(struct control *control, const void *what, struct repl
         }
         if (holds_is_connected(control, a, p)) {
             return reply_fail(
-                reply,
+                reply, ERROR_reader_connected,
                 "this reader is connected, and would get a new hold immediately; stop it first");
         }
         struct record record = {.kind = RECORD_PLACE, .place = *p};
@@ -66,7 +66,7 @@ static bool build_release(struct control *control, const void *what, struct repl
         entry_put_record(entry, &record);
         return true;
     }
-    return reply_fail(reply,
+    return reply_fail(reply, ERROR_unknown_hold,
                       "'%s'@'%s' holds nothing for server_id %" PRIu64 "; see holdfast user holds",
                       asked->who.name, asked->who.host, asked->server_id);
 }

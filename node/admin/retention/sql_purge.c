@@ -48,7 +48,7 @@ static void warn_kept_files(struct reply *reply, const struct purge_plan *plan)
 {
     if (plan->n < plan->wanted) {
         reply_note(
-            reply, "Warning", plan->n > plan->first ? WARN_PURGE_LOG_IN_USE : ADMIN_NOTHING_PURGED,
+            reply, "Warning", plan->n > plan->first ? WARN_PURGE_LOG_IN_USE : ERROR_nothing_purged,
             "file %s was not purged because %s; purged %zu of %zu files%s", plan->file, plan->why,
             plan->n - plan->first, plan->wanted - plan->first,
             plan->ends_soon ? ""
@@ -155,8 +155,8 @@ static void purge_search_done(void *arg)
         return;
     }
     if (find->older.em.text[0]) {
-        reply_fail(&find->request->reply, "cannot determine which files are older: %s",
-                   find->older.em.text);
+        reply_fail(&find->request->reply, ERROR_binlog_unreadable,
+                   "cannot determine which files are older: %s", find->older.em.text);
         end_find(find);
         return;
     }

@@ -45,7 +45,7 @@ static bool read_u32(struct sql_call *call, uint32_t *value)
 {
     uint64_t number = 0;
     if (sql_read_number(call, &number) && number > UINT32_MAX) {
-        sql_fail(call, "invalid number %" PRIu64 " (0-4294967295)", number);
+        sql_fail(call, ERROR_invalid_argument, "invalid number %" PRIu64 " (0-4294967295)", number);
     }
     *value = (uint32_t)number;
     return !call->failed;
@@ -205,13 +205,14 @@ void sql_check_server(struct sql_call *call)
     struct record_server server = servers_get(state, server_id);
     bool is_source = server_id && server_id == servers_source_id(state);
     if (!server_lock_is_valid(lock)) {
-        sql_fail(call, "invalid name of a lock; only hexadecimal digits are allowed");
+        sql_fail(call, ERROR_invalid_argument,
+                 "invalid name of a lock; only hexadecimal digits are allowed");
     } else if (!account) {
-        sql_fail(call, "the cluster has no failover account");
+        sql_fail(call, ERROR_no_failover_account, "the cluster has no failover account");
     } else if (!is_source &&
                (!server.address[0] || env_addr_parse(server.address, 0, &addr, NULL))) {
         sql_fail(
-            call,
+            call, ERROR_unknown_server,
             "the cluster knows no server with the server_id %" PRIu32
             "; a replica becomes known through holdfast source manage or holdfast replica move",
             server_id);
@@ -230,7 +231,7 @@ void sql_check_filtered(struct sql_call *call)
     if (servers_status(cluster_state(call->control->cluster), server_id).data == DATA_SUSPECT) {
         reply_ok(call->reply);
     } else {
-        sql_fail_as(call, ADMIN_STEP_REFUSED, "this server is not marked as filtered");
+        sql_fail(call, ERROR_step_refused, "this server is not marked as filtered");
     }
 }
 
@@ -327,7 +328,7 @@ static bool admit_start(struct control *control, const struct server_change *cha
     enum server_role role = servers_role(state, s->server_id);
     if (!decide_admission(servers_status(state, s->server_id).state,
                           failover_is_imminent(control->failover))) {
-        return reply_fail_as(reply, ADMIN_BUSY, "the source is being changed; ask again");
+        return reply_fail(reply, ERROR_busy, "the source is being changed; ask again");
     }
     /* The wait is not extended. Otherwise a source that crashes at each start would never be
      * replaced. */
@@ -356,12 +357,12 @@ static bool build_cut(const struct state *state, const struct server_change *cha
     }
     if (!e.with.number || change->with.server_id == servers_source_id(state) ||
         source_change_obstacle(state, &e)) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                             "no other server has become the source in place of this one");
+        return reply_fail(reply, ERROR_step_refused,
+                          "no other server has become the source in place of this one");
     }
     if (!change->by_admin && !servers_cut_is_plausible(state, change->with.server_id, e.with.cut)) {
-        return reply_fail_as(
-            reply, ADMIN_STEP_REFUSED,
+        return reply_fail(
+            reply, ERROR_step_refused,
             "a gate may cut only its own server's unacknowledged transactions; run holdfast gate rewind as an administrator");
     }
     entry_put_source_change(entry, &e);
@@ -379,11 +380,11 @@ static bool build_write_alarm(const struct control *control, const struct server
                             .alarm = {.kind = ALARM_LOCAL_WRITE, .since = now, .until = now}};
     struct gtid gtid;
     if (!servers_is_guarded(state, &s) || !state->executed) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "this server may accept writes");
+        return reply_fail(reply, ERROR_step_refused, "this server may accept writes");
     }
     if (!gtid_parse(&gtid, gtid_set_flavour(state->executed), change->gtid, NULL) &&
         gtid_set_contains(state->executed, &gtid)) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "the cluster holds this transaction");
+        return reply_fail(reply, ERROR_step_refused, "the cluster holds this transaction");
     }
     snprintf(e.alarm.source, sizeof e.alarm.source, "%.299s", s.address);
     snprintf(e.alarm.from, sizeof e.alarm.from, "%s", change->gtid);
@@ -403,9 +404,8 @@ static bool build_durability(const struct control *control, const struct record_
     if (!sync_state_may_follow(now, next->state) ||
         (now == SYNC_DURABLE && next->state == SYNC_RELAXED &&
          !durability_may_relax(control, next->server_id))) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                             "this server is %s, and cannot become %s now", SYNC_STATE_NAMES[now],
-                             SYNC_STATE_NAMES[next->state]);
+        return reply_fail(reply, ERROR_step_refused, "this server is %s, and cannot become %s now",
+                          SYNC_STATE_NAMES[now], SYNC_STATE_NAMES[next->state]);
     }
     entry_put_record(entry, &(struct record){.kind = RECORD_DURABILITY, .durability = *next});
     return true;
@@ -430,11 +430,11 @@ static bool build_server(struct control *control, const void *what, struct reply
     struct entry_server e = {.events = change->events, .server = record.server};
     struct record_server *s = &e.server;
     if (!cluster_leading(control->cluster)) {
-        return reply_fail_as(reply, ADMIN_NO_LEADER,
-                             "this node is no longer the leader; try again");
+        return reply_fail(reply, ERROR_no_leader, "this node is no longer the leader; try again");
     }
     if (!has_room(state, &record)) {
-        return reply_fail(reply, "the cluster already knows %d servers", SERVERS_MAX);
+        return reply_fail(reply, ERROR_limit_exceeded, "the cluster already knows %d servers",
+                          SERVERS_MAX);
     }
     switch (change->verb) {
     case VERB_STARTS:
@@ -466,16 +466,15 @@ static bool build_server(struct control *control, const void *what, struct reply
         break;
     case VERB_READS_FILTERED:
         if (s->candidate || s->server_id == servers_source_id(state)) {
-            return reply_fail_as(
-                reply, ADMIN_STEP_REFUSED,
+            return reply_fail(
+                reply, ERROR_step_refused,
                 "the source and the candidates need all tables; see holdfast replica remove");
         }
         e.events = EVENT(ON_SUSPECTED);
         break;
     case VERB_CHECKED:
         if (s->starts != change->with.starts) {
-            return reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                                 "the server has been restarted meanwhile");
+            return reply_fail(reply, ERROR_step_refused, "the server has been restarted meanwhile");
         }
         s->checked_start = change->with.checked_start;
         s->recovery_until = 0;
@@ -502,9 +501,9 @@ static bool build_server(struct control *control, const void *what, struct reply
         return true;
     }
     return servers_put_entry(state, &e, entry) ||
-           reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                         "this is not possible for server %" PRIu32 ": %s", s->server_id,
-                         SERVER_STATE_MEANINGS[servers_status(state, s->server_id).state]);
+           reply_fail(reply, ERROR_step_refused, "this is not possible for server %" PRIu32 ": %s",
+                      s->server_id,
+                      SERVER_STATE_MEANINGS[servers_status(state, s->server_id).state]);
 }
 
 static void read_assignment(struct sql_call *call, struct server_change *change)
@@ -540,7 +539,7 @@ static void read_check(struct sql_call *call, struct server_change *change)
     c->server_id = change->with.server_id;
     if (sql_read_text(call, "CONDITION", c->name, sizeof c->name) &&
         sql_read_text(call, "CONDITION", c->text, sizeof c->text) && !check_find(c->name)) {
-        sql_fail(call, "unknown check '%s'", c->name);
+        sql_fail(call, ERROR_invalid_argument, "unknown check '%s'", c->name);
     }
 }
 
@@ -645,7 +644,7 @@ void sql_note_release(struct sql_call *call)
 {
     struct errmsg em;
     if (sql_expect_end(call) && failover_note_release(call->control->failover, &em)) {
-        sql_fail(call, "%s", em.text);
+        sql_fail(call, ERROR_invalid_argument, "%s", em.text);
     }
 }
 
@@ -676,7 +675,7 @@ static bool build_cut_rows(struct control *control, const void *what, struct rep
     const struct record *record = what;
     if (record->cut_rows.length &&
         !servers_status(cluster_state(control->cluster), record->cut_rows.server_id).replaced_by) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "that server is not a replaced source");
+        return reply_fail(reply, ERROR_step_refused, "that server is not a replaced source");
     }
     entry_put_record(entry, record);
     return true;
@@ -695,7 +694,7 @@ void sql_alter_cut_rows(struct sql_call *call)
     }
     rows->length = (uint32_t)strlen(hex) / 2;
     if (rows->part >= CUT_PARTS || !hex_read(hex, rows->bytes, rows->length)) {
-        sql_fail(call, "invalid part of the cut rows");
+        sql_fail(call, ERROR_invalid_argument, "invalid part of the cut rows");
         return;
     }
     sql_propose(call, build_cut_rows, &record, sizeof record);
@@ -723,7 +722,7 @@ static bool build_events(struct control *control, const void *what, struct reply
                          struct buf *entry)
 {
     if (source_change_unfinished(cluster_state(control->cluster))) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "a source change is not finished");
+        return reply_fail(reply, ERROR_step_refused, "a source change is not finished");
     }
     entry_put_record(entry, what);
     return true;

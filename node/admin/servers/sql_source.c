@@ -301,11 +301,11 @@ static bool refuse_while_running(const struct control *control, struct reply *re
     const struct state_era *era = state_era(cluster_state(control->cluster));
     if (era && era->origin.flavour == FLAVOUR_MARIADB) {
         return reply_error(
-            reply, ADMIN_SOURCE_RUNS_MARIADB, "HY000",
+            reply, ER_REPLICA_RUNS_MARIADB, "HY000",
             "This operation cannot be performed as you have a running replica; run STOP SLAVE first");
     }
     return reply_error(
-        reply, ADMIN_SOURCE_RUNS_MYSQL, "HY000",
+        reply, ER_REPLICA_RUNS_MYSQL, "HY000",
         "This operation cannot be performed with a running replica io thread; run STOP REPLICA first.");
 }
 
@@ -378,7 +378,7 @@ static bool may_change_source(struct sql_call *call)
     return sql_expect_end(call) &&
            (!source_change_owns_source(cluster_state(call->control->cluster)) ||
             sql_fail(
-                call,
+                call, ERROR_source_changing,
                 "the source is being changed. If the command for that has died, run: holdfast source resume"));
 }
 
@@ -508,7 +508,7 @@ static bool is_history_needed(struct control *control, struct reply *reply)
     }
     if (plan.n < plan.wanted) {
         reply_fail(
-            reply,
+            reply, ERROR_file_needed,
             "file %s is still needed: %s. FORCE (--force) moves it away anyway; such a replica must then be set up again",
             plan.file, plan.why);
     }

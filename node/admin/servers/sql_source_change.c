@@ -106,8 +106,7 @@ static bool build_source_change(struct control *control, const void *what, struc
     const struct source_change *h = source_change_find(state, e.with.number);
     const char *obstacle = source_change_obstacle(state, &e);
     if (!cluster_leading(control->cluster)) {
-        return reply_fail_as(reply, ADMIN_NO_LEADER,
-                             "this node is no longer the leader; try again");
+        return reply_fail(reply, ERROR_no_leader, "this node is no longer the leader; try again");
     }
     if (h && h->runner == e.with.runner &&
         (e.verb != SOURCE_CHANGE_STEP || h->step == e.with.step)) {
@@ -126,13 +125,12 @@ static bool build_source_change(struct control *control, const void *what, struc
         obstacle = "a switchover needs managed mode; run holdfast source manage";
     }
     if (obstacle) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED, "%s", obstacle);
+        return reply_fail(reply, ERROR_step_refused, "%s", obstacle);
     }
     bool takes = e.verb == SOURCE_CHANGE_TAKE ||
                  (e.verb == SOURCE_CHANGE_BEGIN && source_change_unfinished(state));
     if (takes && !failover_runner_is_gone(control->failover)) {
-        return reply_fail_as(reply, ADMIN_BUSY,
-                             "another program is still working on a source change");
+        return reply_fail(reply, ERROR_busy, "another program is still working on a source change");
     }
     e.with.since = env_wall(control->loop);
     failover_judge_end(control->failover, &e.with.end);
@@ -160,11 +158,11 @@ static void refuse_if_source_lives(struct sql_call *call)
     struct source_status link;
     source_get_status(call->control->source, &link);
     if (link.phase == SOURCE_STREAMING) {
-        sql_fail_as(call, ADMIN_STEP_REFUSED, "the source %s answers", link.address);
+        sql_fail(call, ERROR_step_refused, "the source %s answers", link.address);
     } else if (failover_awaits_recovery(call->control->failover)) {
-        sql_fail_as(call, ADMIN_STEP_REFUSED,
-                    "the source %s is starting. Wait for it; after --force it may need a rebuild",
-                    link.address);
+        sql_fail(call, ERROR_step_refused,
+                 "the source %s is starting. Wait for it; after --force it may need a rebuild",
+                 link.address);
     }
 }
 
@@ -242,11 +240,11 @@ void sql_start_drill(struct sql_call *call)
     }
     struct failover_obstacle obstacle = failover_unready(call->control->failover);
     if (obstacle.text) {
-        sql_fail(call, "a failover would not be possible: %s. %s%s%s", obstacle.text,
-                 obstacle.action, obstacle.command ? ": " : "",
+        sql_fail(call, ERROR_failover_impossible, "a failover would not be possible: %s. %s%s%s",
+                 obstacle.text, obstacle.action, obstacle.command ? ": " : "",
                  obstacle.command ? obstacle.command : "");
     } else if (!failover_ask_drill(call->control->failover, dry)) {
-        sql_fail_as(call, ADMIN_BUSY, "another drill is running");
+        sql_fail(call, ERROR_busy, "another drill is running");
     } else {
         reply_ok(call->reply);
     }

@@ -46,11 +46,12 @@ static bool build_verification(struct control *control, const void *what, struct
     }
     if (others >= VERIFIER_REPLICAS_MAX &&
         !servers_get(state, record->verification.server_id).address[0]) {
-        return reply_fail(reply, "the cluster already has the results of %zu servers", others);
+        return reply_fail(reply, ERROR_limit_exceeded,
+                          "the cluster already has the results of %zu servers", others);
     }
     if (!verifications_may_store(state, &record->verification)) {
-        return reply_fail_as(reply, ADMIN_STEP_REFUSED,
-                             "the server or its stored results have changed meanwhile");
+        return reply_fail(reply, ERROR_step_refused,
+                          "the server or its stored results have changed meanwhile");
     }
     entry_put_record(entry, record);
     return true;
@@ -64,7 +65,7 @@ void sql_alter_verification(struct sql_call *call)
         return;
     }
     if (!hex || !verification_read_hex(hex, &record.verification)) {
-        sql_fail(call, "invalid verification record");
+        sql_fail(call, ERROR_invalid_argument, "invalid verification record");
     } else if (sql_require_level(call, LEVEL_VERIFY)) {
         sql_propose(call, build_verification, &record, sizeof record);
     }

@@ -32,7 +32,8 @@ static bool build_acknowledge(struct control *control, const void *what, struct 
     memcpy(&id, what, sizeof id);
     const struct alarm *alarm = state_alarm(cluster_state(control->cluster), id);
     if (!alarm) {
-        return reply_fail(reply, "unknown alarm %llu; holdfast alarm list shows all alarms",
+        return reply_fail(reply, ERROR_unknown_alarm,
+                          "unknown alarm %llu; holdfast alarm list shows all alarms",
                           (unsigned long long)id);
     }
     if (alarm->acknowledged) {

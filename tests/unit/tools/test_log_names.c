@@ -105,7 +105,7 @@ static void wrong_names_are_refused(void)
     static const char *const words[] = {"",        ",",  "0-1",     "0-1-9..5",   "0-1-5..",
                                         "0-1-5 x", UUID, UUID ":0", "0/bin.01:4", "1/bin.01:x"};
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        UNIT_TRUE(!read_names(words[i]) && run.failure.outcome == OUTCOME_USAGE);
+        UNIT_TRUE(!read_names(words[i]) && run.failure.name == ERROR_usage);
     }
 }
 
@@ -128,7 +128,7 @@ static void the_output_of_find_names_its_transactions(void)
         UNIT_TRUE(names && txn_names_take(names, &txn) && txn_names_all_found(names));
         txn_names_free(names);
         buf_str(&out, i % 2 ? "{\"ok\": false}\n" : LOG_INCOMPLETE " the search failed\n");
-        UNIT_TRUE(!read_input(buf_cstr(&out)) && run.failure.outcome == OUTCOME_FAILED);
+        UNIT_TRUE(!read_input(buf_cstr(&out)) && run.failure.name == ERROR_invalid_input);
     }
     UNIT_TRUE(!read_input(""));
     summary_free(&summary);

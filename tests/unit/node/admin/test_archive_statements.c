@@ -27,8 +27,8 @@ static void only_the_newest_trial_sets_the_archive(void)
         {"ALTER ARCHIVE TRIAL 5 BEGIN 'file:///new' '' '' ''", "OK"},
         {"ALTER ARCHIVE TRIAL 4 ACCEPT '' 0 ''", "50005 "},
         {"ALTER ARCHIVE TRIAL 4 END", "50005 "},
-        {"ALTER ARCHIVE TRIAL 0 ACCEPT '' 0 ''", "1105 "},
-        {"ALTER ARCHIVE TRIAL 5 STEP 9", "1105 "},
+        {"ALTER ARCHIVE TRIAL 0 ACCEPT '' 0 ''", "50010 "},
+        {"ALTER ARCHIVE TRIAL 5 STEP 9", "50010 "},
         {"ALTER ARCHIVE TRIAL 5 ACCEPT '' 0 '' DRY RUN", "OK"},
         {"SHOW ARCHIVE", "*Lag_seconds|,,,,,,no,"},
         {"ALTER ARCHIVE TRIAL 5 ACCEPT '' 0 ''", "OK"},
@@ -80,7 +80,7 @@ static void each_member_gets_its_turn_and_the_leader_last(void)
         {"REPORT ARCHIVE 1 2 'ready' 'full'", "*|1,yes,yes,"},
         {"SHOW ARCHIVE MEMBERS", "*|1,differs,other bytes,"},
         {"SHOW PROBLEMS", "*archive_differs"},
-        {"REPORT ARCHIVE 1 2 'tired' ''", "1105 "},
+        {"REPORT ARCHIVE 1 2 'tired' ''", "50010 "},
     };
     RUN(steps, FLAVOUR_MYSQL);
 }
@@ -88,26 +88,26 @@ static void each_member_gets_its_turn_and_the_leader_last(void)
 static void a_backup_must_reach_the_archive(void)
 {
     static const char *const mysql[][2] = {
-        {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-9'", "1105 there is no archive"},
+        {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-9'", "50046 there is no archive"},
         SET_ARCHIVE,
-        {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-8'", "1105 the transactions after"},
-        {"ALTER ARCHIVE KEEP 'a' '0-1-5'", "1105 invalid GTIDs"},
-        {"ALTER ARCHIVE KEEP '' '" CONTROL_UUID ":1-9'", "1105 "},
+        {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-8'", "50051 the transactions after"},
+        {"ALTER ARCHIVE KEEP 'a' '0-1-5'", "50010 invalid GTIDs"},
+        {"ALTER ARCHIVE KEEP '' '" CONTROL_UUID ":1-9'", "50010 "},
         {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-9'", "OK"},
         {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-9'", "OK"},
-        {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-10'", "1105 the base backup 'a' exists"},
-        {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-10'", "1105 the cluster does not hold"},
+        {"ALTER ARCHIVE KEEP 'a' '" CONTROL_UUID ":1-10'", "50013 the base backup 'a' exists"},
+        {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-10'", "50052 the cluster does not hold"},
         {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-9'", "OK"},
         {"ALTER ARCHIVE FORGET 'a'", "OK"},
-        {"ALTER ARCHIVE FORGET 'a'", "1105 unknown base backup"},
+        {"ALTER ARCHIVE FORGET 'a'", "50048 unknown base backup"},
         {"SHOW ARCHIVE BACKUPS", "Name,Recorded,Needs_from,Gtids|b,"},
         {"ALTER ARCHIVE KEEP 'c' '" CONTROL_UUID ":1-9'", "OK"},
         {"SHOW ARCHIVE BACKUPS", "*:1-9|b,"},
     };
     static const char *const mariadb[][2] = {
         SET_ARCHIVE,
-        {"ALTER ARCHIVE KEEP 'a' '0-2-7'", "1105 the transactions after"},
-        {"ALTER ARCHIVE KEEP 'a' '0-1-5,1-1-3'", "1105 the transactions after"},
+        {"ALTER ARCHIVE KEEP 'a' '0-2-7'", "50051 the transactions after"},
+        {"ALTER ARCHIVE KEEP 'a' '0-1-5,1-1-3'", "50051 the transactions after"},
         {"ALTER ARCHIVE KEEP 'a' '0-2-7,1-1-3'", "OK"},
     };
     RUN(mysql, FLAVOUR_MYSQL);

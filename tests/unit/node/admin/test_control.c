@@ -63,12 +63,12 @@ static void a_new_node_shows_itself(void)
         {"STOP REPLICA", "1200 "},
         {"RESET REPLICA ALL", "OK"},
         {"SHOW ALARMS", "Id,Kind,State,Acknowledged,Since,Until,Source,From_gtid,To_gtid,Text"},
-        {"ACKNOWLEDGE ALARM 7", "1105 unknown alarm 7"},
+        {"ACKNOWLEDGE ALARM 7", "50018 unknown alarm 7"},
         {"ACKNOWLEDGE ALARM x", "1064 "},
         {"ACKNOWLEDGE ALARM 7 8", "1064 "},
         {"SHOW STATUS LIKE 'Holdfast_alarms'", "Variable_name,Value|Holdfast_alarms,0"},
         {"CHECK REPLICATION SOURCE", "1200 no source is set"},
-        {"PURGE BINARY LOGS BEFORE @@gtid_executed", "1105 a constant value is expected"},
+        {"PURGE BINARY LOGS BEFORE @@gtid_executed", "50010 a constant value is expected"},
         {"PURGE BINARY LOGS BEFORE 'soon'", "1292 "},
     };
     struct control_script script = {STEPS(steps), .roles = SQL_ALL_ROLES};
@@ -156,14 +156,14 @@ static void a_source_by_tls(void)
 static void an_account_can_have_a_hold(void)
 {
     static const char *const steps[][2] = {
-        {"CREATE USER cdc IDENTIFIED BY 'geheim' HOLD MAX 5", "1105 'cdc'@'%' has no hold"},
+        {"CREATE USER cdc IDENTIFIED BY 'geheim' HOLD MAX 5", "50010 'cdc'@'%' has no hold"},
         {"CREATE USER cdc IDENTIFIED BY 'geheim' HOLD 60", "OK"},
         {"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,60,53687091200"},
-        {"ALTER USER cdc HOLD MAX 0", "1105 HOLD MAX must not be 0"},
-        {"ALTER USER cdc HOLD 999999999999", "1105 a hold lasts ten years at most"},
+        {"ALTER USER cdc HOLD MAX 0", "50010 HOLD MAX must not be 0"},
+        {"ALTER USER cdc HOLD 999999999999", "50010 a hold lasts ten years at most"},
         {"ALTER USER cdc HOLD MAX 1000", "OK"},
         {"ALTER USER cdc HOLD 90", "OK"},
-        {"RELEASE HOLD cdc READER 7", "1105 'cdc'@'%' holds nothing for server_id 7"}};
+        {"RELEASE HOLD cdc READER 7", "50044 'cdc'@'%' holds nothing for server_id 7"}};
     static const char *const again[][2] = {{"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,90,1000"},
                                            {"SHOW CREATE USER cdc", "* HOLD 90 HOLD MAX 1000"},
                                            {"ALTER USER cdc HOLD 0", "OK"},
@@ -181,12 +181,12 @@ static void an_account_can_be_limited_to_tables(void)
 {
     static const char *const steps[][2] = {
         {"CREATE USER cdc IDENTIFIED BY 'geheim' TABLES 'shop.*, crm.people' UNPACK", "OK"},
-        {"CREATE USER a IDENTIFIED BY 'geheim' TABLES 'shop'", "1105 invalid table 'shop'"},
-        {"ALTER USER cdc TABLES ''", "1105 invalid table ''"},
-        {"ALTER USER cdc TABLES 'a.b,'", "1105 invalid table ''"},
-        {"ALTER USER cdc TABLES 'a.b ,c.d'", "1105 invalid table 'a.b '"},
-        {"ALTER USER cdc TABLES '`a`.b'", "1105 invalid table"},
-        {"GRANT CLUSTER_ADMIN ON *.* TO cdc", "1105 'cdc'@'%' cannot both be limited"},
+        {"CREATE USER a IDENTIFIED BY 'geheim' TABLES 'shop'", "50010 invalid table 'shop'"},
+        {"ALTER USER cdc TABLES ''", "50010 invalid table ''"},
+        {"ALTER USER cdc TABLES 'a.b,'", "50010 invalid table ''"},
+        {"ALTER USER cdc TABLES 'a.b ,c.d'", "50010 invalid table 'a.b '"},
+        {"ALTER USER cdc TABLES '`a`.b'", "50010 invalid table"},
+        {"GRANT CLUSTER_ADMIN ON *.* TO cdc", "50010 'cdc'@'%' cannot both be limited"},
         {"GRANT REPLICATION SLAVE ON *.* TO cdc", "OK"},
         {"ALTER USER cdc IDENTIFIED BY 'other'", "OK"},
     };
@@ -194,7 +194,7 @@ static void an_account_can_be_limited_to_tables(void)
         {"SHOW USERS", USERS "|cdc,%,replica,any,no,no,shop.*, crm.people,yes,~,~"},
         {"ALTER USER cdc TABLES ALL NO UNPACK", "OK"},
         {"GRANT CLUSTER_ADMIN ON *.* TO cdc", "OK"},
-        {"ALTER USER cdc TABLES 'a.b'", "1105 'cdc'@'%' cannot both be limited"},
+        {"ALTER USER cdc TABLES 'a.b'", "50010 'cdc'@'%' cannot both be limited"},
         {"SHOW USERS", USERS "|cdc,%,replica,admin,any,no,no,all,no,~,~"}};
     struct control_script script = {STEPS(steps), .roles = SQL_ALL_ROLES},
                           after = {STEPS(again), .roles = SQL_ALL_ROLES};
@@ -220,7 +220,7 @@ static void accounts_come_and_go(void)
         {"CREATE USER '' IDENTIFIED BY 'geheim'", "1470 "},
         {"CREATE USER mon IDENTIFIED WITH 'geheim'", "1524 "},
         {"DROP USER a1,a2,a3,a4,a5,a6,a7,a8,a9,a10,a11,a12,a13,a14,a15,a16,a17",
-         "1105 more than 16 accounts"},
+         "50012 more than 16 accounts"},
         {"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO repl", "OK"},
         {"GRANT ALL ON mysql.* TO repl", "1221 "},
         {"GRANT USAGE ON *.* TO nobody", "1410 "},
@@ -306,7 +306,7 @@ static void hashes_are_taken_and_shown(void)
          "OK"},
         {"CREATE USER y IDENTIFIED WITH caching_sha2_password AS '*ABC'", "1827 "},
         {"CREATE USER y IDENTIFIED WITH caching_sha2_password AS '$A$FFF$abcdefghijklmnopqrstw7A.Ll.lqHdoKrkzAjYvxfcK7rJmh3fxMZtMuo7oKE6'",
-         "1105 a hash of more than"},
+         "50010 a hash of more than"},
         {"CREATE USER y IDENTIFIED WITH mysql_native_password AS '*ZBB4837EB74329105EE4568DDA7DC67ED2CA2AD9'",
          "1827 "},
         {"CREATE USER y IDENTIFIED WITH mysql_native_password AS 0x", "1064 "},
@@ -746,7 +746,7 @@ static void a_secret_comes_and_changes(void)
          "*the password for the source was encrypted with a different [raft] secret_file, so node 1 "
          "cannot log in there,Set the password again,holdfast source set password=-,1,~"},
         {"SHOW PROBLEMS", "*2 accounts have a password that was encrypted with a different"},
-        {"SHOW CREATE USER old", "1105 the password of 'old'@'%' was encrypted with a different"},
+        {"SHOW CREATE USER old", "50028 the password of 'old'@'%' was encrypted with a different"},
         {"SHOW CREATE USER repl",
          "*`repl`@`%` IDENTIFIED WITH 'caching_sha2_password' AS 0x2441243030352"},
         {"GRANT REPLICATION CLIENT ON *.* TO old", "OK"},

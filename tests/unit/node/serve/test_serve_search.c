@@ -68,8 +68,8 @@ static void the_statement_finds_places(void)
     expect_start(&c, "AT END", end);
     expect_start(&c, "SINCE '2100-01-01'", end);
     expect_start(&c, "SINCE 'noon'", "error 1292");
-    expect_start(&c, "OF 'x:1'", "error 1105");
-    expect_start(&c, "IN '2/mysql-bin.000002' FROM 4", "error 1105");
+    expect_start(&c, "OF 'x:1'", "error 50042");
+    expect_start(&c, "IN '2/mysql-bin.000002' FROM 4", "error 50040");
     expect_start(&c, "IN 'mysql-bin.000002'", "error 1064");
     c.roles = ROLE_MONITOR;
     expect_start(&c, "", "error 1227");
