@@ -126,17 +126,17 @@ def test_set_names_the_member_and_the_cause_and_changes_nothing(world):
         assert not s3.keys() and not list(world.dir.glob("node*/own/**/*.zst"))
         return result.text
 
-    refused("node 1: it cannot see what node 2 wrote", f"file://{own}")
-    assert "node 1" not in refused("node 2: .*own/credentials", s3.url, "--credentials-file", own / "credentials")
-    refused("node 1 and node 2 have different key files", s3.url, *s3.options, "--key-file", own / "key")
-    assert "s3cret" not in refused("invalid URL", "s3://user:s3cret@bucket/prefix")
-    refused("not an absolute path", s3.url, "--credentials-file", "credentials")
+    refused("archive_error: node 1", f"file://{own}")
+    assert "node 1" not in refused("archive_error: node 2: .*own/credentials", s3.url, "--credentials-file", own / "credentials")
+    refused("key_mismatch", s3.url, *s3.options, "--key-file", own / "key")
+    assert "s3cret" not in refused("usage", "s3://user:s3cret@bucket/prefix")
+    refused("usage", s3.url, "--credentials-file", "credentials")
     s3.proxy.fail("LIST", status=403, code="AccessDenied")
-    refused("node 3: .*AccessDenied", s3.url, *s3.options)
+    refused("archive_error: node 3: .*AccessDenied", s3.url, *s3.options)
     s3.proxy.mend()
     cluster[3].kill()
     cluster.leader()
-    refused("node 3 is unreachable", s3.url, *s3.options)
+    refused("member_unreachable: node 3", s3.url, *s3.options)
     cluster.start()
 
     wait_until(lambda: all(member["state"] != "unreachable" for member in cluster.json("member", "list")))
@@ -171,11 +171,11 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
     uploads.wait_caught_up()
     files, first = uploads.files(), uploads.show()["archive"]["first_recoverable"]
 
-    cluster.refused("previously archived there", "archive", "set", uploads.url, "--key-file", other_key, "--force")
-    cluster.refused("previously archived there", "archive", "set", uploads.url)
-    cluster.refused("the current archive is encrypted", "archive", "set", f"file://{empty}")
+    cluster.refused("archive_error", "archive", "set", uploads.url, "--key-file", other_key, "--force")
+    cluster.refused("archive_error", "archive", "set", uploads.url)
+    cluster.refused("key_mismatch", "archive", "set", f"file://{empty}")
     for dry_run in ([], ["--dry-run"]):
-        cluster.refused("is missing 1/mysql-bin.000001", "archive", "set", f"file://{empty}", "--key-file", key, *dry_run)
+        cluster.refused("archive_incomplete: 1/mysql-bin.000001", "archive", "set", f"file://{empty}", "--key-file", key, *dry_run)
     assert uploads.show()["archive"]["url"] == uploads.url
 
     stale = cluster.leader().rows("REPORT ARCHIVE 0 9 'checking' ''")[0]["Epoch"]
@@ -187,12 +187,12 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
 
     # An uploader that has been suspended cannot move the record.
     position = uploads.position()
-    cluster.refused("changed meanwhile", "sql", f"ALTER ARCHIVE {stale} STORED 1 'mysql-bin.000005' OFFSET 99999")
+    cluster.refused("step_refused", "sql", f"ALTER ARCHIVE {stale} STORED 1 'mysql-bin.000005' OFFSET 99999")
     cluster.holdfast("sql", f"ALTER ARCHIVE {int(stale) + 1} STORED 1 'mysql-bin.000004' OFFSET 99999")
     cluster.holdfast("sql", f"ALTER ARCHIVE {int(stale) + 1} STORED 1 'mysql-bin.000005' OFFSET 5")
     assert uploads.position() == position
 
-    cluster.refused("--yes", "archive", "off")
+    cluster.refused("not_confirmed", "archive", "off")
     cluster.holdfast("archive", "off", "--yes")
     assert cluster.json("log", "list")[0]["file"] == "mysql-bin.000003" and uploads.files() == files
     wait_until(lambda: not any(uploads.program(node) for node in cluster))
@@ -217,7 +217,7 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     commit(topology.source)
     sunday = topology.source.gtids()
     add_files(topology.source, 2)
-    cluster.refused("there is no archive", "archive", "keep", "sunday", sunday)
+    cluster.refused("no_archive", "archive", "keep", "sunday", sunday)
     topology.switch(topology.heir)
     add_files(topology.source, 2)
     commit(topology.source)
@@ -240,18 +240,18 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
 
     assert keep("monday", monday) == files[-4] and files[-4].startswith("2/")
     assert keep("sunday", sunday) == files[files.index(next(name for name in files if name.startswith("2/"))) - 3]
-    cluster.refused("exists with other GTIDs", "archive", "keep", "sunday", monday)
+    cluster.refused("already_exists", "archive", "keep", "sunday", monday)
     other_flavour = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5" if topology.source.is_mariadb else "0-1-5"
-    cluster.refused("invalid GTIDs", "archive", "keep", "other", other_flavour)
+    cluster.refused("invalid_argument", "archive", "keep", "other", other_flavour)
 
     # The first deletion is interrupted, and another member finishes it.
     s3.proxy.call(lambda request: uploads.program(uploads.uploader()).signal(9), "DELETE", "/index")
     topology.set("archive_expire=1")
     wait_oldest(keep("sunday", sunday))
-    cluster.refused("older than its oldest file", "archive", "keep", "late", too_old)
+    cluster.refused("backup_too_old", "archive", "keep", "late", too_old)
     purge(cluster)
     cluster.holdfast("archive", "forget", "sunday")
-    cluster.refused("unknown base backup", "archive", "forget", "sunday")
+    cluster.refused("unknown_backup", "archive", "forget", "sunday")
     wait_oldest(files[-4])
     assert cluster.json("log", "list")[0]["file"] == files[-4].split("/")[1]
 
@@ -294,7 +294,7 @@ def test_the_recoverable_range_begins_anew_after_a_gap_and_after_a_reset(world):
     commit(source)
     s3.proxy.mend()
     wait_new_range()
-    cluster.refused("gap after these GTIDs", "archive", "keep", "old", before_the_gap)
+    cluster.refused("binlog_gap", "archive", "keep", "old", before_the_gap)
 
     old = s3.keys()
     cluster.holdfast("source", "stop", "--yes")
@@ -365,7 +365,7 @@ def test_forgotten_files_expire_too_but_not_while_a_backup_needs_them(world):
     commit(source)
     cluster.holdfast("archive", "keep", "sunday", source.gtids())
     for foreign in ("0-77-99999", "5-77-1"):
-        cluster.refused("does not hold", "archive", "keep", "typo", foreign)
+        cluster.refused("other_history", "archive", "keep", "typo", foreign)
     add_files(source, 2)
     wait_archived(uploads, source)
     purge(cluster)
@@ -389,7 +389,7 @@ def test_a_copy_that_lacks_a_segment_does_not_become_the_archive(world):
     purge(cluster)
     copy = shutil.copytree(uploads.dir, world.dir / "copy")
     next(copy.glob("*/segments/*/*000002/*.zst")).unlink()
-    cluster.refused("is missing 1/mysql-bin.000002", "archive", "set", f"file://{copy}")
+    cluster.refused("archive_incomplete: 1/mysql-bin.000002", "archive", "set", f"file://{copy}")
 
 
 @flavours(full=MARIADB)

@@ -49,9 +49,9 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     assert orders(spare) == 8
     spare.restore("--until", utc(second))  # there is nothing to do
 
-    spare.refused("newer than the recovery target", "--until-gtid", third)
-    spare.refused("newer than the recovery target", "--before-gtid", fifth)
-    spare.refused("newer than the recovery target", "--until", utc(second - 3600))
+    spare.refused("backup_too_new", "--until-gtid", third)
+    spare.refused("backup_too_new", "--before-gtid", fifth)
+    spare.refused("backup_too_new", "--until", utc(second - 3600))
     assert set(spare.settings().items()) == set(settings.items())
     assert (spare.server.replica_status(), shop.accounts()) == ({}, [])
     assert shop.cluster.any().sql("SHOW CLUSTER REPLICAS") == shop.cluster.any().sql("SHOW ALARMS") == []
@@ -70,12 +70,12 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     def refused(reason, server):
         cluster.refused(reason, "restore", server.address, *point, "--db-user", "ops", "--yes")
 
-    refused("is the source", source)
-    refused("is replicating from", replica)
+    refused("is_source", source)
+    refused("is_replica", replica)
     replica.catch_up(source)
     cluster.holdfast("replica", "set", "--candidate", replica.address, "--db-user", "ops", "--yes")
     replica.sql("STOP REPLICA")
-    refused("candidate", replica)
+    refused("server_in_use", replica)
     cluster.holdfast("replica", "remove", replica.address)
 
     # the copy of a replica has its channel
@@ -86,17 +86,17 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     point = ["--until-gtid", shop.order(2)]
     shop.order()
 
-    of_replica.refused("stopped replication channel", *point)
+    of_replica.refused("not_confirmed", *point)
     of_replica.restore(*point, "--yes")
     assert (orders(of_replica), of_replica.server.replica_status()) == (6, {})
 
     of_source.server.sql(f"SET GLOBAL server_id = {source.port}")
-    of_source.refused("is the source", *point)
+    of_source.refused("is_source", *point)
     of_source.server.sql(f"SET GLOBAL server_id = {of_source.server.port}; SET GLOBAL read_only = ON")
     if source.is_mariadb:
         for position in ("", f"0-{source.port}-1"):
             of_source.server.sql(f"SET GLOBAL gtid_slave_pos = '{position}'")
-            advice = of_source.refused("position of the backup .* is unclear", *point).err.splitlines()[-1]
+            advice = of_source.refused("position_unknown", *point).err.splitlines()[-1]
         of_source.server.sql(advice.split(": ")[-1])
     settings = of_source.settings()
     assert of_source.server.semi_sync()["status"] == "ON"
@@ -106,13 +106,13 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     world.start(source.bin / "mysqlbinlog", "--no-defaults", "-u", "root", "-S", of_source.server.socket,
                 "--read-from-remote-server", "--stop-never", of_source.server.binlogs()[-1].name, log="reader.log")
     wait_until(lambda: "Binlog Dump" in str(of_source.server.sql("SHOW PROCESSLIST")))
-    of_source.refused("has replicas", *point)
+    of_source.refused("has_replicas", *point)
 
     if not source.is_mariadb:
         of_replica.server.stop()
         (of_replica.server.dir / "data/auto.cnf").write_text((source.dir / "data/auto.cnf").read_text())
         of_replica.server.start()
-        of_replica.refused("is the source", *point)
+        of_replica.refused("is_source", *point)
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -122,7 +122,8 @@ def test_a_server_that_would_leave_out_changes_is_refused(world):
     server = spare.server
     point = ["--until-gtid", shop.order(2)]
     skip = "slave" if server.has_old_words else "replica"
-    for option, reason in [(f"--{skip}-skip-errors=1062", "skip_errors"), ("--replicate-ignore-db=shop", "would skip changes")]:
+    for option, reason in [(f"--{skip}-skip-errors=1062", "skips_changes: skip_errors"),
+                           ("--replicate-ignore-db=shop", "skips_changes|replication_filters")]:
         server.stop()
         server.start(option)
         spare.refused(reason, *point)
@@ -130,7 +131,7 @@ def test_a_server_that_would_leave_out_changes_is_refused(world):
     server.restart()
 
     server.locally("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY)")
-    spare.refused("position of its backup is unknown", *point)
+    spare.refused("position_unknown", *point)
     server.locally("DROP DATABASE shop")
     spare.restore(*point)
 
@@ -138,17 +139,17 @@ def test_a_server_that_would_leave_out_changes_is_refused(world):
     server.sql("SET GLOBAL server_id = 77")
     if server.is_mariadb:
         own = ["--until-gtid", shop.order(before="SET server_id = 77;")]
-        spare.refused("its own server_id 77", *own)
+        spare.refused("would_skip_own: server_id 77", *own)
         position = server.value("SELECT @@gtid_slave_pos")
         server.sql(f"SET GLOBAL gtid_slave_pos = '{own[1]}'")  # as after it has replicated, and skipped it
-        spare.refused("may have skipped", *own)
+        spare.refused("may_have_skipped_own", *own)
         server.sql(f"SET GLOBAL gtid_slave_pos = '{position}'")
     server.sql("SET GLOBAL server_id = 78")
 
     # a row that does not fit is an error, also on a server that would ignore it
     server.locally(f"INSERT INTO shop.orders VALUES (4, 'mine'); SET GLOBAL {skip}_exec_mode = 'IDEMPOTENT'")
     settings = spare.settings()
-    spare.refused("cannot apply a transaction", "--until-gtid", shop.order(3))
+    spare.refused("replication_stopped", "--until-gtid", shop.order(3))
     assert (spare.settings(), server.replica_status(), shop.accounts()) == (settings, {}, [])
 
 
@@ -157,9 +158,9 @@ def test_a_time_is_refused_unless_the_log_vouches_for_it(world):
     shop = Shop(world)
     spare, source = shop.spare(), shop.source
     shop.order(2)
-    spare.refused("binlog begins at", "--until", "1h")
-    spare.refused("in the future", "--until", utc(time.time() + 100))
-    spare.refused("no transaction", "--until-gtid", shop.order() + "000")
+    spare.refused("time_before_binlog", "--until", "1h")
+    spare.refused("usage", "--until", utc(time.time() + 100))
+    spare.refused("unknown_transaction", "--until-gtid", shop.order() + "000")
     spare.restore("--until", "0s")  # the source is idle, and the cluster knows that
     assert orders(spare) == 3
 
@@ -168,7 +169,7 @@ def test_a_time_is_refused_unless_the_log_vouches_for_it(world):
         shop.order(4)
         source.sql("FLUSH BINARY LOGS")
         last = shop.order()
-        spare.refused("are out of order", "--until", "0s")
+        spare.refused("times_out_of_order", "--until", "0s")
         spare.restore("--until-gtid", last)
     else:
         shop.order(6, before="SET binlog_transaction_compression = ON;")
@@ -186,7 +187,7 @@ def test_a_time_is_refused_unless_the_log_vouches_for_it(world):
     last = shop.order()
     source.kill()
     shop.cluster.wait_variable("source_phase", "wait|connecting")
-    spare.refused(f"binlog ends at(.|\n)*--until-gtid {last}", "--until", "0s")
+    spare.refused(f"time_after_binlog: --until-gtid {last}", "--until", "0s")
     spare.restore("--until-gtid", last)
     assert orders(spare) == 11
 
@@ -202,7 +203,7 @@ def test_an_incident_is_a_gap(world):
     shop.order()
     new.load_dump(source)
     after = shop.order()
-    old.refused("has a gap.*incident", "--until-gtid", after)
+    old.refused("binlog_gap", "--until-gtid", after)
     old.restore("--until-gtid", before)
     new.restore("--until-gtid", after)
     assert (orders(old), orders(new)) == (1, 3)
@@ -218,7 +219,7 @@ def test_a_backup_from_before_the_oldest_file_is_refused(world):
     last = shop.order()
     shop.cluster.holdfast("log", "purge", "--to", shop.source.binlogs()[-1].name, "--force")
     wait_for(lambda: len(shop.cluster.any().binlogs()), 1)
-    spare.refused("binlog begins after the backup", "--until-gtid", last)
+    spare.refused("backup_too_old", "--until-gtid", last)
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -239,7 +240,7 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
     held = Held(shop, spare, points[0])
     assert server.sql("SELECT @@sync_binlog, @@innodb_flush_log_at_trx_commit") == [(0, 0 if server.is_mariadb else 2)]
     assert shop.cluster.any().sql("SHOW CLUSTER REPLICAS") == []
-    spare.refused("another holdfast command", *points[0])
+    spare.refused("already_running", *points[0])
     held.process.signal(signal.SIGINT)
     held.release()
     assert held.process.wait() == 1
@@ -282,9 +283,9 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
     assert held.process.wait() == 1
     server.start()
     for _ in range(2):
-        spare.refused("has crashed", *points[5])
+        spare.refused("crashed_in_restore", *points[5])
     if server.is_mariadb:
-        spare.refused("has crashed", *points[5], "--accept-crash")
+        spare.refused("crashed_in_restore", *points[5], "--accept-crash")
     else:
         spare.restore(*points[5], "--accept-crash")
         assert orders(spare) == 25
@@ -321,7 +322,7 @@ def test_a_backup_whose_last_commit_is_not_in_the_log_is_refused(world):
     number = int(shop.source.gtids().split("-")[-1])
     spare.server.sql(f"SET GLOBAL gtid_slave_pos = '0-{me}-{number + 1}'")
     shop.order(3, before="SET server_id = 77;")
-    spare.refused("not in the binlog", "--until-gtid", shop.order(2))
+    spare.refused("other_history", "--until-gtid", shop.order(2))
 
 
 @flavours(full=MARIADB)
@@ -335,7 +336,7 @@ def test_an_unprotected_source_may_have_more_than_the_log(world):
     spare = Spare(world, cluster)
     cable.cut()
     source.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
-    spare.refused("may have committed more", "--until", "0s")
+    spare.refused("time_after_binlog", "--until", "0s")
 
 
 @flavours(full=MARIADB)
@@ -382,7 +383,7 @@ def test_without_a_binlog_a_restart_counts_as_a_crash(world):
     spare.server.kill()
     assert held.process.wait() == 1
     spare.server.start()
-    spare.refused("has crashed", *point)
+    spare.refused("crashed_in_restore", *point)
 
 
 @flavours(full=MARIADB)
@@ -392,7 +393,7 @@ def test_from_refuses_the_servers_of_the_cluster_too(world, protected):
     uploads.wait_caught_up()
     protected.heir.sql("STOP REPLICA")
     words = ["--from", uploads.url, "--db-user", "ops", "--yes"]
-    cluster.refused("candidate", "restore", protected.heir.address, *words)
+    cluster.refused("server_in_use", "restore", protected.heir.address, *words)
     refusal = world.run(BUILD / "holdfast", "restore", protected.source.address, *words, check=False)
     assert refusal.status == 1 and "last source" in refusal.err
 
@@ -420,7 +421,7 @@ def test_a_restart_with_parallel_appliers_ends_a_restore_of_two_domains(world):
     point = ["--until-gtid", shop.order(before="SET gtid_domain_id = 2;")]
     Held(shop, spare, point).process.kill()
     spare.server.restart()
-    spare.refused("wrong order", *point)
+    spare.refused("crashed_in_restore", *point)
 
 
 @flavours(full=MYSQL)
@@ -434,7 +435,7 @@ def test_a_replicas_backup_stays_usable_after_its_own_transaction_was_filled_in(
     spare = shop.spare(copy_of=replica, options=["--skip-replica-start"])
     point, _ = shop.order(2), shop.order()
     shop.cluster.holdfast("replica", "fill", replica.address, "--db-user", "ops", "--assume=trusted-host")
-    spare.refused("newer than the recovery target", "--until-gtid", too_early, "--yes")
+    spare.refused("backup_too_new", "--until-gtid", too_early, "--yes")
     spare.restore("--until-gtid", point, "--yes")
     assert orders(spare) == 4
 
@@ -481,8 +482,8 @@ def test_the_position_that_a_promoted_source_has_kept_is_not_trusted(protected):
     spare.server.sql("RESET MASTER")  # a physical backup has no binlog
 
     for point in (("--until-gtid", stale), ("--before-gtid", true), ("--until-gtid", true)):
-        spare.refused("may be stale", *point, "--yes")
+        spare.refused("fact_not_confirmed", *point, "--yes")
     spare.restore("--until-gtid", stale, "--assume", "exact-position")
     spare.server.sql(f"SET GLOBAL gtid_slave_pos = '{true}'")
-    spare.refused("newer than the recovery target", "--until-gtid", stale)
+    spare.refused("backup_too_new", "--until-gtid", stale)
     spare.restore("--until-gtid", true)

@@ -96,8 +96,8 @@ def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are
     objects, requests = s3.sizes(), len(s3.proxy.requests)
     words = ["--from", s3.url, *s3.options, "--key-file", key]
     spare = restore_moments("alone", None, *words)
-    spare.refused("key", "--from", s3.url, *s3.options)
-    spare.refused("binlog ends at", "--until", "0s", *words)
+    spare.refused("archive_error: key", "--from", s3.url, *s3.options)
+    spare.refused("time_after_binlog", "--until", "0s", *words)
     spare.restore(*words)
     check(spare, len(log))
     world.ledger.check(spare.server)
@@ -134,8 +134,8 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
         last = shop.order()
     wait_archived(cluster, source)
 
-    old.refused("has a gap", "--until-gtid", last)
-    old.refused("has a gap", "--until", "0s")
+    old.refused("binlog_gap", "--until-gtid", last)
+    old.refused("binlog_gap", "--until", "0s")
     old.restore("--until-gtid", first)
     new.restore("--until-gtid", sixth)
     assert (orders(old), orders(new)) == (1, 6)
@@ -143,7 +143,7 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     delete_nodes(cluster)
     old.node = new.node = None
     for point in ([], ["--until-gtid", lost], ["--until-gtid", last]):
-        old.refused("has a gap", "--from", url, *point)
+        old.refused("binlog_gap", "--from", url, *point)
     assert orders(old) == 1
     old.restore("--from", url, "--until-gtid", third, "--via", f"127.0.0.1:{world.port()}")
     assert orders(old) == 3 and not list(temporary.iterdir())
@@ -152,12 +152,12 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
         old.server.stop()
         shutil.copy(source.dir / "data/auto.cnf", old.server.dir / "data")
         old.server.start()
-        old.refused("server_uuid of a source", "--from", url)
+        old.refused("same_server_uuid", "--from", url)
 
     # without a piece in the middle, the archive has more than can be read
     pieces = sorted(archive.glob(f"*/pieces/*/*{source.binlogs()[-1].name}/*"))
     pieces[-2].rename(away)
-    new.refused("has a gap", "--from", url)
+    new.refused("binlog_gap", "--from", url)
     away.rename(pieces[-2])
 
     settings = new.settings()
@@ -230,8 +230,8 @@ def test_after_a_reset_a_person_says_from_which_history_the_backup_is(world):
     delete_nodes(cluster)
     spare.node = None
 
-    spare.refused("--era N.* eras 1 to 1, 2 to 2", "--from", s3.url, *s3.options)
-    spare.refused("--era N", "--from", s3.url, *s3.options, "--era", 3)
+    spare.refused("usage: --era N.* 1 to 1, 2 to 2", "--from", s3.url, *s3.options)
+    spare.refused("usage: --era", "--from", s3.url, *s3.options, "--era", 3)
     spare.server.sql("SET GLOBAL wait_timeout = 1, GLOBAL interactive_timeout = 1")  # as if the log were long
     s3.proxy.call(lambda request: time.sleep(0.3), "GET", times=100)
     spare.restore("--from", s3.url, *s3.options, "--era", 1)
@@ -260,6 +260,6 @@ def test_an_archive_that_was_off_has_a_gap_only_if_transactions_are_missing(worl
         start_archive(cluster, url)
     write_a_file()
     wait_archived(cluster, source)
-    spare.refused("has a gap", "--from", url)
+    spare.refused("binlog_gap", "--from", url)
     spare.restore("--from", url, "--until-gtid", last)
     assert orders(spare) == 6

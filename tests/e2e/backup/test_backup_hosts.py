@@ -41,7 +41,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     policy = printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [').replace(
         "/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}").replace(":::backups", f":::{BUCKET}")
     limited = world.file("limited", "[default]\n" + s3.temporary_credentials(policy))
-    cluster.refused("AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run")
+    cluster.refused("archive_error: AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run")
 
     *on_node, install = printed("backups.md", "# Schedule backups")
     token = re.search(r"backup install (\S+)", Reader(cluster[1]).follow(on_node))[1]
@@ -54,8 +54,8 @@ def test_hosts_need_no_options_and_cannot_delete(world):
         assert checked(host, "install", *words, "--server-config", host_config(server),
                        "--staging-dir", world.dir)["account"] == f"backup_{server.port}"
     checked(spare, "install", *words, "--spare", "--staging-dir", world.dir)
-    thief.refused("cannot take it over", "backup", "install", *words, "--server-config", host_config(replica))
-    db2.refused("key mismatch", "backup", "install", "--key-file", world.file("wrong", secrets.token_hex(32)))
+    thief.refused("account_exists", "backup", "install", *words, "--server-config", host_config(replica))
+    db2.refused("key_mismatch", "backup", "install", "--key-file", world.file("wrong", secrets.token_hex(32)))
     assert not [path for path in db2.dir.rglob("*") if path.stat().st_mode & 0o077]
     limited.unlink()
 
@@ -78,9 +78,9 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     assert first in spare.holdfast("backup", "list", "--from", s3.url).out
 
     second = checked(db2, "create")["id"]
-    db2.refused("on a node", "backup", "delete", first, "--yes")
+    db2.refused("usage", "backup", "delete", first, "--yes")
     Reader(cluster[2], {"20261229T140310Z-5f3a09c1": first}).follow(printed("backups.md", "## Retention"))
-    cluster.refused("--accept-data-loss", "backup", "delete", second, "--yes")
+    cluster.refused("loss_not_accepted", "backup", "delete", second, "--yes")
     checked(cluster, "delete", second, "--accept-data-loss", "a test")
     wait_for(lambda: cluster.json("backup", "list"), [], 60)
     assert not s3.keys("/backups/") + s3.keys("/manifests/")

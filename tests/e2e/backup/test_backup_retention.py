@@ -42,7 +42,7 @@ def test_backups_and_their_binlog_expire_unless_they_are_needed(world):
     assert history.listed("state")[broken] == "damaged"
     wait_for(history.oldest_file, used_file, 60)
     holds_for(lambda: history.oldest_file() == used_file, 3)
-    node.refused("in use", "backup", "delete", used, "--yes")
+    node.refused("backup_in_use", "backup", "delete", used, "--yes")
 
     node.sql(f"ALTER BACKUP '{used}' RELEASE READER 7")
     wait_for(history.oldest_file, rehearsed_file, 60)

@@ -96,7 +96,7 @@ def test_what_could_not_be_restored_is_refused_by_name(world):
     for options in ["ENGINE=MEMORY", f"DATA DIRECTORY='{outside}'"] + ["ENGINE=MyISAM"] * (not shop.source.is_mariadb):
         shop.replica.catch_up(shop.source)
         shop.replica.locally(f"CREATE TABLE hf_load.odd (id INT PRIMARY KEY) {options}")
-        shop.refused("could not be restored.*hf_load.odd")
+        shop.refused("not_restorable: hf_load.odd")
         shop.replica.locally("DROP TABLE hf_load.odd")
     shop.check_nothing_left()
     assert shop.create("--dry-run")["id"] is None
@@ -114,7 +114,7 @@ def test_encrypted_tables_are_refused_without_a_keyring(world):
         options = ["--early-plugin-load=keyring_file.so", "--keyring-file-data=./keyring"]
     shop = Shop(world, options=options)
     shop.source.sql("CREATE TABLE hf_load.secret (id INT PRIMARY KEY) " + ("ENCRYPTED=YES" if shop.source.is_mariadb else "ENCRYPTION='Y'"))
-    shop.refused("hf_load/secret.*keyring")
+    shop.refused("needs_keyring: hf_load/secret")
     if shop.source.is_mariadb:
         assert shop.create("--assume", "keyring-saved")["id"]
 
@@ -123,10 +123,10 @@ def test_encrypted_tables_are_refused_without_a_keyring(world):
 def test_only_a_healthy_replica_is_copied(world):
     shop = Shop(world)
     replica = shop.replica
-    shop.cluster.refused("backup_from_source", *backup_words(shop.source))
+    shop.cluster.refused("step_refused: backup_from_source", *backup_words(shop.source))
     replica.catch_up(shop.source)
     replica.sql("STOP REPLICA")
-    shop.cluster.refused("not replicat|stopped", *backup_words(replica))
+    shop.cluster.refused("replicates", *backup_words(replica))
     replica.sql("START REPLICA")
     wait_until(replica.replicates)
 
@@ -153,8 +153,8 @@ def test_a_difference_rules_out_a_replica_and_its_recent_backups_but_a_local_acc
     cluster.holdfast(*verify, check=False)
     replica.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'drift')")
     bad = create_backup(world, cluster, replica)["id"]
-    cluster.refused("differ", *verify)
-    cluster.refused("differ", *backup_words(replica))
+    assert cluster.holdfast(*verify, check=False).status == 1
+    cluster.refused("data_differs", *backup_words(replica))
     wait_for(lambda: states(cluster), {good: "good", bad: "damaged"})
     replica.locally("DELETE FROM hf_load.commits WHERE id = 1")
     cluster.holdfast(*verify, check=False)
@@ -174,7 +174,7 @@ def test_clone_works_with_the_documented_privileges(world, topology):
 @flavours(full=[MARIADB])
 def test_a_filtered_replica_is_refused(world):
     shop = Shop(world, options=["--replicate-ignore-db=x"])
-    shop.refused("filter")
+    shop.refused("replication")
 
 
 @flavours(full=[MARIADB])
@@ -184,7 +184,7 @@ def test_a_backup_gives_up_on_a_lock(world):
     shop.replica.catch_up(shop.source)
     world.background(shop.replica.locally, "INSERT INTO hf_load.old SELECT 1 FROM DUAL WHERE SLEEP(100)")
     wait_until(lambda: shop.replica.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'"))
-    shop.refused("waited for the backup lock for 10 s")
+    shop.refused("blocks_clients")
     shop.source.sql("CREATE TABLE hf_load.later (id INT)")
     shop.replica.catch_up(shop.source, 10)
     shop.check_nothing_left()
@@ -238,7 +238,7 @@ def test_an_interrupted_backup_is_not_listed_and_can_be_repeated(world):
         shop.check_nothing_left()
     for part in "/backups/", "/manifests/":
         s3.proxy.fail("PUT", part, status=403, code="AccessDenied")
-        shop.refused("cannot write")
+        shop.refused("archive_error")
         s3.proxy.mend()
         shop.check_nothing_left()
     s3.proxy.lose_answer("PUT", "/backups/", times=1)
@@ -277,7 +277,7 @@ def test_clone_is_cancelled_before_the_disk_fills(world):
     wait_until(lambda: list(staging.glob("*/data/ibdata1")))
     world.run("fallocate", "-l", "400M", staging / "ballast")
     assert backup.wait(50) == 1 and "not enough space" in backup.output
-    shop.refused("not enough space")
+    shop.refused("no_space")
     (staging / "ballast").unlink()
     shop.check_nothing_left()
     shop.cluster.holdfast("setting", "set", "backup_rate=0")
@@ -295,8 +295,8 @@ def test_the_position_comes_from_the_log_of_a_configured_command(world):
     logged = f"0-{shop.source.port}-1" if shop.source.is_mariadb else gtids.replace(",", ",\n")
     log = world.file("tool.log", f"MySQL binlog position: filename '{file}', position '{offset}', GTID of the last change '{logged}'\n"
                      + f"MySQL slave binlog position: gtid_slave_pos '{logged}'\n" * shop.source.is_mariadb)
-    shop.refused("not report a GTID position", "--command", "echo")
-    shop.refused("exit status 1", "--command", f"cat {log} >&2; echo data; false")
+    shop.refused("backup_position_unknown", "--command", "echo")
+    shop.refused("program_failed", "--command", f"cat {log} >&2; echo data; false")
     assert shop.create("--command", f"cat {log} >&2; echo")["gtids"] == gtids
 
 
@@ -341,7 +341,7 @@ def test_a_rehearsal_records_that_the_binlog_cannot_be_replayed(world):
     shop.source.sql("INSERT INTO hf_load.commits VALUES (1, 1, 'twice')")
     shop.cluster[1].wait_files_equal(shop.source)
     shop.uploads.wait_caught_up()
-    shop.cluster.refused("Duplicate", "backup", "verify", "--restore", *AS_ME)
+    shop.cluster.refused("replication_stopped: Duplicate", "backup", "verify", "--restore", *AS_ME)
     assert states(shop.cluster) == {backup: "damaged"}
 
 
@@ -359,7 +359,7 @@ def test_a_hidden_directory_does_not_spoil_a_backup(world):
     need_program("zstd")
     shop = Shop(world)
     (shop.replica.dir / "data/.cache/motd").mkdir(parents=True)
-    shop.refused("cache for a database")
+    shop.refused("not_restorable: cache")
     (shop.replica.dir / "data/.cache/file").touch()
     backup = shop.create()["id"]
     assert b".cache/" not in subprocess.check_output(["zstd", "-dc", *sorted(shop.uploads.dir.glob("*/backups/*/*"))])
@@ -393,7 +393,7 @@ def test_an_upgrade_or_a_new_setting_makes_a_backup_due(world):
         server.start("--default-time-zone=+02:00")
     shop.source.sql("CREATE TABLE hf_load.later (t VARCHAR(9)) CHARSET utf8mb4")
     shop.replica.catch_up(shop.source)
-    shop.cluster.refused("inexact-ok", *into(empty_server(world, "new")))
+    shop.cluster.refused("fact_not_confirmed: inexact-ok", *into(empty_server(world, "new")))
     assert shop.create("--if-due")["id"]
 
 

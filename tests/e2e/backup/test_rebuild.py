@@ -137,7 +137,7 @@ def test_a_rebuild_needs_permission_and_is_not_repeated_after_a_failure(world):
 
     verify = ["verify", topology.heir.address, "--db-user", "ops"]
     topology.heir.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'drift')")
-    topology.cluster.refused("differ", *verify)
+    assert topology.cluster.holdfast(*verify, check=False).status == 1
     check_blocked(topology, old, "difference")
     topology.heir.locally("DELETE FROM hf_load.commits WHERE id = 1")
     topology.cluster.holdfast(*verify)

@@ -104,7 +104,7 @@ def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world
     dry_run, real, without_cluster = [[*substitute(line, values).split()[1:], *AS_ME] for _, line in printed("point-in-time-recovery.md", "holdfast restore --into")]
     assert "---- recovery target" in machine.holdfast("--dir", host, *dry_run).out and not (new.dir / "data").exists()
     advice = machine.holdfast("--dir", host, *real, env=no_password).out.splitlines()[-1]
-    machine.refused("is not empty", *without_cluster)
+    machine.refused("not_empty", *without_cluster)
     assert not [path for pattern in ("holdfast*", "*info", "*relay*") for path in new.dir.glob(f"data/{pattern}")]
 
     new.start()
@@ -135,7 +135,7 @@ def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world
 @flavours(full=BOTH)
 def test_the_backup_is_chosen_by_gtids_and_its_manifest_is_not_trusted(world):
     site = Site(world)
-    site.refused("has no backup")
+    site.refused("no_backup")
     site.cluster.add_user("repl")
     replica = world.replica(site.node)
     first, old, position = site.order(), site.backup(), site.source.gtids()
@@ -149,18 +149,18 @@ def test_the_backup_is_chosen_by_gtids_and_its_manifest_is_not_trusted(world):
     assert [site.restore("--dry-run", *point) for point in (
         [], ["--until-gtid", third], ["--before-gtid", third], ["--until", utc(moment)], ["--until-gtid", first],
     )] == [of_source, of_source, old, old, old]
-    site.refused("(?s)none of the 3 backups.*newer than the recovery target", "--before-gtid", first)
-    site.refused("newer than the recovery target", "--backup", new, "--until-gtid", second)
-    site.refused("^holdfast: the binlog has no transaction", "--until-gtid", f"{third}000")
+    site.refused("no_usable_backup backup_too_new", "--before-gtid", first)
+    site.refused("backup_too_new", "--backup", new, "--until-gtid", second)
+    site.refused("unknown_transaction", "--until-gtid", f"{third}000")
 
     misdated = site.forge(new, utc(moment).replace("-", "").replace(":", "") + "Z-ffffffff")
-    site.refused("newer than the recovery target", "--backup", misdated, "--until", utc(moment))
+    site.refused("backup_too_new", "--backup", misdated, "--until", utc(moment))
     for n, backup in enumerate((new, of_source)):
-        site.refused("data is ahead", "--until-gtid", first, "--backup", site.forge(backup, f"{EARLY[:-1]}{n}", GTIDS=position))
+        site.refused("backup_damaged", "--until-gtid", first, "--backup", site.forge(backup, f"{EARLY[:-1]}{n}", GTIDS=position))
     for n, line in enumerate(("plugin_load=evil.so", "innodb_data_file_path=../ibdata1:12M"), 2):
-        site.refused("invalid setting", "--backup", site.forge(old, f"{EARLY[:-1]}{n}", SETTINGS=line))
+        site.refused("backup_damaged", "--backup", site.forge(old, f"{EARLY[:-1]}{n}", SETTINGS=line))
     tool = "mbstream" if site.source.is_mariadb else "tar"
-    site.refused("contains a link", "--backup", new, env=site.programs(**{tool: f'{tool} "$@"; ln -s /etc etc'}))
+    site.refused("backup_damaged", "--backup", new, env=site.programs(**{tool: f'{tool} "$@"; ln -s /etc etc'}))
 
 
 @flavours(full=MYSQL)
@@ -194,23 +194,23 @@ def test_damage_is_recorded_and_skipped_but_a_failing_storage_or_machine_is_not_
 
     for part in ("/manifests/", f"/{new}/"):
         s3.proxy.fail("GET", part, status=403, code="AccessDenied")
-        site.refused("AccessDenied")
-        site.node.refused("AccessDenied", *verify)
+        site.refused("archive_error: AccessDenied")
+        site.node.refused("archive_error: AccessDenied", *verify)
         s3.proxy.mend()
     s3.proxy.fail("GET", "/segments/", status=403, code="AccessDenied")
-    site.refused("archive", timeout=300)
+    site.refused("archive_error", timeout=300)
     s3.proxy.mend()
     stall = s3.proxy.stall("GET", f"/{new}/", after=1)
     restore = world.start(*site.node.command(*into(site.new)), log="restore.log")
     wait_until(lambda: stall.hits)
-    site.node.refused("another restore", *into(site.new))
+    site.node.refused("already_running", *into(site.new))
     restore.signal(signal.SIGINT)
     assert restore.wait() == 1 and not list(site.dir.iterdir())
     s3.proxy.mend()
 
-    site.node.refused("cannot find the program", *rehearse, "--server-program", "/missing")
-    site.node.refused("has version 5.5.1", *rehearse, "--server-program", world.file("old", "#!/bin/sh\necho 'mysqld  Ver 5.5.1'", 0o755))
-    site.node.refused("unknown.*nonsense", *rehearse, "--server-config", world.file("bad.cnf", "[mysqld]\nnonsense\n"))
+    site.node.refused("program_missing", *rehearse, "--server-program", "/missing")
+    site.node.refused("wrong_server_version: 5.5.1", *rehearse, "--server-program", world.file("old", "#!/bin/sh\necho 'mysqld  Ver 5.5.1'", 0o755))
+    site.node.refused("program_failed: nonsense", *rehearse, "--server-config", world.file("bad.cnf", "[mysqld]\nnonsense\n"))
     before = site.record(new)
     assert before["State"] == "good"
     for document in (site.node.json(*verify), site.node.json(*rehearse)):
@@ -224,7 +224,7 @@ def test_damage_is_recorded_and_skipped_but_a_failing_storage_or_machine_is_not_
     assert site.restore() == old and site.record(new)["State"] == "damaged"
     site.check_result()
     s3.delete(s3.keys(f"/{old}/")[0])
-    site.node.refused("is damaged", *verify, old)
+    site.node.refused("backup_damaged", *verify, old)
     assert site.record(old)["State"] == "damaged"
 
 
@@ -234,7 +234,7 @@ def test_a_rehearsal_finds_a_table_that_was_corrupt_when_it_was_copied(world):
     site.source.sql("CREATE TABLE shop.m (id INT PRIMARY KEY) ENGINE=MyISAM SELECT 1 AS id; FLUSH TABLES")
     (site.source.dir / "data/shop/m.MYD").write_bytes(b"")
     backup = site.backup()
-    site.node.refused("CHECK TABLE `shop`.`m`", "backup", "verify", "--restore", *AS_ME)
+    site.node.refused("table_corrupt: `shop`.`m`", "backup", "verify", "--restore", *AS_ME)
     assert site.record(backup)["State"] == "damaged"
 
 
@@ -266,7 +266,7 @@ def test_a_kill_at_any_step_leaves_nothing_usable_and_the_command_can_be_repeate
     site.new.start(f"--datadir={world.dir}/partial", wait=False)
     assert site.new.process.wait() != 0
     (world.dir / "partial/precious").touch()
-    site.node.refused("is not empty", "restore", "--into", world.dir / "partial", *AS_ME)
+    site.node.refused("not_empty", "restore", "--into", world.dir / "partial", *AS_ME)
 
 
 @flavours(full=MARIADB, soak="mariadb-11.8")
@@ -301,9 +301,9 @@ def test_a_prepared_xa_transaction_survives_and_a_reset_separates_the_backups(wo
     site.cluster.follow(site.source, "start=oldest")
     for _ in range(int(start.split("-")[-1]) + 3):  # the GTIDs of the old backup occur again
         site.order()
-    site.refused("another history")
+    site.refused("other_history")
     new = site.backup()
-    site.refused("--era N", "--from", site.uploads.url)
+    site.refused("usage: --era", "--from", site.uploads.url)
     assert [site.restore("--dry-run", *words) for words in ([], ["--era", 1], ["--backup", old])] == [new, old, old]
 
 
@@ -322,14 +322,14 @@ def test_a_full_disk_at_a_mount_point(world):
     site.order()
     mount(world, site.dir, "-t", "tmpfs", "-o", "size=100m", "tmpfs")
     (site.dir / "lost+found").mkdir()
-    site.refused("not enough space")
-    site.node.refused("not enough space", "backup", "verify", "--restore", "--scratch-dir", site.dir, *AS_ME)
+    site.refused("no_space")
+    site.node.refused("no_space", "backup", "verify", "--restore", "--scratch-dir", site.dir, *AS_ME)
 
     world.run("mount", "-o", "remount,size=500m", site.dir)
     tool, server = ("mbstream", "mariadbd") if site.source.is_mariadb else ("tar", "mysqld")
     for program, megabytes in ((tool, 2), (server, 0), (server, 135 if site.source.is_mariadb else 40)):  # the last one: in the replay
         fill = f"fallocate -l $(($(df -k --output=avail . | tail -1) - {megabytes} * 1024))K {site.dir}/ballast"
-        site.node.refused("(?i)no space|is full|disk space", *into(site.new),
+        site.node.refused("no_space", *into(site.new),
                           env=site.programs(**{program: f'[ "$2" = --version ] || {fill}; exec {program} "$@"'}))
         site.check_nothing_runs()
         (site.dir / "ballast").unlink()
@@ -374,7 +374,7 @@ def test_root_runs_the_vendors_programs_as_the_owner_and_without_its_secrets(wor
     (public / "victim").mkdir()
     (public / "owned/link").symlink_to(public / "victim")
     os.lchown(public / "owned/link", 65534, 65534)
-    site.node.refused("symbolic link", "restore", "--into", public / "owned/link", "--server-user", "nobody")
+    site.node.refused("unsafe_owner", "restore", "--into", public / "owned/link", "--server-user", "nobody")
     assert (public / "victim").owner() == "root"
 
 
@@ -387,8 +387,8 @@ def test_the_private_server_gets_its_keyring_and_ignores_what_would_expose_it(wo
     backup = create_backup(world, site.cluster, site.source, "--assume", "keyring-saved")["id"]
     site.source.sql("ALTER TABLE shop.ORDERS COMMENT 'in capitals'")
     site.order()
-    site.refused("--server-config")
-    site.node.refused("", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME)
+    site.refused("needs_keyring")
+    site.node.refused("program_failed", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME)
     assert site.record(backup)["State"] == "good"
 
     config = world.file("live.cnf", f"{site.source.config.read_text()}port = {site.source.port}\nevent_scheduler = ON\n"

@@ -38,7 +38,7 @@ class Site(Shop):
         return {table["table"]: table for table in report["tables"]}
 
     def advised_command(self, mistake):
-        refusal = self.node.refused("cannot undo", "undo", mistake, "--db-user", "ops")
+        refusal = self.node.refused("undo_refused", "undo", mistake, "--db-user", "ops")
         return Command("$", re.search(r"(?m)^ +(holdfast restore .*)", refusal.err)[1])
 
     def tables(self, database):
@@ -142,7 +142,7 @@ def test_every_value_and_definition_is_copied_exactly(world):
         source.sql(*report["shop.bills"]["omitted"])
 
     point = site.commit("CREATE DATABASE recovered")
-    site.node.refused("could misread", *site.words("types.orders", "--output", world.dir / "shop.sql"))
+    site.node.refused("table_unsupported", *site.words("types.orders", "--output", world.dir / "shop.sql"))
     site.reader.follow(printed("point-in-time-recovery.md", "### Restore several tables"), GTID=point)
     assert (world.dir / "shop.sql").stat().st_mode & 0o77 == 0
     site.replica.catch_up(source)
@@ -160,7 +160,7 @@ def test_an_inexact_copy_needs_consent(world):
              "CREATE TABLE moods (e ENUM('😀', 'x')); CREATE TABLE days (ts TIMESTAMP, d DATE AS (DATE(ts)) STORED); "
              "SET time_zone = '+09:00'; INSERT INTO days (ts) VALUES ('2026-01-02 01:00:00')")
     site.backup()
-    site.node.refused("--assume inexact-ok", *site.words("shop.docs", "--as", "copy", "--yes"))
+    site.node.refused("fact_not_confirmed: inexact-ok", *site.words("shop.docs", "--as", "copy", "--yes"))
     assert site.tables("copy") == []
     report = site.restore("shop.*", "--as", "copy", "--assume", "inexact-ok")
     assert len(report) == 4 and [name for name in report if report[name]["exact"]] == ["shop.orders"]
@@ -172,20 +172,20 @@ def test_the_destination_is_checked_before_a_backup_is_read(world):
     site.source.add_user("weak", "SELECT, INSERT, CREATE ON *.*")
     site.source.add_user("blind", "INSERT, CREATE, ALTER, DROP ON *.*")
     before = site.state()
-    for reason, *words in [("never overwrites", "shop.a", "--as", "shop.orders"),
-                           ("never overwrites", "shop.*", "--as", "shop"),
-                           ("never overwrites", "shop.*", "--output", world.file("taken", "")),
-                           ("cannot create", "shop.*", "--output", world.dir / "missing/file"),
-                           ("system database", "shop.a", "--as", "mysql.a"),
-                           ("new database", "shop.*", "--as", "shop.a"),
-                           ("invalid name", "shop.a", "--as", "shop." + "a" * 65),
-                           ("DATABASE.TABLE", "shop", "--as", "copy"),
-                           ("either --as or --output", "shop.a")]:
+    for reason, *words in [("already_exists", "shop.a", "--as", "shop.orders"),
+                           ("already_exists", "shop.*", "--as", "shop"),
+                           ("already_exists", "shop.*", "--output", world.file("taken", "")),
+                           ("file_error", "shop.*", "--output", world.dir / "missing/file"),
+                           ("invalid_input", "shop.a", "--as", "mysql.a"),
+                           ("invalid_input", "shop.*", "--as", "shop.a"),
+                           ("usage", "shop.a", "--as", "shop." + "a" * 65),
+                           ("usage", "shop", "--as", "copy"),
+                           ("usage", "shop.a")]:
         site.node.refused(reason, *site.words(*words))
     for user in "weak", "blind":
-        site.node.refused("The account needs", *site.words("shop.*", "--as", "copy", user=user))
+        site.node.refused("server_error", *site.words("shop.*", "--as", "copy", user=user))
     site.sql("SET GLOBAL read_only = ON")
-    site.node.refused("read-only", *site.words("shop.*", "--as", "copy"))
+    site.node.refused("server_read_only", *site.words("shop.*", "--as", "copy"))
     site.sql("SET GLOBAL read_only = OFF")
     assert site.state() == before
 
@@ -212,7 +212,7 @@ def test_an_interrupted_load_leaves_nothing_under_the_final_name(world):
         return held, process
 
     held, process = load_half()
-    site.node.refused("another restore", *words)
+    site.node.refused("already_running", *words)
     process.kill()
     held.release()
     assert {name[:10] for name in site.tables("copy")} == {"_holdfast_"}
@@ -237,7 +237,7 @@ def test_an_interrupted_load_leaves_nothing_under_the_final_name(world):
 
     site.node.holdfast(*words)
     assert site.tables("copy") == ["orders", "wide"] and site.sql("SELECT * FROM copy.wide") == site.sql("SELECT * FROM wide")
-    site.node.refused("no table matches", *site.words("shop.never", "--output", world.dir / "none.sql", "--from", site.uploads.url))
+    site.node.refused("no_table", *site.words("shop.never", "--output", world.dir / "none.sql", "--from", site.uploads.url))
 
 
 @flavours(full=MARIADB, soak=BOTH)

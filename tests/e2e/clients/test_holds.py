@@ -76,7 +76,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     holds_for(lambda: site.places()[5401] == ("connected", 1) and site.places()[5402][1] <= 2, 14)
     site.set("replica_grace=1")
     wait_for(site.places, {5401: ("connected", left_at), 5402: ("connected", left_at)})
-    cluster.refused("is connected", *words(printed_line("change-data-capture.md", "holdfast user release")))
+    cluster.refused("reader_connected", *words(printed_line("change-data-capture.md", "holdfast user release")))
 
     slow.kill()
     fast.kill()
@@ -141,7 +141,7 @@ def test_a_replica_that_was_away_during_a_switchover_and_a_purge_gets_everything
 @flavours(full=MARIADB)
 def test_a_move_says_that_the_hold_stays_behind_and_a_rebuild_keeps_it(world, topology):
     cluster, replica = topology.cluster, topology.third
-    cluster.refused("role replica", "user", "add", "eye", "--role", "monitor", "--hold", "1d", input=PASSWORD)
+    cluster.refused("usage", "user", "add", "eye", "--role", "monitor", "--hold", "1d", input=PASSWORD)
     cluster.holdfast("user", "add", "held", "--hold", "1d", input=PASSWORD)
     replica.replicate_from(cluster.leader(), "held")
     wait_until(replica.replicates)
@@ -156,8 +156,8 @@ def test_a_move_says_that_the_hold_stays_behind_and_a_rebuild_keeps_it(world, to
 def test_a_hold_is_given_up_for_its_size_its_time_and_a_forced_purge(world):
     cluster = world.cluster()
     site = Site(world, cluster, "--hold", "1h", "--hold-max", "1M")
-    cluster.refused("invalid size", "user", "set", "cdc", "--hold-max", "1X")
-    cluster.refused("has no hold", "user", "set", "repl", "--hold-max", "1G")
+    cluster.refused("usage", "user", "set", "cdc", "--hold-max", "1X")
+    cluster.refused("invalid_argument", "user", "set", "repl", "--hold-max", "1G")
 
     def come_and_go():
         at = number(site.source.binlogs()[-1].name)

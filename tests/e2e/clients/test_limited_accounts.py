@@ -357,7 +357,7 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world,
     wait_for(lambda: third.replica_status()["Last_IO_Errno"] in (1236, 13114), True)
     mark = f"ALTER SERVER {third.port} READS FILTERED"
     assert mark in third.replica_status()["Last_IO_Error"]
-    cluster.refused("candidates need all tables", "sql", mark)
+    cluster.refused("step_refused", "sql", mark)
 
     cluster.holdfast("replica", "remove", third.address)
     cluster.holdfast("sql", mark)
@@ -372,10 +372,10 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world,
     cluster.wait_protected()
     assert [server["filtered"] for server in cluster.json("server", "list")].count(True) == 1
     for words in (["set", "--candidate", third], ["switchover", third], ["rejoin", third, "--no-checksum"]):
-        topology.refused("only some tables", *words)
+        topology.refused("filtered", *words)
     third.sql("STOP REPLICA")
-    cluster.refused("only some tables", "restore", third.address, "--until", "2030-01-01 00:00:00", "--db-user", "ops")
-    topology.refused("hf_load.*commits", "rejoin", third)
+    cluster.refused("may_lack_tables", "restore", third.address, "--until", "2030-01-01 00:00:00", "--db-user", "ops")
+    topology.refused("data_differs: hf_load.*commits", "rejoin", third)
 
     third.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'the third server never gets this')")
     topology.ops("rejoin", third)
@@ -394,7 +394,7 @@ def test_a_replica_of_such_a_server_never_becomes_the_source_either(world, topol
     wait_for(lambda: [server["filtered"] for server in cluster.json("server", "list")].count(True), 2)
     child.replicate_from(cluster[1])
     wait_until(child.replicates)
-    topology.refused("only some tables", "switchover", child)
+    topology.refused("filtered", "switchover", child)
 
 
 @flavours(full=BOTH)

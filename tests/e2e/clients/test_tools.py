@@ -90,7 +90,7 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
     wait_for(lambda: [throttle(each) for each in cluster], [200] * 3)
     assert hosts() == sorted([heir.address, third.address])
     assert throttle(node, "?lag=soon") == 400
-    node.refused("DB.TABLE", "topology", "--dsn-table", "dsns")
+    node.refused("usage", "topology", "--dsn-table", "dsns")
 
     with third.connect() as backup:  # the replica's threads run, and it falls behind
         backup.sql("FLUSH TABLES WITH READ LOCK")
@@ -116,7 +116,8 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
     delay(heir, 3600)
     wait_until(lambda: "no replica" in node.get("/replicas").text)
     assert throttle(node, "?lag=100000") == 503
-    assert node.refused("no replica", "topology", "--dsn-table", "percona.dsns").out == ""
+    assert node.holdfast("topology", "--dsn-table", "percona.dsns", check=False).out == ""
+    node.refused("no_replica", "topology", "--dsn-table", "percona.dsns")
 
 
 # ---- Percona Toolkit

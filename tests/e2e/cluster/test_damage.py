@@ -70,7 +70,7 @@ def test_an_accepted_loss_raises_an_alarm_and_the_last_copy_stays(world):
     site, leader, holder, third = damage_one_of_two_holders(world, "zero")
     last_commit = holder.dir / "data/salvage"
     wait_until(lambda: problem(holder, "election_blocked"))
-    third.refused("lacks no entries", "member", "accept-loss")
+    third.refused("member_change_refused", "member", "accept-loss")
     holder.holdfast("member", "accept-loss", "--dry-run")
     holds_for(lambda: problem(third, "election_blocked"), 3)
     assert holder.json("member", "accept-loss") == {"ok": True}

@@ -81,25 +81,25 @@ def check_recover_fails(node, reason, *words):
 @flavours(full=MYSQL, soak=NEWEST)
 def test_one_node_grows_to_five_and_their_roles_change(site):
     cluster, first = site.cluster, site.cluster[1]
-    first.refused("is the last voter", "member", "remove", 1)
-    first.refused("unknown node 7", "member", "set", 7, "--role=voter")
+    first.refused("member_change_refused", "member", "remove", 1)
+    first.refused("unknown_member", "member", "set", 7, "--role=voter")
 
     second = cluster.new_node(2, first)
     wait_until(lambda: "on any member run: holdfast member add 2 ADDR" in second.log_text(), 20)
     assert f"holdfast member add 2 {second.raft_address}" in [
         problem["command"] for problem in second.json("status", check=False)["problems"]]
-    first.refused("already belongs to node 1", "member", "add", 2, first.raft_address)
+    first.refused("already_exists: node 1", "member", "add", 2, first.raft_address)
     assert "becomes a voter" in first.holdfast("member", "add", 2, second.raft_address, "--dry-run").out
     assert len(first.json("member", "list")) == 1
     add(second, first)
-    first.refused("is already a member", "member", "add", 2, second.raft_address)
-    first.refused("is already a voter", "member", "set", 2, "--role=voter")
+    first.refused("already_exists", "member", "add", 2, second.raft_address)
+    first.refused("member_change_refused", "member", "set", 2, "--role=voter")
     site.world.ledger.wait_commits(20)
     site.grow_to(5)
     assert voters(cluster[4]) == [1, 2, 3, 4, 5]
 
     second.holdfast("member", "set", 5, "--role=standby", "--wait", "30")
-    second.refused("is not a voter", "member", "set", 5, "--role=standby")
+    second.refused("member_change_refused", "member", "set", 5, "--role=standby")
     cluster[5].holdfast("member", "set", 5, "--role=voter", "--wait", "30")
     leader = cluster.leader()
     leader.holdfast("member", "set", leader.id, "--role=standby", "--wait", "30")
@@ -121,14 +121,14 @@ def test_five_nodes_shrink_to_three_and_the_removed_ones_stay_away(site):
 
     removed = [remove(cluster.leader(), through=cluster.leader())]
     leader = cluster.leader()
-    leader.refused("never used again", "member", "add", removed[0].id, f"127.0.0.1:{site.world.port()}")
+    leader.refused("member_change_refused", "member", "add", removed[0].id, f"127.0.0.1:{site.world.port()}")
     last, *others = [node for node in cluster.followers()[::-1] if node.awake]
     removed.append(remove(last, through=leader))
     assert voters(leader) == sorted(node.id for node in [leader, *others])
     check_start_fails(removed[0], "was removed from cluster")
 
     others[0].kill()
-    leader.refused("not a majority", "member", "remove", others[1].id)
+    leader.refused("member_change_refused", "member", "remove", others[1].id)
     others[0].start()
     site.check_nothing_lost()
 

@@ -123,7 +123,7 @@ def test_nodes_that_cannot_log_in_are_named_and_protect_makes_their_accounts(bus
              [f"node {node.id}" for node in busy.cluster.followers()], 20)
     verdict = leader.holdfast("status", "--check", check=False)
     assert verdict.status == 1 and "cannot log in to the source" in verdict.out
-    leader.refused("commits would stop", "member", "remove", leader.id)
+    leader.refused("member_change_refused", "member", "remove", leader.id)
 
     source.add_admin("ops")
     assert "to nodes at other addresses" in leader.holdfast(
@@ -142,5 +142,5 @@ def test_a_node_that_is_cut_off_alone_does_not_release_a_protected_source(world)
     with world.load(source):
         network.cut(lonely, leader, third)
         wait_until(lambda: dict(lonely.sql("SHOW STATUS"))["Holdfast_leader_id"] == "0")
-        lonely.refused("are being acknowledged", "source", "release", "--db-user", "ops", "--accept-data-loss=test")
+        lonely.refused("still_acknowledged", "source", "release", "--db-user", "ops", "--accept-data-loss=test")
     assert source.semi_sync()["status"] == "ON"

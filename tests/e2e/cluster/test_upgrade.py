@@ -58,7 +58,7 @@ def test_without_gates_the_automatic_failover_ends_loudly_and_commits_stay_prote
     topology.source.start()  # read-only, as version 0.2 has configured it
     world.ledger.wait_commits()
     topology.check_all_equal()
-    cluster.refused("no node could open it", "source", "account", "--remove")
+    cluster.refused("failover_account_needed", "source", "account", "--remove")
     cluster.holdfast("source", "unmanage")
     wait_for(lambda: cluster.json("status")["problems"], [])
 
@@ -126,7 +126,7 @@ def test_an_old_node_keeps_its_rules_when_it_runs_the_new_command(world, previou
     topology.cluster.wait_variable("failover_reason", "web@%")
     topology.source.sql("DROP USER web")
     topology.wait_failover_ready()
-    topology.cluster.refused("upgraded", "source", "unmanage")
+    topology.cluster.refused("not_upgraded", "source", "unmanage")
     topology.load()
     topology.source.kill()
     topology.wait_failover()

@@ -113,9 +113,9 @@ def test_the_setting_is_refused_without_a_recovery(world):
     cluster, source = topology.cluster, topology.source
     source.sql("CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=MyISAM; SET GLOBAL replica_exec_mode = IDEMPOTENT")
     assert "durability" not in topology.ops("check").out
-    cluster.refused("IDEMPOTENT", *ENABLE)
+    cluster.refused("setting_conflict: IDEMPOTENT", *ENABLE)
     source.sql("SET GLOBAL replica_exec_mode = STRICT")
-    cluster.refused("hf_load.old", *ENABLE)
+    cluster.refused("setting_conflict: hf_load.old", *ENABLE)
     assert cluster.variable("durability") == "server" and "may stop syncing" not in cluster.log_text()
     source.sql("DROP TABLE hf_load.old")
     cluster.holdfast(*ENABLE)
@@ -125,16 +125,16 @@ def test_the_setting_is_refused_without_a_recovery(world):
 def test_the_setting_is_refused_without_a_rebuild(world):
     topology = Unattended(world)
     cluster, source = topology.cluster, topology.source
-    cluster.refused("auto_rebuild=on", *ENABLE)
+    cluster.refused("setting_conflict: auto_rebuild=on", *ENABLE)
     topology.set("auto_rebuild=on")
-    cluster.refused("backup create", *ENABLE)
+    cluster.refused("setting_conflict: backup create", *ENABLE)
     Uploads(world, cluster).set()
     create_backup(world, cluster, topology.third)
-    cluster.refused("backup install", *ENABLE)
+    cluster.refused("setting_conflict: backup install", *ENABLE)
     world.run(built("holdfast"), "--dir", source.dir / "etc", "backup", "install", "--server-config", host_config(source),
               cluster.json("token", "create", "--for", "backup")["token"])
     source.sql("CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=Aria")
-    cluster.refused("hf_load.old", *ENABLE)
+    cluster.refused("setting_conflict: hf_load.old", *ENABLE)
     source.sql("DROP TABLE hf_load.old")
     large = source.dir / "data/hf_load/sparse"
     assert "rebuilt from the newest backup" in cluster.holdfast(*ENABLE).unwrapped
@@ -155,7 +155,7 @@ def test_the_syncs_return_before_the_source_loses_its_role(world):
     topology = relaxed(world)
     cluster, old = topology.cluster, topology.source
     with frozen_guard(old):
-        topology.refused("does not sync its commits yet", "switchover", topology.heir, "--wait", "2s")
+        topology.refused("timeout", "switchover", topology.heir, "--wait", "2s")
         assert not topology.change_number() and not old.read_only
     topology.switch(topology.heir)
     assert syncs(old) == DURABLE
@@ -169,7 +169,7 @@ def test_the_syncs_return_before_the_source_loses_its_role(world):
         command.result(60)
         assert syncs(topology.source) == DURABLE
         cluster.holdfast("source", "start")
-    cluster.refused("source manage", *ENABLE)
+    cluster.refused("setting_conflict: source manage", *ENABLE)
 
     topology.ops("manage", topology.heir, topology.third, "--yes")
     wait_relaxed(topology)
@@ -187,7 +187,7 @@ def test_a_server_that_is_not_known_to_be_durable_is_not_promoted(world):
         topology.cluster.any().sql(f"ALTER SERVER {old.port} DURABILITY LOST ''")
         topology.promote(topology.heir)
         topology.cluster.any().sql(f"ALTER SERVER {old.port} REJOINED")
-        topology.refused("has run without syncs", "switchover", old)
+        topology.refused("needs_recovery", "switchover", old)
 
 
 @flavours(full=[MARIADB])

@@ -50,7 +50,7 @@ def test_a_candidate_that_has_lost_rows_in_a_crash_is_repaired_or_left_out(world
 
     if not heir.is_mariadb:  # its GTIDs cannot show the loss
         topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-        topology.refused("may be missing rows", "failover", heir)
+        topology.refused("restart", "failover", heir)
     topology.promote(*[heir] if heir.is_mariadb else [])
     assert count(topology.source) == 50
     assert (topology.source is heir) == heir.is_mariadb
@@ -96,10 +96,10 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     settings = [(f"{word}_exec_mode", "IDEMPOTENT"), (f"{word}_type_conversions", "ALL_NON_LOSSY,ALL_LOSSY")]
     for name, value in settings + [("slave_run_triggers_for_rbr", "YES")] * heir.is_mariadb:
         heir.sql(f"SET GLOBAL {name} = '{value}'")
-        topology.refused(f"its {name} is", "switchover", heir, "--yes")
+        topology.refused(name, "switchover", heir, "--yes")
         heir.sql(f"SET GLOBAL {name} = DEFAULT")
 
-    topology.refused("may be missing changes.*holdfast verify", "switchover", heir, "--yes")
+    topology.refused("filtered", "switchover", heir, "--yes")
     topology.ops("rejoin", heir)
 
     topology.third.sql(f"SET GLOBAL {word}_type_conversions = 'ALL_NON_LOSSY'")
@@ -124,7 +124,7 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
     leaf.replicate_from(middle, tls=False)
     wait_until(leaf.replicates)
     protected.cluster.holdfast("replica", "remove", middle.address)
-    protected.refused("neither a node nor the source|may be missing changes", "set", "--candidate", leaf)
+    protected.refused("filtered", "set", "--candidate", leaf)
     protected.ops("set", "--candidate", middle)
 
     set_filter("hf_load.commits")
@@ -137,8 +137,8 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
     middle.catch_up(source)
     set_filter("")
     for server in leaf, middle:
-        protected.refused("may be missing changes", "set", "--candidate", server)
-        protected.refused("commits. differs", "rejoin", server)
+        protected.refused("filtered", "set", "--candidate", server)
+        protected.refused("data_differs: commits", "rejoin", server)
     leaf.locally("INSERT INTO hf_load.commits VALUES (1, 0, '')")
     protected.ops("rejoin", leaf)
     protected.ops("set", "--candidate", leaf)
@@ -162,7 +162,7 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source.add_user("shop", "USAGE ON *.*")
     source.sql("GRANT inherits TO shop; CREATE USER locked ACCOUNT LOCK; GRANT ALL ON *.* TO locked")
     source.add_user("report", "READ_ONLY ADMIN ON *.*")  # offline mode stops it
-    topology.refused(r"(?s)accounts: shop@%, web@%[. ].*--waive administrators", "manage")
+    topology.refused("administrators: (?s)shop@%, web@%[. ].*--waive administrators", "manage")
 
     source.sql("REVOKE READ_ONLY ADMIN ON *.* FROM web")
     topology.set("administrators=ops,shop")
@@ -200,7 +200,7 @@ def test_a_lowered_timeout_is_noticed_within_seconds(topology):
 def test_a_candidate_with_a_semi_sync_replica_is_refused(topology):
     acknowledge_commits_of(topology.third, topology.heir)
     wait_for(lambda: topology.heir.semi_sync()["clients"], 1)
-    topology.refused("it has a semi-sync replica", "switchover", topology.heir, "--yes")
+    topology.refused("semi_sync_clients", "switchover", topology.heir, "--yes")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -231,7 +231,7 @@ def test_protect_does_not_claim_success_beside_another_semi_sync_replica(world):
 
     assert "1 semi-sync replica" in cluster.holdfast(*protect, "--dry-run").err
     with world.load(source):
-        assert "protected: yes" not in cluster.refused("protected: no.*another semi-sync replica", *protect).text
+        assert "protected: yes" not in cluster.refused("not_protected", *protect).text
         world.ledger.wait_commits()
 
 
@@ -263,7 +263,7 @@ def test_a_routine_that_ignores_read_only_is_reported(topology):
 @flavours(full=[MARIADB, MYSQL_8_4])
 def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
     topology.heir.sql("SET GLOBAL TRANSACTION READ ONLY")
-    topology.refused("(tx|transaction)_read_only = ON", "switchover", topology.heir, "--yes")
+    topology.refused("transaction_read_only", "switchover", topology.heir, "--yes")
     topology.heir.sql("SET GLOBAL TRANSACTION READ WRITE")
     topology.switch(topology.heir)
     insert(topology.source, 1)
@@ -278,7 +278,7 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     prepare = "XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'"
     with source.connect(user="app", password=PASSWORD) as client:
         client.sql(prepare)
-        topology.refused("prepared XA", "switchover", topology.heir, "--yes")
+        topology.refused("prepared_xa", "switchover", topology.heir, "--yes")
         client.sql("XA ROLLBACK 'x'")
 
         # This time it is prepared after the checks.
@@ -327,7 +327,7 @@ def test_candidates_are_added_and_removed_and_the_highest_priority_wins(world):
     topology.ops("set", "--candidate", heir)
     topology.ops("set", "--candidate", third, "--priority", "5")
     assert candidates() == {source.address: 0, heir.address: 0, third.address: 5}
-    topology.cluster.refused("unknown server", "replica", "remove", heir.address, "nowhere")
+    topology.cluster.refused("unknown_server", "replica", "remove", heir.address, "nowhere")
     topology.cluster.holdfast("replica", "remove", heir.address)
     assert candidates() == {source.address: 0, third.address: 5}
 
@@ -473,7 +473,7 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     direct.replicate_from(old, tls=False)
     wait_until(direct.replicates)
     if change == "switchover":
-        topology.refused("would miss all transactions", "switchover", new)
+        topology.refused("not_confirmed", "switchover", new)
         topology.ops("switchover", new, "--yes")
     else:
         topology.wait_rewindable()
@@ -488,7 +488,7 @@ def test_a_replica_below_an_old_source_that_logs_no_updates_is_no_candidate(topo
     insert(new, 2)
     direct.catch_up(new)
     assert count(direct) == 1
-    topology.refused("may be missing changes", "switchover", direct)
+    topology.refused("filtered", "switchover", direct)
 
 
 @flavours(full=MARIADB)
@@ -504,10 +504,10 @@ def test_a_replica_with_another_gtid_domain_does_not_become_the_source(world):
     topology = Topology(world, gates=True, options=["--gtid-domain-id=5"]).prepare()
     heir = topology.heir
     heir.sql("SET GLOBAL gtid_domain_id = 2")
-    topology.refused("gtid_domain_id = 5", "switchover", heir)
+    topology.refused("gtid_domain: gtid_domain_id = 5", "switchover", heir)
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    topology.refused("gtid_domain_id = 5", "failover", heir)
+    topology.refused("gtid_domain: gtid_domain_id = 5", "failover", heir)
     heir.sql("SET GLOBAL gtid_domain_id = 5")
     topology.promote(heir)
 
@@ -564,7 +564,7 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
     for server in topology.servers:
         server.sql("SET GLOBAL gtid_strict_mode = OFF")
     replay_a_row(first, 1)
-    topology.refused("have gone back", "switchover", second, "--yes")
+    topology.refused("gtid_order", "switchover", second, "--yes")
     insert(first, 2)  # the remedy
     topology.switch(second)
     topology.check_all_equal()
@@ -574,8 +574,8 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
     wait_until(lambda: "gtid_order" in topology.conditions(third))
     second.kill()
     cluster.wait_variable("source_phase", "wait|connecting|preparing")
-    topology.refused("have gone back", "failover", "--accept-data-loss=test")
-    topology.refused("have gone back", "failover", third)
+    topology.refused("gtid_order", "failover", "--accept-data-loss=test")
+    topology.refused("gtid_order", "failover", third)
     assert cluster.json("compensate", first.address, third.address, "--db-user", "ops")["servers"][0]["doubt"]
     topology.promote(third, "--accept-data-loss=test", "--wait", 10)
     insert(third, 4)
@@ -602,7 +602,7 @@ def test_a_replica_with_a_named_channel_is_no_candidate(world, topology):
                 f"SOURCE_PORT={topology.source.port}, SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, "
                 "SOURCE_AUTO_POSITION=1 FOR CHANNEL 'main'; START REPLICA")
     wait_until(replica.replicates)
-    topology.refused("named channel", "rejoin", replica)
+    topology.refused("several_channels", "rejoin", replica)
     wait_until(lambda: "replication" in topology.conditions(replica))
     assert replica.replicates()
 

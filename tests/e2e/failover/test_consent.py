@@ -9,8 +9,8 @@ def test_a_possible_loss_needs_its_own_option_and_is_recorded(topology):
     cluster.wait_variable("source_fenced", "^no$")
     topology.source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("--accept-data-loss", "failover", heir, "--yes")
-    topology.refused("missing reason", "failover", heir, "--accept-data-loss", "--dry-run")
+    topology.refused("loss_not_accepted", "failover", heir, "--yes")
+    topology.refused("usage", "failover", heir, "--accept-data-loss", "--dry-run")
     topology.ops("failover", heir, "--accept-data-loss", "only a rehearsal", "--dry-run")
     assert heir.read_only
 

@@ -127,11 +127,11 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     old_password = password_of(cluster[1], name)
 
     topology.third.sql("STOP REPLICA SQL_THREAD")
-    topology.refused("has not replicated the new account", "account", "--renew", "--wait", "7")
+    topology.refused("account_not_replicated", "account", "--renew", "--wait", "7")
     assert accounts(topology.source) == [f"{name}@127.0.0.1"]
     topology.third.sql("START REPLICA SQL_THREAD")
     topology.cables[topology.third].cut()
-    topology.refused("Every candidate must receive the new failover account", "account", "--renew", "--timeout", "2")
+    topology.refused("account_not_replicated", "account", "--renew", "--timeout", "2")
     topology.cables[topology.third].mend()
 
     # Both accounts exist, and the cluster has the new one.
@@ -178,18 +178,18 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     source.add_user("weak", "SELECT, SUPER, REPLICATION CLIENT ON *.*")
     for replica in (topology.heir, topology.third):
         replica.catch_up(source)
-    cluster.refused("weak is missing RELOAD", "source", "account", "--existing", "--db-user", "weak")
-    cluster.refused("refused the new login", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
+    cluster.refused("missing_privilege: weak .* RELOAD", "source", "account", "--existing", "--db-user", "weak")
+    cluster.refused("login_refused", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
     source.lock_failover_account()
-    topology.refused("cannot log in to the source", "account")
+    topology.refused("failover_account_unusable", "account")
 
     assert "Drop it on the source" in topology.ops("account", "--existing").out
     topology.enable_failover()
     assert password_of(cluster[1], "ops") == PASSWORD
-    cluster.refused("managed mode needs this account", "source", "account", "--remove")
+    cluster.refused("failover_account_needed", "source", "account", "--remove")
     drill(topology)
     cluster.holdfast("source", "unmanage")
-    cluster.refused("gate does not work without this account", "source", "account", "--remove")
+    cluster.refused("failover_account_needed", "source", "account", "--remove")
 
 
 @flavours(full=MARIADB)
@@ -278,7 +278,7 @@ def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
     wait_until(is_encrypted)
     node.sql("CHECK FAILOVER ACCOUNT")
     restart_with(world.file("another-secret", "x" * 40))
-    cluster.refused("source account --renew", "sql", "CHECK FAILOVER ACCOUNT")
+    cluster.refused("password_unreadable", "sql", "CHECK FAILOVER ACCOUNT")
 
 
 @flavours(full=MYSQL_5_7)

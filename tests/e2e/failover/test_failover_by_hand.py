@@ -156,7 +156,7 @@ def old_source_is_refused(site, old):
     assert errant in str(listed)
     assert ("errant_replica", old.address) in [(p["kind"], p["subject"]) for p in cluster[2].status()["problems"]]
     # Anybody who may replicate can make the cluster name a host. No password goes there without a confirmation.
-    cluster[2].refused("known only from an alarm", *site.check_words(old))
+    cluster[2].refused("fact_not_confirmed", *site.check_words(old))
     assert "cannot rejoin" in cluster[2].holdfast(*site.check_words(old, "--assume=trusted-host"), check=False).out
     old.sql("STOP REPLICA; RESET REPLICA ALL")
 
@@ -317,7 +317,7 @@ def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(protect
         assert cluster.json(*words, replica.address, "--db-user", "ops")["doubt"]
     replica.sql("STOP REPLICA; RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
-    protected.refused("replication_applier_global_filters", "protect", replica, "--yes")
+    protected.refused("not_protected: replication_applier_global_filters", "protect", replica, "--yes")
 
     replica.locally("GRANT SELECT ON *.* TO ops")
     assert not cluster.json("compensate", replica.address, "--db-user", "ops")["doubt"]
@@ -352,5 +352,5 @@ def test_compensate_refuses_a_replica_that_is_ahead_and_logs_no_updates(world):
     world.background(source.sql, "INSERT INTO hf_load.commits VALUES (1, 0, 'no ACK')")
     wait_until(lambda: replica.sql("SELECT * FROM hf_load.commits"))
     source.kill()
-    cluster.refused("is ahead of the cluster", "compensate", replica.address, "--db-user", "ops", "--wait", 5,
+    cluster.refused("ahead_of_cluster", "compensate", replica.address, "--db-user", "ops", "--wait", 5,
                     "--via", cluster[1].address)

@@ -346,7 +346,7 @@ def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(prote
     source.kill()
     replica.start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    protected.refused("may be missing rows", "failover", replica)
+    protected.refused("restart", "failover", replica)
 
 
 @flavours(full=MYSQL_8_4)

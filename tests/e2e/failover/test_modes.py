@@ -60,8 +60,8 @@ def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world
     cluster, old = shop.cluster, shop.source
     assert old.value("SELECT @@log_slave_updates") == (not options)
     assert (cluster.variable("mode"), cluster.variable("failover_account")) == ("protected", "no")
-    cluster.refused("needs managed mode", "switchover", shop.replicas[0].address, *AS_OPS)
-    cluster.refused("needs managed mode", "setting", "set", "failover=auto")
+    cluster.refused("wrong_mode", "switchover", shop.replicas[0].address, *AS_OPS)
+    cluster.refused("setting_conflict", "setting", "set", "failover=auto")
     with world.load(old):
         world.ledger.wait_commits()
     old.kill()
@@ -74,7 +74,7 @@ def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world
     wait_for(other.content, new.content())
     assert list(problems(cluster).keys() - {"risky_setting"}) == ["server_detached"]
 
-    cluster.refused("has no gate", "gate", "rewind", "--data-dir", old.dir / "data", "--server-config", old.config)
+    cluster.refused("no_gate", "gate", "rewind", "--data-dir", old.dir / "data", "--server-config", old.config)
     old.start()
     shop.obey("server_detached")
     wait_for(old.content, new.content())
@@ -91,7 +91,7 @@ def test_a_source_that_commits_where_the_nodes_cannot_see_it_is_not_replaced_sil
     shop.source.sql("CREATE DATABASE only_here")
     for read_only in ("OFF", "ON"):
         shop.source.sql(f"SET GLOBAL read_only = {read_only}")
-        shop.cluster.refused("--accept-data-loss", "failover", shop.replicas[0].address, *AS_OPS)
+        shop.cluster.refused("loss_not_accepted", "failover", shop.replicas[0].address, *AS_OPS)
 
 
 @flavours(full=MARIADB)
@@ -124,7 +124,7 @@ def test_from_copy_mode_with_a_plain_replication_account_through_a_failover(worl
     assert new.value("SELECT STATUS FROM information_schema.EVENTS") == "ENABLED"
     old.start()
     shop.obey("server_detached")
-    cluster.refused("GRANT REPLICATION CLIENT", "source", "manage", other.address, *AS_OPS)
+    cluster.refused("closed_login: GRANT REPLICATION CLIENT", "source", "manage", other.address, *AS_OPS)
 
 
 # ---- entering managed mode
@@ -158,7 +158,7 @@ def test_the_preflight_lists_every_obstacle_before_anything_changes(world):
     source.sql("SET GLOBAL binlog_format = ROW")
     assert "holdfast gate install" in shop.ops("source", "manage", source, first, "--waive", "binlog_checksum").text
     shop.cluster.wait_variable("failover_reason", "no gate")
-    shop.cluster.refused("no gate", "switchover", first.address, *AS_OPS)
+    shop.cluster.refused("gate", "switchover", first.address, *AS_OPS)
     for server in (first, source):
         server.stop()
         server.use_gate(shop.cluster)
@@ -184,14 +184,14 @@ def test_leaving_the_profile_ends_failovers_but_not_commits_until_the_check_is_w
     topology.wait_writes()
 
     for name in ("semi_sync", "timeout", "gate"):
-        cluster.refused("cannot be waived", "setting", "set", f"waive={name}")
-    cluster.refused("unknown check", "setting", "set", "waive=binlog_fromat")
+        cluster.refused("invalid_argument", "setting", "set", f"waive={name}")
+    cluster.refused("invalid_argument", "setting", "set", "waive=binlog_fromat")
     topology.set("waive=binlog_format")
     topology.wait_failover_ready()
     wait_for(lambda: problems(cluster), {})
     assert "binlog_format" in cluster.holdfast("status").out
 
-    topology.refused("source unmanage", "protect", topology.source, "--semi-sync-timeout", "5s")
+    topology.refused("wrong_mode", "protect", topology.source, "--semi-sync-timeout", "5s")
     cluster.holdfast("source", "unmanage")
     topology.switch_off(topology.source)
     holds_for(lambda: not topology.change_number(), 3)
@@ -242,7 +242,7 @@ def test_a_harmless_statement_does_not_stop_a_former_candidate(world):
 def test_a_waiver_does_not_make_a_filtered_replica_the_first_choice(topology):
     filtered, complete = topology.heir, topology.third
     filtered.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = 'hf_load'; START REPLICA")
-    assert "--waive" not in topology.refused("with filters", "manage").text
+    assert "--waive" not in topology.refused("replication", "manage").text
     topology.set("waive=replication,skips,filtered")
     topology.cluster.holdfast("replica", "set", filtered.address, "--priority", "9")
     topology.source.kill()

@@ -36,7 +36,7 @@ def test_a_switchover_stops_clients_for_a_fraction_of_a_second(world):
 @flavours(full=MARIADB)
 def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world, topology):
     topology.cluster.holdfast("source", "stop", "--yes")
-    topology.refused("is not receiving the binlog", "switchover", topology.heir)
+    topology.refused("source_not_streaming", "switchover", topology.heir)
     switchover = world.background(topology.switch, topology.heir)
     holds_for(lambda: not switchover.done(), 0.5)
     topology.cluster.holdfast("source", "start")
@@ -49,26 +49,26 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     source, heir, account = topology.source, topology.heir, "holdfast@'127.0.0.1'"
     topology.ops("manage", "--manual", topology.third)
     if not source.is_mariadb:
-        topology.refused("is missing the semi-sync plugin", "switchover", heir)
+        topology.refused("plugin", "switchover", heir)
     topology.prepare()
     before = topology.change()
     topology.load()
 
     topology.ops("switchover", heir, "--dry-run")
-    topology.refused("is already the source", "switchover", source)
-    topology.refused("is the (master|source)", "rejoin", source)
-    topology.refused("still answers", "failover", heir)
+    topology.refused("is_source", "switchover", source)
+    topology.refused("is_source", "rejoin", source)
+    topology.refused("source_answers", "failover", heir)
 
     heir.sql("STOP REPLICA")
-    topology.refused("is not replicating", "switchover", heir)
+    topology.refused("replicates", "switchover", heir)
     heir.sql("START REPLICA")
 
     heir.locally(f"ALTER USER {account} ACCOUNT LOCK")
-    topology.refused("the cluster cannot log in there", "switchover", heir)
+    topology.refused("cluster_account", "switchover", heir)
     heir.locally(f"ALTER USER {account} ACCOUNT UNLOCK")
 
     heir.locally(f"REVOKE REPLICATION SLAVE ON *.* FROM {account}; REVOKE RELOAD ON *.* FROM ops")
-    topology.refused("(?s)is missing (RELOAD|ALL).*is missing REPLICATION SLAVE", "switchover", heir)
+    topology.refused("privileges cluster_account", "switchover", heir)
     heir.locally(f"GRANT REPLICATION SLAVE ON *.* TO {account}; GRANT RELOAD ON *.* TO ops")
 
     with heir.connect() as blocker:
@@ -76,9 +76,9 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
         world.background(source.sql, "DO SLEEP(60)")
         wait_until(lambda: source.sql(
             "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%' AND TIME >= 3"))
-        topology.refused("a statement has been running", "switchover", heir)
+        topology.refused("long_statement", "switchover", heir)
         source.kill_sessions("INFO LIKE 'DO SLEEP%'")
-        topology.refused(" is lagging; ", "switchover", heir, "--wait", "1", "--yes")
+        topology.refused("replica_lags", "switchover", heir, "--wait", "1", "--yes")
 
     assert topology.change() == before
     topology.check_all_equal()
@@ -92,7 +92,7 @@ def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
     began = now()
     with topology.source.connect() as blocker:
         blocker.sql("LOCK TABLES hf_load.locked WRITE")
-        topology.refused("did not get its lock within 200 ms", "switchover", topology.heir, "--yes", "--wait", "30")
+        topology.refused("lock_timeout", "switchover", topology.heir, "--yes", "--wait", "30")
     assert topology.change()["step"] == "undone"
     world.ledger.wait_commits()
     assert world.ledger.longest_pause(began) < limit(0.6)
@@ -136,13 +136,13 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
         heir.sql("SET GLOBAL gtid_strict_mode = OFF")
     heir.catch_up(topology.source)
     heir.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (1, 0, 'local')")
-    topology.refused("has errant transactions", "switchover", heir, "--allow-errant")
-    topology.refused("that the cluster does not hold", "rejoin", heir)
+    topology.refused("errant", "switchover", heir, "--allow-errant")
+    topology.refused("errant_transactions", "rejoin", heir)
 
     topology.load(topology.source, clients=1, pause=0.001).stop()
     heir.catch_up(topology.source)
-    topology.refused("it was refused", "failover", heir, "--force", "--dry-run")
-    topology.refused("that the cluster does not hold", "rejoin", heir)
+    topology.refused("not_rejoined", "failover", heir, "--force", "--dry-run")
+    topology.refused("errant_transactions", "rejoin", heir)
     topology.rebuild(heir, topology.third)
     topology.check_all_equal()
 
@@ -158,7 +158,7 @@ def test_an_operator_can_accept_older_errant_transactions_such_as_the_load_of_a_
     heir.catch_up(topology.source)
 
     topology.ops("rejoin", heir)
-    topology.refused("has errant transactions", "failover", heir, "--force", "--dry-run")
+    topology.refused("errant", "failover", heir, "--force", "--dry-run")
     topology.ops("set", "--candidate", heir, topology.third, "--allow-errant")
     topology.ops("switchover", heir, "--dry-run")
 
@@ -277,7 +277,7 @@ def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, top
         blocker.sql("LOCK TABLES hf_load.commits READ")
         source.sql("INSERT INTO hf_load.commits VALUES (7, 0, 'waits on the replica')")
         before = source.gtids()
-        topology.refused(" is lagging; ", "switchover", heir, "--wait", "1", "--yes")
+        topology.refused("replica_lags", "switchover", heir, "--wait", "1", "--yes")
         assert source.gtids() == before
 
 

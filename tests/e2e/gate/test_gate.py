@@ -272,7 +272,7 @@ def test_an_init_file_that_writes_does_not_keep_the_source_from_starting(world):
     assert source.gtids() == gtids
 
     cluster.holdfast("source", "release", "--db-user", "ops")
-    cluster.refused("SET sql_log_bin = 0", "source", "protect", plain.address, "--db-user", "ops")
+    cluster.refused("not_protected: SET sql_log_bin = 0", "source", "protect", plain.address, "--db-user", "ops")
 
 
 @flavours(default=MYSQL, full=[MARIADB, MARIADB_11, MYSQL_5_7], soak=ALL)

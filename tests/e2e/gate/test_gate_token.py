@@ -2,7 +2,7 @@
 import json
 import re
 
-from harness import MARIADB, MYSQL, MYSQL_8_4, Topology, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_8_4, Topology, check_refusal, flavours, wait_for, wait_until
 from harness.node import Node
 from harness.programs import built
 from status.test_json import differences, promised
@@ -45,8 +45,7 @@ class Site:
                               "--dir", directory or self.dir, **options)
 
     def refused(self, reason, *words, **options):
-        result = self.install(*words, check=False, **options)
-        assert result.status and re.search(reason, result.err), result
+        check_refusal(self.install("--format", "json", *words, check=False, **options), reason)
 
     def credentials(self, server_id=None):
         return self.dir / f"gate-{server_id or self.source.port}/gate.cnf"
@@ -63,7 +62,7 @@ class Site:
 @flavours(full=MARIADB, soak=MYSQL)
 def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
     site = Site(world)
-    site.refused("no failover account", site.token("--uses", "1"))
+    site.refused("no_failover_account", site.token("--uses", "1"))
     site.cluster.holdfast("token", "revoke", site.cluster.any().rows("SHOW TOKENS")[0]["Id"])
     token = re.search(r"holdfast gate install (\S+)", site.ops("manage", "--manual", site.source.address).out)[1]
 
@@ -77,13 +76,13 @@ def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
     assert b"used up" in speak_tls(*door, request(kind=1, server_id=site.source.port, lock=b"abcd"))
     assert (site.uses_left(), site.credentials().read_text()) == (0, before)
     assert site.credentials().stat().st_mode & 0o777 == 0o400
-    site.refused("used up", token, "--dry-run", server_id=7)
+    site.refused("token_used_up", token, "--dry-run", server_id=7)
 
     site.start_through_gate()
     assert "gate install" not in site.ops("manage", "--manual", site.source.address).out
-    site.cluster.refused("managed mode needs", "source", "account", "--remove")
+    site.cluster.refused("failover_account_needed", "source", "account", "--remove")
     site.cluster.holdfast("source", "unmanage")
-    site.cluster.refused("gate does not work without", "source", "account", "--remove")
+    site.cluster.refused("failover_account_needed", "source", "account", "--remove")
     site.cluster[1].kill()  # the token has named only this node
     with world.load(site.source):
         site.source.kill()
@@ -126,11 +125,11 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     site.install(token, server=replica, server_id=7)
 
     for_nodes = cluster.json("token", "create")["token"]
-    site.refused("not for a gate", for_nodes, server_id=8)
-    site.refused("not for a gate", f"{for_nodes}@{member}", server_id=8)
-    site.refused("does not accept the token", f"{'0' * 32}@{member}", server_id=8)
+    site.refused("token_refused", for_nodes, server_id=8)
+    site.refused("token_refused", f"{for_nodes}@{member}", server_id=8)
+    site.refused("token_refused", f"{'0' * 32}@{member}", server_id=8)
     short_lived = site.token("--expires", "1s")
-    wait_until(lambda: site.refused("expired", short_lived, "--dry-run", server_id=8) or True)
+    wait_until(lambda: site.refused("token_refused", short_lived, "--dry-run", server_id=8) or True)
     joined = world.run(built("holdfast"), "join", member, digits, "--dir", world.dir / "joins", check=False)
     assert "not for a node" in joined.err
 
@@ -139,9 +138,9 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     thief = world.dir / "thief"
     (thief / f"gate-{source.port}").mkdir(parents=True)
     left = site.uses_left()
-    site.refused("cannot take it over", token, directory=thief)
+    site.refused("account_exists", token, directory=thief)
     (thief / f"gate-{source.port}/gate.cnf.new").write_text(f"\nuser = gate_{source.port}\npassword = {'a' * 32}\n")
-    site.refused("cannot take it over", token, directory=thief)
+    site.refused("account_exists", token, directory=thief)
     assert site.uses_left() == left and site.as_gate("sql", f"SHOW SERVERS {source.port}").status == 0
 
     for statement in (f"ALTER SERVER {source.port} LEAVES", f"ALTER USER gate_{source.port} IDENTIFIED BY 'x'",
@@ -204,17 +203,17 @@ def test_a_gate_is_installed_only_on_a_server_that_the_cluster_knows_and_could_o
     replica = site.add_replica(7)
     token = site.token("--uses", "1")
     stranger = world.server("stranger")
-    for server_id, reason in ((source.port, f"another server .*{source.address}"),
-                              (7, f"another server .*{replica.address}"), (8, "knows no server")):
+    for server_id, reason in ((source.port, f"token_refused: {source.address}"),
+                              (7, f"token_refused: {replica.address}"), (8, "token_refused: server_id 8")):
         stranger.sql(f"SET GLOBAL server_id = {server_id}")
         site.refused(reason, token, server=stranger, server_id=server_id)
     stranger.stop()
-    site.refused("no server is running", token, server=stranger, server_id=source.port)
-    site.cluster.refused("invalid name", "sql", "CHECK SERVER 7 HAS LOCK 'a'')'")
+    site.refused("server_not_running", token, server=stranger, server_id=source.port)
+    site.cluster.refused("invalid_argument", "sql", "CHECK SERVER 7 HAS LOCK 'a'')'")
 
     source.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0" if source.is_mariadb else
                "REVOKE CONNECTION_ADMIN ON *.* FROM holdfast@'127.0.0.1'")
-    site.refused("could not log in to an offline server", token)
+    site.refused("missing_privilege", token)
     assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
 
 

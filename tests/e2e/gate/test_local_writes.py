@@ -66,10 +66,10 @@ def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topolog
     wait_guarded(replica)
     replica.sql("FLUSH PRIVILEGES; " * 50)  # its sequence numbers are now far ahead of the source's
     alarm = check_write_closes(topology, replica, "INSERT INTO hf_load.notes VALUES (1)", "rows of hf_load.notes")
-    assert f"0-{replica.port}-1 to" not in topology.refused("--allow-errant", "rejoin", replica).unwrapped
-    topology.refused("cannot be combined", "rejoin", replica, "--allow-errant", "--no-checksum")
-    topology.refused("notes.* differs", "rejoin", replica, "--allow-errant")
-    topology.refused("differ", "rejoin", replica)
+    assert f"0-{replica.port}-1 to" not in topology.refused("errant_transactions: --allow-errant", "rejoin", replica).err
+    topology.refused("needs_comparison", "rejoin", replica, "--allow-errant", "--no-checksum")
+    topology.refused("data_differs: notes", "rejoin", replica, "--allow-errant")
+    topology.refused("errant_transactions", "rejoin", replica)
     assert replica.closed and topology.state(replica) == "refused"
     assert replica.is_mariadb or replica.value("SELECT @@server_uuid") not in str(source.gtids())
 
@@ -99,7 +99,7 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(topology):
     topology.source.sql("CREATE DATABASE overtakes; DROP DATABASE overtakes")
     replica.catch_up(topology.source)
     replica.restart()
-    topology.refused("Rebuild it", "rejoin", replica)
+    topology.refused("errant_transactions", "rejoin", replica)
     assert replica.closed
 
     replica.use_dump_programs()

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, check_times, flavours,
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, check_times, check_refusal, flavours,
                      need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
@@ -80,7 +80,7 @@ def lose_sources_under_load(world, topology, count):
             returns.append(spent + now() - began)
 
         if "replication is stopped on a server" in rejoined.text:  # it has read what was cut
-            topology.refused("were cut", "rejoin", direct)
+            topology.refused("cut_transactions", "rejoin", direct)
             topology.rebuild(direct, old)
         elif direct is not topology.source:
             topology.ops("rejoin", direct)  # its source is a replica now, so it has to be compared
@@ -107,12 +107,12 @@ def test_promote_rewind_and_rejoin_take_seconds(world, topology):
 def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     cluster, old = topology.cluster, topology.source
     hang(topology, ROW)
-    topology.rewind_refused("has not promoted|still the (master|source)", old)
+    topology.rewind_refused("not_replaced", old)
     (guard,) = guards_of(old)
     guard.signal(signal.SIGSTOP)  # or it would kill the replaced server
     topology.promote(topology.heir)
-    topology.rewind_refused("a server is running", old)
-    topology.refused("are waiting for an ACK that will not arrive", "rejoin", old)
+    topology.rewind_refused("server_running", old)
+    topology.refused("commits_wait", "rejoin", old)
 
     waiting = world.background(topology.rewind, old, "--dry-run")  # it waits for a server that is about to end
     time.sleep(1)
@@ -124,22 +124,22 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     events = binlog.read_bytes()
     for option in ("innodb_force_recovery=1", "tc-heuristic-recover=COMMIT", "log_bin=other"):
         old.config.write_text(f"{config}{option}\n")
-        topology.rewind_refused(option.split("=")[0].replace("-", "_"), old)
+        topology.rewind_refused("server_setting: " + option.split("=")[0].replace("-", "_"), old)
     old.config.write_text(f"{config}[mariadb-backup]\ndatadir = /backup\n[mysqld2]\nlog_bin = other\n")
     topology.rewind(old, "--dry-run")  # those sections are for other programs
     assert binlog.read_bytes() == events
 
     binlog.write_bytes(events[:int(changes(topology)[0]["Position"]) - 1])
-    topology.rewind_refused("holds less than the cluster", old)
+    topology.rewind_refused("binlog_too_short", old)
     binlog.write_bytes(events[:60] + b"!" + events[61:])
-    topology.rewind_refused("differs from the cluster's copy", old)
+    topology.rewind_refused("binlog_differs", old)
     binlog.write_bytes(events)
 
     assert cluster[1].get("/source").text.strip() == topology.source.address
     cluster[2].pause()
     cluster[3].pause()
-    topology.rewind_refused("no majority", old)
-    topology.refused("may have promoted another server", "release")
+    topology.rewind_refused("no_majority", old)
+    topology.refused("loss_not_accepted", "release")
     assert cluster[1].get("/source").status == 503
     cluster[2].resume()
     cluster[3].resume()
@@ -167,8 +167,8 @@ def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_use
     assert "never acknowledged" in world.run(old.bin / "mysqlbinlog", "--no-defaults", "-v", saved).out
 
     old.locally(ROW)  # as if the row had survived the cut
-    topology.refused("commits. differs", "rejoin", old)
-    topology.refused("it was refused", "failover", "--force", old)
+    topology.refused("data_differs: commits", "rejoin", old)
+    topology.refused("not_rejoined", "failover", "--force", old)
     old.locally("DELETE FROM hf_load.commits WHERE id = 7")
     assert "were cut" in topology.ops("rejoin", old).text  # about the direct replica
 
@@ -176,8 +176,8 @@ def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_use
     topology.ops("manage", "--manual", old)
     topology.switch(old)
     topology.load(pause=0.001).stop()
-    topology.refused("were cut", "rejoin", direct)
-    topology.refused("were cut", "failover", "--force", direct)
+    topology.refused("cut_transactions", "rejoin", direct)
+    topology.refused("not_promotable", "failover", "--force", direct)
     direct.replicate_from(topology.cluster[2], tls=False)
     wait_until(lambda: direct.replica_status()["Last_IO_Errno"] in (1236, 13114))
     cut = changes(topology)[1]["Cut"].split("..")[0]
@@ -214,9 +214,9 @@ def test_a_server_that_would_skip_a_transaction_with_its_own_server_id_is_refuse
     third.sql("STOP REPLICA")
     source.sql(f"SET server_id = {third.port}; INSERT INTO hf_load.commits VALUES (1, 0, 'own')")
 
-    topology.refused("its own server_id", "rejoin", third)
-    topology.refused("its own server_id", "check", third)
-    topology.cluster.refused("its own server_id", "compensate", third.address, "--db-user", "ops",
+    topology.refused("would_skip_own", "rejoin", third)
+    topology.refused("would_skip_own", "check", third)
+    topology.cluster.refused("would_skip_own", "compensate", third.address, "--db-user", "ops",
                              "--via", topology.cluster[1].address)
     topology.ops("check", source)
     topology.rebuild(third, topology.heir)
@@ -225,7 +225,7 @@ def test_a_server_that_would_skip_a_transaction_with_its_own_server_id_is_refuse
 
 # ---- what waits for its ACK when the source dies
 
-NO_ROLLBACK = "does not roll back"
+NO_ROLLBACK = "tail_not_rewindable"
 TAILS = [  # a statement, and the refusal of rewind for MySQL and for MariaDB; None: it is rolled back
     ("CREATE TABLE u (i INT)", None, NO_ROLLBACK),
     ("ALTER TABLE t ADD j INT", None, NO_ROLLBACK),
@@ -234,8 +234,8 @@ TAILS = [  # a statement, and the refusal of rewind for MySQL and for MariaDB; N
     ("TRUNCATE t", None, NO_ROLLBACK),
     ("RENAME TABLE t TO u", None, NO_ROLLBACK),
     ("XA START 'x'; INSERT INTO t VALUES (2); XA END 'x'; XA PREPARE 'x'", None, NO_ROLLBACK),
-    ("INSERT INTO m VALUES (1)", "such as MyISAM", NO_ROLLBACK),
-    ("DROP TABLE m", "may not roll it back", NO_ROLLBACK),
+    ("INSERT INTO m VALUES (1)", NO_ROLLBACK, NO_ROLLBACK),
+    ("DROP TABLE m", NO_ROLLBACK, NO_ROLLBACK),
 ]
 
 
@@ -274,16 +274,16 @@ def check_noticed(topology, refusal, *words):
     topology.cluster.leader()
     old = lose_source(topology, "--accept-data-loss=test", *words)
     rejoin_manually(topology)
-    result = topology.rewind(old, check=False)
+    result = topology.rewind(old, "--format", "json", check=False)
     if result.status == 0:
-        assert "may contain commits that returned OK" in result.text
+        assert "warning" in result.err
         old.start()
         if not has_row(old):  # the row was rolled back, and is in the saved tail
             topology.ops("rejoin", old)
             topology.check_all_equal()
             return
-        result = topology.refused("differs|were cut", "rejoin", old)
-    assert re.search(refusal, result.text)
+        result = topology.refused("data_differs|cut_transactions", "rejoin", old)
+    check_refusal(result, refusal)
     topology.rebuild(old, topology.heir)
     topology.check_all_equal()
 
@@ -298,7 +298,7 @@ def test_leak_when_the_semi_sync_timeout_ends(topology):
     hung = hang(topology, ROW)
     blind(topology)
     hung.result(30)
-    check_noticed(topology, "longer than its semi-sync timeout")
+    check_noticed(topology, "rewind_would_lose_commits")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -308,7 +308,7 @@ def test_leak_when_semi_sync_is_switched_off_unseen(topology):
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
     hung.result(30)
     time.sleep(2)
-    check_noticed(topology, "has two transactions|differs")
+    check_noticed(topology, "tail_not_rewindable|data_differs")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -317,7 +317,7 @@ def test_leak_by_kill_query(topology):
     blind(topology)
     topology.source.kill_sessions("INFO LIKE 'INSERT%'", "QUERY")
     time.sleep(2)
-    check_noticed(topology, "differs|were cut")
+    check_noticed(topology, "data_differs|cut_transactions")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -326,7 +326,7 @@ def test_leak_by_a_shutdown_that_ends_in_sigkill(topology):
     blind(topology)
     topology.source.database().signal(signal.SIGTERM)
     time.sleep(4)
-    check_noticed(topology, "shut down in order|differs|were cut")
+    check_noticed(topology, "tail_not_rewindable|data_differs|cut_transactions")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -335,9 +335,9 @@ def test_leak_by_a_restart(topology):
     topology.bring_back(lose_source(topology))  # after a first promote, rewind has a record to compare with
     hang(topology, ROW)
     topology.source.kill()
-    topology.rewind_refused("still the (master|source)", topology.source)
+    topology.rewind_refused("is_source", topology.source)
     topology.source.start()
-    check_noticed(topology, "started since its crash", "--force")  # the cluster still waits for that start
+    check_noticed(topology, "tail_not_rewindable", "--force")  # the cluster still waits for that start
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -345,8 +345,8 @@ def test_leak_that_the_nodes_see(topology):
     hang(topology, ROW)
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
     topology.cluster.wait_variable("source_rewindable_reason", "loss window")
-    topology.refused("Make sure that .* is down", "failover", topology.heir)
-    check_noticed(topology, "a loss window was open")
+    topology.refused("loss_not_accepted", "failover", topology.heir)
+    check_noticed(topology, "rewind_would_lose_commits")
 
 
 @flavours(full=BOTH, soak=NEWEST)
@@ -355,7 +355,7 @@ def test_leak_when_the_binlog_was_not_synced(topology):
     topology.source.sql("SET GLOBAL sync_binlog = 0")
     topology.cluster.holdfast("check", "--source", check=False)
     topology.cluster.wait_variable("source_rewindable_reason", "sync_binlog")
-    check_noticed(topology, "its sync_binlog was 0")
+    check_noticed(topology, "rewind_would_lose_commits: sync_binlog")
 
 
 # ---- a rewind that is interrupted
@@ -403,7 +403,7 @@ def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topo
                 seen.append(state)
                 old.start("--read-only")
                 if has_row(old):
-                    topology.refused("were cut", "rejoin", old)
+                    topology.refused("cut_transactions", "rejoin", old)
                 else:
                     topology.ops("rejoin", old)
                 old.kill()

@@ -4,6 +4,7 @@ import re
 import time
 from collections import namedtuple
 
+from .cli import check_refusal
 from .programs import built, need
 from .server import PASSWORD, Server
 from .timing import wait_until
@@ -74,9 +75,7 @@ class Spare:
 
     def refused(self, reason, *words, **options):
         __tracebackhide__ = True
-        result = self.restore(*words, check=False, **options)
-        assert result.status > 0 and re.search(reason, result.err), f"not refused with '{reason}': {result.text}"
-        return result
+        return check_refusal(self.restore("--format", "json", *words, check=False, **options), reason)
 
 
 class Shop:

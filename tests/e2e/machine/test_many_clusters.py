@@ -121,7 +121,7 @@ def test_one_view_shows_all_clusters_and_the_worst_first(world):
     assert re.search(rf"\nblog +critical +no .* no_source.*\nshop +\w+ +yes +{source.address} +1 \(here\)",
                      first.holdfast("--timeout", 10, "status", "--all").out)
     assert second.holdfast("--timeout", 10, "status", "--all", "--check", check=False).status == 2
-    second.refused("excludes -C", "-C", "shop", "status", "--all")
+    second.refused("usage", "-C", "shop", "status", "--all")
 
     Fleet(world).add_cluster("wiki")
     wait_for(lambda: get(second.http_address, "/cluster/wiki/readyz").status, 200)
@@ -322,7 +322,7 @@ def test_a_drained_machine_leads_nothing_and_counts_as_down(world):
         assert f"server_id {replica.port}" in drained["shop"]["text"]
         assert 1 not in leaders(second).values() and first.json("status", "--all")["drained"]
         assert "member_drained" in second.holdfast("-C", "shop", "status").out
-        second.refused("is drained", "-C", "shop", "member", "lead", 1)
+        second.refused("node_drained", "-C", "shop", "member", "lead", 1)
         assert set(states(second, "drain", "--dry-run", status=1).values()) == {"no_majority"}
         assert states(second, "-C", "shop", "restart", "--wait", 2, status=1) == {"shop": "no_majority"}
 
@@ -400,7 +400,7 @@ def test_a_voter_that_lags_is_no_substitute_and_a_source_change_is_waited_for(wo
     leader.sql("ALTER SOURCE CHANGE 1 RUNNER 7 BEGIN PROMOTE '127.0.0.1:1' 2 FORCE")
     draining = world.background(states, machine, "drain", "--wait", 4, status=1)
     wait_until((machine.dir / "drained").exists)
-    machine.refused("another holdfast command", "undrain")
+    machine.refused("already_running", "undrain")
     assert draining.result() == {"shop": "waits"}
     assert cluster.leader() is leader
 
@@ -420,7 +420,7 @@ def test_all_machines_restart_their_nodes_at_once_and_commits_go_on(world):
     assert set(states(first, "restart", "--all", "--dry-run").values()) == {"ready"}
     config = (first.dir / "shop.conf").read_text()
     (first.dir / "shop.conf").write_text(config + "\n[node]\nmisspelt = 1\n")
-    first.refused("misspelt", "restart", "--all")
+    first.refused("invalid_configuration: misspelt", "restart", "--all")
     (first.dir / "shop.conf").write_text(config)
     assert pids() == before
 
@@ -481,7 +481,7 @@ def test_a_node_whose_file_has_an_invalid_name_is_not_overlooked(world):
     assert list(overview(host)) == ["shop.prod"]
     assert states(host, "drain", status=1) == {"shop.prod": "unknown"}
     for words in (["drain"], ["restart", "--all"], ["status"]):
-        host.refused("invalid cluster name", *words)
+        host.refused("usage", *words)
 
 
 @pytest.mark.full

@@ -135,10 +135,10 @@ def test_a_node_that_comes_back_does_not_fill_the_disk_of_its_neighbour(world):
     def problems():
         return {problem["kind"]: problem for problem in fleet.status("busy")["problems"]}
 
-    away.refused("has not caught up", "-C", "busy", "restart", "--wait", 3)
+    away.refused("timeout", "-C", "busy", "restart", "--wait", 3)
     wait_until(lambda: problems()["member_fetching"]["command"] == "holdfast -C busy member replace 3", 30)
     assert len(away.pids()) == 2
-    fleet.hosts[0].refused("is fetching files", "-C", "busy", "member", "remove", 2)
+    fleet.hosts[0].refused("member_change_refused", "-C", "busy", "member", "remove", 2)
 
     leave_free(fleet.hosts[1], 8)  # the node that waits does not count as one with room
     wait_until(lambda: "out_of_room" in problems())

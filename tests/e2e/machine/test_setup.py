@@ -17,7 +17,6 @@ import pytest
 from harness import MARIADB, PASSWORD, flavours, need_program, wait_for, wait_until
 from status.test_json import differences, promised
 
-USED_UP, UNKNOWN = "the token is used up", "does not accept the token"
 KEY_SHARE = 51  # an extension of TLS 1.3
 
 
@@ -205,19 +204,19 @@ def test_nodes_leave_and_come_back(world):
     assert "this machine" in said and f"{three.dir}/shop.conf" in said
     wait_until(lambda: not three.pid("shop"))
     invitation = one.json("token", "create", "--uses", "3")
-    three.refused("not a member of this cluster", *join_words(three, invitation))
+    three.refused("name_taken", *join_words(three, invitation))
     (three.dir / "shop.conf").unlink()
-    three.refused("shop/data exists already", *join_words(three, invitation))
+    three.refused("name_taken: shop/data", *join_words(three, invitation))
     shutil.rmtree(three.dir / "shop")
     assert three.join(invitation)["node_id"] == 4
 
     one.kill()
     shutil.rmtree(one.dir / "shop/data")
-    one.refused("has lost its data", "init", "--name", "shop", "--address", one.address)
+    one.refused("name_taken", "init", "--name", "shop", "--address", one.address)
     shutil.rmtree(one.dir / "shop")
     (one.dir / "shop.conf").unlink()
     invitation["join_address"] = f"{two.address}:4307"
-    one.refused("already belongs to node 1.*member replace", *join_words(one, invitation))
+    one.refused("token_refused: node 1.*member replace", *join_words(one, invitation))
     assert uses_left(two, invitation) == 2
     two.holdfast("member", "replace", "1", "--no-wait")
     assert one.join(invitation)["node_id"] == 1
@@ -239,7 +238,7 @@ def test_the_first_node_forms_no_second_cluster_after_it_has_lost_its_data(world
     shutil.rmtree(one.dir / "shop/data")
     if interrupted:
         (one.dir / "shop.pending").touch()
-    one.refused("has lost its data", "init", "--name", "shop", "--address", one.address)
+    one.refused("name_taken", "init", "--name", "shop", "--address", one.address)
     two.holdfast("member", "replace", "1", "--no-wait")
     assert one.join(two.json("token", "create"))["node_id"] == 1
     assert cluster_id_of(one) == cluster_id and roles(one) == {1: "voter", 2: "voter", 3: "voter"}
@@ -251,10 +250,10 @@ def test_join_does_not_mistake_a_node_of_an_earlier_cluster_at_the_same_address(
     one.kill("shop", "watch")
     shutil.rmtree(one.dir)
     invitation = one.init("shop")
-    two.refused("'shop' is taken", *join_words(two, invitation))
-    two.refused(UNKNOWN, *join_words(two, {**invitation, "token": "0" * 32}))
+    two.refused("name_taken", *join_words(two, invitation))
+    two.refused("token_refused", *join_words(two, {**invitation, "token": "0" * 32}))
     one.holdfast("member", "add", "2", f"{two.address}:4307", "--no-wait")
-    two.refused("member of another cluster", *join_words(two, invitation))
+    two.refused("other_cluster", *join_words(two, invitation))
 
 
 # ---- names, ports and files
@@ -272,8 +271,8 @@ def test_ports_are_free_also_of_stopped_nodes_and_of_commands_that_run_at_once(w
     ports = {split(done.result()[which])[1] for done in made[:2] for which in ("member_address", "client_address")}
     assert len(ports) == 4 and not ports & {3307, 4307, 4308}
     assert not ports & {split(made[2].result()[which])[1] for which in ("member_address", "client_address")}
-    host.refused("port 4308 .* is in use", "init", "--name", "d", "--address", f"{host.address}:4308")
-    host.refused("not an address of this machine", "init", "--name", "d", "--address", "192.0.2.1")
+    host.refused("cannot_listen: 4308", "init", "--name", "d", "--address", f"{host.address}:4308")
+    host.refused("usage", "init", "--name", "d", "--address", "192.0.2.1")
 
 
 @pytest.mark.full
@@ -296,13 +295,13 @@ def test_nothing_of_somebody_else_is_touched(world):
     (two.dir / "key/secret").write_text("of a person")
     before = files(two)
 
-    two.refused("'shop' is taken", *join_words(two, invitation))
-    two.refused("'shop' is taken", "init", "--name", "shop", "--address", one.address)
-    for name, reason in [("draft", "draft.conf exists"), ("key", "secret exists"), ("../x", "invalid name"),
-                         ("watch", "reserved")]:
+    two.refused("name_taken", *join_words(two, invitation))
+    two.refused("name_taken", "init", "--name", "shop", "--address", one.address)
+    for name, reason in [("draft", "name_taken: draft.conf"), ("key", "name_taken: secret"), ("../x", "usage"),
+                         ("watch", "usage")]:
         two.refused(reason, *join_words(two, invitation), "--name", name)
         two.refused(reason, "init", "--name", name, "--address", two.address)
-    two.refused("invalid site", *join_words(two, invitation), "--name", "other", "--site", "East")
+    two.refused("usage", *join_words(two, invitation), "--name", "other", "--site", "East")
     assert files(two) == before and uses_left(one, invitation) == 2
     assert two.join(invitation, "--name", "other")["member_address"] == f"{two.address}:4308"
     assert two.join(invitation, "--name", "twin")["name"] == "other"  # a machine has one node of a cluster
@@ -322,9 +321,9 @@ def test_a_join_whose_answer_was_lost_is_repeated_without_a_second_use(world):
     joining.kill()
     assert uses_left(one, invitation) == 0 and not (two.dir / "shop").exists()
 
-    stranger.refused(USED_UP, *join_words(two, invitation))  # has the token and the address, but not the claim
+    stranger.refused("token_refused", *join_words(two, invitation))  # has the token and the address, but not the claim
     (stranger.dir / "shop.pending").write_text((two.dir / "shop.pending").read_text())
-    stranger.refused(USED_UP, *join_words(stranger, invitation))  # a claim is good for one address
+    stranger.refused("token_refused", *join_words(stranger, invitation))  # a claim is good for one address
     assert two.init("neighbour")["member_address"] == f"{two.address}:4308"
     assert two.join(invitation)["node_id"] == 2 and roles(one) == {1: "voter", 2: "voter"}
 
@@ -372,9 +371,8 @@ def test_a_wrong_expired_revoked_or_used_up_token_gets_nobody_in(world):
     wait_until(lambda: "expired" in [token["state"] for token in one.json("token", "list")])
     other_cluster = world.host(4).init("other")
 
-    for token, reason in [("0" * 32, UNKNOWN), (secret(one)[:32], UNKNOWN), (other_cluster["token"], UNKNOWN),
-                          (revoked["token"], UNKNOWN), (expired["token"], "has expired"), (used["token"], USED_UP),
-                          (gate["token"], "not for a node"), (used["token_id"], "invalid token")]:
+    refused = ["0" * 32, secret(one)[:32], *(made["token"] for made in (other_cluster, revoked, expired, used, gate))]
+    for token, reason in [*((token, "token_refused") for token in refused), (used["token_id"], "usage")]:
         for member in (one, two):
             stranger.refused(reason, *join_words(stranger, {"token": token}, f"{member.address}:4307"))
     assert not list(stranger.dir.glob("[!.]*")) and roles(one) == {1: "voter", 2: "voter"}
@@ -396,7 +394,7 @@ def test_a_removed_member_cannot_repeat_its_use_of_a_token(world):
         shutil.rmtree(two.dir / "shop")
         (two.dir / "shop.conf").unlink()
     pending.write_text(claim)
-    two.refused(USED_UP, *join_words(two, invitation))
+    two.refused("token_refused", *join_words(two, invitation))
 
 
 @pytest.mark.full
@@ -458,7 +456,7 @@ def test_a_recording_of_a_join_gets_nobody_in(world):
 
         world.background(answer_from_the_recording)
         three = world.host(3)
-        three.refused(UNKNOWN, *join_words(three, invitation, "127.0.0.1:%d" % impostor.getsockname()[1]))
+        three.refused("token_refused", *join_words(three, invitation, "127.0.0.1:%d" % impostor.getsockname()[1]))
 
 
 @pytest.mark.full
@@ -479,7 +477,7 @@ def test_members_with_certificates_refuse_tokens_for_nodes(world):
     certificate, key = world.certificate("member")
     cluster = world.cluster(config={"raft": {"ssl_ca": certificate, "ssl_cert": certificate, "ssl_key": key,
                                              "ssl_name": "member"}})
-    cluster.refused("use certificates.*member add", "token", "create")
+    cluster.refused("invalid_argument: member add", "token", "create")
     gate = cluster.json("token", "create", "--for", "gate")
     door = (world, gate["join_address"], f"guest-{gate['token_id']}", key_of(gate), request(kind=1))
     assert b"holdfast" in speak_tls(*door, "-ciphersuites", "TLS_AES_128_GCM_SHA256")
@@ -507,4 +505,4 @@ def test_a_repeated_init_without_a_majority_says_to_start_the_other_nodes(world)
     first, *_ = hosts = three_nodes(world)
     for host in hosts:
         host.kill()
-    first.refused("Start the other nodes", "init", "--name", "shop", "--address", first.address, "--wait", "6")
+    first.refused("timeout", "init", "--name", "shop", "--address", first.address, "--wait", "6")

@@ -125,7 +125,7 @@ def test_a_relay_log_with_purged_transactions_is_kept(world):
     replica = topology.heir
     crash(replica, INDEX, lambda: purge(topology)())
     check_is_reported(topology, replica, "has purged")
-    topology.refused("has purged", "rejoin", replica, "--yes")
+    topology.refused("binlog_purged", "rejoin", replica, "--yes")
     assert f"{replica.address}> RESET" not in topology.cluster.log_text()
 
 
@@ -145,7 +145,7 @@ def test_a_direct_replica_and_a_stopped_one_wait_for_the_operator(world):
         crash(direct, MASTER_INFO)
         check_is_reported(topology, direct, "are lost")
 
-    topology.refused("--accept-data-loss", "rejoin", direct, "--yes")
+    topology.refused("loss_not_accepted", "rejoin", direct, "--yes")
     topology.ops("rejoin", direct, "--accept-data-loss=test")
     topology.ops("rejoin", stopped)
     for replica in (direct, stopped):

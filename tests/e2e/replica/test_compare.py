@@ -79,24 +79,24 @@ def test_a_truncate_that_never_reached_the_binlog_is_found(topology):
     assert not old.sql("SELECT * FROM hf_load.jobs")
     topology.source.sql("INSERT INTO hf_load.jobs (id) VALUES (4)")
 
-    topology.refused("jobs. differs", "rejoin", old)
+    topology.refused("data_differs: jobs", "rejoin", old)
     assert not old.replicates()
 
 
-UNLOGGED = [  # a change that the binlog does not show, what takes it back, and the refusal
-    ("INSERT INTO m VALUES (7)", "DELETE FROM m WHERE id = 7", "m. differs"),
-    ("ALTER TABLE parts TRUNCATE PARTITION high", "INSERT INTO parts VALUES (5000)", "high.. differs"),
-    ("CREATE DATABASE e", "DROP DATABASE e", "schema e differs"),
-    ("RENAME TABLE parts TO u", "RENAME TABLE u TO parts", "table hf_load.parts differs"),
+UNLOGGED = [  # a change that the binlog does not show, what takes it back, and the object that differs
+    ("INSERT INTO m VALUES (7)", "DELETE FROM m WHERE id = 7", "`m`"),
+    ("ALTER TABLE parts TRUNCATE PARTITION high", "INSERT INTO parts VALUES (5000)", "high"),
+    ("CREATE DATABASE e", "DROP DATABASE e", "schema e"),
+    ("RENAME TABLE parts TO u", "RENAME TABLE u TO parts", "table hf_load.parts"),
     ("ALTER TABLE jobs MODIFY note VARCHAR(9)", "ALTER TABLE jobs MODIFY note TEXT", "column hf_load.jobs.note"),
-    ("CREATE INDEX i ON parts (id)", "DROP INDEX i ON parts", "index hf_load.parts.i differs"),
-    ("ALTER VIEW v AS SELECT 1 AS id", "ALTER VIEW v AS SELECT id FROM jobs", "view hf_load.v differs"),
-    ("DROP PROCEDURE p", "CREATE PROCEDURE p() BEGIN END", "routine hf_load.p differs"),
-    ("DROP TRIGGER g", "CREATE TRIGGER g BEFORE DELETE ON jobs FOR EACH ROW BEGIN END", "trigger hf_load.g differs"),
-    ("DROP USER leaver", "CREATE USER leaver", "account leaver.% differs"),
-    ("GRANT SELECT ON e.* TO leaver", "REVOKE SELECT ON e.* FROM leaver", "privilege of 'leaver'"),
+    ("CREATE INDEX i ON parts (id)", "DROP INDEX i ON parts", "index hf_load.parts.i"),
+    ("ALTER VIEW v AS SELECT 1 AS id", "ALTER VIEW v AS SELECT id FROM jobs", "view hf_load.v"),
+    ("DROP PROCEDURE p", "CREATE PROCEDURE p() BEGIN END", "routine hf_load.p"),
+    ("DROP TRIGGER g", "CREATE TRIGGER g BEFORE DELETE ON jobs FOR EACH ROW BEGIN END", "trigger hf_load.g"),
+    ("DROP USER leaver", "CREATE USER leaver", "account leaver.%"),
+    ("GRANT SELECT ON e.* TO leaver", "REVOKE SELECT ON e.* FROM leaver", "'leaver'"),
     ("XA START 'x'; INSERT INTO commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'", "XA ROLLBACK 'x'",
-     "XA transaction x differs"),
+     "XA transaction x"),
 ]
 
 
@@ -105,9 +105,9 @@ def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology
     topology.source.sql(TABLES)
     topology.wait_rewindable()
     old = rewound(topology)
-    for change, back, refusal in UNLOGGED:
+    for change, back, what in UNLOGGED:
         old.locally(f"USE hf_load; {change}")
-        topology.refused(refusal, "rejoin", old)
+        topology.refused(f"data_differs: {what}", "rejoin", old)
         old.locally(f"USE hf_load; {back}")
     old.locally("CREATE USER only_here@localhost")
     topology.ops("rejoin", old)
@@ -148,7 +148,7 @@ def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(protected):
     index.write_bytes(before)  # the row was written, its key was not
     replica.start("--myisam-recover-options=OFF")
 
-    protected.refused("m. is corrupt", "rejoin", replica)
+    protected.refused("table_corrupt: `m`", "rejoin", replica)
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -161,7 +161,7 @@ def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     hang(topology, "INSERT INTO big VALUES (NULL)")
     old = rewound(topology)
 
-    topology.refused("m. is not InnoDB and has no key, so writes to it would wait", "rejoin", old)
+    topology.refused("comparison_incomplete: `m`", "rejoin", old)
     wait_until(old.replicates)
     writer = Repeating(topology.source, "INSERT INTO big VALUES (NULL)", "DO SLEEP(0.01)")
     assert "big` is equal" in topology.ops("rejoin", old, "--yes").text
@@ -176,7 +176,7 @@ def test_a_table_is_compared_although_a_prepared_transaction_holds_it(topology):
     topology.load(topology.source, clients=1)
 
     old.locally("INSERT INTO hf_load.commits VALUES (2, 0, '')")
-    topology.refused("commits. differs", "rejoin", old)
+    topology.refused("data_differs: commits", "rejoin", old)
     old.locally("DELETE FROM hf_load.commits WHERE id = 2")
     topology.ops("rejoin", old)
     topology.check_all_equal()
@@ -193,7 +193,7 @@ def test_xa_statements_are_cut_only_where_the_server_takes_them_back(topology):
     hang(topology, "XA COMMIT 'a'", "XA ROLLBACK 'b'", prepare("c", 3))
     old = lose_source(topology)
     if old.flavour == MYSQL_5_7:
-        topology.rewind_refused("may not roll it back: XA COMMIT", old)
+        topology.rewind_refused("tail_not_rewindable: XA COMMIT", old)
     else:
         topology.bring_back(old)
         assert sorted(old.sql("XA RECOVER")) == sorted(topology.source.sql("XA RECOVER"))
@@ -212,7 +212,7 @@ def test_a_tail_is_found_below_later_transactions(protected):
     protected.source.sql("INSERT INTO hf_load.commits VALUES (100, 0, ''); INSERT INTO hf_load.commits VALUES (101, 0, '')")
     old.catch_up(protected.source)
 
-    protected.refused("transactions that the cluster does not hold", "rejoin", old, "--no-checksum")
+    protected.refused("errant_transactions", "rejoin", old, "--no-checksum")
 
 
 @pytest.mark.soak
@@ -263,7 +263,7 @@ def test_two_rows_that_have_swapped_a_value_are_found(protected):
     replica.catch_up(source)
     protected.cluster.holdfast("check", "--servers", "--db-user", "ops", check=False)
     replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = ''; START REPLICA")
-    protected.refused("`swap` differs", "rejoin", replica)
+    protected.refused("data_differs: `swap`", "rejoin", replica)
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -280,7 +280,7 @@ def test_a_rejoin_reads_only_the_rows_that_were_cut(topology):
     old = rewound(topology)
     for leak, back in changes.items():
         old.locally(f"USE hf_load; {leak}")
-        assert "Either server may have the right version" in topology.refused("big. differs", "rejoin", old).text
+        topology.refused("data_differs: big", "rejoin", old)
         old.locally(f"USE hf_load; {back}")
 
     def rows_read():

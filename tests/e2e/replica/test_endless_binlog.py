@@ -140,7 +140,7 @@ def test_a_replica_outwaits_an_archive_that_fails_and_a_person_gets_the_reason(w
     leave_one_local_file(cluster, source)
 
     s3.proxy.fail("GET", "/segments/", status=403, code="AccessDenied")
-    cluster[1].refused("from the archive.*AccessDenied", "log", "find", "--kind", "ddl")
+    cluster[1].refused("binlog_unreadable: AccessDenied", "log", "find", "--kind", "ddl")
     replica = world.replica(cluster[1])
     holds_for(lambda: replica.replica_status()["Last_IO_Errno"] == 0, 2)
 

@@ -36,10 +36,10 @@ def test_only_transactions_that_change_no_data_are_filled_in(protected):
     before = source.gtids()
     commit_locally(heir, "FLUSH TABLES")
     commit_locally(third, "FLUSH TABLES; INSERT INTO hf_load.commits VALUES (1, 0, ''); FLUSH TABLES")
-    protected.refused("changes data", "fill", heir, third)
-    protected.refused("the cluster does not hold", "rejoin", third)
+    protected.refused("errant_transactions", "fill", heir, third)
+    protected.refused("errant_transactions", "rejoin", third)
     purge(heir)
-    protected.refused("unknown what they change", "fill", heir)
+    protected.refused("errant_transactions", "fill", heir)
     assert source.gtids() == before
 
 

@@ -53,7 +53,7 @@ def test_the_comparison_sees_differences_that_the_text_of_a_value_hides(world):
     for table, change in changes.items():
         replica.locally(f"{LOOSE}; {change}")
         site.cluster.any().sql(compare_all)
-        site.cluster.refused(f"`{table}` differs", *rejoin)
+        site.cluster.refused(f"data_differs: `{table}`", *rejoin)
         source.sql(f"DROP TABLE shop.{table}")
         replica.sql("START REPLICA")
         replica.catch_up(source)
@@ -113,7 +113,7 @@ def test_a_dump_ends_at_a_json_document_that_it_would_change(world):
     for value in "1.50", "DATE '2026-02-28'":
         site.source.sql("DROP TABLE IF EXISTS shop.j; CREATE TABLE shop.j (j JSON); "
                         f"INSERT INTO shop.j VALUES (JSON_OBJECT('p', {value}))")
-        site.cluster.refused("no dump can copy `shop`.`j`", *words(new, "--yes", "--no-checksum"))
+        site.cluster.refused("dump_inexact: `shop`.`j`", *words(new, "--yes", "--no-checksum"))
 
 
 @flavours(full=[MARIADB])
@@ -122,10 +122,10 @@ def test_a_history_that_cannot_be_loaded_is_refused_before_anything_is_destroyed
     new = site.empty_server("db2", options=["--secure-timestamp=YES"])
     new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
     site.source.sql("CREATE TABLE shop.price (p INT) WITH SYSTEM VERSIONING")
-    site.cluster.refused("history of shop.price", *words(new, "--replace", "--yes"))
+    site.cluster.refused("dump_inexact: shop.price", *words(new, "--replace", "--yes"))
     site.source.sql("CREATE TABLE shop.exact (p INT, s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, "
                     "PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING")
-    site.cluster.refused("shop.exact is versioned by transaction ids", *words(new, "--replace", "--yes"))
+    site.cluster.refused("dump_inexact: shop.exact", *words(new, "--replace", "--yes"))
     assert new.sql("SHOW TABLES FROM mine")
 
 
@@ -136,17 +136,17 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
     new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
     source.sql("CREATE DATABASE IF NOT EXISTS sys; SET GLOBAL time_zone = '+09:00'")
     for table, rest, reason in [
-            ("shop.t", "(c ENUM('?', '👍 yes')) CHARSET utf8mb4", "the members of shop.t.c"),
-            ("shop.t", "(c SET('new', '🔥') NOT NULL) CHARSET utf8mb4", "the members of shop.t.c"),
-            ("shop.t", "(c VARCHAR(8) NOT NULL DEFAULT '📦') CHARSET utf8mb4", "the default of shop.t.c"),
-            ("shop.t", "(c FLOAT DEFAULT 1234567.5)", "the default of shop.t.c"),
-            ("shop.t", "(c FLOAT NOT NULL DEFAULT 1234567.5); INSERT INTO shop.t VALUES (1)", "the default of shop.t.c"),
-            ("shop.t", ZONED, "the index on shop.t.d exactly"),
-            ("shop.t", "(ts TIMESTAMP NULL, d DATE AS (DATE(ts)) STORED)", "the column shop.t.d exactly"),
-            ("shop.t", "(c INT) ENGINE=MEMORY", "not InnoDB"),
-            ("sys.mine", "(c INT)", "the table sys.mine")]:
+            ("shop.t", "(c ENUM('?', '👍 yes')) CHARSET utf8mb4", "shop.t.c"),
+            ("shop.t", "(c SET('new', '🔥') NOT NULL) CHARSET utf8mb4", "shop.t.c"),
+            ("shop.t", "(c VARCHAR(8) NOT NULL DEFAULT '📦') CHARSET utf8mb4", "shop.t.c"),
+            ("shop.t", "(c FLOAT DEFAULT 1234567.5)", "shop.t.c"),
+            ("shop.t", "(c FLOAT NOT NULL DEFAULT 1234567.5); INSERT INTO shop.t VALUES (1)", "shop.t.c"),
+            ("shop.t", ZONED, "shop.t.d"),
+            ("shop.t", "(ts TIMESTAMP NULL, d DATE AS (DATE(ts)) STORED)", "shop.t.d"),
+            ("shop.t", "(c INT) ENGINE=MEMORY", "InnoDB"),
+            ("sys.mine", "(c INT)", "sys.mine")]:
         source.sql(f"CREATE TABLE {table} {rest}")
-        site.cluster.refused(reason, *words(new, "--replace", "--yes"))
+        site.cluster.refused(f"dump_inexact|not_innodb: {reason}", *words(new, "--replace", "--yes"))
         source.sql(f"DROP TABLE {table}")
     source.sql("CREATE DATABASE Sys")
     table = "Sys.t"
@@ -158,7 +158,7 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
                "CREATE TABLE shop.unused (f FLOAT NOT NULL DEFAULT 1.5); SET GLOBAL event_scheduler = OFF")
     gtids = source.gtids()
     said = site.cluster.json(*words(new, "--replace", "--yes", "--accept-data-loss=test"))
-    assert said["not_compared"] == ["the default of shop.unused.f"]
+    assert said["not_compared"] == ["shop.unused.f"]
     assert new.sql(f"SELECT * FROM {table}") == source.sql(f"SELECT * FROM {table}")
     assert source.gtids() == gtids
 
@@ -173,18 +173,18 @@ def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves
     rejoin = "replica", "rejoin", replica.address, "--db-user", "ops"
     compare_all = f"ALTER SERVER {replica.port} SET unfinished = 4"  # as after a copy
     key = "(c INT, FOREIGN KEY (c) REFERENCES shop.orders (id) ON DELETE {})"
-    cases = [("shop.t", "(c ENUM('{}')) CHARSET utf8mb4", "👍", "?", "the members of shop.t.c"),
-             ("shop.t", "(c CHAR(1) DEFAULT '{}') CHARSET utf8mb4", "📦", "?", "the default of shop.t.c"),
-             ("shop.t", "(c FLOAT DEFAULT {})", "1234567.5", "1234570", "the default of shop.t.c"),
-             ("shop.t", key, "CASCADE", "SET NULL", "foreign key of shop.t differs"),
-             ("shop.t", "(c INT{})", ", CHECK (c > 0)", "", "CHECK of shop.t differs"),
-             ("sys.t", "(c INT); INSERT INTO sys.t VALUES ({})", "1", "2", "`sys`.`t` differs")]
+    cases = [("shop.t", "(c ENUM('{}')) CHARSET utf8mb4", "👍", "?", "shop.t.c"),
+             ("shop.t", "(c CHAR(1) DEFAULT '{}') CHARSET utf8mb4", "📦", "?", "shop.t.c"),
+             ("shop.t", "(c FLOAT DEFAULT {})", "1234567.5", "1234570", "shop.t.c"),
+             ("shop.t", key, "CASCADE", "SET NULL", "shop.t"),
+             ("shop.t", "(c INT{})", ", CHECK (c > 0)", "", "shop.t"),
+             ("sys.t", "(c INT); INSERT INTO sys.t VALUES ({})", "1", "2", "`sys`.`t`")]
     for table, rest, right, wrong, reason in cases[:-2] + cases[-1:] if world.flavour == MYSQL_5_7 else cases:
         source.sql(f"CREATE TABLE {table} {rest.format(right)}")
         replica.catch_up(source)
         replica.locally(f"DROP TABLE {table}; CREATE TABLE {table} {rest.format(wrong)}")
         site.cluster.any().sql(compare_all)
-        site.cluster.refused(reason, *rejoin)
+        site.cluster.refused(f"data_differs: {reason}", *rejoin)
         source.sql(f"DROP TABLE {table}")
         replica.sql("START REPLICA")
 
@@ -193,26 +193,26 @@ def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves
                       "CREATE EVENT shop.night ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DISABLE DO DO 1"):
         source.sql(statement)
     replica.catch_up(source)
-    cases = [("ALTER USER clerk ACCOUNT LOCK", "ALTER USER clerk ACCOUNT UNLOCK", "account clerk.% differs"),
-             ("ALTER USER clerk REQUIRE SSL", "ALTER USER clerk REQUIRE NONE", "account clerk.% differs"),
+    cases = [("ALTER USER clerk ACCOUNT LOCK", "ALTER USER clerk ACCOUNT UNLOCK", "account clerk.%"),
+             ("ALTER USER clerk REQUIRE SSL", "ALTER USER clerk REQUIRE NONE", "account clerk.%"),
              ("GRANT SELECT ON shop.orders TO clerk WITH GRANT OPTION", "REVOKE GRANT OPTION ON shop.orders FROM clerk",
-              "privilege of 'clerk'"),
-             ("DROP EVENT shop.once", soon.format(1), "event shop.once differs"),
+              "'clerk'"),
+             ("DROP EVENT shop.once", soon.format(1), "event shop.once"),
              (*(f"ALTER EVENT shop.night ON SCHEDULE EVERY 1 DAY STARTS '2037-01-0{day}'" for day in (2, 1)),
-              "event shop.night differs")]
+              "event shop.night")]
     if not source.has_old_words:
         for server in source, replica:
             server.sql("SET GLOBAL partial_revokes = ON")
         source.sql("GRANT INSERT ON *.* TO clerk")
         replica.catch_up(source)
-        cases += [("REVOKE INSERT ON shop.* FROM clerk", "GRANT INSERT ON shop.* TO clerk", "partial revoke of clerk"),
-                  ("REVOKE SELECT ON shop.* FROM ops", "GRANT SELECT ON shop.* TO ops", "SELECT for a database")]
+        cases += [("REVOKE INSERT ON shop.* FROM clerk", "GRANT INSERT ON shop.* TO clerk", "clerk"),
+                  ("REVOKE SELECT ON shop.* FROM ops", "GRANT SELECT ON shop.* TO ops", "SELECT")]
     for change, back, reason in cases:
         replica.locally(change)
-        site.cluster.refused(reason, *rejoin)
+        site.cluster.refused(f"data_differs|missing_privilege: {reason}", *rejoin)
         replica.locally(back)
     for server in source, replica:  # an account that sees nothing finds no difference
         server.locally("REVOKE SELECT ON *.* FROM ops; GRANT SELECT ON mysql.* TO ops")
-        site.cluster.refused(f"is missing the privilege SELECT on {server.address}", *rejoin)
+        site.cluster.refused(f"missing_privilege: SELECT on {server.address}", *rejoin)
         server.locally("REVOKE SELECT ON mysql.* FROM ops; GRANT SELECT ON *.* TO ops")
-    assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache", "the index on shop.days.d"]
+    assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache", "shop.days.d"]

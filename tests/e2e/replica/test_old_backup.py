@@ -52,16 +52,16 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
     wait_until(lambda: any(row["Accepted"] for row in cluster.leader().rows("SHOW SERVERS")))
     restore_snapshot(server)
 
-    cluster.refused("would skip them", "replica", "move", server.address, "--db-user", "ops")
-    topology.refused("would skip them", "switchover", server)
+    cluster.refused("would_skip_own", "replica", "move", server.address, "--db-user", "ops")
+    topology.refused("replication", "switchover", server)
 
     replicate_by_hand(topology, server)
-    topology.refused("may have skipped", "check", server)
+    topology.refused("may_have_skipped_own", "check", server)
     wait_until(lambda: is_marked(cluster, server))
     server.sql("FLUSH STATUS")  # now its gtid_binlog_state has no gap
     topology.source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("may have skipped", "failover", server)
+    topology.refused("not_promotable", "failover", server)
 
 
 @flavours(full=MARIADB)
@@ -77,10 +77,10 @@ def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(t
     position = server.value("SELECT @@gtid_slave_pos")
     server.sql("STOP REPLICA; SET GLOBAL gtid_strict_mode = OFF; "
                f"SET GLOBAL gtid_slave_pos = '0-{topology.source.port}-1'")
-    topology.refused("would skip them", "rejoin", server)
+    topology.refused("would_skip_own", "rejoin", server)
 
     server.sql(f"RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}', gtid_strict_mode = ON")
-    topology.refused("has to be compared", "rejoin", server, "--no-checksum")
+    topology.refused("needs_comparison", "rejoin", server, "--no-checksum")
     assert "the data that was compared" in topology.ops("rejoin", server).text
     topology.ops("check", server)
     topology.switch(server)
@@ -97,4 +97,4 @@ def test_the_gtids_of_mysql_show_what_it_has_skipped(topology):
     assert topology.cluster.json(*topology.ops_words("check", server))["lacks"] > 0
     topology.source.kill()
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("is missing", "failover", server, "--wait", "3")
+    topology.refused("timeout", "failover", server, "--wait", "3")

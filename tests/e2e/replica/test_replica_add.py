@@ -119,7 +119,7 @@ def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_
     before, flushes = traces(source), source.sql("SHOW GLOBAL STATUS LIKE 'Com_flush'")
     with world.load(source):
         if world.flavour == MYSQL_5_7:
-            cluster.refused("commits wait for up to a second", *words(first))
+            cluster.refused("not_confirmed", *words(first))
         plan = cluster.json(*words(first, "--dry-run"))
         assert (plan["donor"], plan["method"]) == (source.address, "dump" if source.has_old_words else "clone")
         assert not first.read_only
@@ -133,11 +133,11 @@ def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_
 
         second.locally("SET sql_log_bin = 1; CREATE DATABASE stray; CREATE TABLE stray.t (id INT); "
                        "DELETE FROM shop.orders; CREATE USER intruder")
-        cluster.refused("is not empty.*--replace", *words(second))
-        cluster.refused(r"(?s)destroys.*stray \(1 table\).*transactions that the cluster is missing.*--yes",
+        cluster.refused("not_empty", *words(second))
+        cluster.refused("not_confirmed: stray \\(1 table\\)",
                         *words(second, "--replace"))
         assert second.sql("SHOW TABLES FROM stray")
-        cluster.refused("--accept-data-loss", *words(second, "--replace", "--yes"))
+        cluster.refused("loss_not_accepted", *words(second, "--replace", "--yes"))
         add(cluster, second, "--replace", "--yes", "--accept-data-loss=test")
         world.ledger.wait_commits()
     print(f"the longest pause of commits: {world.ledger.longest_pause():.3f} s")
@@ -157,14 +157,14 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     donor, new = site.replica("db2"), site.empty_server("db3", options=["--performance-schema=ON"])
     source.sql("SET GLOBAL event_scheduler = OFF")
     content = source.content()
-    cluster.refused("never replaced", *words(f"localhost:{source.port}", "--replace", "--yes"))
+    cluster.refused("is_source", *words(f"localhost:{source.port}", "--replace", "--yes"))
     source.sql("SET GLOBAL server_id = 7")
-    cluster.refused("never replaced", *words(f"localhost:{source.port}", "--replace", "--yes"))
+    cluster.refused("is_source", *words(f"localhost:{source.port}", "--replace", "--yes"))
     source.sql(f"SET GLOBAL server_id = {source.port}")
     assert source.content() == content and not source.read_only
 
     new.sql(f"SET GLOBAL server_id = {donor.port}")
-    cluster.refused("same server_id", *words(new))
+    cluster.refused("same_server_id", *words(new))
     new.sql(f"SET GLOBAL server_id = {new.port}")
 
     def set_filter(server, tables):
@@ -172,21 +172,21 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
                                        f"CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = ({tables})"))
 
     set_filter(new, "shop.ticks")
-    cluster.refused("filters", *words(new))
+    cluster.refused("replication_filters", *words(new))
     set_filter(new, "")
 
     privilege = "CREATE VIEW" if source.has_old_words else "CLONE_ADMIN"
     new.sql(f"REVOKE {privilege} ON *.* FROM ops")
-    cluster.refused(f"is missing the privilege {privilege}", *words(new))
+    cluster.refused(f"missing_privilege: {privilege}", *words(new))
     new.sql(f"GRANT {privilege} ON *.* TO ops; REVOKE SELECT ON *.* FROM ops")
-    cluster.refused("is missing the privilege SELECT", *words(new))  # it would seem to be empty
+    cluster.refused("missing_privilege: SELECT", *words(new))  # it would seem to be empty
     new.sql("GRANT SELECT ON *.* TO ops")
 
     if source.has_old_words:  # the new server gets this account
         donor.locally("REVOKE CREATE VIEW ON *.* FROM ops")
-        cluster.refused(f"is missing the privilege CREATE VIEW on {donor.address}", *words(new))
+        cluster.refused(f"missing_privilege: CREATE VIEW on {donor.address}", *words(new))
         donor.locally("GRANT CREATE VIEW ON *.* TO ops; REVOKE TRIGGER ON *.* FROM ops")
-        cluster.refused(f"is missing the privilege TRIGGER on {donor.address}", *words(new))
+        cluster.refused(f"missing_privilege: TRIGGER on {donor.address}", *words(new))
         donor.locally("GRANT TRIGGER ON *.* TO ops")
 
     def check_no_donor(reason):
@@ -195,25 +195,25 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
 
     assert cluster.json(*words(new, "--dry-run"))["donor"] == donor.address
     set_filter(donor, "shop.ticks")
-    check_no_donor("with filters")
+    check_no_donor("no_donor replication")
     set_filter(donor, "")
-    check_no_donor("may be missing changes")
+    check_no_donor("no_donor filtered")
     cluster.holdfast("replica", "rejoin", donor.address, "--db-user", "ops")
     donor.sql("STOP REPLICA")
-    check_no_donor("is not replicating")
+    check_no_donor("no_donor replicates")
     donor.sql("CHANGE REPLICATION SOURCE TO SOURCE_DELAY=60; START REPLICA")
-    check_no_donor("with a delay")
+    check_no_donor("no_donor replication")
     donor.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY=0; START REPLICA")
     wait_until(donor.replicates)
     donor.locally("SET sql_log_bin = 1; DELETE FROM shop.orders")
-    check_no_donor("errant transactions")
+    check_no_donor("no_donor errant")
 
     donor.locally("CREATE USER reader IDENTIFIED BY 'secret'; GRANT REPLICATION SLAVE ON *.* TO reader")
     new.sql("SET sql_log_bin = 0; CREATE DATABASE unused")
     new.replicate_from(donor, user="reader", tls=False)
     new.sql("STOP REPLICA SQL_THREAD")
     wait_until(lambda: donor.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'"))
-    cluster.refused("has replicas", *words(donor, "--replace", "--yes"))
+    cluster.refused("has_replicas", *words(donor, "--replace", "--yes"))
 
 
 @flavours(full=[MARIADB])
@@ -223,11 +223,11 @@ def test_a_server_with_only_some_tables_is_no_donor_and_is_not_moved_but_can_be_
     move = "replica", "move", limited.address, "--db-user", "ops"
     limited.sql("STOP REPLICA")
     cluster.any().sql(f"ALTER USER replica_{limited.port} TABLES 'shop.ticks'")
-    cluster.refused("limited to tables", *move)
+    cluster.refused("may_lack_tables", *move)
     cluster.holdfast("sql", f"ALTER SERVER {limited.port} READS FILTERED")
     limited.sql("START REPLICA")
     wait_until(limited.replicates)
-    cluster.refused("only some tables", *words(new, "--from", limited))
+    cluster.refused("filtered", *words(new, "--from", limited))
     add(cluster, limited, "--replace", "--yes")
     check_is_copy(limited, site.source)
     cluster.holdfast(*move)
@@ -242,9 +242,9 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
     assert "`shop`.`orders` differs" in said and f"--from {site.source.address}" in said
     assert not new.replicates()
     new.locally("SET sql_log_bin = 1; CREATE TABLE shop.mine (id INT)")
-    site.cluster.refused("is not empty", *words(new, "--from", site.source))
+    site.cluster.refused("not_empty", *words(new, "--from", site.source))
     for command in ("replica", "move"), ("replica", "set", "--candidate"):
-        site.cluster.refused("not built yet", *command, new.address, "--db-user", "ops")
+        site.cluster.refused("not_built|rejoined", *command, new.address, "--db-user", "ops")
     said = add(site.cluster, new, "--from", site.source, "--replace", "--yes", "--accept-data-loss=test",
                "--format", "json")
     assert not list(differences(json.loads(said[said.index("{"):]), list(promised("replica add"))))
@@ -272,14 +272,14 @@ def test_tables_that_are_not_innodb_are_copied_only_from_a_replica(world):
     source.sql("CREATE TABLE shop.notes (id INT AUTO_INCREMENT PRIMARY KEY) ENGINE=MyISAM; "
                "CREATE EVENT shop.note ON SCHEDULE EVERY 1 SECOND DO INSERT INTO shop.notes VALUES (), ()")
     new = site.empty_server("db3")
-    site.cluster.refused("not InnoDB", *words(new, "--yes"))
+    site.cluster.refused("not_innodb", *words(new, "--yes"))
     source.sql("CREATE TABLE shop.cache (id INT) ENGINE=MEMORY")
     donor = site.replica("db2")
     donor.restart()
     site.cluster.any().sql(f"ALTER SERVER {donor.port} CHECKED 0 AFTER 0")  # a rejoin would open the MEMORY table
     wait_until(donor.replicates)
     if not source.is_mariadb:
-        site.cluster.refused("MEMORY table", *words(new))
+        site.cluster.refused("memory_table", *words(new))
         donor.sql("SELECT * FROM shop.cache")
         own = f"{donor.value('SELECT @@server_uuid')}:1"
         source.sql(f"SET gtid_next = '{own}'; BEGIN; COMMIT")
@@ -370,12 +370,12 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
         new.sql("SET GLOBAL clone_max_data_bandwidth = 0")
         new.config.write_text(new.config.read_text().replace("bandwidth = 1", "bandwidth = 0"))
         # The copy is complete, and nobody starts the server.
-        cluster.refused("has not started again", *words(new, "--wait", "5"))
+        cluster.refused("timeout", *words(new, "--wait", "5"))
         new.process.wait()
         new.start()
     else:  # nothing shows a write without the binlog
         new.locally("CREATE TABLE shop.restored (id INT)")
-        cluster.refused("(?s)not finished.*destroys.*--yes", *words(new))
+        cluster.refused("not_confirmed", *words(new))
         assert new.sql("SHOW TABLES FROM shop LIKE 'restored'")
     said = add(cluster, new, "--yes")
     assert new.value("SELECT @@event_scheduler") == "ON"
@@ -411,7 +411,7 @@ def test_a_server_without_a_complete_binlog_is_refused_before_it_loses_anything(
     site = Site(world)
     new = site.empty_server("db2")
     new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
-    for option, reason in ("--skip-log-bin", "has no binlog"), ("--log-slave-updates=OFF", "log_slave_updates"):
+    for option, reason in ("--skip-log-bin", "no_binlog"), ("--log-slave-updates=OFF", "no_binlog: log_slave_updates"):
         new.stop()
         new.start(option)
         site.cluster.refused(reason, *words(new, "--replace", "--yes"))
@@ -467,7 +467,7 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
     start_writable()
     commit = world.background(old.sql, "INSERT INTO hf_load.commits VALUES (1, 1, '')", user="app", password=PASSWORD)
     wait_until(lambda: old.semi_sync()["wait_sessions"])
-    cluster.refused("are waiting for an ACK that will not arrive", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
+    cluster.refused("commits_wait", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
     holds_for(lambda: not commit.done(), 1)
     old.kill()
     assert isinstance(commit.exception(), SqlError)
@@ -486,7 +486,7 @@ def test_a_dump_does_not_make_writers_wait_for_a_report(world):
     report = "SELECT SLEEP(60) FROM shop.orders WHERE id = 1"
     world.background(source.sql, report)
     wait_until(lambda: source.sql(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = '{report}' AND TIME"))
-    site.cluster.refused("a statement has been running", *words(new, "--yes", "--wait", "1"))
+    site.cluster.refused("timeout", *words(new, "--yes", "--wait", "1"))
     source.sql("INSERT INTO shop.orders (id) VALUES (3)", timeout=limit(5))
     assert not new.read_only
 

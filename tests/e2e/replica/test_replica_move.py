@@ -141,7 +141,7 @@ def test_a_move_respects_what_a_dba_has_set_up(world):
     shop = Shop(world)
     source, (replica,) = shop.source, shop.replicas
     shop.protect()
-    shop.refused("is the source", source)
+    shop.refused("is_source", source)
 
     before = replica.replica_status()["Source_User"], shop.cluster.any().sql("SHOW USERS")
     planned = shop.cluster.json(*shop.words("replica", "move", replica, "--dry-run"))
@@ -149,27 +149,27 @@ def test_a_move_respects_what_a_dba_has_set_up(world):
     assert (replica.replica_status()["Source_User"], shop.cluster.any().sql("SHOW USERS")) == before
 
     replica.sql("STOP REPLICA")
-    shop.refused("receiver .* is stopped", replica)
+    shop.refused("not_replicating", replica)
     replica.sql("START REPLICA UNTIL " + ("master_gtid_pos = '0-1-999999'" if source.is_mariadb else
                                           f"SQL_AFTER_GTIDS = '{source.gtids()[:36]}:999999'"))
-    shop.refused("UNTIL", replica)
+    shop.refused("replicates_until", replica)
     replica.sql("STOP REPLICA; START REPLICA")
     replica.sql("CHANGE MASTER 'other' TO MASTER_HOST='127.0.0.1', MASTER_PORT=1" if source.is_mariadb else
                 "CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT=1 FOR CHANNEL 'other'")
-    shop.refused("named", replica)
+    shop.refused("several_channels", replica)
     replica.sql("RESET REPLICA " + ("'other' ALL" if source.is_mariadb else "ALL FOR CHANNEL 'other'"))
 
     if not source.has_old_words:
         entry = f"'', '{source.host}', {source.port}, ''"
         replica.sql(f"SELECT asynchronous_connection_failover_add_source({entry}, 90)")
         change(replica, "SOURCE_CONNECTION_AUTO_FAILOVER=1")
-        shop.refused("its own list of sources", replica)
+        shop.refused("own_source_list", replica)
         replica.sql(f"SELECT asynchronous_connection_failover_delete_source({entry})")
 
     replica.sql("STOP REPLICA SQL_THREAD")
     applied = replica.gtids()
     shop.commit()
-    shop.refused("not all replicas were moved", source, replica)
+    shop.refused("not_all_moved", source, replica)
     assert shop.is_below_a_node(replica)
     assert replica.replica_status()["Replica_SQL_Running"] == "No" and replica.gtids() == applied
     replica.sql("START REPLICA")
@@ -196,7 +196,7 @@ def test_a_replica_by_position_is_moved_only_if_its_gtids_are_complete(world):
 
     wait_until(replica.replicates)
     set_gtids(gtids.rsplit("-", 1)[0] + "-2")
-    shop.refused("twice", replica)
+    shop.refused("would_apply_twice", replica)
     set_gtids(gtids)
     replica.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD='{PASSWORD}'; START REPLICA")
     wait_until(replica.replicates)
@@ -225,7 +225,7 @@ def test_the_gtids_of_a_replica_by_position_are_judged_alike_whatever_the_cluste
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
     shop.cluster.holdfast("source", "stop", "--yes")
     shop.commit()
-    shop.refused("twice", replica)
+    shop.refused("would_apply_twice", replica)
 
     # The replica only lags, and the cluster holds all that it lacks.
     shop.cluster.holdfast("source", "start")
@@ -248,7 +248,7 @@ def test_a_relay_log_that_nobody_else_has_is_not_lost(world):
     wait_until(lambda: len(source.sql(f"PURGE BINARY LOGS TO '{newest}'; SHOW BINARY LOGS")) == 1)
     shop.protect()
     if source.is_mariadb:
-        shop.refused("older than the binlog of the cluster", replica)
+        shop.refused("binlog_purged", replica)
         assert replica.replicates() and replica.replica_status()["Source_Port"] == source.port
         return
     assert "keeps its relay log" in shop.move(replica).err
@@ -264,7 +264,7 @@ def test_a_replica_that_is_ahead_of_the_cluster_stays(world):
     shop.protect()
     shop.cluster.holdfast(*shop.words("source", "release"))
     shop.check_replicates(replica)
-    shop.refused("transactions that the cluster is missing", replica)
+    shop.refused("ahead_of_cluster", replica)
     assert replica.replicates() and not shop.is_below_a_node(replica)
 
 
@@ -275,11 +275,11 @@ def test_the_source_keeps_the_acks_that_it_waits_for(world):
     make_semi_sync(source, replica)
     shop.protect(check=False)
     source.sql("SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 2")
-    shop.refused("wait for 2 ACKs", replica)
+    shop.refused("acks_needed", replica)
     source.sql("SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 1")
     shop.cluster.holdfast("source", "stop", "--yes")
-    shop.refused("the cluster is not sending any", replica)
-    shop.refused("the cluster is not sending any", replica, "--to-source")
+    shop.refused("not_acknowledged", replica)
+    shop.refused("not_acknowledged", replica, "--to-source")
     shop.check_replicates(replica)
 
 
@@ -303,7 +303,7 @@ def test_a_move_that_fails_goes_back_and_one_that_is_killed_can_be_repeated(worl
         return move
 
     before = settings()
-    shop.refused("has not reached", replica, "--via", nowhere, "--wait", "2")
+    shop.refused("timeout", replica, "--via", nowhere, "--wait", "2")
     assert settings() == before
     shop.check_replicates(replica)
 
@@ -324,7 +324,7 @@ def test_a_move_that_fails_goes_back_and_one_that_is_killed_can_be_repeated(worl
     change(replica, f"SOURCE_PORT={node}")
     shop.check_replicates(replica)
     replica.sql("STOP REPLICA")
-    shop.refused("(?s)was stopped.*give --yes", replica)
+    shop.refused("not_confirmed", replica)
     replica.sql("START REPLICA IO_THREAD")
     wait_for(lambda: replica.replica_status()["Replica_IO_Running"], "Yes")
     shop.move(replica)
@@ -338,7 +338,7 @@ def test_a_replica_that_verifies_its_source_is_not_made_to_trust_a_node(world):
     change(replica, f"SOURCE_SSL=1, SOURCE_SSL_CA='{source.dir}/data/ca.pem'")
     wait_until(replica.replicates)
     shop.protect()
-    shop.refused("only a certificate signed by its CA", replica, "--wait", "2")
+    shop.refused("timeout", replica, "--wait", "2")
     assert replica.replica_status()["Source_SSL_CA_File"]
     shop.check_replicates(replica)
 
@@ -354,7 +354,7 @@ def test_a_failed_move_does_not_cost_a_relay_log_that_the_source_has_purged(worl
     wait_for(lambda: replica.replica_status()["Source_Log_File"], newest)
     wait_until(lambda: source.sql(f"PURGE BINARY LOGS TO '{newest}'") or len(source.binlogs()) == 1)
 
-    shop.refused("cannot go back" if source.is_mariadb else "has not reached",
+    shop.refused("not_confirmed" if source.is_mariadb else "timeout",
                  replica, "--via", f"127.0.0.1:{world.port()}", "--wait", "2")
     wait_until(replica.replicates)
     holds_for(replica.replicates, 1)
@@ -405,8 +405,8 @@ def test_a_replica_by_position_does_not_rejoin_with_a_gap_in_its_gtids(world):
     replica.sql("STOP REPLICA; RESET BINARY LOGS AND GTIDS; START REPLICA")  # as after a dump without GTIDs
     shop.commit()
     wait_until(replica.gtids)
-    shop.cluster.refused("twice", *shop.words("replica", "rejoin", replica))
-    shop.cluster.refused("twice", *shop.words("compensate", replica, "--via", shop.cluster[1].address, "--yes"))
+    shop.cluster.refused("would_apply_twice", *shop.words("replica", "rejoin", replica))
+    shop.cluster.refused("would_apply_twice", *shop.words("compensate", replica, "--via", shop.cluster[1].address, "--yes"))
     assert replica.replicates() and not shop.is_below_a_node(replica)
 
     replica.sql(f"SET GLOBAL gtid_purged = '+{gtids}'")

@@ -150,7 +150,7 @@ def test_a_gate_cuts_only_its_own_unacknowledged_transactions(world):
     cut_as_gate(topology, old, own)
     cluster.holdfast("sql", f"ALTER SERVER {old.port} SET filtered = 1")
     assert own in cluster.holdfast("server", "clear", old.port, "--dry-run").out
-    cluster.refused("--accept-data-loss", "server", "clear", old.port)
+    cluster.refused("loss_not_accepted", "server", "clear", old.port)
     cluster.holdfast("server", "clear", old.port, "--accept-data-loss", "the gate lied")
     assert not cluster.any().rows("SHOW SOURCE CHANGES")[0]["Cut"] and not marked(cluster)
 

@@ -253,10 +253,10 @@ def test_root_runs_no_node_whose_configuration_another_user_can_change(world, vi
     host.init("shop")
     pid = host.pid("shop")
     os.chown(host.dir / "shop.conf", NOBODY, NOBODY)
-    host.refused("no node was restarted", "restart", "--force")
+    host.refused("invalid_configuration", "restart", "--force")
     assert host.pid("shop") == pid
     host.kill("shop")
-    host.refused("different owners", "init", "--name", "shop", "--address", host.address)
+    host.refused("unsafe_owner", "init", "--name", "shop", "--address", host.address)
 
 
 def test_recover_follows_no_link_of_the_nodes_user(world, victim):

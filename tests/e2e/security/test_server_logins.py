@@ -65,7 +65,7 @@ def test_commits_continue_after_a_key_change_and_one_command_trusts_the_key(worl
     fixes = {server.address: f"holdfast server trust {server.address} {server.renew_key()}" for server in (source, heir)}
     source.sql("SET GLOBAL read_only = OFF; CREATE DATABASE after_the_change", timeout=30)
     wait_for(lambda: key_problems(cluster), fixes)
-    topology.refused(fixes[heir.address], "check", heir)
+    topology.refused("key_changed: " + fixes[heir.address], "check", heir)
 
     for fix in fixes.values():
         cluster.holdfast(*fix.split()[1:])
@@ -93,7 +93,7 @@ def test_a_server_with_a_changed_key_is_not_promoted_although_it_asks_for_no_pas
     impostor.renew_key()
     impostor.sql("SELECT 1", user="ops", password=PASSWORD)  # from now on challenge-response is enough
     topology.source.kill()
-    topology.refused("has changed", "failover", impostor, "--force")
+    topology.refused("key_changed", "failover", impostor, "--force")
     topology.promote()
     assert topology.source is not impostor
 

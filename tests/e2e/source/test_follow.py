@@ -522,7 +522,7 @@ def test_a_damaged_file_is_named_and_not_served_until_it_is_whole_again(world):
     assert re.search(f"binlog file damaged, nothing from there on is served until it is repaired .*{file.name}",
                      node.log_text())
     wait_until(lambda: "binlog file of this Holdfast node is damaged" in replica.log.read_text(errors="replace"))
-    node.refused(f"(?m)^{file.name}: .* damaged", "log", "verify")
+    node.refused(f"binlog_damaged: {file.name}", "log", "verify")
     assert replica.gtids() != source.gtids()
 
     flip_bit(file)

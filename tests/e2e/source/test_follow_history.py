@@ -140,9 +140,9 @@ def test_a_source_that_was_reset_is_refused_until_the_old_history_is_put_away(wo
 
     era = node.binlogs()[0].parent
     files = files_in(era)
-    node.refused("is being followed", "source", "reset", "--keep-old", "before.1")
+    node.refused("source_is_followed", "source", "reset", "--keep-old", "before.1")
     pair.stop_following()
-    node.refused("invalid directory name", "source", "reset", "--keep-old", "../up")
+    node.refused("statement_refused", "source", "reset", "--keep-old", "../up")
     node.holdfast("source", "reset", "--keep-old", "before.1", "--force")
     wait_until(lambda: not era.exists())
     assert files_in(node.dir / "data/binlog/old/before.1" / era.name) == files
@@ -261,7 +261,7 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}'; START REPLICA")
     wait_until(lambda: f"up to {last}, add that GTID" in copy.replica_status()["Last_IO_Error"])
     copy.sql(f"STOP REPLICA; SET GLOBAL gtid_slave_pos = '{position},{last}'; START REPLICA")
-    topology.refused("DELETE_DOMAIN_ID", "switchover", topology.heir, "--yes")
+    topology.refused("gtid_order: DELETE_DOMAIN_ID", "switchover", topology.heir, "--yes")
 
     commit("remedy", "SET gtid_domain_id = 7; SET gtid_seq_no = 2;")
     commit("later")

@@ -190,7 +190,7 @@ def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     replica = world.replica(source)
     replica.catch_up(source)
     before = replica.gtids()
-    site.node.refused(f"is a replica of {source.address}",
+    site.node.refused(f"fact_not_confirmed: {source.address}",
                       "source", "protect", replica.address, "--yes", "--db-user", "ops")
     assert replica.gtids() == before
 
@@ -203,7 +203,7 @@ def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     replica.sql("STOP REPLICA; START REPLICA")
     wait_for(lambda: source.semi_sync()["clients"], 1, 30)
 
-    site.node.refused("another semi-sync replica", *site.protect_words())
+    site.node.refused("not_protected", *site.protect_words())
     wait_until(lambda: "other_clients" in (site.problem("unsafe_setting") or {}).get("subject", ""), 20)
     assert not site.node.status()["protected"]
     site.commit(5)
@@ -215,7 +215,7 @@ def test_the_alarm_about_replicas_from_before_holdfast_needs_no_acknowledgement(
     site.source.add_user("repl")
     site.source.enable_semi_sync()
     replica = world.replica(site.source, options=["--rpl-semi-sync-slave-enabled"])
-    site.node.refused("another semi-sync replica", *site.protect_words())
+    site.node.refused("not_protected", *site.protect_words())
 
     def switch_semi_sync(to):
         replica.sql(f"STOP REPLICA; SET GLOBAL rpl_semi_sync_slave_enabled = {to}; START REPLICA")
@@ -254,7 +254,7 @@ def test_the_password_changes_while_the_source_is_followed(world):
     site = Site(world)
     site.protect()
     connections = site.node.log_text().count("source: connected")
-    site.node.refused("the source refused the new login", "source", "set", "password=-", input="wrong")
+    site.node.refused("login_refused", "source", "set", "password=-", input="wrong")
 
     site.source.sql("ALTER USER 'holdfast'@'127.0.0.1' IDENTIFIED BY 'rotated'")
     site.node.holdfast("source", "set", "password=-", input="rotated")
@@ -265,7 +265,7 @@ def test_the_password_changes_while_the_source_is_followed(world):
     site.node.start()
     site.wait_streaming()
     site.commit()
-    site.node.refused("", "source", "set", "host=127.0.0.2")
+    site.node.refused("login_refused", "source", "set", "host=127.0.0.2")
     site.node.stop()
 
 
@@ -321,14 +321,14 @@ def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_ack
     raises_timeout = dict(matching=r"^SET GLOBAL \w+_timeout", user="ops")
 
     cable.lose_answer(**raises_timeout)
-    site.node.refused("were undone", *site.protect_words())
+    site.node.refused("server_error", *site.protect_words())
     assert source.sql("SELECT 1 FROM mysql.user WHERE User = 'holdfast'") == []
     assert source.semi_sync().get("status") != "ON" and site.cluster.variable("source_phase") == "off"
 
     # Now the undo loses its connection, too. Commits wait without a timeout, so the cluster must not stop.
     cable.lose_answer(**raises_timeout)
     cable.lose_statement(2, **raises_timeout)
-    site.node.refused(r"(?s)Not everything was undone.*_enabled = OFF.*STOP REPLICA", *site.protect_words())
+    site.node.refused("server_error: (?s)_enabled = OFF.*STOP REPLICA", *site.protect_words())
     assert source.semi_sync()["status"] == "ON"
     site.commit()
 
@@ -399,7 +399,7 @@ def test_release_ends_the_protection_for_good(world):
     site = Site(world)
     source, node = site.source, site.node
     site.protect()
-    node.refused("holdfast source release", "source", "stop")  # it asks while commits depend on it
+    node.refused("not_confirmed", "source", "stop")  # it asks while commits depend on it
     assert site.cluster.variable("source_phase") == "streaming"
     assert "each commit there now waits" in node.rows("STOP REPLICA; SHOW WARNINGS")[0]["Message"]
     node.holdfast("source", "start")
@@ -424,7 +424,7 @@ def test_release_ends_the_protection_for_good(world):
         site.wait_alarm_names(before, last)
 
         # The cluster's own account may not set variables. The cluster must go on acknowledging.
-        node.refused("--db-user", "source", "release")
+        node.refused("server_error: --db-user", "source", "release")
         assert site.cluster.variable("source_phase") == "streaming"
         source.sql("GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO 'holdfast'@'127.0.0.1'")
     site.release()
@@ -447,7 +447,7 @@ def test_release_needs_no_leader(world):
     assert "quorum lost" in wait_until(lambda: site.problem("no_leader"), 30)["text"]
 
     assert "no longer wait" not in site.release("--db-user", "ops", "--dry-run").text
-    site.node.refused("--accept-data-loss", "source", "release", "--db-user", "ops")  # is there another source?
+    site.node.refused("loss_not_accepted", "source", "release", "--db-user", "ops")  # is there another source?
     assert site.source.semi_sync()["status"] == "ON" and not commit.done()
 
     site.release("--db-user", "ops", "--accept-data-loss=test")
@@ -465,7 +465,7 @@ def test_status_names_the_way_out_when_commits_hang(world):
     commit = world.background(site.commit, 120)
 
     wait_until(lambda: site.problem("commits_waiting"), 30)
-    site.node.refused("1 commit on .* waits for an .* that will not arrive",
+    site.node.refused("commits_wait",
                       "check", site.source.address, "--db-user", "ops")
     site.take_the_way_out(commit)
 

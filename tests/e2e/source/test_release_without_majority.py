@@ -34,7 +34,7 @@ def release_and_crash(world, down=()):
 def check_no_failover(topology):
     topology.cluster.wait_variable("failover_reason", RELEASED)
     holds_for(lambda: topology.cluster.variable("source") == topology.source.address, 8)
-    topology.refused(RELEASED, "failover", topology.heir)
+    topology.refused("released", "failover", topology.heir)
 
 
 @flavours(full=BOTH)
@@ -66,7 +66,7 @@ def test_a_replica_that_was_never_prepared_is_marked_too(protected):
     cluster[2].start()
     cluster[3].start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    protected.refused(RELEASED, "failover", protected.heir)
+    protected.refused("released", "failover", protected.heir)
 
 
 @flavours(full=MARIADB)
@@ -119,7 +119,7 @@ def test_a_node_that_has_missed_a_failover_does_not_release_the_old_source(world
             node.kill()
     old.resume()
     lone.start()
-    lone.refused("seem to have promoted", *topology.ops_words("release", "--accept-data-loss=test"))
+    lone.refused("source_changing", *topology.ops_words("release", "--accept-data-loss=test"))
     assert old.semi_sync()["status"] == "ON"
     assert not topology.heir.sql("SELECT 1 FROM mysql.user WHERE User = 'holdfast_released'")
 
@@ -147,4 +147,4 @@ def test_the_commits_are_not_cut_although_the_cluster_finds_no_mark(world):
     for n in (2, 3):
         cluster[n].start()
     wait_for(lambda: [topology.change()[part] for part in ("kind", "step")], ["auto", "done"], 60)
-    topology.rewind_refused(RELEASED, source)
+    topology.rewind_refused("source_released", source)

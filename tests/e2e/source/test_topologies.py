@@ -209,7 +209,7 @@ def test_a_stopped_replica_is_brought_what_it_lacks_unless_it_has_two_channels(w
     if not replica.has_old_words:
         replica.sql("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'x', "
                     "SOURCE_AUTO_POSITION = 1 FOR CHANNEL 'other'")
-        node.refused("several channels, or a named channel; point the right one at the cluster manually", *compensate)
+        node.refused("several_channels", *compensate)
         replica.sql("RESET REPLICA ALL FOR CHANNEL 'other'")
     assert world.ledger.lost(replica)
     assert "has every transaction that the cluster holds" in node.holdfast(*compensate, "--wait", "60").out

@@ -112,8 +112,8 @@ def test_a_failure_is_an_object(world):
 
     assert error("--no-such-option", "status", status=2) == ("usage", None)
     assert error("compensate", status=2) == ("usage", None)
-    assert error("sql", "NONSENSE", status=1) == ("failed", 1064)
-    assert error("source", "protect", f"127.0.0.1:{world.port()}", status=1) == ("failed", None)
+    assert error("sql", "NONSENSE", status=1) == ("syntax_error", 1064)
+    assert error("source", "protect", f"127.0.0.1:{world.port()}", status=1) == ("server_unreachable", None)
     assert error("-S", world.dir / "nobody", "user", "list", status=3) == ("unreachable", None)
     cluster[2].kill()
     cluster[3].kill()

@@ -179,7 +179,7 @@ def test_disks_that_are_slow_or_hang(world, outputs):
         assert leader.status()["survives"]["nodes"] == 0
     disks[second].hang()
     outputs.expect("disk_hangs", f"node {second.id}", "holdfast member replace", leader)
-    leader.refused("its disk hangs", "member", "lead", second.id)
+    leader.refused("cannot_lead", "member", "lead", second.id)
     disks[third].hang()
     outputs.expect("majority_cannot_write", "cluster", "holdfast source release", leader)
     waiting = world.background(source.sql, "CREATE DATABASE waits")
@@ -476,7 +476,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     candidate.sql("CREATE DATABASE only_here")
     assert candidate.address in outputs.expect("server_condition")["text"]
     outputs.expect_consequence("failover_not_possible", "server_condition", "a failover is not possible")
-    cluster.refused("Rebuild it", "replica", "rejoin", candidate.address, "--db-user", "ops")
+    cluster.refused("errant_transactions", "replica", "rejoin", candidate.address, "--db-user", "ops")
     outputs.expect("server_refused", command=f"holdfast replica rejoin {candidate.address}")
     cluster.holdfast("replica", "remove", candidate.address)
     outputs.expect("failover_not_possible", command="holdfast ")
@@ -822,7 +822,7 @@ def test_backups_that_fail_stop_and_decay(world, outputs):
     cluster.holdfast("setting", "set", "backup_from_source=on")
     cluster.holdfast("setting", "set", "backup_interval=1")
     assert not outputs.listed("backup_overdue")
-    cluster.refused("", *backup_words(source, "--command", "false"))
+    cluster.refused("program_failed", *backup_words(source, "--command", "false"))
     outputs.expect("backup_failed", command="holdfast backup create")
 
     backup = create_backup(world, cluster, source)["id"]
@@ -832,7 +832,7 @@ def test_backups_that_fail_stop_and_decay(world, outputs):
     assert re.search(r"(?m)^holdfast_backup_last_timestamp_seconds", cluster.leader().get("/metrics").text)
 
     (uploads.dir / uploads.keys("/backups/")[0]).write_text("decayed")
-    cluster.refused("damaged", "backup", "verify")
+    cluster.refused("backup_damaged", "backup", "verify")
     outputs.expect("backup_damaged", command=f"holdfast backup delete {backup}")
 
 

@@ -89,7 +89,7 @@ def test_each_fault_of_the_only_candidate_is_one_problem(world):
     expect_one_problem(cluster, "server_condition", "holdfast check")
 
     candidate.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = ''; CREATE DATABASE only_here")
-    topology.refused("[Rr]ebuild", "rejoin", candidate)
+    topology.refused("errant_transactions", "rejoin", candidate)
     expect_one_problem(cluster, "server_refused", "--replace", status=2)  # the alarm local_write is critical
 
 

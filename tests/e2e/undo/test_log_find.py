@@ -103,8 +103,8 @@ def test_each_filter_finds_its_transactions(world):
                            env={"HOLDFAST_PASSWORD": PASSWORD}, check=False, quiet=True)
         last = json.loads(result.out.splitlines()[-1])
         assert (result.status, last.get("error", {}).get("number")) == ((1, 1227) if role == "monitor" else (0, None))
-    assert cluster.refused("invalid time", "log", "find", "--since", "yesterday").status == 2
-    assert cluster.refused("not insert", "log", "find", "--kind", "drop").status == 2
+    assert cluster.refused("usage", "log", "find", "--since", "yesterday").status == 2
+    assert cluster.refused("usage", "log", "find", "--kind", "drop").status == 2
 
 
 @flavours(full=BOTH)
@@ -233,7 +233,7 @@ def test_a_purged_beginning_is_said(world):
     wait_for(lambda: find(cluster, "--table", "items"), [kept])
     assert "purged" in cluster.holdfast("log", "find", "--since", "1h").err
     assert "purged" in cluster.holdfast("log", "find", "--table", "nothing").err
-    cluster.refused("purged", "sql", f"SHOW BINLOG START OF '{purged['gtid']}'")
+    cluster.refused("binlog_purged", "sql", f"SHOW BINLOG START OF '{purged['gtid']}'")
     since = next_second()
     source.sql("INSERT INTO shop.items VALUES (3, 3)")
     assert not cluster.holdfast("log", "find", "--since", since).err

@@ -319,7 +319,7 @@ def test_an_account_on_the_source_gives_the_names_that_the_node_cannot(world):
     result = log.node.holdfast("log", "show", gtid)
     assert "@1  -1 (4294967295 if unsigned)" in result.out and "--db-user" in result.err
     assert log.after(gtid, "--db-user", "ops") == [{"a": "4294967295"}]
-    log.node.refused("denied", "log", "show", gtid, "--db-user", "nobody")
+    log.node.refused("login_refused", "log", "show", gtid, "--db-user", "nobody")
 
 
 @flavours(full=BOTH)
@@ -366,9 +366,8 @@ def test_the_text_marks_changes_and_is_safe_for_a_terminal(world):
 
     gtid = log.commit("SET binlog_format = ROW; XA START 'x'; DELETE FROM orders; XA END 'x'; XA PREPARE 'x'")
     assert log.lines(gtid)[-1]["xa_prepare"]
-    failed = log.node.refused("999", "--format", "json", "log", "show", gtid, gtid + "999")
-    assert json.loads(failed.out.splitlines()[-1])["ok"] is False
-    log.node.refused("GTID", "log", "show")
+    log.node.refused("unknown_transaction: 999", "log", "show", gtid, gtid + "999")
+    log.node.refused("usage", "log", "show")
 
 
 @flavours(full=BOTH)
@@ -388,7 +387,7 @@ def test_a_key_finds_the_history_of_a_row(world):
         assert [line["gtid"] for line in log.lines("--key", key, "--table", "t", command="find")] == gtids, key
     assert log.rows("--key", "typo=1") == [] and "none of the tables" in log.warnings
     for key in "id", "=1", "@0=1", "id='1", "id=X'1'", "id=1,":
-        assert log.node.refused("--key", "log", "show", "--key", key).status == 2
+        assert log.node.refused("usage: --key", "log", "show", "--key", key).status == 2
 
 
 @flavours(full=BOTH)

@@ -119,8 +119,8 @@ def test_a_wrong_update_is_found_and_taken_back_with_one_node_and_no_semi_sync(w
                                   "--kind", "update", *words).out
 
     found = wait_until(lambda: mistake in find() and find())
-    said = shop.node.refused(re.escape(later), "undo", "-", "--db-user", "ops", input=found).text
-    assert "status" in said and "shop.orders" in said
+    said = shop.node.holdfast("undo", "-", "--db-user", "ops", input=found, check=False).text
+    assert later in said and "status" in said and "shop.orders" in said
     shop.check_conflicts(mistake, *(("shop.orders", f"id={n}", "changed", later) for n in (2, 3)))
 
     position = shop.source.gtids()
@@ -746,7 +746,7 @@ def test_no_write_is_lost_and_no_child_orphaned_while_clients_write_during_the_u
 def test_what_happens_between_the_question_and_the_answer_is_seen(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
     state = shop.state()
-    shop.node.refused("--yes", "undo", mistake, "--apply", "--db-user", "ops")  # nobody can be asked
+    shop.node.refused("not_confirmed", "undo", mistake, "--apply", "--db-user", "ops")  # nobody can be asked
     with shop.at_the_question(mistake, answer="n") as process:
         pass
     assert process.wait() > 0 and shop.state() == state

@@ -171,8 +171,8 @@ def test_both_versions_are_printed_with_the_evidence_for_one(protected):
         ("source", "the log"), ("replica", "the log"), ("replica", "the log"), ("source", "the log"),
         ("source", witness.address), ("unknown", None), ("replica", witness.address)]
     assert [found[0][side] for side in ("key", "source", "replica")] == ["id = 1", "amount = 999.00", "amount = 4.99"]
-    said = protected.cluster.refused("amount = 999.00", *verify_words(protected, replica)).text
-    assert "\x1b" not in said
+    said = protected.cluster.holdfast(*verify_words(protected, replica), check=False).text
+    assert "amount = 999.00" in said and "\x1b" not in said
     protected.world.note(said)
 
 

@@ -76,7 +76,7 @@ def test_a_drifted_candidate_is_found_and_not_promoted(topology):
     status = topology.cluster.holdfast("status").out
     assert re.search(rf"{good.address} .* \d+ s ago", status) and "`shop`.`orders`" in status and "987654" not in status
     assert verified_at(topology, good) > verified_at(topology, drifted) == 0
-    topology.refused(r"differs from the source.*\[differs\]", "switchover", drifted)
+    topology.refused("differs", "switchover", drifted)
 
     topology.load()
     old.kill()
@@ -106,7 +106,7 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     status = topology.cluster.holdfast("status").out
     assert "the source differs" in status and "--replace" not in status
     old.use_dump_programs()
-    topology.cluster.refused("only correct copy", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
+    topology.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
 
     topology.set("verify_rate=0")
     topology.switch(old)
@@ -146,11 +146,11 @@ def test_the_guide_and_the_limits_of_a_waiver(topology):
     for row in 1, 2:
         drift(heir, "cache", row)
         verify(topology, heir)
-        topology.refused(r"\[differs\]", "switchover", heir)
-        topology.cluster.refused("accept-data-loss", "replica", "waive", heir.address)
+        topology.refused("differs", "switchover", heir)
+        topology.cluster.refused("loss_not_accepted", "replica", "waive", heir.address)
         reader.follow(printed("verify.md", "## Accept a difference"))
         assert verify(topology, heir).status == 1 and listed(topology, heir) == "waived"
-    topology.cluster.refused("differs from the source in", "replica", "add", third.address, "--replace",
+    topology.cluster.refused("data_differs", "replica", "add", third.address, "--replace",
                              "--from", heir.address, "--db-user", "ops")
 
     topology.switch(heir)  # now all others differ, and remain candidates
@@ -255,7 +255,7 @@ def test_a_difference_that_a_rejoin_finds_is_kept_and_can_be_waived(topology):
     old.start()
     topology.wait_state(old, "refused")
     old.use_dump_programs()
-    topology.cluster.refused("only correct copy", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
+    topology.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
 
     topology.cluster.holdfast("replica", "waive", old.address, "--accept-data-loss", "only an index")
     topology.ops("rejoin", old)
