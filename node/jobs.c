@@ -25,7 +25,9 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum {
     LOOK_MS = 100,        /* time between two checks for a new job or an ended child */
@@ -46,8 +48,9 @@ static struct {
     uint64_t verify_stopped_at; /* when it got SIGTERM; 0: it has not */
     struct archive_children archive;
     struct record_failover_account account; /* the one that the running children have got */
-    uint64_t hook_change; /* number of the source change for which the hook was last started */
-    uint64_t hook_at;     /* earliest time to start the hook again for that change, ns */
+    uint64_t hook_change;  /* number of the source change for which the hook was last started */
+    uint64_t hook_at;      /* earliest time to start the hook again for that change, ns */
+    const char *hold_file; /* for tests: no routine check starts while this file exists */
 } jobs;
 
 /* Adds the login for the database servers. Its password goes into `variable`, for the child's
@@ -112,6 +115,10 @@ static void tend_runner(struct failover *failover, enum job_lane lane)
     }
     if (runner->pid && failover_job_is_obsolete(failover, lane)) {
         child_signal(runner, SIGKILL);
+    }
+    if (lane == LANE_CHECK && jobs.hold_file && failover_check_is_routine(failover) &&
+        !access(jobs.hold_file, F_OK)) {
+        return;
     }
     enum failover_job job = failover_take_job(failover, lane, address);
     if (job && !start_runner(runner, job, address)) {
@@ -231,6 +238,7 @@ void jobs_begin(struct env *loop, const struct config *config, struct daemon *da
     jobs.loop = loop;
     jobs.config = config;
     jobs.daemon = daemon;
+    jobs.hold_file = getenv("HOLDFAST_HOLD_CHECKS");
     jobs.hook = jobs.verify = jobs.replica_watch = (struct child){.loop = loop,
                                                                   .topic = "failover"};
     for (size_t i = 0; i < JOB_LANES; i++) {

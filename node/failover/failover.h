@@ -100,6 +100,8 @@ enum job_lane { LANE_SOURCE, LANE_CHECK, LANE_REJOIN, JOB_LANES };
  * gets the server of a JOB_REJOIN. */
 enum failover_job failover_take_job(struct failover *f, enum job_lane lane,
                                     char address[MEMBER_ADDRESS_SIZE]);
+/* Is the next JOB_CHECK a routine one, which no event has caused? */
+bool failover_check_is_routine(const struct failover *f);
 /* Must the job of this lane be killed? */
 bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
 /* `result`: the error or the final message of the job, which is only shown. */

@@ -135,14 +135,30 @@ static enum failover_job choose_rejoin(struct failover *f, char address[MEMBER_A
     return JOB_REJOIN;
 }
 
+static uint64_t newest_change(const struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    return state->n_source_changes ? source_change_newest(state)->number : 0;
+}
+
+static bool check_is_urgent(const struct failover *f)
+{
+    return newest_change(f) != f->checked_change || f->wants_check;
+}
+
+bool failover_check_is_routine(const struct failover *f)
+{
+    const struct lane *lane = &f->lanes[LANE_CHECK];
+    return lane->next_at && !lane->failures && !check_is_urgent(f);
+}
+
 enum failover_job failover_take_job(struct failover *f, enum job_lane which,
                                     char address[MEMBER_ADDRESS_SIZE])
 {
     const struct state *state = failover_state(f);
     struct lane *lane = &f->lanes[which];
     struct source_status link;
-    uint64_t change = state->n_source_changes ? source_change_newest(state)->number : 0;
-    bool is_urgent = which == LANE_CHECK && (change != f->checked_change || f->wants_check);
+    bool is_urgent = which == LANE_CHECK && check_is_urgent(f);
     if (lane->running || !cluster_leading(f->cluster) ||
         (env_now(f->loop) < lane->next_at && !is_urgent)) {
         return JOB_NONE;
@@ -156,7 +172,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
         lane->running = choose_rejoin(f, address);
         lane->failures = lane->running ? lane->failures : 0;
     } else if (calm) {
-        f->checked_change = change;
+        f->checked_change = newest_change(f);
         f->wants_check = false;
         lane->running = JOB_CHECK;
     }
