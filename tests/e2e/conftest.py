@@ -1,4 +1,5 @@
 """Connects the harness to pytest: tiers, the fixture `world`, and the report of a failed test."""
+import contextlib
 import fcntl
 import os
 import shutil
@@ -17,6 +18,7 @@ from harness import TIERS, Topology, World  # noqa: E402
 def pytest_addoption(parser):
     parser.addoption("--tier", choices=TIERS, default="soak",
                      help="run only the tests of this tier and of the smaller ones (default: all tests)")
+    parser.addoption("--shard", default="1/1", metavar="K/N", help="run only the Kth of N equal parts of those tests")
 
 
 def pytest_configure(config):
@@ -40,8 +42,10 @@ def tier_of(item):
 
 def pytest_collection_modifyitems(config, items):
     wanted = TIERS.index(config.getoption("tier"))
-    config.hook.pytest_deselected(items=[item for item in items if tier_of(item) > wanted])
-    items[:] = [item for item in items if tier_of(item) <= wanted]
+    shard, shards = map(int, config.getoption("shard").split("/"))
+    chosen = [item for item in items if tier_of(item) <= wanted][shard - 1::shards]
+    config.hook.pytest_deselected(items=list(set(items) - set(chosen)))
+    items[:] = chosen
     items.sort(key=lambda item: item.get_closest_marker("alone") is not None)
 
 
@@ -59,10 +63,47 @@ def pytest_runtest_protocol(item):
 @pytest.fixture
 def world(request):
     """Makes everything that a test needs, and ends it afterwards."""
-    callspec = getattr(request.node, "callspec", None)
-    request.node.world = World(callspec.params.get("flavour") if callspec else None)
+    callspec, marked = getattr(request.node, "callspec", None), request.node.get_closest_marker
+    request.node.world = World(callspec.params.get("flavour") if callspec else None, quiet=not marked("background"),
+                               on_disk=bool(marked("on_disk") or marked("alone")))
     yield request.node.world
     request.node.world.close()
+
+
+@pytest.fixture(scope="module")
+def shared_sites():
+    sites = {}
+    yield sites
+    with contextlib.ExitStack() as closing:
+        for site in sites.values():
+            closing.callback(site.world.close)
+
+
+@pytest.fixture
+def shared(request, shared_sites, flavour):
+    """For tests that are much shorter than the start of their servers: shared(Site) returns a Site(world) that
+    earlier tests of this file and flavour may have used.
+
+    Afterwards site.reset() has to restore the initial state, or return False. After that, or after a failure,
+    the next test gets a new site.
+    """
+    used = []
+
+    def take(make):
+        key = make, flavour
+        site = shared_sites.pop(key, None)
+        request.node.world = site.world if site else World(flavour)  # for the report of a failure
+        used.append([key, request.node.world, None])
+        used[-1][2] = site or make(request.node.world)
+        return used[-1][2]
+
+    yield take
+    for key, world, site in used:
+        with contextlib.ExitStack() as closing:
+            closing.callback(world.close)
+            if site and not world.keep and site.reset():
+                shared_sites[key] = site
+                closing.pop_all()
 
 
 @pytest.fixture

@@ -79,7 +79,8 @@ class Cluster:
             assert re.search(pattern, value or ""), value
             return True
 
-        wait_until(matches, seconds, f"{name} matches '{pattern}'")
+        with self.world.allow_checks():
+            wait_until(matches, seconds, f"{name} matches '{pattern}'")
 
     def wait_protected(self):
         def protected():

@@ -33,6 +33,9 @@ class Topology:
         self.hook = world.hook("announce")
         self.cluster = world.cluster(http=http, places=[place() for _ in range(3)],
                                      config={"failover": {"command": self.hook.path}})
+        if world.quiet:
+            self.set("probe=off")
+            self.set("verify_rate=0")
         if gates:
             self.servers = start_servers(config=config, gate=self.cluster)
         self.source, self.heir, self.third = self.servers
@@ -41,6 +44,7 @@ class Topology:
         for server in self.servers:
             server.wait_up()
         self.add_accounts()
+        self.source.sql("SET GLOBAL read_only = ON")  # or the command would wait some seconds for clients
         self.ops("protect", self.source)
         self.source.sql("SET GLOBAL read_only = OFF")
         if account:
@@ -169,7 +173,8 @@ class Topology:
 
     def wait_state(self, server, state):
         __tracebackhide__ = True
-        wait_for(lambda: self.state(server), state, 60)
+        with self.world.allow_checks():
+            wait_for(lambda: self.state(server), state, 60)
 
     def bring_back(self, server):
         """In managed mode the gate and the leader do the work."""

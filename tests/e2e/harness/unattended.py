@@ -46,7 +46,7 @@ class Supervised(Topology):
 
 class Unattended(Supervised):
     def __init__(self, world, **options):
-        """The options are those of Topology. All of Holdfast's timers keep their defaults."""
+        """The options are those of Topology."""
         super().__init__(world, gates=True, **options)
         self.ops("manage", self.heir, self.third, "--yes")
         for cable in self.cables.values():
@@ -98,6 +98,7 @@ class Unattended(Supervised):
             refused.update(self.refusals())
             return "" if refused and not may_refuse else self.what_is_missing(but=refused)
 
-        wait_for(missing, "", limit(seconds), "the cluster heals without an operator")
+        with self.world.allow_checks():
+            wait_for(missing, "", limit(seconds), "the cluster heals without an operator")
         assert may_refuse or not refused, f"a rebuild is needed: {refused}"
         return refused

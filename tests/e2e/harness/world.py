@@ -27,16 +27,33 @@ from .s3 import S3
 from .server import PASSWORD, Server
 from .timing import wait_until
 
+MEMORY, ENOUGH_MEMORY = "/dev/shm", 8 << 30
+
+
+def scratch_parent(on_disk):
+    """Creating and deleting data directories on a disk takes longer than most tests do. So they are kept in
+    memory if there is plenty, and TMPDIR is not set. Power cuts use loop devices, and are real in both cases.
+    """
+    if on_disk or "TMPDIR" in os.environ or not os.access(MEMORY, os.W_OK):
+        return None
+    memory = os.statvfs(MEMORY)
+    return MEMORY if memory.f_bavail * memory.f_frsize >= ENOUGH_MEMORY and not memory.f_flag & os.ST_NOEXEC else None
+
 
 class World:
-    def __init__(self, flavour):
-        self.flavour = flavour
-        self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e."))  # short, because it holds Unix sockets
+    def __init__(self, flavour, quiet=True, on_disk=False):
+        """In a quiet world the leader checks the servers only after an event, or within allow_checks(). A Topology
+        then also switches the probe and the background verification off.
+        """
+        self.flavour, self.quiet = flavour, quiet
+        self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e.", dir=scratch_parent(on_disk)))  # short, for Unix sockets
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
         # No test may find the cloud credentials of the machine that runs it.
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
         self.env.update(AWS_EC2_METADATA_DISABLED="true", AWS_SHARED_CREDENTIALS_FILE=os.devnull,
                         HOLDFAST_DB_PASSWORD=PASSWORD)
+        if quiet:
+            self.env["HOLDFAST_HOLD_CHECKS"] = str(self.file("hold-checks", ""))
         self.ledger = Ledger()
         self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
         self.hosts = {}
@@ -132,6 +149,18 @@ class World:
     def s3(self, name="s3", host="127.0.0.1"):
         """Starts an S3 service with an empty bucket, and a proxy on `host` in front of it."""
         return S3(self, name, host)
+
+    @contextlib.contextmanager
+    def allow_checks(self):
+        """The leader's periodic check of the servers runs while the body does. Use it around a wait for a finding."""
+        hold = self.dir / "hold-checks"
+        was_held = hold.exists()
+        hold.unlink(missing_ok=True)
+        try:
+            yield
+        finally:
+            if was_held:
+                hold.touch()
 
     # ---- ports and files
 
