@@ -8,7 +8,7 @@ from harness import BOTH, flavours
 from harness.bench import Sysbench, room_for_load, turns
 from harness.probe import probed_source
 
-pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.background, pytest.mark.alone, pytest.mark.timeout(1800)]
 
 PAIRS, SECONDS = 5, int(os.environ.get("HOLDFAST_BENCH_SECONDS", 9))
 

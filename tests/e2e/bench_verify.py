@@ -14,7 +14,7 @@ from replica.test_compare import Repeating
 
 ROWS = int(os.environ.get("HOLDFAST_BENCH_ROWS", 9_000_000))  # about 2 GB
 
-pytestmark = [pytest.mark.alone, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.background, pytest.mark.alone, pytest.mark.timeout(3600)]
 
 
 def load_everywhere(servers, rows):

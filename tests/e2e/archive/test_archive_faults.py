@@ -5,7 +5,8 @@ import signal
 
 import pytest
 
-from harness import BOTH, MARIADB, SickDisk, Uploads, flavours, holds_for, limit, need_program, now, wait_for, wait_until
+from harness import (BOTH, MARIADB, MYSQL, SickDisk, Uploads, flavours, holds_for, limit, need_program, now, wait_for,
+                     wait_until)
 
 
 def archiving(world, size=3):
@@ -54,7 +55,7 @@ def test_the_uploader_is_killed_at_each_request(world):
     uploads.check()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_another_member_takes_over_within_seconds(world):
     s3, cluster, source, uploads = archiving(world)
 
@@ -225,7 +226,7 @@ def test_a_slow_disk_does_not_look_like_damage(world):
     assert not re.findall("archive: .*(?:is damaged|cannot open).*", cluster.log_text())
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_the_half_of_a_transaction_that_a_dead_source_leaves_is_not_archived(world):
     cluster = world.cluster()
     source = world.protected_source(cluster, cable=True)

@@ -9,8 +9,6 @@ import pytest
 from harness import SOURCES, limit
 from harness.programs import built
 
-pytestmark = pytest.mark.full
-
 MIB = 1 << 20
 
 
@@ -44,6 +42,7 @@ def test_a_segment_takes_one_request_and_a_frame_two_small_ones(s3):
     assert not s3.proxy.seen("LIST") and not s3.keys()
 
 
+@pytest.mark.full
 def test_trouble_that_passes_is_not_noticed(s3):
     proxy = s3.proxy
     troubles = [proxy.fail, proxy.cut, proxy.lose_answer, proxy.truncate]
@@ -62,6 +61,7 @@ def test_trouble_that_passes_is_not_noticed(s3):
     assert call(s3, "files", 21, 21, 5000) == "OK"
 
 
+@pytest.mark.full
 def test_nothing_is_overwritten_although_the_service_ignores_the_condition(s3):
     s3.proxy.ignore_header("If-None-Match")
     assert call(s3, "files", 1, 1, 5000) == "OK"
@@ -72,12 +72,14 @@ def test_nothing_is_overwritten_although_the_service_ignores_the_condition(s3):
     assert {key: s3.read(key) for key in before} == before
 
 
+@pytest.mark.full
 def test_an_object_that_appears_after_the_probe_is_not_overwritten(s3):
     s3.proxy.call(lambda request: s3.write(request.key, b"first"), "PUT")
     assert call(s3, "files", 1, 1, 5000) == "CORRUPT"
     assert [s3.read(key) for key in s3.keys()] == [b"first"]
 
 
+@pytest.mark.full
 def test_a_lying_network_is_told_from_a_bad_object(s3):
     s3.proxy.wrong_bytes(times=2)
     assert call(s3, "files", 1, 1, 5000) == "OK"
@@ -92,6 +94,7 @@ def test_a_lying_network_is_told_from_a_bad_object(s3):
     assert call(s3, "files", 4, 4, 5000) == "IO"
 
 
+@pytest.mark.full
 def test_a_range_that_is_ignored_or_cut_is_an_error(s3):
     assert call(s3, "files", 1, 1, 3 * MIB) == "OK"
     for after in range(2):
@@ -107,6 +110,7 @@ def test_a_range_that_is_ignored_or_cut_is_an_error(s3):
     assert call(s3, "frames", 1, 3 * MIB, MIB, MIB) == "IO" and "range" in s3.said
 
 
+@pytest.mark.full
 def test_only_a_missing_object_is_called_missing(s3):
     read = ("frames", 1, 5000, 0, 5000)
     assert call(s3, *read) == "NOTFOUND"
@@ -122,6 +126,7 @@ def test_only_a_missing_object_is_called_missing(s3):
     assert call(s3, *read, url=s3.direct_url) == "NOTFOUND"
 
 
+@pytest.mark.full
 def test_a_stall_ends_and_a_limited_rate_is_no_stall(s3):
     s3.proxy.stall("PUT")
     began = time.monotonic()
@@ -135,6 +140,7 @@ def test_a_stall_ends_and_a_limited_rate_is_no_stall(s3):
     assert time.monotonic() - began > put.sent / 5000 - 0.2 > 2
 
 
+@pytest.mark.full
 def test_credentials_come_from_the_environment_or_a_profile_and_may_be_renewed(s3):
     assert call(s3, "files", 1, 1, 5000, CREDENTIALS_FILE="", **s3.env) == "OK"
 
@@ -147,6 +153,7 @@ def test_credentials_come_from_the_environment_or_a_profile_and_may_be_renewed(s
     assert call(s3, "files", 3, 3, 5000, CREDENTIALS_FILE=file) == "OK"
 
 
+@pytest.mark.full
 def test_the_region_is_learned_unless_the_url_names_one(s3):
     moved = dict(status=301, code="PermanentRedirect", headers={"x-amz-bucket-region": "eu-west-1"}, times=1)
     s3.proxy.fail(**moved)
@@ -155,6 +162,7 @@ def test_the_region_is_learned_unless_the_url_names_one(s3):
     assert call(s3, "files", 1, 1, 5000, url=s3.url + "&region=us-east-2") == "IO" and "region=eu-west-1" in s3.said
 
 
+@pytest.mark.full
 def test_the_certificate_of_the_service_is_verified(world, s3):
     certificate, key = world.certificate("localhost")
     s3.proxy.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -165,6 +173,7 @@ def test_the_certificate_of_the_service_is_verified(world, s3):
     assert call(s3, "files", 1, 1, 5000, url=url, CA_FILE=certificate) == "OK"
 
 
+@pytest.mark.full
 def test_the_printed_permissions_are_enough_and_all_needed(world, s3):
     policy = re.search(r'^    \{"Version".*?\]\}$(?=\n\n)', (SOURCES / "docs/archive.md").read_text(), re.M | re.S)[0]
 

@@ -209,7 +209,7 @@ def test_an_incident_is_a_gap(world):
     assert (orders(old), orders(new)) == (1, 3)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_backup_from_before_the_oldest_file_is_refused(world):
     shop = Shop(world)
     spare = shop.spare()
@@ -292,7 +292,7 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
         check_clean()
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_restore_goes_on_with_another_node(world):
     shop = Shop(world)
     spare = shop.spare(options=["--relay-log-space-limit=100000"])  # so it cannot receive everything at once

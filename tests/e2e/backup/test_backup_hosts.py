@@ -6,7 +6,7 @@ import secrets
 import pytest
 
 from gate.test_gate_systemd import NODE_UNITS, site
-from harness import BOTH, Uploads, flavours, wait_for, wait_until
+from harness import BOTH, MARIADB, Uploads, flavours, wait_for, wait_until
 from harness.backups import host_config, tools_path
 from harness.cli import Cli
 from harness.pages import Reader, printed, printed_file, substitute
@@ -31,7 +31,7 @@ def checked(at, verb, *words):
     return document
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_hosts_need_no_options_and_cannot_delete(world):
     s3, cluster = world.s3(), world.cluster()
     source = world.protected_source(cluster)

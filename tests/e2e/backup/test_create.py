@@ -397,7 +397,7 @@ def test_an_upgrade_or_a_new_setting_makes_a_backup_due(world):
     assert shop.create("--if-due")["id"]
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_time_between_a_backup_and_the_first_archived_transaction_is_restorable(world):
     cluster = world.cluster(1)
     source = world.followed_source(cluster)

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from gate.test_gate_systemd import DB1, NODE_UNITS, install, site
-from harness import BOTH, MARIADB, MARIADB_11, MYSQL, Unattended, Uploads, flavours, limit, wait_for, wait_until
+from harness import MARIADB, MARIADB_11, MYSQL, NEWEST, Unattended, Uploads, flavours, limit, wait_for, wait_until
 from harness.backups import create_backup, host_config
 from harness.programs import built
 from harness.restores import AS_ME
@@ -35,7 +35,6 @@ def crash_before_the_ack(topology):
     old = topology.source
     for load in topology.loads:  # their commits would queue up in front of the statement
         load.stop()
-    topology.set("probe=off")
     topology.cables[old].cut()
     topology.world.background(old.sql, "CREATE TABLE hf_load.unacknowledged (id INT PRIMARY KEY)" + " ENGINE=MyISAM" * (not old.is_mariadb))
     wait_until(lambda: b"unacknowledged" in old.binlogs()[-1].read_bytes())
@@ -63,7 +62,7 @@ def check_rebuilt(topology, old):
 
 
 @pytest.mark.timeout(600)
-@flavours(full=BOTH, soak=[MARIADB_11])
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_source_with_unacknowledged_ddl_becomes_a_verified_replica(world):
     topology = with_backup(world)
     old = crash_before_the_ack(topology)

@@ -285,7 +285,7 @@ def test_a_copy_with_a_commit_that_was_only_prepared_starts(world):
     site.check_result()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_prepared_xa_transaction_survives_and_a_reset_separates_the_backups(world):
     site = Site(world)
     old, start = site.backup(), site.source.gtids()

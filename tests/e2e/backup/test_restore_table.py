@@ -45,7 +45,7 @@ class Site(Shop):
         return sorted(self.column(f"SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '{database}'"))
 
 
-@flavours(full=BOTH, soak=[MYSQL_8_0, MARIADB_11])
+@flavours(default=MYSQL, full=MARIADB, soak=[MYSQL_8_0, MARIADB_11])
 def test_a_dropped_table_comes_back_with_the_command_that_undo_prints(world):
     site = Site(world, replica=True)
     site.sql("CREATE TABLE customers (id INT PRIMARY KEY); INSERT INTO customers VALUES (1); "
@@ -166,7 +166,7 @@ def test_an_inexact_copy_needs_consent(world):
     assert len(report) == 4 and [name for name in report if report[name]["exact"]] == ["shop.orders"]
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_destination_is_checked_before_a_backup_is_read(world):
     site = Site(world)  # without a backup, which would be the error of a late check
     site.source.add_user("weak", "SELECT, INSERT, CREATE ON *.*")
@@ -264,7 +264,7 @@ def test_a_load_does_not_hinder_a_switchover_and_is_repeated_on_the_new_source(w
     assert old.sql("SHOW TABLES FROM crm") == [("copy",), ("people",)] and old.value("SELECT COUNT(*) FROM crm.copy") == 2
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_printed_trigger_runs_in_the_command_line_client(world):
     site = Site(world)
     triggers = "SELECT ACTION_STATEMENT, SQL_MODE FROM information_schema.TRIGGERS WHERE TRIGGER_NAME = 'stamp'"
@@ -279,7 +279,7 @@ def test_a_printed_trigger_runs_in_the_command_line_client(world):
     assert site.source.sql(triggers) == original
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_hostile_definitions_do_not_become_the_operators_commands(world):
     site, marker = Site(world), world.dir / "marker"
     with site.source.connect() as session:

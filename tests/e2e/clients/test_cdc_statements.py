@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness import BOTH, NEWEST, OLDER, PASSWORD, SOURCES, SqlError, flavours, wait_for
+from harness import ALL, BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, SqlError, flavours, wait_for
 from harness.sql import Session
 
 TABLES = """
@@ -144,7 +144,7 @@ def site(world):
     return source, node
 
 
-@flavours(full=NEWEST, soak=OLDER)
+@flavours(full=BOTH, soak=ALL)
 def test_a_node_answers_as_the_source_does_or_the_page_lists_the_difference(site):
     source, node = site
     source.sql("GRANT REFERENCES ON *.* TO follower")
@@ -210,7 +210,7 @@ def test_no_answer_is_silently_empty(site):
         assert errors(lists + others) == {50036}
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_client_cannot_read_rows_or_take_locks_with_the_rights_of_the_cluster(world, site):
     source, node = site
     source.sql("INSERT INTO crm.salaries VALUES (4711, NULL); GRANT ALL ON *.* TO follower; "
@@ -234,7 +234,7 @@ def test_a_client_cannot_read_rows_or_take_locks_with_the_rights_of_the_cluster(
         assert not (world.dir / "stolen").exists()
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_the_source_never_runs_two_statements_of_a_node(world):
     cluster = world.cluster()
     source = world.protected_source(cluster, cable=True)

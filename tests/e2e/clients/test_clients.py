@@ -8,12 +8,11 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from harness import (MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, World, flavours, need_program, now, wait_for,
-                     wait_until)
+from harness import MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, flavours, need_program, now, wait_for, wait_until
 from harness.programs import E2E, clients_cache, need_npm
 
 CONNECTORS = E2E / "connectors"
-with_each_source = flavours(default=MYSQL, full=MARIADB_11, soak=NEWEST)
+with_each_source = flavours(full=MYSQL, soak=NEWEST)
 
 
 class Site:
@@ -30,39 +29,20 @@ class Site:
     def client(self, *words, user="tool", **options):
         return self.world.mysql(self.node, "-N", *words, user=user, timeout=20, **options)
 
-
-@pytest.fixture(scope="module")
-def sites():
-    """Each test is much shorter than the start of a server, so the tests of one flavour share a site."""
-    worlds, made = [], {}
-
-    def site_of(flavour):
-        if flavour not in made:
-            worlds.append(World(flavour))
-            made[flavour] = Site(worlds[-1])
-        return made[flavour]
-
-    yield site_of
-    try:
-        for site in made.values():
-            site.node.stop()
-            assert not site.world.faults()
-    finally:
-        for world in worlds:
-            world.close()
+    def reset(self):
+        return self.node.awake
 
 
 @pytest.fixture
-def site(request, sites, flavour):
-    site = sites(flavour)
-    request.node.world = site.world  # for the report of a failure
+def site(shared):
+    site = shared(Site)
     site.node.wait_files_equal(site.source)
     return site
 
 
 # ---- the programs that come with a server
 
-@with_each_source
+@flavours(default=MYSQL, full=MARIADB_11, soak=NEWEST)
 def test_each_statement_of_the_list_gets_its_answer(site):
     gtids, wrong = re.escape(site.source.gtids()), []
     lines = [line for line in (CONNECTORS / "statements.txt").read_text().splitlines()
@@ -92,7 +72,7 @@ def test_the_command_line_client_has_its_status_its_databases_and_its_errors(sit
     assert "ERROR 1227" in site.client("-e", "STOP REPLICA", user="eye", check=False).err
 
 
-@with_each_source
+@flavours(default=MYSQL, full=MARIADB_11, soak=NEWEST)
 def test_a_replica_and_mysqlbinlog_read_over_compressed_connections(site):
     source, node, replica = site.source, site.node, site.world.server("replica")
     replica.replicate_from(node, "tool")
@@ -118,7 +98,7 @@ def test_a_replica_and_mysqlbinlog_read_over_compressed_connections(site):
 
 # ---- connectors
 
-@with_each_source
+@flavours(default=MYSQL, full=MARIADB_11, soak=NEWEST)
 def test_pymysql_logs_in_asks_and_is_refused_as_at_a_server(site):
     def connect(**more):
         return pymysql.connect(**{"host": site.node.host, "port": site.node.port, "user": "tool", "password": PASSWORD,

@@ -17,7 +17,8 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from harness import BOTH, PASSWORD, SqlError, check_times, flavours, holds_for, wait_for, wait_until
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError, check_times,
+                     flavours, holds_for, wait_for, wait_until)
 from harness.programs import E2E, built, need_npm
 from harness.topology import Topology
 
@@ -148,7 +149,7 @@ def wait_for_gtids(replica, source):
     wait_until(lambda: position() == source.gtids(), 120)  # the probe may keep committing
 
 
-@flavours(default="mysql-9.7", full=["mariadb-10.11", "mysql-5.7"], soak=["mysql-8.0", "mariadb-11.8"])
+@flavours(default=MYSQL, full=MARIADB, soak=[MYSQL_5_7, MYSQL_8_0, MARIADB_11])
 def test_a_limited_account_sees_nothing_else_and_may_continue_anywhere(world):
     cluster, source = followed_source(world)
     node = cluster[1]
@@ -199,7 +200,7 @@ def test_a_limited_account_sees_nothing_else_and_may_continue_anywhere(world):
         read_binlog(node, "cdc")
 
 
-@flavours(full=[*BOTH, "mysql-8.0"], soak=["mysql-5.7", "mysql-8.4", "mariadb-11.8"])
+@flavours(full=BOTH, soak=ALL)
 @pytest.mark.parametrize("options", [["--tables", TABLES], ["--tables", TABLES, "--unpack"], ["--unpack"]], ids=" ".join)
 def test_servers_get_their_tables_although_their_connections_break_at_any_byte(world, options):
     cluster, source = followed_source(world, "--max-binlog-size=4000000")
@@ -349,7 +350,7 @@ def test_libraries_and_a_server_get_each_row_once_across_reconnects_and_a_failov
         assert replica.content() == shown_content(topology.source)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world, topology):
     cluster, source, third = topology.cluster, topology.source, topology.third
     add_account(cluster, "cdc", "--tables", "shop.*")
@@ -397,7 +398,7 @@ def test_a_replica_of_such_a_server_never_becomes_the_source_either(world, topol
     topology.refused("filtered", "switchover", child)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_the_command_names_what_a_server_would_miss(world):
     cluster, source = followed_source(world)
     source.locally("GRANT REFERENCES ON *.* TO follower")

@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import BOTH, MYSQL, MYSQL_8_4, NEWEST, SqlError, flavours, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, SqlError, flavours, wait_for, wait_until
 from harness.sql import Session
 
 EVERYWHERE = [
@@ -58,7 +58,7 @@ def write_events(source, node):
     return source.binlogs()[-1].name
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_the_columns_have_the_names_and_types_that_they_have_at_a_server(world, cluster, source):
     node, replica = cluster[1], world.server("replica")
     replica.replicate_from(source, "follower")  # like a node, it is a replica that has a binlog
@@ -94,7 +94,7 @@ def test_events_are_shown_word_for_word_as_by_the_source(cluster, source):
             assert node.sql(f"SELECT binlog_gtid_pos({place})") == source.sql(f"SELECT binlog_gtid_pos({place})"), place
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_database_that_the_source_lacks_is_an_error_as_long_as_the_source_can_tell(cluster, source):
     node = cluster[1]
 

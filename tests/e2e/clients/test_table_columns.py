@@ -42,7 +42,7 @@ class Shop:
         return caught.value
 
 
-@flavours(full=MYSQL, soak=NEWEST)
+@flavours(default=MYSQL, soak=NEWEST)
 def test_a_follower_passes_questions_about_tables_on_to_the_source_and_nothing_else(world):
     shop, tables = Shop(world), "FROM information_schema.tables"
     assert "GRANT REFERENCES ON" in str(shop.error("SHOW FULL COLUMNS FROM shop.orders"))

@@ -7,7 +7,8 @@ import threading
 
 import pytest
 
-from harness import BOTH, BUILD, MARIADB, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, flavours, wait_for, wait_until
+from harness import (BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, PASSWORD, flavours, wait_for,
+                     wait_until)
 from harness.sql import Session
 
 
@@ -30,7 +31,7 @@ def hex_bytes(record):
     return bytes.fromhex("".join(re.findall(r"(?m)^    [0-9a-f]{4} ((?: [0-9a-f]{2})+)", record)))
 
 
-@flavours(full=NEWEST, soak=[MYSQL_8_4, MYSQL_8_0])
+@flavours(full=BOTH, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
 def test_the_record_of_a_semi_sync_replica_has_each_transaction_with_its_ack(world):
     source, replica = world.server("source"), world.server("replica")
     source.add_user("repl")
@@ -63,7 +64,7 @@ def test_the_record_of_a_semi_sync_replica_has_each_transaction_with_its_ack(wor
     assert tap.file.stat().st_mode & 0o077 == 0 and record in tap.process.output
 
 
-@flavours(full=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_clients_work_through_the_tap_and_no_password_is_in_the_record(world):
     server = world.server("source")
     server.add_admin()

@@ -19,7 +19,6 @@ class Desk:
     def __init__(self, topology, role="admin"):
         self.topology, self.world, self.node = topology, topology.world, topology.cluster[1]
         source, world = topology.source, topology.world
-        topology.cluster.holdfast("setting", "set", "probe=off")  # ends_cleanly compares GTIDs
         source.add_admin("dba")
         source.sql(f"""CREATE DATABASE shop;
                        CREATE TABLE shop.orders (id INT PRIMARY KEY, amount INT);

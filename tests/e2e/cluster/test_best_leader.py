@@ -35,7 +35,7 @@ def slow_until(busy, since, slow):
 # ---- disks
 
 @with_slack(strict="full")
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_commits_go_on_when_the_leaders_disk_hangs(world, slack):
     busy = BusySource(world, clients=1, sick_disks=True)
     pauses = []
@@ -91,7 +91,7 @@ def test_the_lead_stays_if_another_leader_would_not_help(world):
 # ---- the source
 
 @with_slack(strict="full")
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_leader_that_is_cut_from_the_source_hands_over(world, slack):
     network = world.network()
     busy = BusySource(world, network, clients=1)

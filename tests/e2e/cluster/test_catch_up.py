@@ -3,10 +3,8 @@ import time
 
 import pytest
 
-from harness import MYSQL, NEWEST, flavours, wait_until
+from harness import MARIADB, MYSQL, NEWEST, flavours, wait_until
 from harness.footprint import memory
-
-pytestmark = flavours(full=MYSQL, soak=NEWEST)
 
 BEGUN, FETCHED = "fetching binlog files that this node lacks", "fetched files installed"
 
@@ -47,6 +45,7 @@ def check_has_files(node, source, **options):
         assert (node.dir / "data/index" / file.parent.name / f"{file.name}.idx").stat().st_size
 
 
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_node_that_was_away_fetches_the_files_and_its_replica_goes_on(world, cluster, source):
     node = cluster.followers()[0]
     replica = world.replica(node)
@@ -60,6 +59,7 @@ def test_a_node_that_was_away_fetches_the_files_and_its_replica_goes_on(world, c
     node.holdfast("log", "verify")
 
 
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_node_may_be_killed_again_and_again_while_it_fetches(cluster, source):
     node = cluster.followers()[0]
     cluster.holdfast("setting", "set", "fetch_rate=10M")
@@ -78,6 +78,7 @@ def test_a_node_may_be_killed_again_and_again_while_it_fetches(cluster, source):
     assert not [file for file in node.dir.glob("data/fetch/**/*") if file.is_file()]
 
 
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_node_drops_the_files_that_were_purged_while_it_was_away(cluster, source):
     node = cluster.followers()[0]
     node.kill()
@@ -89,6 +90,7 @@ def test_a_node_drops_the_files_that_were_purged_while_it_was_away(cluster, sour
     assert [file.name for file in node.binlogs()] == [newest]
 
 
+@flavours(full=MYSQL, soak=NEWEST)
 def test_the_leader_keeps_nothing_for_a_node_that_hangs_and_a_new_node_fetches_everything(cluster, source):
     leader, node = cluster.leader(), cluster.followers()[0]
     write_mib(source, 100)  # from now on the leader's log is as long as it gets

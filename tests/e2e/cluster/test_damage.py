@@ -59,7 +59,7 @@ def test_a_flipped_bit_at_the_end_of_a_log_loses_no_commit(world):
     check_nothing_is_lost(world, "flip", 4)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 @pytest.mark.parametrize("how", ["zero", "delete"])
 def test_a_log_without_its_end_loses_no_commit(world, how):
     check_nothing_is_lost(world, how, 8)
@@ -101,7 +101,7 @@ def is_replaced(path, damaged):
     return path.exists() and path.read_bytes() != damaged
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 @pytest.mark.timeout(1800)
 def test_a_node_repairs_random_corruptions(world):
     rng, count = random.Random(os.environ.get("HOLDFAST_SEED", 1)), int(os.environ.get("HOLDFAST_CORRUPTIONS", 20))

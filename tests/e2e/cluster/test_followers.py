@@ -3,7 +3,7 @@ import shutil
 
 import pytest
 
-from harness import BOTH, MARIADB, NEWEST, PASSWORD, SqlError, flavours, rounds, wait_for, wait_until
+from harness import MARIADB, MYSQL, NEWEST, PASSWORD, SqlError, flavours, rounds, wait_for, wait_until
 from harness.sql import Session
 
 
@@ -17,7 +17,7 @@ def dumps(node):
     return [row["Id"] for row in node.rows("SHOW PROCESSLIST") if row["Command"].startswith("Binlog Dump")]
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_replica_does_not_notice_the_death_of_the_leader_and_can_go_on_at_any_node(world):
     cluster = world.cluster()
     source = world.protected_source(cluster)
@@ -54,7 +54,7 @@ def test_a_replica_does_not_notice_the_death_of_the_leader_and_can_go_on_at_any_
         node.wait_files_equal(source)
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_what_is_said_to_a_follower_is_in_force_on_all_nodes(world):
     cluster, source = world.cluster(), world.server("source")
     home, other = cluster.followers()
@@ -75,7 +75,7 @@ def test_what_is_said_to_a_follower_is_in_force_on_all_nodes(world):
     wait_until(lambda: all(map(log_in, cluster)), 10)
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_kill_revoke_and_drop_user_end_a_dump_at_once(world):
     cluster = world.cluster()
     source, replica = world.protected_source(cluster), world.server("replica")

@@ -8,8 +8,10 @@ import time
 
 import pytest
 
-from harness import BOTH, NEWEST, flavours, rounds, wait_for, wait_until
+from harness import MARIADB, NEWEST, flavours, rounds, wait_for, wait_until
 from harness.binlog import check_copy
+
+pytestmark = pytest.mark.background
 
 
 def write_large_rows(source, stopping):
@@ -54,7 +56,7 @@ def check_log_is_compressed(node, source):
 
 
 @pytest.mark.timeout(400 * len(rounds(1)))
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_after_each_kill_a_node_has_all_that_it_has_acknowledged(world):
     seed = int(os.environ.get("HOLDFAST_SEED", random.randrange(1 << 15)))
     world.note(f"HOLDFAST_SEED={seed}")

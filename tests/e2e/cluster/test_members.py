@@ -78,7 +78,7 @@ def check_recover_fails(node, reason, *words):
     return result.text
 
 
-@flavours(full=MYSQL, soak=NEWEST)
+@flavours(default=MYSQL, soak=NEWEST)
 def test_one_node_grows_to_five_and_their_roles_change(site):
     cluster, first = site.cluster, site.cluster[1]
     first.refused("member_change_refused", "member", "remove", 1)

@@ -1,8 +1,7 @@
 """Nodes die, hang and come back while clients commit. The commits go on by themselves, and none is lost."""
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, NEWEST, BusySource, check_times, flavours, rounds, wait_until,
-                     with_slack)
+from harness import ALL, BusySource, MARIADB, MYSQL, NEWEST, check_times, flavours, rounds, wait_until, with_slack
 
 
 @pytest.fixture
@@ -52,7 +51,7 @@ def restart_source(busy):
 
 
 @with_slack(strict="full")
-@flavours(default=BOTH, soak=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_commits_go_on_when_a_node_is_killed_or_the_leader_is_transferred(busy, slack):
     cluster = busy.cluster
     # Tools find the leader in the source's list of replicas.
@@ -70,7 +69,7 @@ def test_commits_go_on_when_a_node_is_killed_or_the_leader_is_transferred(busy, 
 
 
 @with_slack(strict="soak")
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_commits_go_on_when_the_leader_hangs(busy, slack):
     pauses = [hang(busy, busy.cluster.leader()) for _ in rounds(3)]
     check_times("the leader hangs", pauses, 2.5 * slack, 5 * slack)
@@ -78,7 +77,7 @@ def test_commits_go_on_when_the_leader_hangs(busy, slack):
 
 
 @with_slack(strict="soak")
-@flavours(default=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_the_next_leader_needs_no_login(busy, slack):
     """On MySQL, CREATE USER holds a lock while it waits for its ACK, and every login needs that lock."""
     for number in rounds(2):
@@ -90,7 +89,7 @@ def test_the_next_leader_needs_no_login(busy, slack):
     busy.check_nothing_lost()
 
 
-@flavours(default=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_commits_go_on_when_all_nodes_are_killed_or_the_source_restarts(busy):
     for _ in rounds(1):
         check_times("all nodes are killed", [kill_all(busy)], 20)

@@ -57,14 +57,14 @@ def check_pauses(busy, partition, median, worst, count=3):
 
 
 @with_slack(strict="soak")
-@flavours(default=MYSQL, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_leader_that_is_cut_off_is_replaced(busy, slack):
     for partition in (leader_alone, leader_without_followers, deaf_leader, mute_leader):
         check_pauses(busy, partition, 2.5 * slack, 5 * slack, count=3 if slack == 1 else 1)
     busy.check_nothing_lost()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_dump_of_a_silent_leader_does_not_count_as_another_replica(world):
     """The source waits to write to that dump. Each node has an account of its own, as `source protect` makes them."""
     network = world.network()

@@ -6,8 +6,6 @@ import pytest
 
 from harness import MARIADB, NEWEST, SqlError, flavours, wait_until
 
-pytestmark = flavours(full=MARIADB, soak=NEWEST)
-
 
 class Site:
     def __init__(self, world):
@@ -61,6 +59,7 @@ def wait_refused_as_by_a_source(replica):
     wait_until(lambda: re.search(f"1236.*{re.escape(text)}", replica.replica_status()["Last_IO_Error"]), 30)
 
 
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_file_stays_while_a_replica_may_need_it(world, site):
     first, source = site.first, site.source
     said = site.purge()
@@ -94,6 +93,7 @@ def test_a_file_stays_while_a_replica_may_need_it(world, site):
     assert replica.content() == source.content()
 
 
+@flavours(full=MARIADB, soak=NEWEST)
 def test_nothing_is_purged_while_a_node_cannot_be_asked_what_its_replicas_need(site):
     cluster, warning = site.cluster, "was not purged because node 3 at .* cannot be asked what its replicas need"
     site.set("replica_grace=5")
@@ -111,6 +111,7 @@ def test_nothing_is_purged_while_a_node_cannot_be_asked_what_its_replicas_need(s
     assert site.have_from(site.first)
 
 
+@flavours(full=MARIADB, soak=NEWEST)
 def test_purged_files_do_not_come_back_when_all_nodes_are_killed_in_the_middle(world, site):
     cluster = site.cluster
     replica = world.replica(cluster[3])
@@ -137,6 +138,7 @@ def test_purged_files_do_not_come_back_when_all_nodes_are_killed_in_the_middle(w
     wait_refused_as_by_a_source(late)
 
 
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_forced_purge_leaves_a_replica_behind(world, site):
     replica = world.replica(site.cluster[3])
     replica.catch_up(site.source)
@@ -149,6 +151,7 @@ def test_a_forced_purge_leaves_a_replica_behind(world, site):
     wait_refused_as_by_a_source(replica)
 
 
+@flavours(full=MARIADB, soak=NEWEST)
 def test_limits_of_size_and_age_purge_without_a_command(site):
     site.set("replica_grace=0")
     site.wait_files_from(site.first)

@@ -1,7 +1,10 @@
 """The promise in its shortest form."""
+import pytest
+
 from harness import BOTH, flavours, wait_for
 
 
+@pytest.mark.on_disk
 @flavours(quick=BOTH)
 def test_no_commit_is_lost_with_the_leader_and_the_source(world):
     cluster = world.cluster()

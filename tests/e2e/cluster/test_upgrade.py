@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, Topology, Unattended, Uploads, check_times, flavours, holds_for, now, programs, wait_for, wait_until
+from harness import (BOTH, MARIADB, Topology, Unattended, Uploads, check_times, flavours, holds_for, now, programs,
+                     wait_for, wait_until)
 from harness.impostor import Impostor
 
 
@@ -36,7 +37,7 @@ def programs_of(world, previous):
         yield
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_without_gates_the_automatic_failover_ends_loudly_and_commits_stay_protected(world, previous):
     with programs_of(world, previous):
         topology = Topology(world)

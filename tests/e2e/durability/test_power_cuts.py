@@ -9,6 +9,8 @@ import pytest
 from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, limit, wait_until
 from harness.relaxed import Relaxed
 
+pytestmark = pytest.mark.background
+
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 34))
 
 
@@ -79,7 +81,7 @@ def play(world, cuts, file_system="ext4"):
 
 
 @pytest.mark.timeout(900)
-@flavours(full=[MYSQL_8_4, MARIADB])
+@flavours(full=MARIADB, soak=MYSQL_8_4)
 def test_each_kind_of_cut(world):
     play(world, 4)
 

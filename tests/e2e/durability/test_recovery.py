@@ -118,7 +118,7 @@ def test_schema_directories_follow_the_data_dictionary(world):
     topology.check()
 
 
-@on_mysql
+@flavours(default=MYSQL_8_4, soak=[MYSQL, MYSQL_8_0])
 def test_an_unacknowledged_commit_is_rolled_back_and_its_gtid_is_not_reused(world):
     topology = Relaxed(world)
     topology.set("probe=off")
@@ -204,7 +204,7 @@ def test_a_server_with_a_commit_that_the_cluster_lacks_is_not_rebuilt(world):
     check_blocked(topology, old, "committed transactions that the cluster is missing")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_server_that_was_started_without_its_gate_is_neither_opened_nor_rebuilt(world):
     topology = Relaxed(world)
     topology.set("failover=off")
@@ -225,7 +225,7 @@ def test_a_server_that_was_started_without_its_gate_is_neither_opened_nor_rebuil
     check_blocked(topology, old, "without its gate")
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_only_a_crash_of_the_machine_needs_a_recovery(world):
     topology = Relaxed(world)
     topology.set("failover=off")
@@ -344,7 +344,7 @@ def test_a_replay_that_times_out_on_a_lock_is_retried(world):
     assert topology.check() == 0
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_server_is_left_alone_after_a_loss_window(world):
     topology = Relaxed(world)
     old = topology.source

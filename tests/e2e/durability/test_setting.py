@@ -12,6 +12,8 @@ from harness.process import Child
 from harness.programs import built
 from harness.relaxed import DURABLE, RELAXED, Relaxed, syncs
 
+pytestmark = pytest.mark.background
+
 ENABLE = printed_line("durability.md", "holdfast setting set durability=cluster").split()[1:]
 DISABLE = printed_line("durability.md", "holdfast setting set durability=server").split()[1:]
 
@@ -51,7 +53,7 @@ def frozen_guard(server):
         guard.resume()
 
 
-@flavours(full=[MYSQL])
+@flavours(default=MYSQL)
 def test_a_relaxed_source_is_protected_and_stays_relaxed_under_a_new_leader(world):
     topology = relaxed(world)
     cluster, source = topology.cluster, topology.source

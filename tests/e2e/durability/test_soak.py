@@ -21,6 +21,8 @@ from harness.ledger import Load, ids_on
 from harness.programs import built
 from harness.relaxed import CountedLoad, Relaxed
 
+pytestmark = pytest.mark.background
+
 SIZES = {MYSQL: (60, 2000), MARIADB: (20, 200)}  # minutes, and megabytes of data
 BACKUPS = 4  # that become due in a run
 # The logs themselves grow, and so do the files that docs/gate.md says are kept for the operator.

@@ -7,7 +7,7 @@ def workers(server):
                         else "SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_worker")
 
 
-@flavours(full=[*BOTH, MYSQL_8_0], soak=[MARIADB_11, MYSQL_8_4])
+@flavours(full=BOTH, soak=[MYSQL_8_0, MARIADB_11, MYSQL_8_4])
 def test_they_outlast_restarts_and_source_changes_but_yield_to_the_operator(world):
     t = Unattended(world)
     t.load()

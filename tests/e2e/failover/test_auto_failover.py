@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
+from harness import (MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
                      check_times, flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
@@ -36,7 +36,7 @@ def kill_sources(world, topology, count):
     return times
 
 
-@flavours(default=BOTH)
+@flavours(default=MYSQL, full=MARIADB)
 def test_a_dead_source_is_replaced(world, topology):
     kill_sources(world, topology, 1)
     topology.wait_failover_ready()
@@ -50,7 +50,7 @@ def test_a_failover_takes_little_longer_than_failover_after(world, topology):
 
 @pytest.mark.alone
 @pytest.mark.timeout(1200)
-@flavours(full=BOTH, soak=[MYSQL_8_4, MARIADB_11])
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_4, MARIADB_11])
 def test_with_the_gate_writes_are_back_within_a_second(world):
     """The source restarts by itself at once, as MySQL's unit does it. HOLDFAST_ROUNDS=10 makes 30 kills."""
     topology, pauses, returns = Unattended(world), [], []
@@ -112,7 +112,7 @@ def check_no_failover_during(topology, session, error):
     assert topology.change() == before
 
 
-@flavours(default=MYSQL, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_no_failover_while_the_source_denies_access(topology):
     topology.enable_failover()
     with topology.source.connect() as session:
@@ -195,7 +195,7 @@ def test_a_second_writable_server_is_reported(topology):
                         if problem["kind"] == "server_condition" and topology.third.address in problem["text"]])
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_drill_changes_the_source(world, topology):
     old = topology.source
     topology.enable_failover()

@@ -6,6 +6,8 @@ import pytest
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
                      flavours, holds_for, wait_for, wait_until)
 
+pytestmark = pytest.mark.background
+
 
 def insert(server, row, **options):
     server.sql(f"INSERT INTO hf_load.commits VALUES ({row}, 0, '')", user="app", password=PASSWORD, **options)
@@ -66,7 +68,7 @@ def test_a_relaxed_candidate_is_one_again_when_it_was_compared(protected):
     wait_for(lambda: protected.conditions(heir), ["durability"])
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_source_whose_file_relaxes_durability_syncs_after_each_start(world, topology):
     source = topology.source
     source.options.append("--innodb-flush-log-at-trx-commit=0")
@@ -88,7 +90,7 @@ def test_status_does_not_promise_a_rewind_of_statements(topology):
     assert topology.cluster.variable("source_rewindable") == "no"
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     topology.set("verify_rate=0")  # or the leader would clear the suspect server first
     heir = topology.heir
@@ -146,7 +148,7 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
 
 # ---- an old source that could commit
 
-@flavours(full=[MARIADB, MYSQL_5_7], soak=MARIADB_11)
+@flavours(full=MYSQL_5_7, soak=[MARIADB, MARIADB_11])
 def test_an_old_source_without_a_gate_that_starts_writable_is_reported(protected):
     protected.source.kill()
     protected.promote()
@@ -154,7 +156,7 @@ def test_an_old_source_without_a_gate_that_starts_writable_is_reported(protected
     wait_until(lambda: "second_source" in [problem["kind"] for problem in protected.cluster.json("status")["problems"]], 20)
 
 
-@flavours(default=MARIADB, soak=MARIADB_11)
+@flavours(full=MARIADB, soak=MARIADB_11)
 def test_accounts_that_read_only_does_not_stop_are_named(topology):
     source = topology.source
     source.sql("CREATE ROLE strong, inherits; GRANT ALL ON *.* TO strong; GRANT strong TO inherits")
@@ -187,7 +189,7 @@ def test_a_server_that_ignores_its_persisted_variables_is_reported(protected):
     assert "[persisted_globals_load]" in protected.ops("set", "--candidate", protected.heir).err
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_lowered_timeout_is_noticed_within_seconds(topology):
     topology.enable_failover()
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 10000")
@@ -196,14 +198,14 @@ def test_a_lowered_timeout_is_noticed_within_seconds(topology):
 
 # ---- other semi-sync replicas
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_candidate_with_a_semi_sync_replica_is_refused(topology):
     acknowledge_commits_of(topology.third, topology.heir)
     wait_for(lambda: topology.heir.semi_sync()["clients"], 1)
     topology.refused("semi_sync_clients", "switchover", topology.heir, "--yes")
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_paused_semi_sync_replica_prevents_a_failover(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()
@@ -219,7 +221,7 @@ def test_a_paused_semi_sync_replica_prevents_a_failover(world):
     topology.wait_failover_ready()
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_protect_does_not_claim_success_beside_another_semi_sync_replica(world):
     source, cluster = world.server("source"), world.cluster()
     source.add_admin("ops")
@@ -260,7 +262,7 @@ def test_a_routine_that_ignores_read_only_is_reported(topology):
         old.sql("CALL hf_load.put()", user="app", password=PASSWORD)
 
 
-@flavours(full=[MARIADB, MYSQL_8_4])
+@flavours(full=MARIADB, soak=MYSQL_8_4)
 def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
     topology.heir.sql("SET GLOBAL TRANSACTION READ ONLY")
     topology.refused("transaction_read_only", "switchover", topology.heir, "--yes")
@@ -271,7 +273,7 @@ def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
 
 # ---- XA
 
-@flavours(full=BOTH, soak=[*NEWEST, MYSQL_5_7])
+@flavours(full=MYSQL, soak=[MARIADB, MARIADB_11, MYSQL_5_7])
 def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
@@ -292,7 +294,7 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     topology.check_all_equal()
 
 
-@flavours(full=[*BOTH, MYSQL_5_7])
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_5_7])
 def test_an_open_xa_transaction_cannot_commit_after_a_switchover(topology):
     with topology.source.connect(user="app", password=PASSWORD) as client:
         client.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, '')")
@@ -302,7 +304,7 @@ def test_an_open_xa_transaction_cannot_commit_after_a_switchover(topology):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(protected):
     old = protected.source
     with old.connect(user="app", password=PASSWORD) as client:
@@ -420,7 +422,7 @@ def test_a_copy_with_the_same_server_uuid_is_no_candidate(topology):
     topology.switch(copy)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_a_candidate_under_a_global_read_lock_is_promoted_last(topology):
     topology.enable_failover()
     source, locked, free = topology.source, topology.heir, topology.third
@@ -512,7 +514,7 @@ def test_a_replica_with_another_gtid_domain_does_not_become_the_source(world):
     topology.promote(heir)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_replica_that_lacks_an_event_is_named_before_a_source_change_stops_it(topology):
     source, heir, third = topology.servers
     create = "CREATE EVENT hf_load.daily ON SCHEDULE EVERY 1 DAY DO DO 1"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
-                     SqlError, Topology, flavours, wait_for, wait_until)
+from harness import (ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES, SqlError,
+                     Topology, flavours, wait_for, wait_until)
 from harness.network import Place
 from harness.node import Node
 from harness.sql import Session
@@ -103,7 +103,7 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
     wait_for(lambda: [children(node) for node in cluster], [[], [], []])
 
 
-@flavours(full=[MARIADB, MARIADB_11, MYSQL_8_4])
+@flavours(full=MARIADB, soak=[MARIADB_11, MYSQL_8_4])
 def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
     logs = [world.dir / "general.log", world.dir / "slow.log"]
     cluster = world.cluster(size=1)
@@ -119,7 +119,7 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
         assert re.search(f"GRANT .*{user}", text)  # the statements after them are logged again
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()

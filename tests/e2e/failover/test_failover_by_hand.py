@@ -194,7 +194,7 @@ def fail_over(site, number, by_itself):
     old_source_is_refused(site, old)
 
 
-@flavours(default=BOTH, full=MYSQL_5_7)
+@flavours(default=MARIADB, full=MYSQL, soak=MYSQL_5_7)
 def test_a_failover_by_hand_loses_no_commit(world):
     fail_over(Site(world), 2, by_itself=False)
 
@@ -235,7 +235,7 @@ def test_one_source_after_the_other_is_lost(world):
         fail_over(site, number + 2, by_itself=number % 2 == 0)
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_replica_that_is_ahead_of_its_node_is_not_errant(world):
     """Neither while that node is alone and cannot ask anybody, nor when it catches up."""
     site = Site(world)
@@ -259,7 +259,7 @@ def test_a_replica_that_is_ahead_of_its_node_is_not_errant(world):
     assert "errant_replica" not in [alarm["Kind"] for alarm in cluster[1].rows("SHOW ALARMS")]
 
 
-@flavours(default=MYSQL)  # in MariaDB's one domain, such a replica is refused
+@flavours(full=MYSQL)  # in MariaDB's one domain, such a replica is refused
 def test_a_replica_with_a_transaction_of_its_own_is_named_and_served(world):
     site = Site(world)
     source, second, node = site.source, site.second, site.cluster[1]

@@ -25,9 +25,8 @@ def stop_following(topology):
 
 # ---- candidates that are slow, or fail
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(world, topology):
-    topology.set("probe=off")  # the test tells the attempts apart by the number of missing transactions
     source = topology.source
     topology.enable_failover()
     with topology.heir.connect() as dump, topology.third.connect() as other_dump:
@@ -71,7 +70,7 @@ def test_a_backup_on_the_best_candidate_does_not_delay_a_failover(world, topolog
     heir.catch_up(third)
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
     topology = Topology(world, cables=True).prepare()
     source, direct = topology.source, topology.third
@@ -111,7 +110,7 @@ def test_a_server_dies_for_good_during_a_switchover(world, topology, victim, ste
     assert world.ledger.committed_at_once(began) == []
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_new_source_that_dies_at_once_is_replaced_although_failover_pause_runs(world, topology):
     first, second, third = topology.servers
     topology.ops("set", second, "--priority", "1")
@@ -190,7 +189,7 @@ def test_an_undone_promotion_gives_the_source_back_its_waiting_commit(world, pro
     insert(source, 2, timeout=20)
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_an_address_that_moves_with_the_role_does_not_demote_the_new_source(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     old, new = topology.source, topology.heir
@@ -204,7 +203,7 @@ def test_an_address_that_moves_with_the_role_does_not_demote_the_new_source(worl
     insert(new, 1)
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_scheduled_events_run_after_a_failover_as_before(world, topology):
     old = topology.source
     topology.enable_failover()
@@ -226,7 +225,7 @@ def test_scheduled_events_run_after_a_failover_as_before(world, topology):
     wait_until(lambda: new.value("SELECT COUNT(*) FROM hf_load.ticks") > ticks, 10)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabled(world):
     cluster, old = world.cluster(), world.server("db1")
     old.add_admin("ops")
@@ -263,7 +262,7 @@ def test_the_list_of_events_is_kept_after_a_restart_of_the_source(topology):
 
 # ---- an old source, an old runner, a second operator
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_frozen_source_with_direct_replicas_is_replaced_and_does_not_commit_again(world, topology):
     old = topology.source
     topology.enable_failover()
@@ -367,7 +366,7 @@ def test_a_direct_replica_with_half_a_transaction_is_promoted(protected):
     protected.ops("failover", heir, timeout=150)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
     network = world.network()
     topology = Topology(world, network=network).prepare()

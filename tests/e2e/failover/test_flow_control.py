@@ -10,6 +10,8 @@ from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, stray_ack, wait_proofs
 from harness.relaxed import RELAXED, enable_rebuilds, syncs
 
+pytestmark = pytest.mark.background
+
 ONE_APPLIER = "loose-slave_parallel_threads = 0\nloose-replica_parallel_workers = 1"
 
 
@@ -45,7 +47,7 @@ class Paced(Unattended):
         return self.source.value(count) - self.heir.value(count)
 
 
-@flavours(full=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_it_acts_only_for_the_best_candidate_and_is_shown(world):
     t = Paced(world, max_lag=0)
     t.overload()
@@ -121,7 +123,7 @@ def catch_up_at_full_speed(t):
     t.disk.slow(0.01)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_lag_from_ddl_or_a_large_transaction_is_ignored(world):
     t = Paced(world)
     t.source.sql("CREATE TABLE hf_load.big (id INT AUTO_INCREMENT PRIMARY KEY, n INT); INSERT INTO hf_load.big (n) VALUES (0);"

@@ -4,7 +4,8 @@ import shutil
 
 import pytest
 
-from harness import BOTH, MARIADB, MARIADB_11, MYSQL, OLDER, PASSWORD, Topology, flavours, holds_for, wait_for, wait_until
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Topology, flavours,
+                     holds_for, wait_for, wait_until)
 from harness.unattended import Unattended
 
 ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance INT)"
@@ -146,7 +147,7 @@ def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(wor
 
 # ---- MySQL
 
-@flavours(default=MYSQL, soak=OLDER)
+@flavours(full=MYSQL, soak=[MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
 def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_other(world):
     def ops(*words):
         cluster.holdfast("source", *words, "--db-user", "ops", "--yes")
@@ -201,7 +202,7 @@ def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dum
     topology.check_all_equal()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, protected):
     old, new, _ = protected.servers
     new.catch_up(old)

@@ -3,7 +3,10 @@ import re
 
 import pytest
 
-from harness import BOTH, MARIADB, OLDER, PASSWORD, Unattended, flavours, holds_for, wait_for, wait_until
+from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Unattended, flavours, holds_for,
+                     wait_for, wait_until)
+
+pytestmark = pytest.mark.background
 
 AS_OPS = ("--db-user", "ops")
 
@@ -50,7 +53,7 @@ def problems(cluster):
 
 # ---- protected mode
 
-@flavours(default=BOTH, full=OLDER)
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
 @pytest.mark.parametrize("options", [
     pytest.param([], id="usual"),
     pytest.param(["--log-slave-updates=OFF", "--binlog-format=MIXED", "--binlog-checksum=NONE"], id="no_profile",
@@ -110,7 +113,7 @@ def test_check_shows_beforehand_what_a_failover_will_find(world):
     assert shop.cluster.variable("source") == rebooted.address
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_from_copy_mode_with_a_plain_replication_account_through_a_failover(world):
     shop = Shop(world)
     cluster, old, (new, other) = shop.cluster, shop.source, shop.replicas
@@ -172,7 +175,7 @@ def test_the_preflight_lists_every_obstacle_before_anything_changes(world):
 
 # ---- managed mode
 
-@flavours(default=MARIADB, full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_leaving_the_profile_ends_failovers_but_not_commits_until_the_check_is_waived(world):
     topology = Unattended(world)
     cluster = topology.cluster

@@ -19,6 +19,8 @@ import pytest
 from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, PASSWORD, Attended, Power,
                      SqlError, Unattended, flavours, limit, now, wait_for, wait_until)
 
+pytestmark = pytest.mark.background
+
 MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 40))
 STEPS = ["begun", "closed", "following", "final", "writable", "done"]
@@ -511,7 +513,7 @@ def play(world, mixed, seconds):
     nemesis.print_counts()
 
 
-@flavours(default=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_all_machines_lose_power_and_a_replica_takes_over(world):
     Nemesis(world).play_round([Faults.all_lose_power_and_the_source_stays_down])
 

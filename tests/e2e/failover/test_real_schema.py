@@ -1,7 +1,7 @@
 """A real application's schema needs no changes for managed mode."""
 import gzip
 
-from harness import BOTH, Topology, flavours, wait_for, wait_until
+from harness import BOTH, MARIADB, Topology, flavours, wait_for, wait_until
 from harness.programs import need
 
 ADDITIONS = """
@@ -15,7 +15,7 @@ ADDITIONS = """
     END"""
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_zabbix_survives_a_switchover_and_a_failover(world):
     files = need("zabbix")
     topology = Topology(world, gates=True)

@@ -5,9 +5,11 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, Power, SickDisk, Topology, flavours, holds_for, now, wait_until
+from harness import BOTH, MARIADB, MYSQL, Power, SickDisk, Topology, flavours, holds_for, now, wait_until
 from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, wait_proofs
+
+pytestmark = pytest.mark.background
 
 MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 20))
 
@@ -31,7 +33,7 @@ def is_calm(topology):
     return not topology.change()["number"] and not kinds(topology.cluster) & {"loss_window", "commits_return_early"}
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_hung_disk_causes_a_failover_and_a_backup_lock_does_not(world):
     topology = Topology(world, gates=True)
     old = topology.source
@@ -51,7 +53,7 @@ def test_a_hung_disk_causes_a_failover_and_a_backup_lock_does_not(world):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_frozen_file_system_causes_a_failover(world):
     """The server cannot create a temporary table either."""
     power = Power(world)
@@ -66,7 +68,7 @@ def test_a_frozen_file_system_causes_a_failover(world):
         world.run("fsfreeze", "--unfreeze", disk)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_new_source_whose_disk_hangs_before_it_is_writable_is_replaced(world):
     topology = Topology(world, gates=True, cables=True)
     disks = {}
@@ -112,7 +114,7 @@ def test_a_stuck_promotion_continues_if_the_server_commits_or_cannot_be_replaced
     assert topology.cluster.variable("source") == chosen.address
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_full_binlog_disk_of_an_idle_source_causes_a_failover(world):
     topology = Topology(world, gates=True)
     old = topology.source
@@ -132,7 +134,7 @@ def test_a_full_binlog_disk_of_an_idle_source_causes_a_failover(world):
     old.kill()
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_an_unacknowledged_probe_is_rewound(world):
     topology = managed(Topology(world, gates=True, cables=True))
     old, cluster = topology.source, topology.cluster

@@ -3,12 +3,17 @@
 A run without trouble finds the statements. Then each case repeats the procedure on the same servers, while clients
 write. Afterwards exactly one source takes writes, no commit is lost, and no person has helped.
 """
+import datetime
 import itertools
+import os
+import random
 import re
 
 import pytest
 
-from harness import BOTH, MARIADB, Unattended, flavours, limit, wait_until
+from harness import BOTH, MARIADB, MYSQL, Unattended, flavours, limit, wait_until
+
+pytestmark = pytest.mark.background
 
 # The periodic checks of the nodes use the same account, but only read.
 CHANGES = r"^(?!SELECT|SHOW|DO |SET SESSION|SET STATEMENT|SET @|XA RECOVER|CHECK TABLE)"
@@ -176,10 +181,14 @@ def test_trouble_at_each_statement(world, procedure, trouble):
     assert struck > len(statements) / 3
 
 
-@flavours(default=MARIADB)
-def test_a_sample_of_the_sweep(world):
-    topology = Unattended(world, cables=True)
-    switch = Switch(topology)
-    statements = switch.statements()
-    assert switch.case(len(statements) // 2, "answer_lost")
-    assert Promote(topology).case(2, "fails")
+@pytest.mark.full
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("procedure, flavour", [(Protect, MARIADB), (Release, MYSQL), (Switch, MARIADB), (Switch, MYSQL),
+                                                (Promote, MARIADB), (Promote, MYSQL), (Rejoin, MARIADB)])
+def test_a_sample_of_the_sweep(world, procedure):
+    """Each kind of trouble strikes once. The seed changes daily, so that the nightly runs cover all statements."""
+    seed = int(os.environ.get("HOLDFAST_SEED", datetime.date.today().toordinal()))
+    world.note(f"HOLDFAST_SEED={seed}")
+    sweep, chance = procedure(Unattended(world, cables=True)), random.Random(seed)
+    statements = sweep.statements()
+    assert any([sweep.case(chance.randint(1, len(statements)), trouble) for trouble in TROUBLES])

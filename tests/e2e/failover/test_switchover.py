@@ -22,7 +22,7 @@ def switch_under_load(world, count):
     return pauses
 
 
-@flavours(quick=MARIADB, default=MYSQL, full=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(quick=MARIADB, full=MYSQL, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
 def test_clients_follow_a_switchover_through_haproxy(world):
     check_times("longest pause of a client", switch_under_load(world, 2), median=5)
 
@@ -43,7 +43,7 @@ def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world, topology)
     switchover.result(60)
 
 
-@flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology = Topology(world, gates=True)
     source, heir, account = topology.source, topology.heir, "holdfast@'127.0.0.1'"
@@ -85,7 +85,7 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
 
 
 @pytest.mark.alone
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
     topology.source.sql("CREATE TABLE hf_load.locked (i INT PRIMARY KEY)")
     topology.load()
@@ -99,7 +99,7 @@ def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 @pytest.mark.parametrize("from_a_dump", [False, True])
 def test_scheduled_events_move_to_the_new_source(topology, from_a_dump):
     old, new = topology.source, topology.heir
@@ -129,7 +129,6 @@ def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old
 
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
-    topology.set("probe=off")  # the errant transaction has to remain the newest one
     heir = topology.heir
     topology.set("waive=gtid_strict_mode,writable")  # the checks must not rely on the gate's report
     if heir.is_mariadb:  # in strict mode its replication would stop
@@ -163,7 +162,7 @@ def test_an_operator_can_accept_older_errant_transactions_such_as_the_load_of_a_
     topology.ops("switchover", heir, "--dry-run")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_switchover_waits_for_a_target_that_is_connecting(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     leader = topology.cluster.leader()
@@ -225,7 +224,7 @@ def interrupt_switchover(world, topology, step, victim):
     assert world.ledger.committed_at_once(began) == []
 
 
-@flavours(default=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_the_leader_undoes_or_finishes_the_switchover_of_a_killed_command(world, topology):
     old, new = topology.source, topology.heir
     interrupt_switchover(world, topology, "closed", "command")
@@ -242,7 +241,7 @@ def test_the_command_or_the_leader_is_interrupted_after_each_step(world, topolog
 
 
 @pytest.mark.parametrize("victim", ["old", "new"])
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_server_is_killed_after_each_step(world, topology, victim):
     for step in STEPS:
         interrupt_switchover(world, topology, step, victim)
@@ -252,7 +251,7 @@ def test_a_server_is_killed_after_each_step(world, topology, victim):
     pytest.param("fail", "source", "read_only", "undone", id="old-stays-writable"),
     pytest.param("lose_answer", "heir", "read_only *= *(OFF|0)", "done", id="new-is-writable-unseen"),
 ])
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, role, statement, outcome):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.load()
@@ -270,7 +269,6 @@ def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, 
 
 @flavours(full=MYSQL)
 def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, topology):
-    topology.set("probe=off")  # the source's GTIDs have to stand still
     source, heir, _ = topology.servers
     heir.locally("SET sql_log_bin = 1; FLUSH PRIVILEGES")
     with heir.connect() as blocker:
@@ -281,7 +279,7 @@ def test_a_switchover_to_a_replica_that_lags_fills_in_no_transactions(world, top
         assert source.gtids() == before
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 @pytest.mark.parametrize("when", ["before", "during"])
 def test_a_target_whose_disk_hangs_leaves_the_source_writable(world, when):
     topology = Topology(world, gates=True, cables=True)

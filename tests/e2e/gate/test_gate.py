@@ -92,7 +92,7 @@ def keep_cluster_out(server):
 
 # ---- a replaced source
 
-@flavours(default=MARIADB, full=[MYSQL, MYSQL_8_4], soak=NEWEST)
+@flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_4, MARIADB_11])
 def test_a_crashed_source_is_replaced_and_comes_back_without_a_person(world):
     topology = gated(world)
     topology.enable_failover()
@@ -106,7 +106,7 @@ def test_a_crashed_source_is_replaced_and_comes_back_without_a_person(world):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_replaced_source_is_rewound_and_starts_closed(world):
     topology = gated(world)
     old = topology.source
@@ -144,7 +144,7 @@ def test_a_tail_with_many_tables_is_rewound(world):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_source_that_is_replaced_while_it_is_cut_off_is_killed_when_the_network_heals(world):
     network = world.network()
     topology = gated(world, network=network)
@@ -166,7 +166,7 @@ def test_a_source_that_is_replaced_while_it_is_cut_off_is_killed_when_the_networ
     topology.check_all_equal()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_after_a_refused_rewind_the_server_starts_only_on_request(world):
     topology = gated(world)
     old = topology.source
@@ -224,7 +224,7 @@ def crash_and_recover_slowly(topology):
     topology.set("failover=auto")
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_the_cluster_waits_for_the_recovery_of_its_source_but_not_for_ever(world):
     topology = gated(world, config="max_user_connections = 50")
     topology.enable_failover()
@@ -244,7 +244,7 @@ def test_the_cluster_waits_for_the_recovery_of_its_source_but_not_for_ever(world
     world.ledger.check(topology.source)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_the_cluster_waits_for_a_recovery_only_while_the_source_lives(world):
     topology = gated(world)
     topology.enable_failover()
@@ -275,7 +275,7 @@ def test_an_init_file_that_writes_does_not_keep_the_source_from_starting(world):
     cluster.refused("not_protected: SET sql_log_bin = 0", "source", "protect", plain.address, "--db-user", "ops")
 
 
-@flavours(default=MYSQL, full=[MARIADB, MARIADB_11, MYSQL_5_7], soak=ALL)
+@flavours(full=[MYSQL, MARIADB, MYSQL_5_7], soak=ALL)
 def test_no_setting_of_the_user_opens_a_crashed_source(world):
     own = world.file("own.sql", "SET GLOBAL max_connections = 77;\nSET GLOBAL read_only = OFF;\n"
                                 "SET GLOBAL event_scheduler = ON")
@@ -329,7 +329,7 @@ def test_a_replica_starts_read_only_with_the_users_settings(world):
         replica.catch_up(topology.source, 20)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_released_source_starts_as_its_configuration_says(world):
     cluster, source = lone_source(world, config="max_user_connections = 50\nevent_scheduler = ON")
     cluster.holdfast("source", "release", "--db-user", "ops")
@@ -344,7 +344,7 @@ def test_a_released_source_starts_as_its_configuration_says(world):
 
 # ---- leave
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_an_orderly_stop_of_the_source_is_a_switchover(world):
     topology = gated(world)
     topology.enable_failover()
@@ -361,7 +361,7 @@ def test_an_orderly_stop_of_the_source_is_a_switchover(world):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_an_orderly_stop_never_answers_a_commit_that_waits(world):
     cluster, source = lone_source(world)
     with world.load(source):  # without a candidate the source stays, and stops in order
@@ -379,7 +379,7 @@ def test_an_orderly_stop_never_answers_a_commit_that_waits(world):
     assert isinstance(hung.exception(10), SqlError)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_source_that_a_lock_keeps_writable_stops_in_order(world):
     _, source = lone_source(world)
     with source.connect(**APP) as session:
@@ -531,7 +531,7 @@ def test_the_gate_passes_over_a_node_that_hangs(world):
 
 # ---- the accounts, and the wrapper
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_gates_accounts_can_do_nothing_else(world):
     cluster, source = lone_source(world)
     account = ["-h", cluster[1].address, "-u", f"gate_{source.port}", f"--password={PASSWORD}"]

@@ -2,7 +2,7 @@
 import json
 import re
 
-from harness import MARIADB, MYSQL, MYSQL_8_4, Topology, check_refusal, flavours, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, Topology, check_refusal, flavours, wait_for, wait_until
 from harness.node import Node
 from harness.programs import built
 from status.test_json import differences, promised
@@ -59,7 +59,7 @@ class Site:
         wait_until(lambda: not self.source.read_only)
 
 
-@flavours(full=MARIADB, soak=MYSQL)
+@flavours(default=MARIADB, soak=BOTH)
 def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
     site = Site(world)
     site.refused("no_failover_account", site.token("--uses", "1"))

@@ -149,7 +149,7 @@ def test_check_shows_a_guard_that_cannot_log_in(topology):
     wait_until(lambda: "guard" not in topology.cluster.holdfast("check", check=False).out)
 
 
-@flavours(full=[*BOTH, MYSQL_5_7], soak=[MARIADB_11, MYSQL_8_4])
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_5_7, MARIADB_11, MYSQL_8_4])
 def test_harmless_and_generated_statements_do_not_count(topology):
     replica = topology.third
     topology.source.sql("CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY; "
@@ -198,7 +198,7 @@ def test_the_gate_acts_only_in_managed_mode_and_with_a_majority(topology):
     assert not heir.closed
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_writes_as_the_source_never_count(topology):
     topology.load(pause=0.002)
     for _ in range(4):
@@ -214,7 +214,7 @@ def test_writes_as_the_source_never_count(topology):
     assert not alarms(topology)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_promotion_ends_the_session_of_a_stalled_guard(topology):
     password = (topology.heir.dir / "data/holdfast-gate.last").read_text().splitlines()[0].removeprefix("password=")
     with topology.heir.connect("holdfast_gate", password=password) as guard:
@@ -224,7 +224,7 @@ def test_a_promotion_ends_the_session_of_a_stalled_guard(topology):
 
 # ---- an old source
 
-@flavours(full=BOTH, soak=[MARIADB_11, MYSQL_5_7])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_5_7])
 def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
     first, second, hook = topology.source, topology.heir, topology.hook.path.read_text()
     topology.hook.path.write_text("#!/bin/sh\nexit 1\n")
@@ -246,7 +246,7 @@ def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
     assert second.value("SELECT @@GLOBAL.max_user_connections") == 77
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_an_old_source_stays_offline_until_its_xa_transactions_are_resolved(topology):
     old = topology.source
     old.sql(f"XA START 'x'; {INSERT}; XA END 'x'; XA PREPARE 'x'")

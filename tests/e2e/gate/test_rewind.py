@@ -22,7 +22,6 @@ def has_row(server):
 def hang(topology, statement):
     """The statement is in the source's binlog, and waits for an ACK that does not come. Returns its Future."""
     topology.wait_rewindable()
-    topology.set("probe=off")  # the statement has to be the only one in the tail
     topology.cluster.holdfast("source", "stop", "--yes")
     hung = topology.world.background(topology.source.sql, f"USE hf_load; {statement}")
     wait_for(lambda: topology.source.semi_sync()["wait_sessions"], 1, 20)
@@ -88,7 +87,7 @@ def lose_sources_under_load(world, topology, count):
     return promotions, returns
 
 
-@flavours(default=BOTH, full=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(default=MYSQL, full=MARIADB, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
 def test_a_source_dies_under_load_and_comes_back_as_a_replica(world, topology):
     lose_sources_under_load(world, topology, 2)
 
@@ -149,7 +148,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     topology.check_all_equal()
 
 
-@flavours(default=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_used_again(world, topology):
     old, direct = topology.source, topology.third
     rejoin_manually(topology)
@@ -188,7 +187,7 @@ def test_a_cut_transaction_is_found_wherever_it_survives_and_its_gtid_is_not_use
     topology.check_all_equal()
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_cut_transaction_in_a_relay_log_is_discarded(topology):
     rejoin_manually(topology)
     direct = topology.third
@@ -207,7 +206,7 @@ def test_a_cut_transaction_in_a_relay_log_is_discarded(topology):
     assert not has_row(direct)
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_server_that_would_skip_a_transaction_with_its_own_server_id_is_refused(topology):
     source, third = topology.source, topology.third
     third.catch_up(source)
@@ -288,7 +287,7 @@ def check_noticed(topology, refusal, *words):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_leak_when_the_semi_sync_timeout_ends(topology):
     topology.wait_rewindable()
     time.sleep(8)  # the cluster sets MariaDB's timeout once
@@ -301,7 +300,7 @@ def test_leak_when_the_semi_sync_timeout_ends(topology):
     check_noticed(topology, "rewind_would_lose_commits")
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_leak_when_semi_sync_is_switched_off_unseen(topology):
     hung = hang(topology, f"{ROW}; INSERT INTO commits VALUES (8, 0, 'second')")
     blind(topology)
@@ -311,7 +310,7 @@ def test_leak_when_semi_sync_is_switched_off_unseen(topology):
     check_noticed(topology, "tail_not_rewindable|data_differs")
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_leak_by_kill_query(topology):
     hang(topology, ROW)
     blind(topology)
@@ -320,7 +319,7 @@ def test_leak_by_kill_query(topology):
     check_noticed(topology, "data_differs|cut_transactions")
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_leak_by_a_shutdown_that_ends_in_sigkill(topology):
     hang(topology, ROW)
     blind(topology)
@@ -329,7 +328,7 @@ def test_leak_by_a_shutdown_that_ends_in_sigkill(topology):
     check_noticed(topology, "tail_not_rewindable|data_differs|cut_transactions")
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_leak_by_a_restart(topology):
     topology.wait_rewindable()
     topology.bring_back(lose_source(topology))  # after a first promote, rewind has a record to compare with
@@ -340,7 +339,7 @@ def test_leak_by_a_restart(topology):
     check_noticed(topology, "tail_not_rewindable", "--force")  # the cluster still waits for that start
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_leak_that_the_nodes_see(topology):
     hang(topology, ROW)
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
@@ -349,7 +348,7 @@ def test_leak_that_the_nodes_see(topology):
     check_noticed(topology, "rewind_would_lose_commits")
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_leak_when_the_binlog_was_not_synced(topology):
     topology.wait_rewindable()
     topology.source.sql("SET GLOBAL sync_binlog = 0")

@@ -92,7 +92,7 @@ def saved_ends(source):
 
 # ---- with the gate
 
-@flavours(default=MARIADB, full=[MARIADB_11, MYSQL], soak=MYSQL_8_4)
+@flavours(default=MARIADB, full=MYSQL, soak=[MARIADB_11, MYSQL_8_4])
 def test_the_gate_removes_a_torn_end_and_writes_resume(world):
     cluster, source = lone_source(world)
     add_table(source)
@@ -125,7 +125,7 @@ def test_the_gate_keeps_mariadb_from_reusing_gtids(world):
     cluster.leader().wait_files_equal(source)
 
 
-@flavours(full=[MARIADB_11, MYSQL])
+@flavours(full=MARIADB_11, soak=MYSQL)
 def test_the_gate_never_cuts_what_the_cluster_holds(world):
     cluster, source = lone_source(world)
     add_table(source)
@@ -184,7 +184,7 @@ def check_refused(cluster, file):
     assert cluster.variable("committed_position").startswith(file.name)
 
 
-@flavours(full=[MARIADB, MARIADB_11, MYSQL], soak=MYSQL_8_4)
+@flavours(full=MYSQL, soak=[MARIADB, MARIADB_11, MYSQL_8_4])
 def test_a_torn_file_is_followed_up_to_its_last_complete_transaction(world):
     cluster, source = plain_source(world)
     source.enable_semi_sync(2 ** 32 - 1)  # so commits wait from the moment at which it has restarted
@@ -221,7 +221,7 @@ def test_a_busy_source_is_protected_again_after_a_torn_file(world):
 
 
 @pytest.mark.parametrize("shape", ["hole_in_row", "last_checksum"])
-@flavours(full=[MARIADB_11, MYSQL])
+@flavours(full=MARIADB_11, soak=MYSQL)
 def test_a_damaged_transaction_that_the_server_has_recovered_is_never_skipped(world, shape):
     topology = Topology(world).prepare()
     cluster, source = topology.cluster, topology.source
@@ -287,11 +287,10 @@ def test_a_source_whose_gtids_went_back_is_neither_opened_nor_followed(world):
 
 @pytest.mark.parametrize("shape, intact", [("zeros", 1), ("only_zeros", 0), ("hole_in_row", 1),
                                            ("hole_over_header", 0), ("last_checksum", 0)])
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_replaced_source_with_a_torn_binlog_is_rewound(world, shape, intact):
     topology = gated(world)
     old = topology.source
-    topology.set("probe=off")  # the test knows where the binlog ends
     add_table(old)
     file, end = old.binlogs()[-1], old.position()[1]
     crash_with_waiting(topology.cluster, old, *map(insert, range(intact + 1)))

@@ -15,6 +15,8 @@ from harness.machine import PATH, Machine
 from harness.pages import type_at_terminal
 from harness.sql import SqlEndpoint
 
+pytestmark = pytest.mark.background
+
 ADDRESSES = {"node1": "10.0.0.1", "node2": "10.0.0.2", "node3": "10.0.0.3", "db1": "10.0.0.11", "db2": "10.0.0.12"}
 NODES = ["node1", "node2", "node3"]
 APP = {"user": "app", "password": PASSWORD}

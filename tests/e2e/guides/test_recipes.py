@@ -4,9 +4,11 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, MARIADB_11, NEWEST, PASSWORD, Reader, flavours, printed, wait_for, wait_until
+from harness import MARIADB, MARIADB_11, NEWEST, PASSWORD, Reader, flavours, printed, wait_for, wait_until
 from harness.spare import utc
 from harness.sql import Session
+
+pytestmark = pytest.mark.background
 
 
 class Site:
@@ -47,7 +49,7 @@ def site(world):
     return Site(world)
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_replica_is_made_from_a_backup(site):
     replica = site.server("db4")
     site.follow(site.backup_steps())

@@ -4,15 +4,17 @@ import re
 import pytest
 
 from backup.test_backup_hosts import BackupHost
-from harness import BOTH, PASSWORD, Reader, flavours, printed
+from harness import BOTH, MARIADB, PASSWORD, Reader, flavours, printed
 from harness.backups import host_config, tools_path
+
+pytestmark = pytest.mark.background
 
 
 def last_gtid(screen):
     return re.findall(r"(?m)^[\d-]+ [\d:]+ +(\S+)", screen)[-1]
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 @pytest.mark.timeout(900)
 def test_an_update_is_undone_and_a_dropped_table_is_restored(world):
     s3, cluster, db1 = world.s3(), world.cluster(1), world.server("db1")

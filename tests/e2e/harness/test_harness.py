@@ -16,7 +16,7 @@ def error_of(session, statement):
     return caught.value.args[0]
 
 
-@flavours(quick=MARIADB, default=MYSQL)
+@flavours(quick=MARIADB, full=MYSQL)
 def test_cable(world):
     server = world.server("db")
     server.add_admin("ops")
@@ -128,7 +128,7 @@ def test_a_crashed_node_is_a_fault(world):
     node.wait_exit()
 
 
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_network(world):
     network = world.network()
     cluster = world.cluster(places=[network.place() for _ in range(3)])
@@ -142,7 +142,7 @@ def test_network(world):
     old.wait_files_equal(source)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_slow_disks_delay_the_syncs_of_servers_and_nodes(world):
     disks = SickDisk(world)
     source = world.protected_source(world.cluster())

@@ -129,7 +129,6 @@ def request(kind=0, uses=False, address=b"", server_id=0, lock=b""):
 # ---- the way in
 
 
-@pytest.mark.full
 def test_three_commands_make_a_cluster(world):
     one, two, three = map(world.host, (1, 2, 3))
     printed = one.holdfast("init", "--name", "shop", "--address", f"{one.address}:4400", "--client-port", "3400",

@@ -3,7 +3,7 @@ import os
 
 import pytest
 
-from harness import BOTH, flavours, wait_for, wait_until
+from harness import BOTH, MARIADB, flavours, wait_for, wait_until
 from harness.release import arm64_namespace, released, unpack
 from harness.workload import write_workload
 
@@ -17,7 +17,7 @@ def test_the_unit_tests_pass(world, sweeps):
     print(done.out.splitlines()[-1])
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 @pytest.mark.timeout(900)
 def test_nodes_of_both_architectures_have_identical_files_and_read_each_others(world):
     x86, arm = (unpack(world, f"*-linux-{cpu}.tar.gz") / "usr/sbin/holdfastd" for cpu in ("x86_64", "aarch64"))

@@ -4,8 +4,8 @@ A real cut damages a relay log only now and then, so most of these tests damage 
 """
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL_8_4, Power, Topology, Unattended, Uploads,
-                     flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, Power, Topology, Unattended,
+                     Uploads, flavours, holds_for, limit, now, wait_for, wait_until)
 
 OTHERS = [MARIADB_11, MYSQL_8_4]
 RESTART, STANDARD, STOPPED, DELAY = 64, 128, 256, 512  # see enum channel_note
@@ -60,7 +60,7 @@ def purge(topology):
 
 # ---- the leader repairs
 
-@flavours(full=BOTH, soak=OTHERS)
+@flavours(default=MARIADB, full=MYSQL, soak=OTHERS)
 def test_damaged_files_are_reset_and_the_delay_and_filters_stay(world):
     topology = make_topology(world)
     replica = topology.heir
@@ -74,7 +74,7 @@ def test_damaged_files_are_reset_and_the_delay_and_filters_stay(world):
         assert (status["SQL_Delay"], status["Replicate_Ignore_DB"]) == (1, "other")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_an_interrupted_repair_keeps_the_delay(world):
     topology = make_topology(world, cables=True)
     replica, leader = topology.heir, topology.cluster.leader()
@@ -87,7 +87,7 @@ def test_an_interrupted_repair_keeps_the_delay(world):
     assert replica.replica_status()["SQL_Delay"] == 600
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_purged_transactions_are_fetched_from_the_archive(world):
     topology = make_topology(world)
     uploads = Uploads(world, topology.cluster).set()
@@ -119,7 +119,7 @@ def test_a_lost_channel_continues_at_the_position_in_innodb_and_not_at_that_of_t
 
 # ---- the leader refuses
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_relay_log_with_purged_transactions_is_kept(world):
     topology = make_topology(world)
     replica = topology.heir

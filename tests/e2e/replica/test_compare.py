@@ -25,7 +25,6 @@ TABLES = """USE hf_load;
 
 def hang(topology, *statements):
     """Sends each statement to the source, which gets no more ACKs."""
-    topology.set("probe=off")  # the statements must not queue up behind a probe
     topology.wait_rewindable()
     topology.cluster.holdfast("source", "stop", "--yes")
     for statement in statements:
@@ -100,7 +99,7 @@ UNLOGGED = [  # a change that the binlog does not show, what takes it back, and 
 ]
 
 
-@flavours(full=MARIADB, soak=[MARIADB_11, MYSQL_5_7])
+@flavours(default=MARIADB, soak=[MARIADB_11, MYSQL_5_7])
 def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology):
     topology.source.sql(TABLES)
     topology.wait_rewindable()
@@ -113,7 +112,7 @@ def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology
     topology.ops("rejoin", old)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
     topology.source.sql(TABLES)
     hang(topology, "INSERT INTO commits VALUES (1, 0, '')")
@@ -133,7 +132,7 @@ def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
     topology.check_all_equal()
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(protected):
     source, replica = protected.source, protected.third
     source.sql("USE hf_load; CREATE TABLE m (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO m VALUES (1)")
@@ -151,7 +150,7 @@ def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(protected):
     protected.refused("table_corrupt: `m`", "rejoin", replica)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     topology.source.sql(
         "USE hf_load; CREATE TABLE m (id INT) ENGINE=MyISAM; INSERT INTO m VALUES (1);"
@@ -168,7 +167,7 @@ def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     writer.stop()
 
 
-@flavours(full=BOTH, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_4, MYSQL_8_0])
 def test_a_table_is_compared_although_a_prepared_transaction_holds_it(topology):
     topology.source.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'")
     hang(topology, "INSERT INTO commits VALUES (2, 0, '')")
@@ -224,7 +223,7 @@ def test_servers_of_different_versions_are_equal(world, older, newer):
     topology.ops("rejoin", rewound(topology))
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_memory_tables_and_local_accounts_need_no_rebuild(world):
     topology = Unattended(world)
     old = topology.source
@@ -266,7 +265,7 @@ def test_two_rows_that_have_swapped_a_value_are_found(protected):
     protected.refused("data_differs: `swap`", "rejoin", replica)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_rejoin_reads_only_the_rows_that_were_cut(topology):
     topology.source.sql("USE hf_load; CREATE TABLE big (note TEXT, shop CHAR(3), id INT UNSIGNED AUTO_INCREMENT, v INT,"
                         "PRIMARY KEY (id, shop)) AUTO_INCREMENT = 4000000000; INSERT INTO big (shop) VALUES ('ü');"

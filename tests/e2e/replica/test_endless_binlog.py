@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, PASSWORD, SmallDisk, flavours, holds_for, limit, now, wait_for, wait_until
+from harness import (ALL, BOTH, MARIADB, MYSQL, PASSWORD, SmallDisk, flavours, holds_for, limit, now, wait_for,
+                     wait_until)
 from harness.programs import built
 
 RELAXED = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0"]
@@ -71,7 +72,7 @@ def pull_process(node):
                 return int(pid)
 
 
-@flavours(full=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_a_replica_that_was_away_gets_the_purged_transactions(world):
     cluster = world.cluster()
     source = world.protected_source(cluster, options=["--max-binlog-size=3M"])
@@ -131,7 +132,7 @@ def test_find_and_undo_reach_into_the_archive_and_a_new_member_does_not_copy_it(
     assert source.sql("SELECT * FROM shop.hundred") == before
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_replica_outwaits_an_archive_that_fails_and_a_person_gets_the_reason(world):
     s3, cluster = world.s3(), world.cluster()
     source = world.protected_source(cluster, options=["--max-binlog-size=20M"])
@@ -186,7 +187,7 @@ def test_a_stalled_download_delays_no_other_reader_and_the_cache_keeps_its_limit
     wait_until(lambda: not Path(f"/proc/{pull}/fd/0").exists())
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_dead_archive_keeps_files_until_a_disk_fills_and_never_stops_commits(world):
     s3, cluster = world.s3(), world.cluster(start=False)
     small = cluster[3]

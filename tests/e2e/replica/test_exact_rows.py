@@ -27,7 +27,7 @@ def make_all_types(source, with_json=True):
     return tables
 
 
-@flavours(full=[MYSQL, MYSQL_5_7, MARIADB_11], soak=ALL)
+@flavours(full=[MYSQL, MARIADB_11], soak=ALL)
 @pytest.mark.timeout(600)
 def test_the_comparison_sees_differences_that_the_text_of_a_value_hides(world):
     site = Site(world)
@@ -78,7 +78,7 @@ MARIADB_TABLES = """
     UPDATE shop.price SET p = p + 1; UPDATE shop.named SET p = p + 1"""
 
 
-@flavours(full=[MYSQL_5_7, MARIADB, MARIADB_11], soak=ALL)
+@flavours(full=[MYSQL_5_7, MARIADB], soak=ALL)
 @pytest.mark.timeout(600)
 def test_a_dump_copies_each_value_and_the_history_exactly(world):
     site = Site(world)
@@ -129,7 +129,7 @@ def test_a_history_that_cannot_be_loaded_is_refused_before_anything_is_destroyed
     assert new.sql("SHOW TABLES FROM mine")
 
 
-@flavours(full=[MARIADB, MYSQL_5_7], soak=MARIADB_11)
+@flavours(full=MARIADB, soak=[MYSQL_5_7, MARIADB_11])
 def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_destroyed(world):
     site = Site(world)
     source, new = site.source, site.empty_server("db2")

@@ -66,7 +66,6 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
 
 @flavours(full=MARIADB)
 def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(topology):
-    topology.set("verify_rate=0")  # or the leader would clear the suspect server first
     server = topology.heir
     be_the_source_for_a_while(topology, server)
     server.catch_up(topology.source)

@@ -16,7 +16,7 @@ def check_end(pair):
     assert pair.node.gtids(pair.source) == pair.replica.gtids() == pair.source.gtids()
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(full=BOTH, soak=ALL)
 def test_every_commit_is_acknowledged_and_reaches_the_replica(world):
     pair = Pair(world).start()
     source = pair.source
@@ -57,7 +57,7 @@ def test_every_commit_is_acknowledged_and_reaches_the_replica(world):
     pair.node.wait_files_equal(source)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_commits_wait_while_the_node_is_dead_and_none_is_lost(world):
     pair, ledger = Pair(world).start(), world.ledger
     for _ in rounds(2):
@@ -76,7 +76,7 @@ def test_commits_wait_while_the_node_is_dead_and_none_is_lost(world):
     pair.check_every_commit_had_an_ack()
 
 
-@flavours(full=[*BOTH, MYSQL_5_7], soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_the_replica_gets_every_commit_from_the_node_after_node_and_source_were_killed(world):
     pair = Pair(world).start()
     with world.load(pair.source, pause=0):
@@ -99,11 +99,11 @@ def replicas_of(source, by, **tiers):
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("source_flavour, flavour, by", [
-    *replicas_of(MYSQL, "gtid", default=MYSQL),
+    *replicas_of(MYSQL, "gtid", full=MYSQL),
     *replicas_of(MYSQL, "file", full=MARIADB, soak=[MYSQL, MARIADB_11]),
     *replicas_of(MYSQL_8_4, "gtid", soak=MYSQL),
-    *replicas_of(MYSQL_8_0, "gtid", full=MYSQL_8_4),
-    *replicas_of(MYSQL_8_0, "file", full=MARIADB_11, soak=MYSQL_8_4),
+    *replicas_of(MYSQL_8_0, "gtid", soak=MYSQL_8_4),
+    *replicas_of(MYSQL_8_0, "file", soak=[MARIADB_11, MYSQL_8_4]),
     *replicas_of(MYSQL_5_7, "gtid", full=MYSQL_8_0, soak=MYSQL_5_7),
     *replicas_of(MYSQL_5_7, "file", soak=[MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11]),
     *replicas_of(MARIADB, "gtid", soak=[MARIADB, MARIADB_11]),
@@ -165,7 +165,7 @@ def test_every_kind_of_event_arrives_although_each_of_the_three_restarts(world, 
         assert replica.gtids() == source.gtids()
 
 
-@flavours(full=[*BOTH, MYSQL_5_7, MYSQL_8_4], soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_replica_needs_only_another_host_and_port(world):
     source = world.server("source")
     for user in ("repl", "follower"):

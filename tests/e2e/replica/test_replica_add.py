@@ -108,7 +108,7 @@ def check_is_copy(replica, source):
     assert traces(replica)[0] == []
 
 
-@flavours(full=[MYSQL, MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11], soak=ALL)
+@flavours(default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL)
 @pytest.mark.timeout(900)
 def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_is_rebuilt(world):
     site = Site(world)
@@ -233,7 +233,7 @@ def test_a_server_with_only_some_tables_is_no_donor_and_is_not_moved_but_can_be_
     cluster.holdfast(*move)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_proof_finds_a_donor_that_differs_silently(world):
     site = Site(world)
     donor, new = site.replica("db2"), site.empty_server("db3")
@@ -385,7 +385,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
     assert [server["Unfinished"] % 128 for server in cluster.any().rows("SHOW SERVERS")] == [0] * 3  # without notes
 
 
-@flavours(full=[MARIADB, MARIADB_11, MYSQL_5_7])
+@flavours(full=MYSQL_5_7, soak=[MARIADB, MARIADB_11])
 def test_a_dump_of_the_source_gives_way_to_whatever_waits_for_it_and_to_nothing_else(world):
     site = Site(world)
     source = site.source
@@ -418,7 +418,7 @@ def test_a_server_without_a_complete_binlog_is_refused_before_it_loses_anything(
     assert new.sql("SHOW TABLES FROM mine")
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 @pytest.mark.timeout(600)
 def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(world):
     topology = Topology(world, gates=True, cables=True).prepare()

@@ -69,7 +69,7 @@ def make_semi_sync(source, *replicas):
     wait_for(lambda: source.semi_sync()["clients"], len(replicas))
 
 
-@flavours(full=[*BOTH, MYSQL_8_0, MARIADB_11], soak=ALL)
+@flavours(full=BOTH, soak=ALL)
 @pytest.mark.alone
 def test_two_commands_protect_a_busy_source_with_semi_sync_replicas_and_a_delayed_one(world):
     shop = Shop(world, replicas=3, nodes=3)
@@ -115,7 +115,7 @@ def test_two_commands_protect_a_busy_source_with_semi_sync_replicas_and_a_delaye
     assert not [user for user in shop.cluster.any().sql("SHOW USERS") if user[0].startswith("replica_")]
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_protect_moves_the_replicas_of_an_idle_source_if_a_person_agrees(world):
     shop = Shop(world, nodes=3)
     replica, = shop.replicas
@@ -136,7 +136,7 @@ def test_protect_moves_the_replicas_of_an_idle_source_if_a_person_agrees(world):
     assert shop.is_below_a_node(replica)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_a_move_respects_what_a_dba_has_set_up(world):
     shop = Shop(world)
     source, (replica,) = shop.source, shop.replicas
@@ -257,7 +257,7 @@ def test_a_relay_log_that_nobody_else_has_is_not_lost(world):
     shop.check_replicates(replica)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_replica_that_is_ahead_of_the_cluster_stays(world):
     shop = Shop(world)
     replica, = shop.replicas
@@ -283,7 +283,7 @@ def test_the_source_keeps_the_acks_that_it_waits_for(world):
     shop.check_replicates(replica)
 
 
-@flavours(full=[MYSQL, MARIADB], soak=[MYSQL_5_7])
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_5_7])
 def test_a_move_that_fails_goes_back_and_one_that_is_killed_can_be_repeated(world):
     shop = Shop(world)
     source, (replica,) = shop.source, shop.replicas

@@ -1,7 +1,7 @@
 """Replicas do not depend on one node, and the cluster knows what they have applied."""
 import re
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, PASSWORD, SickDisk,
-                     Topology, check_times, flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SickDisk, Topology,
+                     check_times, flavours, holds_for, limit, now, wait_for, wait_until)
 
 LIST = "SELECT Port FROM mysql.replication_asynchronous_connection_failover ORDER BY Port"
 
@@ -52,7 +52,7 @@ def wait_readable(topology):
 
 # ---- a node is lost
 
-@flavours(full=BOTH, soak=OLDER)
+@flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
 def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, topology):
     cluster, replicas = topology.cluster, (topology.heir, topology.third)
     assert node_of(cluster, replicas[0]) is not node_of(cluster, replicas[1])
@@ -81,7 +81,7 @@ def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, top
     topology.check_all_equal()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_replicas_leave_a_machine_that_goes_silent(world):
     network = world.network()
     topology = Topology(world, network=network)
@@ -95,7 +95,7 @@ def test_replicas_leave_a_machine_that_goes_silent(world):
     wait_for(lambda: seen(victim, topology.heir)["lag_seconds"], None)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
     cluster, victim = topology.cluster, node_of(topology.cluster, topology.heir)
     victim.stop()

@@ -13,7 +13,7 @@ from collections import namedtuple
 
 import pytest
 
-from harness import BOTH, NEWEST, flavours, need, wait_for, wait_until
+from harness import MARIADB, NEWEST, flavours, need, wait_for, wait_until
 from harness.server import Server
 
 SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
@@ -337,7 +337,7 @@ class Site:
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("changes", [1, pytest.param(20, marks=pytest.mark.soak)])
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_replicas_below_nodes_equal_their_twins_below_the_sources(world, changes):
     seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(1 << 30))
     world.note(f"HOLDFAST_SEED={seed}")

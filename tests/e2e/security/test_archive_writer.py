@@ -60,7 +60,7 @@ def test_forged_marks_of_expiry_hide_no_file(world):
         assert [damage["object"].split("/", 1)[1] for damage in uploads.offline("verify", check=False)["damages"]] == marks
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_forged_descriptions_and_pieces_do_not_shorten_a_restore(world):
     bucket = Bucket(world)
     bucket.write_files(3)
@@ -78,7 +78,7 @@ def test_forged_descriptions_and_pieces_do_not_shorten_a_restore(world):
     assert orders(bucket.spare) == 3
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_forged_name_does_not_lead_a_restore_into_another_history(world):
     bucket = Bucket(world)
     source, cluster = bucket.shop.source, bucket.shop.cluster

@@ -5,7 +5,7 @@ import struct
 import pymysql
 import pytest
 
-from harness import BOTH, MARIADB, PASSWORD, SqlError, Unattended, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, SqlError, Unattended, flavours, holds_for, wait_for, wait_until
 
 
 def dump_as(node, user, server_id, program, uuid=""):
@@ -29,7 +29,7 @@ def marked(cluster):
     return [server["server_id"] for server in cluster.json("server", "list") if server["filtered"]]
 
 
-@flavours(default="mariadb-10.11", full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_claimed_server_id_marks_no_server(world, topology):
     cluster = topology.cluster
     add_limited_account(cluster)
@@ -52,7 +52,7 @@ def test_a_claimed_server_id_does_not_disconnect_the_real_replica(world, topolog
     holds_for(replica.replicates, 2)
 
 
-@flavours(default="mariadb-10.11", full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 @pytest.mark.parametrize("name_has_leaked", [pytest.param(False, marks=pytest.mark.full), True])
 def test_named_locks_do_not_prevent_a_failover(world, name_has_leaked):
     topology = Unattended(world)
@@ -76,7 +76,7 @@ def test_named_locks_do_not_prevent_a_failover(world, name_has_leaked):
     topology.wait_failover()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 @pytest.mark.parametrize("change", ["UPDATE shop.t SET v = 2", "ALTER TABLE shop.t ADD w INT"], ids=["row", "metadata"])
 def test_the_locks_of_a_reader_do_not_prevent_a_failover(world, change):
     topology = Unattended(world)
@@ -94,7 +94,7 @@ def test_the_locks_of_a_reader_do_not_prevent_a_failover(world, change):
         topology.wait_failover()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_flush_behind_a_long_query_does_not_prevent_a_failover(world):
     topology = Unattended(world)
     topology.load()
@@ -109,7 +109,7 @@ def test_a_flush_behind_a_long_query_does_not_prevent_a_failover(world):
     topology.wait_failover()
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_idle_connections_do_not_prevent_a_failover(world):
     topology = Unattended(world)
     topology.source.add_user("guest", "USAGE ON *.*")
@@ -160,11 +160,10 @@ def test_a_gate_cuts_only_its_own_unacknowledged_transactions(world):
         cut_as_gate(topology, old, own)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind(world):
     topology = Unattended(world)
     old = topology.source
-    topology.set("probe=off")  # only the INSERT may wait
     old.sql("CREATE TABLE hf_load.notes (id INT PRIMARY KEY, note TEXT)")
     topology.wait_rewindable()
     topology.cluster.holdfast("source", "stop", "--yes")
@@ -178,7 +177,7 @@ def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind
     assert not old.sql("SELECT * FROM hf_load.notes")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_an_account_without_privileges_cannot_probe_for_databases(world):
     cluster = world.cluster(1)
     world.followed_source(cluster).sql("CREATE DATABASE shop; GRANT REFERENCES ON *.* TO follower")
@@ -190,7 +189,7 @@ def test_an_account_without_privileges_cannot_probe_for_databases(world):
         cluster[1].sql(f"USE {name}", user="guest", password=PASSWORD)
 
 
-@flavours(full="mariadb-10.11")
+@flavours(default=MARIADB)
 def test_no_role_but_admin_changes_the_cluster_or_speaks_for_a_server(world):
     cluster = world.cluster(1)
     world.followed_source(cluster)

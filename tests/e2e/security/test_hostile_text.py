@@ -1,7 +1,7 @@
 """Text written by database users is data: in every character set, and on the terminal."""
 import re
 
-from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, PASSWORD, Topology, flavours, wait_until
+from harness import ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, PASSWORD, Topology, flavours, wait_until
 from harness.spare import last_gtid
 from replica.test_replica_add import Site, add, words
 
@@ -40,7 +40,7 @@ def wait_for_donor(site):
         site.donor.catch_up(site.source, 30)
 
 
-@flavours(default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_the_text_of_a_routine_does_not_become_statements_of_a_dump(world):
     site, new = dump_site(world)
     private = world.file("private", "canary\n")
@@ -74,7 +74,7 @@ def definitions(server):
     return found
 
 
-@flavours(full=[*BOTH, MARIADB_11, MYSQL_5_7], soak=ALL)
+@flavours(full=[MYSQL, MARIADB, MYSQL_5_7], soak=ALL)
 def test_a_dump_keeps_each_definition_in_any_character_set_and_sql_mode(world):
     site, new = dump_site(world)
     source = site.source
@@ -122,7 +122,7 @@ def test_a_dump_keeps_each_definition_in_any_character_set_and_sql_mode(world):
     assert not (world.dir / "ran").exists()
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_the_name_of_an_event_stays_a_name_at_a_switchover(world, topology):
     source, heir = topology.source, topology.heir
     add_author(source)

@@ -172,7 +172,7 @@ def test_a_gate_that_root_starts_works_as_the_servers_user(world, victim):
     assert source.stop() == 0 and "The server may stop: no commit is waiting" in source.log.read_text()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_guard_replaces_no_file_of_root(world, victim):
     site = site_of_nobody(world)
     site.install(site.token())
@@ -188,7 +188,7 @@ def test_the_guard_replaces_no_file_of_root(world, victim):
     assert victim.read_text() == CANARY
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_install_follows_no_link_of_the_servers_user(world, victim):
     site = site_of_nobody(world)
     as_nobody(world, site.dir, f"ln -s {victim.parent} {site.credentials().parent}")
@@ -196,7 +196,7 @@ def test_install_follows_no_link_of_the_servers_user(world, victim):
     assert os.listdir(victim.parent) == ["victim"] and result.status == 1
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_rewind_cuts_no_file_of_root(world, victim, topology):
     hang(topology, ROW)
     old = lose_source(topology)

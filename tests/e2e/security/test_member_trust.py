@@ -8,8 +8,6 @@ import pytest
 from harness import BUILD, holds_for, need_program, wait_until
 from harness.network import Place
 
-pytestmark = pytest.mark.full
-
 NUMBERS = itertools.count()
 
 
@@ -53,6 +51,7 @@ def check_kept_out(cluster, node, **keys):
     node.stop()
 
 
+@pytest.mark.full
 def test_only_a_certificate_for_members_of_their_authority_lets_a_node_in(world, cluster):
     need_program("openssl", "version")
     secret = cluster[1].config["raft"]["secret_file"]  # with certificates, it only encrypts the stored passwords

@@ -12,7 +12,7 @@ def key_problems(cluster):
     return {p["subject"]: p["command"] for p in cluster.json("status")["problems"] if p["kind"] == "key_changed"}
 
 
-@flavours(default=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_an_impostor_on_the_port_of_a_replica_gets_no_password(world, protected):
     impostor = Impostor(world, protected.third)
     wait_until(lambda: impostor.users.count(protected.failover_user) > 1)
@@ -23,7 +23,7 @@ def test_an_impostor_on_the_port_of_a_replica_gets_no_password(world, protected)
         wait_for(lambda: list(key_problems(protected.cluster)), [protected.third.address])
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_no_login_is_tried_at_an_address_that_only_a_replica_names(world, protected):
     stranger = world.server("stranger")
     stranger.replicate_from(protected.source, tls=False)
@@ -35,7 +35,7 @@ def test_no_login_is_tried_at_an_address_that_only_a_replica_names(world, protec
     holds_for(lambda: not impostor.users, 7)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_commands_verify_certificates_if_the_cluster_does(world):
     certificate, key = world.certificate("db", "-addext", "subjectAltName=IP:127.0.0.1")
     topology = Topology(world, options=[f"--ssl-cert={certificate}", f"--ssl-key={key}", f"--ssl-ca={certificate}"])
@@ -59,7 +59,7 @@ def test_an_impostor_of_the_source_gets_at_most_the_replication_password_and_rai
     assert set(impostor.passwords) <= {"holdfast"}
 
 
-@flavours(default=MYSQL)
+@flavours(full=MYSQL)
 def test_commits_continue_after_a_key_change_and_one_command_trusts_the_key(world, topology):
     cluster, source, heir = topology.cluster, topology.source, topology.heir
     fixes = {server.address: f"holdfast server trust {server.address} {server.renew_key()}" for server in (source, heir)}

@@ -50,7 +50,7 @@ def check_tries_become_rarer(node):
 
 # ---- restarts and crashes
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_source_is_followed_again_after_a_restart_and_after_sigkill(world):
     pair = Pair(world).start()
     source = pair.source
@@ -189,7 +189,7 @@ def test_a_source_without_gtids_is_followed_and_served(world):
     wait_until(replica.replicates)
 
 
-@flavours(full=[MARIADB, MYSQL_8_0], soak=ALL)
+@flavours(full=MYSQL_8_0, soak=ALL)
 def test_checksums_may_be_switched_off_and_on(world):
     pair = Pair(world).start()
     pair.insert(10)
@@ -241,7 +241,7 @@ def test_commits_are_acknowledged_when_semi_sync_is_switched_on_again(world):
     switch_on_and_insert(14)
 
 
-@flavours(full=[MYSQL, MARIADB_11], soak=ALL)
+@flavours(full=MARIADB_11, soak=ALL)
 def test_a_refused_login_is_tried_again_until_it_works(world):
     pair = Pair(world).start()
     pair.stop_following()
@@ -395,7 +395,7 @@ def test_a_node_that_is_far_behind_catches_up_before_it_asks_for_semi_sync(world
     pair.check_all_equal()
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_node_with_old_events_acknowledges_a_commit_that_waits(world):
     """Such a node asks how far behind it is. MariaDB does not answer SHOW BINARY LOGS before it has the ACK."""
     pair = Pair(world).start()

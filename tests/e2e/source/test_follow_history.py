@@ -21,7 +21,7 @@ def purge_all_but_the_newest(source):
 
 # ---- the first start
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_new_cluster_starts_with_the_file_that_is_asked_for(world):
     pair = Pair(world)
     source, node = pair.source, pair.node
@@ -80,7 +80,7 @@ def test_only_replicas_that_have_what_was_purged_before_the_start_are_served(wor
 
 # ---- a source that purges or resets its binlog
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_files_that_the_source_purges_stay_on_the_node(world):
     pair = Pair(world).start()
     source = pair.source
@@ -116,7 +116,7 @@ def test_a_source_that_has_purged_what_the_node_lacks_is_refused(world):
     assert pair.replica.replicates()
 
 
-@flavours(full=[MYSQL, MARIADB, MYSQL_5_7], soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_source_that_was_reset_is_refused_until_the_old_history_is_put_away(world):
     pair = Pair(world).start()
     source, node = pair.source, pair.node
@@ -174,7 +174,7 @@ def test_another_server_at_the_address_of_the_source_is_refused(world):
     Pair(world).start().check_impostor_refused(world.server("other"))
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_of_several_addresses_the_one_with_the_source_is_followed(world):
     pair = Pair(world)
     source, node, dead_port = pair.source, pair.node, world.port()
@@ -206,7 +206,7 @@ def test_of_several_addresses_the_one_with_the_source_is_followed(world):
     pair.wait_refused("held here (")
 
 
-@flavours(default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_commits_still_wait_after_the_binlog_gets_a_name_that_sorts_first(world):
     cluster = world.cluster()
     source = world.protected_source(cluster, cable=True)
@@ -276,7 +276,7 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     wait_for(from_the_start.content, source.content())
 
 
-@flavours(full=[MARIADB, MYSQL], soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_source_may_purge_the_newest_file_of_the_cluster_if_no_transaction_is_missing(world):
     def purge_unseen(action):
         pair.stop_following()

@@ -4,9 +4,12 @@ import time
 
 import pytest
 
-from harness import BOTH, OLDER, Uploads, flavours, holds_for, limit, wait_for, wait_until
+from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, Uploads, flavours, holds_for, limit,
+                     wait_for, wait_until)
 from harness.cable import Connection
 from harness.probe import kinds, probed_source, stray_ack, wait_proofs
+
+pytestmark = pytest.mark.background
 
 
 @contextlib.contextmanager
@@ -35,7 +38,7 @@ def another_replica(world, cluster, source):
     replica.sql("STOP REPLICA")
 
 
-@flavours(full=BOTH, soak=OLDER)
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
 @pytest.mark.parametrize("fault", [semi_sync_off, fallen_back, another_replica, stray_ack])
 def test_the_probe_alone_notices(world, fault):
     cluster = world.cluster(start=False)
@@ -57,7 +60,7 @@ def test_the_probe_alone_notices(world, fault):
     assert ["committed without protection" in alarm["text"] for alarm in cluster.json("alarm", "list")] == [True]
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_no_false_verdict_with_distance_reconnects_and_new_leaders(world):
     cluster = world.cluster()
     source = probed_source(world, cluster, cable=True)
@@ -116,7 +119,7 @@ def test_compressed_probes_disturb_no_replica_no_search_and_no_archive(world):
     holds_for(lambda: source.gtids() == gtids, 7)
 
 
-@flavours(full=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_an_early_return_is_reported_before_the_backlog_has_arrived(world, monkeypatch):
     cluster = world.cluster()
     source = probed_source(world, cluster, cable=True)

@@ -182,7 +182,7 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
     site.node.stop()
 
 
-@flavours(default=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     site = Site(world)
     source = site.source
@@ -249,7 +249,7 @@ def test_the_cluster_registers_when_the_plugin_is_installed_later(world):
     site.cluster.wait_variable("source_semi_sync", "^yes$", 10)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_the_password_changes_while_the_source_is_followed(world):
     site = Site(world)
     site.protect()
@@ -269,7 +269,7 @@ def test_the_password_changes_while_the_source_is_followed(world):
     site.node.stop()
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_protect_never_lowers_the_timeout_of_a_protected_or_read_only_source(world):
     """The cluster may make such a source writable at any moment, and a failover relies on its timeout."""
     site = Site(world)
@@ -314,7 +314,7 @@ def test_protect_keeps_a_timeout_that_is_longer_than_its_own(world):
     assert int(site.timeout()) == 1000000000000
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_acknowledging(world):
     site = Site(world)
     source, cable = site.source, world.cable(site.source)
@@ -336,7 +336,7 @@ def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_ack
 # ---- after a restart of MariaDB, the cluster switches semi-sync on
 
 
-@flavours(default=MARIADB, soak=MARIADB_11)
+@flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(world):
     site = Site(world)
     source, node = site.source, site.node
@@ -366,7 +366,7 @@ def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(worl
     holds_for(lambda: source.value("SELECT @@GLOBAL.rpl_semi_sync_source_enabled") == 0, 5)
 
 
-@flavours(default=MARIADB, soak=MARIADB_11)
+@flavours(full=MARIADB, soak=MARIADB_11)
 @pytest.mark.parametrize("meanwhile", ["SET GLOBAL rpl_semi_sync_source_enabled = ON", "SET GLOBAL read_only = ON"],
                          ids=["protected", "read_only"])
 def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source(world, meanwhile):
@@ -454,7 +454,7 @@ def test_release_needs_no_leader(world):
     commit.result(10)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_status_names_the_way_out_when_commits_hang(world):
     site = Site(world)
     site.follow_by_hand(semi_sync=True)
@@ -470,7 +470,7 @@ def test_status_names_the_way_out_when_commits_hang(world):
     site.take_the_way_out(commit)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_status_names_the_way_out_after_a_reset_of_the_binlog(world):
     """After the reset, MariaDB waits for its replicas at a file that it does not send them."""
     site = Site(world)
@@ -552,7 +552,7 @@ def age_password(server, user):
                        f"WHERE User = '{user}'; FLUSH PRIVILEGES")
 
 
-@flavours(full=BOTH)  # MySQL refuses the login, MariaDB the statements after it
+@flavours(full=MARIADB, soak=BOTH)  # MySQL refuses the login, MariaDB the statements after it
 def test_the_password_of_the_clusters_account_does_not_expire(world):
     site = Site(world)
     source, account = site.source, "holdfast@'127.0.0.1'"

@@ -105,7 +105,7 @@ def test_a_node_that_starts_alone_knows_the_present_source_and_accounts(topology
     source.sql("CREATE DATABASE goes_on")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_node_that_has_missed_a_failover_does_not_release_the_old_source(world):
     topology = Topology(world).prepare()
     cluster, old = topology.cluster, topology.source

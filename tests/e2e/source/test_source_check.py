@@ -3,10 +3,10 @@ import re
 
 import pytest
 
-from harness import ALL, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, Pair, SickDisk, flavours, wait_for, wait_until
+from harness import ALL, BOTH, MYSQL_5_7, PASSWORD, Pair, SickDisk, flavours, wait_for, wait_until
 from harness.sql import Session
 
-pytestmark = flavours(full=[MARIADB, MYSQL, MYSQL_5_7], soak=ALL)
+pytestmark = flavours(full=BOTH, soak=ALL)
 
 
 def checks(node):

@@ -252,7 +252,6 @@ def check_source_changes(contract, topology):
     assert {statement["server"] for statement in switched["statements"]} == {None, source.address, heir.address}
 
     # The new source dies with a commit that nobody has acknowledged.
-    topology.set("probe=off")  # that commit has to be the only one
     topology.wait_rewindable()
     contract.check("source stop", "--yes")
     topology.world.background(heir.sql, "INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')")

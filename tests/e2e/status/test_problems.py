@@ -9,11 +9,13 @@ import secrets
 import pytest
 
 from durability.test_setting import frozen_guard
-from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, SOURCES, Browser, SickDisk, SmallDisk, Uploads,
-                     flavours, holds_for, wait_for, wait_until)
+from harness import (ALL, BOTH, Browser, MARIADB, MYSQL, PASSWORD, SOURCES, SickDisk, SmallDisk, Uploads, flavours,
+                     holds_for, wait_for, wait_until)
 from harness.backups import backup_words, create_backup
 from harness.damage import damage_end_of_log, flip
 from harness.probe import probed_source, stray_ack
+
+pytestmark = pytest.mark.background
 
 raises = pytest.mark.raises_problems
 
@@ -292,7 +294,7 @@ def test_a_member_that_fetches_files(world, outputs):
 
 # ---- the source
 
-@flavours(full=[*BOTH, MYSQL_5_7], soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 @raises("source_disk_hangs")
 def test_the_disk_of_the_source_hangs(world, outputs):
     cluster = outputs.new_cluster()
@@ -317,7 +319,7 @@ def test_the_disk_of_the_source_hangs(world, outputs):
     outputs.expect_end("source_disk_hangs")
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 @raises("commits_return_early", "no_proof")
 def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
     cluster = outputs.new_cluster()
@@ -335,7 +337,7 @@ def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
     outputs.expect_end("no_proof")
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(default=MARIADB, soak=BOTH)
 @raises("semi_sync_off", "unsafe_setting", "risky_setting", "loss_window")
 def test_a_source_with_wrong_settings(world, outputs):
     cluster = outputs.new_cluster()
@@ -871,7 +873,7 @@ def test_an_archive_that_has_what_a_recovered_cluster_lacks(world, outputs):
 
 # ---- the list as a whole
 
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_a_silent_leader_is_never_an_empty_list(world):
     cluster = world.cluster()
     world.protected_source(cluster)

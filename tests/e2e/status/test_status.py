@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from harness import MARIADB, MARIADB_11, MYSQL, SOURCES, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, NEWEST, SOURCES, flavours, wait_for, wait_until
 
 
 def wait_check(node, status, text, seconds=30):
@@ -24,7 +24,7 @@ def replicas_at(node):
             for row in node.rows("SHOW CLUSTER REPLICAS")]
 
 
-@flavours(default=MARIADB, soak=[MYSQL, MARIADB_11])
+@flavours(full=MARIADB, soak=NEWEST)
 def test_every_node_lists_the_replicas_of_all_nodes(world):
     cluster = world.cluster()
     source = world.protected_source(cluster)
@@ -40,7 +40,7 @@ def test_every_node_lists_the_replicas_of_all_nodes(world):
     wait_for(lambda: replicas_at(cluster[2]), [(1, replica.port, "repl", "connected")])
 
 
-@flavours(default=MYSQL, soak=[MARIADB, MARIADB_11])
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_replica_with_an_old_password_is_counted_and_then_named(world):
     cluster = world.cluster()
     world.protected_source(cluster)

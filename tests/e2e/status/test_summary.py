@@ -1,9 +1,13 @@
 """`holdfast status` fits one screen, and reports one fault as one problem."""
 import re
 
+import pytest
+
 from harness import MARIADB, MYSQL, Uploads, flavours, holds_for, wait_for, wait_until
 from harness.backups import create_backup
 from harness.topology import Topology
+
+pytestmark = pytest.mark.background
 
 LONG_ADDRESS = "db-orders-01.prod.eu-west-1.example.com:3306"
 

@@ -15,6 +15,8 @@ import pytest
 from harness import BUILD, MARIADB, MARIADB_11, MYSQL, PASSWORD, Browser, Uploads, flavours, need, wait_for, wait_until
 from harness.backups import create_backup
 
+pytestmark = pytest.mark.background
+
 
 def wait_answer(node, path, status, text="", seconds=30):
     __tracebackhide__ = True

@@ -61,7 +61,7 @@ def shop(world, size=1, **options):
     return cluster, source
 
 
-@flavours(default=MARIADB, full=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_each_filter_finds_its_transactions(world):
     cluster, source = shop(world)
     source.sql(f"""USE shop; {log_statements(source)}
@@ -149,7 +149,7 @@ def test_source_check_advises_on_undo_and_raises_no_problem(world):
     assert not advice()
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_each_transaction_comes_once_although_eras_overlap(world):
     """The replicas' files were begun long before the source's, and repeat all of its transactions."""
     site = Topology(world, gates=True).prepare()
@@ -224,7 +224,7 @@ def test_odd_times_neither_hide_transactions_nor_end_the_search(world):
     assert found("--since", at(base + 380), "--until", at(base + 450)) == [n for n in done[380:452] if n != 404]
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_purged_beginning_is_said(world):
     cluster, source = shop(world)
     source.sql("INSERT INTO shop.items VALUES (1, 1); FLUSH BINARY LOGS; INSERT INTO shop.items VALUES (2, 2)")
@@ -250,7 +250,7 @@ def end_search(search, first_line):
     return (first_line + search.popen.stdout.read()).splitlines(), search.wait()
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_search_goes_on_through_another_node_or_says_that_it_is_incomplete(world):
     cluster, source = shop(world, 3)
     # Lines that fill the pipe. What the node has sent by then ends inside one of the large transactions.

@@ -147,12 +147,12 @@ def new_rng(world):
     return random.Random(seed)
 
 
-@flavours(default=BOTH)
+@flavours(default=MYSQL, full=MARIADB)
 def test_values_of_every_type_come_back_exactly(world):
     check_all_types(Log(world), new_rng(world), 3)
 
 
-@flavours(full=ALL)
+@flavours(full=[MYSQL, MARIADB, MYSQL_5_7], soak=ALL)
 def test_values_come_back_exactly_however_they_are_logged(world):
     log, rng = Log(world), new_rng(world)
     for _ in rounds(1):
@@ -174,7 +174,7 @@ def test_times_in_the_old_formats_come_back_exactly(world):
         check_all_types(log, rng, 50, columns=[column for column in all_columns(rng, MARIADB) if column.kind == "time"])
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_each_character_is_the_one_that_the_server_means_or_is_shown_as_hex(world):
     log = Log(world)
     charsets = log.session.sql("SELECT CHARACTER_SET_NAME, MAXLEN FROM information_schema.CHARACTER_SETS "
@@ -240,7 +240,7 @@ def tables_with_hidden_columns(log):
             yield table, log.commit(f"CREATE TABLE {name} {table.format(name)}; INSERT INTO {name} (a, b) VALUES (-1, 'x')")
 
 
-@flavours(full=ALL)
+@flavours(full=MYSQL, soak=ALL)
 def test_a_table_with_hidden_columns_has_its_names(world):
     log = Log(world)
     for table, gtid in tables_with_hidden_columns(log):
@@ -249,7 +249,7 @@ def test_a_table_with_hidden_columns_has_its_names(world):
             assert (row.get("a"), row.get("b")) == ("-1", "x"), f"{table}: {log.warnings}"
 
 
-@flavours(full=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_names_that_differ_by_case_or_need_quotes_are_kept_apart(world):
     log = Log(world)
     names = {"t": "small", "T": "large", "tä": "umlaut", "ta": "plain", "t_": "wild", "it's a\\b": "odd"}
@@ -268,7 +268,7 @@ def test_a_server_that_folds_names_gives_names(world):
     assert log.after(log.commit("CREATE TABLE Orders (Id INT); INSERT INTO ORDERS VALUES (1)")) == [{"Id": "1"}]
 
 
-@flavours(full=[*BOTH, MYSQL_5_7])
+@flavours(full=BOTH, soak=MYSQL_5_7)
 def test_names_come_from_the_source_only_if_no_ddl_came_between(world):
     log = Log(world)
     log.commit("CREATE TABLE t (a INT, b INT); CREATE TABLE other (c INT)")
@@ -297,7 +297,7 @@ def test_names_come_from_the_source_only_if_no_ddl_came_between(world):
     assert log.after(second, "--db-user", "ops") == [{"@1": "5", "@2": "4"}]
 
 
-@flavours(full=[*BOTH, MYSQL_5_7])
+@flavours(full=BOTH, soak=MYSQL_5_7)
 def test_a_table_that_was_changed_behind_the_binlog_gives_no_names(world):
     log = Log(world)
     changes = [("INT", "BIGINT"), ("VARCHAR(9)", "VARCHAR(10)"), ("CHAR(9)", "VARCHAR(9)"), ("DECIMAL(9,2)", "DECIMAL(9,3)"),
@@ -322,7 +322,7 @@ def test_an_account_on_the_source_gives_the_names_that_the_node_cannot(world):
     log.node.refused("login_refused", "log", "show", gtid, "--db-user", "nobody")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 @pytest.mark.parametrize("may_grant", [True, False])
 def test_changed_rows_can_be_told_apart_after_the_standard_setup(world, may_grant):
     source, cluster = world.server("db1"), world.cluster(1)
@@ -341,7 +341,7 @@ def test_changed_rows_can_be_told_apart_after_the_standard_setup(world, may_gran
 # ---- the command
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_the_text_marks_changes_and_is_safe_for_a_terminal(world):
     log = Log(world)
     ddl = log.commit("CREATE TABLE orders (id INT PRIMARY KEY, status ENUM('new', 'x'), note TEXT, raw BLOB, f FLOAT)")
@@ -370,7 +370,7 @@ def test_the_text_marks_changes_and_is_safe_for_a_terminal(world):
     log.node.refused("usage", "log", "show")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_key_finds_the_history_of_a_row(world):
     log = Log(world)
     log.commit("CREATE TABLE t (id INT, code VARCHAR(9) CHARACTER SET latin1, price DECIMAL(5,2), raw BINARY(2), PRIMARY KEY (id, code)); "
@@ -390,7 +390,7 @@ def test_a_key_finds_the_history_of_a_row(world):
         assert log.node.refused("usage: --key", "log", "show", "--key", key).status == 2
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_follow_goes_on_through_ddl_and_a_failover_until_the_pipe_is_closed(world, topology):
     old, new = topology.source, topology.heir
     old.sql("CREATE DATABASE shop; CREATE TABLE shop.t (a INT PRIMARY KEY, b INT); INSERT INTO shop.t VALUES (0, 0)")

@@ -25,6 +25,27 @@ class Shop(Site):
 
     def __init__(self, world, orders=5, **options):
         super().__init__(world, **options)
+        self.create(orders)
+        self.at_first = self.setup()
+
+    def setup(self):
+        """Returns what a test may have changed outside of the databases."""
+        return (len(self.world.processes),
+                [row for row in self.source.sql("SHOW GLOBAL VARIABLES") if "gtid" not in row[0]],
+                [self.source.sql(f"SHOW GRANTS FOR '{user}'@'{host}'")
+                 for user, host in self.source.sql("SELECT User, Host FROM mysql.user ORDER BY 1, 2")],
+                self.source.sql("XA RECOVER"), self.source.sql("SHOW DATABASES"),
+                self.source.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'root' AND ID <> CONNECTION_ID()"),
+                self.source.replica_status(), self.node.sql("SHOW USERS"))
+
+    def reset(self):
+        if not all(process.running for process in self.world.processes) or self.setup() != self.at_first:
+            return False
+        self.source.sql("DROP DATABASE shop")
+        self.create(5)
+        return True
+
+    def create(self, orders):
         self.source.sql("CREATE DATABASE shop")
         self.sql("CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), a INT, b INT, code INT, "
                  "UNIQUE KEY by_code (code)); INSERT INTO orders VALUES "
@@ -100,13 +121,13 @@ def report_of(process):
 
 
 @pytest.fixture
-def shop(world):
-    return Shop(world)
+def shop(shared):
+    return shared(Shop)
 
 
 # ---- the story
 
-@flavours(default=MARIADB, full=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_a_wrong_update_is_found_and_taken_back_with_one_node_and_no_semi_sync(world):
     shop = Shop(world, orders=5000)
     assert shop.source.semi_sync().get("status", "OFF") == "OFF"
@@ -161,7 +182,7 @@ def test_a_range_of_transactions_is_undone_and_an_unknown_one_stops_all(shop):
     assert (report["transactions"], len(report["committed"])) == (3, 1) and shop.source.content() == before
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_undo_is_logged_at_the_present_time(shop):
     shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, stamp TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP); "
              "INSERT INTO t VALUES (1, 1, '2001-01-01')")
@@ -179,7 +200,7 @@ def test_the_undo_is_logged_at_the_present_time(shop):
 
 # ---- twelve cases; `mariadb-binlog --flashback` gets the first four right
 
-@flavours(full=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_updates_deletes_with_triggers_and_hard_types_are_undone(shop):
     shop.add_items()
     shop.check_undone("UPDATE orders SET status = 'x'")
@@ -203,7 +224,7 @@ def test_updates_deletes_with_triggers_and_hard_types_are_undone(shop):
     assert shop.sql(exact) == before
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_later_change_of_another_column_stays(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x'")
     shop.commit("UPDATE orders SET a = 7 WHERE id = 1")
@@ -211,7 +232,7 @@ def test_a_later_change_of_another_column_stays(shop):
     assert shop.sql("SELECT status, a FROM orders WHERE id < 3") == [("new", 7), ("new", 1)]
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_has_children_and_no_cascade_removes_a_later_child(shop):
     shop.add_items("ON DELETE CASCADE")
     mistake = shop.commit("INSERT INTO orders (id) VALUES (6), (7)")
@@ -221,7 +242,7 @@ def test_conflict_has_children_and_no_cascade_removes_a_later_child(shop):
     assert shop.column("SELECT id FROM orders WHERE id > 5") == shop.column("SELECT order_id FROM items WHERE id = 2") == [6]
 
 
-@flavours(full=[*HIDE_CASCADES, MARIADB_11])
+@flavours(full=MYSQL_8_4, soak=[MARIADB, MARIADB_11])
 def test_refusal_cascade(shop):
     shop.add_items("ON DELETE CASCADE ON UPDATE SET NULL")
     shop.sql("INSERT INTO items VALUES (2, 2)")
@@ -252,7 +273,7 @@ def test_a_cascade_is_refused_if_the_newest_mysql_is_told_not_to_log_it(world):
     shop.check_refused("cascade", shop.commit("DELETE FROM orders"))
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_row_image(shop):
     shop.sql("CREATE TABLE texts (id INT PRIMARY KEY, a INT, t TEXT); INSERT INTO texts VALUES (1, 1, 'a'), (2, 2, 'b')")
     shop.check_undone("SET binlog_row_image = NOBLOB; UPDATE texts SET a = 0")
@@ -261,7 +282,7 @@ def test_refusal_row_image(shop):
         shop.check_refused("row_image", shop.commit(f"SET binlog_row_image = {image}; {mistake}"))
 
 
-@flavours(full=[MARIADB, MYSQL_8_0])
+@flavours(full=MARIADB, soak=MYSQL_8_0)
 @pytest.mark.parametrize("mistake_is_older", [False, True])
 def test_refusal_schema_change(world, mistake_is_older):
     need_program("pt-online-schema-change")
@@ -284,7 +305,7 @@ def test_refusal_schema_change(world, mistake_is_older):
     assert shop.undo(mistake, *APPLY, "--table", "shop.orders")["ok"] and shop.source.content() == before
 
 
-@flavours(full=[MARIADB, MYSQL_5_7])
+@flavours(full=MYSQL_5_7, soak=MARIADB)
 def test_a_trigger_that_is_newer_than_the_mistake_is_named(shop):
     shop.sql("CREATE TRIGGER first_one BEFORE DELETE ON orders FOR EACH ROW DO 1")
     mistake = shop.commit("UPDATE orders SET a = 5")
@@ -292,7 +313,7 @@ def test_a_trigger_that_is_newer_than_the_mistake_is_named(shop):
     assert re.findall(r"\w+_one", shop.world.run(*shop.command(mistake)).err) == ["second_one"]
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_ddl(shop):
     shop.sql("CREATE DATABASE other; CREATE TABLE other.orders (id INT PRIMARY KEY)")
     before, mistake = shop.sql("SELECT * FROM orders"), shop.commit("UPDATE orders SET a = 5")
@@ -317,7 +338,7 @@ def test_refusal_ddl(shop):
 
 # ---- the other refusals
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_schema(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
     for ddl in "ALTER TABLE orders MODIFY a BIGINT", "ALTER TABLE orders MODIFY a INT, ADD z INT FIRST", "DROP TABLE orders":
@@ -325,7 +346,7 @@ def test_refusal_schema(shop):
         shop.check_refused("schema", mistake)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_refusal_statement_format(shop):
     shop.check_refused("statement_format", shop.commit("SET binlog_format = STATEMENT; UPDATE orders SET a = 5"))
     # Only the first statement is logged as rows.
@@ -340,7 +361,7 @@ def test_refusal_partial_json(shop):
     shop.check_refused("partial_json", shop.commit(partial))
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_no_key(shop):
     for name, definition in ("heap", "a INT"), ("nullable", "a INT UNIQUE"):
         shop.sql(f"CREATE TABLE {name} ({definition})")
@@ -362,7 +383,7 @@ def test_refusal_engine(shop):
         shop.check_refused("engine", shop.commit("SELECT NEXTVAL(numbers)"))
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_xa(shop):
     shop.check_undone("XA START 'x'; UPDATE orders SET a = 5; XA END 'x'; XA COMMIT 'x' ONE PHASE")
     prepare = shop.commit("XA START 'x'; UPDATE orders SET a = 5; XA END 'x'; XA PREPARE 'x'")
@@ -381,7 +402,7 @@ def test_refusal_rollback(shop):
     shop.check_refused("rollback", mistake)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_refusal_incident(shop):
     shop.sql("CREATE TABLE big (b LONGBLOB) ENGINE=MyISAM; SET GLOBAL binlog_stmt_cache_size = 4096, "
              "GLOBAL max_binlog_stmt_cache_size = 4096")
@@ -392,7 +413,7 @@ def test_refusal_incident(shop):
     shop.check_refused("incident", mistake)
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_constraint(shop):
     shop.sql("ALTER TABLE orders ADD CHECK (a < b)")
     shop.check_undone("UPDATE orders SET a = -5")
@@ -434,7 +455,7 @@ def test_a_replica_that_the_node_follows_is_not_written_to(world):
 
 @pytest.mark.parametrize("option", ["ignore-table=shop.orders", "wild-do-table=other.%", "ignore-db=shop",
                                     "rewrite-db=shop->other"])
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_replication_filter_on_the_source_never_swallows_the_undo(world, option):
     shop = Shop(world, options=[f"--replicate-{option}"])
     shop.sql("CREATE DATABASE other; CREATE TABLE other.orders LIKE orders; INSERT INTO other.orders SELECT * FROM orders; "
@@ -461,7 +482,7 @@ def test_refusal_sql(shop):
         assert shop.undo(mistake, *APPLY)["ok"]
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_the_script_of_sql_fails_before_its_commit_if_a_row_has_changed_meanwhile(shop):
     before = shop.source.content()
     mistake = shop.commit("BEGIN; UPDATE orders SET status = 'x' WHERE id < 4; DELETE FROM orders WHERE id = 4; "
@@ -481,7 +502,7 @@ def test_the_script_of_sql_fails_before_its_commit_if_a_row_has_changed_meanwhil
 
 # ---- the other conflicts
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_changed(shop):
     mistake = shop.commit("BEGIN; UPDATE orders SET status = 'x'; INSERT INTO orders (id) VALUES (6); COMMIT")
     case = shop.commit("UPDATE orders SET status = 'X' WHERE id = 1")
@@ -497,7 +518,7 @@ def test_conflict_changed(shop):
     assert shop.column("SELECT status FROM orders ORDER BY id") == ["X", "x ", None, "new", "new", None]
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_an_ignored_column_is_neither_compared_nor_restored(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x', a = a + 1, b = b + 1")
     shop.commit("UPDATE orders SET a = a + 1, b = b + 1 WHERE id = 1")
@@ -506,13 +527,13 @@ def test_an_ignored_column_is_neither_compared_nor_restored(shop):
     assert shop.sql("SELECT status, a, b FROM orders WHERE id < 3") == [("new", 3, 4), ("new", 2, 3)]
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_conflict_deleted(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x'")
     shop.check_conflicts(mistake, ("shop.orders", "id=2", "deleted", shop.commit("DELETE FROM orders WHERE id = 2")))
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_moved(shop):
     """Another row with the mistake's value has the key by now. Only the binlog can tell."""
     mistake = shop.commit("UPDATE orders SET status = 'x' WHERE id = 2")
@@ -521,7 +542,7 @@ def test_conflict_moved(shop):
     shop.check_conflicts(mistake, ("shop.orders", "id=2", "moved", later))
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_duplicate(shop):
     mistake = shop.commit("BEGIN; DELETE FROM orders WHERE id = 1; UPDATE orders SET code = 20 WHERE id = 2; COMMIT")
     key, code = shop.commit("INSERT INTO orders (id) VALUES (1)"), shop.commit("UPDATE orders SET code = 2 WHERE id = 5")
@@ -529,7 +550,7 @@ def test_conflict_duplicate(shop):
     assert "by_code" in [each["constraint"] for each in conflicts]
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_a_duplicate_in_a_unique_key_on_a_generated_column_is_not_written(shop):
     shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED, UNIQUE KEY (g)); "
              "INSERT INTO t (id, a) VALUES (1, 1), (2, 2)")
@@ -540,7 +561,7 @@ def test_a_duplicate_in_a_unique_key_on_a_generated_column_is_not_written(shop):
     assert shop.undo(mistake, *APPLY)["refusal"] in ("conflicts", "constraint") and shop.state() == state
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_no_parent(shop):
     shop.add_items()
     mistake = shop.commit("DELETE FROM items")
@@ -551,7 +572,7 @@ def test_conflict_no_parent(shop):
 
 # ---- a key is not a row
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_new_row_with_the_same_key_does_not_get_the_old_values(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x'")
     deletion = shop.commit("DELETE FROM orders WHERE id = 1")
@@ -561,7 +582,7 @@ def test_a_new_row_with_the_same_key_does_not_get_the_old_values(shop):
     assert shop.undo(mistake, *APPLY)["ok"] and shop.column("SELECT DISTINCT status FROM orders") == ["new"]
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_keys_that_a_later_statement_has_moved_are_refused(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x'")
     shop.commit("SET binlog_format = STATEMENT; UPDATE orders SET a = id + 1 WHERE id = 1")
@@ -570,7 +591,7 @@ def test_keys_that_a_later_statement_has_moved_are_refused(shop):
     shop.check_refused("statement_format", mistake)
 
 
-@flavours(full=HIDE_CASCADES)
+@flavours(full=MARIADB, soak=MYSQL_8_4)
 def test_keys_that_a_later_cascade_has_swapped_are_refused(shop):
     for child, parent in ("notes", "orders"), ("marks", "notes"):
         shop.sql(f"CREATE TABLE {child} (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES {parent} (id) "
@@ -582,7 +603,7 @@ def test_keys_that_a_later_cascade_has_swapped_are_refused(shop):
     shop.check_refused("cascade", mistake)
 
 
-@flavours(full=HIDE_CASCADES)
+@flavours(full=MARIADB, soak=MYSQL_8_4)
 def test_a_child_table_that_was_rebuilt_does_not_hide_its_cascade(shop):
     shop.add_items("ON DELETE CASCADE")
     mistake = shop.commit("DELETE FROM orders WHERE id = 1")
@@ -591,7 +612,7 @@ def test_a_child_table_that_was_rebuilt_does_not_hide_its_cascade(shop):
     assert shop.undo(mistake, "--without-cascades", *APPLY)["ok"] and shop.column("SELECT COUNT(*) FROM orders") == [5]
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_ddl_that_changes_nothing_does_not_stop_an_undo(shop):
     mistake = shop.commit("DELETE FROM orders")
     shop.sql("CREATE TABLE IF NOT EXISTS orders (id INT); ALTER TABLE orders DISABLE KEYS; "
@@ -599,7 +620,7 @@ def test_ddl_that_changes_nothing_does_not_stop_an_undo(shop):
     assert shop.undo(mistake, *APPLY)["ok"]
 
 
-@flavours(full=HIDE_CASCADES)
+@flavours(full=MARIADB, soak=MYSQL_8_4)
 def test_an_inserted_row_that_a_cascade_has_moved_does_not_count_as_deleted(shop):
     shop.sql("CREATE TABLE flags (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES orders (id) ON UPDATE CASCADE)")
     mistake = shop.commit("INSERT INTO flags VALUES (1), (2), (3)")
@@ -610,7 +631,7 @@ def test_an_inserted_row_that_a_cascade_has_moved_does_not_count_as_deleted(shop
 
 # ---- row events that a server applies wrongly, without an error
 
-@flavours(full=[*BOTH, MARIADB_11, MYSQL_8_4])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_4])
 def test_a_generated_value_is_never_cut(shop):
     for name, generated in ("t", "TINYINT AS (a * b)"), ("u", "VARCHAR(6) AS (CONCAT(a, ' \\'', b))"):
         shop.sql(f"CREATE TABLE {name} (id INT PRIMARY KEY, a INT, b INT, g {generated} STORED); "
@@ -659,7 +680,7 @@ def test_the_index_of_a_virtual_column_needs_full_images(shop):
     shop.check_refused("setting", mistake)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_skipped_errors_do_not_drop_rows(world):
     shop = Shop(world, options=["--slave-skip-errors=1062"])
     shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED, UNIQUE KEY (g)); "
@@ -685,7 +706,7 @@ def test_a_source_that_has_become_a_replica_is_not_written_to(world):
 
 # ---- other clients at the same time
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_write_that_commits_while_the_undo_waits_for_its_lock_is_a_conflict(shop):
     shop.add_items("ON DELETE CASCADE")
     for mistake, write, reason in [
@@ -706,7 +727,7 @@ def test_a_write_that_commits_while_the_undo_waits_for_its_lock_is_a_conflict(sh
 
 
 @pytest.mark.parametrize("batch", [[], ["--batch", "200"]], ids=["at_once", "in_batches"])
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_no_write_is_lost_and_no_child_orphaned_while_clients_write_during_the_undo(world, batch):
     shop = Shop(world, orders=4000)
     shop.add_items("ON DELETE CASCADE")
@@ -742,7 +763,7 @@ def test_no_write_is_lost_and_no_child_orphaned_while_clients_write_during_the_u
     assert shop.column("SELECT id - 4000 FROM orders WHERE id > 4000 ORDER BY id") == sorted(parents)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_what_happens_between_the_question_and_the_answer_is_seen(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
     state = shop.state()
@@ -767,7 +788,7 @@ def test_what_happens_between_the_question_and_the_answer_is_seen(shop):
         assert report_of(process)["refusal"] in refusals.split() and shop.state() == state
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_child_table_that_is_made_between_the_question_and_the_answer_keeps_its_rows(shop):
     with shop.at_the_question(shop.commit("INSERT INTO orders (id) VALUES (6)")) as process:
         shop.add_items("ON DELETE CASCADE")
@@ -776,7 +797,7 @@ def test_a_child_table_that_is_made_between_the_question_and_the_answer_keeps_it
     assert not report_of(process)["ok"] and shop.state() == state
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_node_that_lags_behind_a_ddl_does_not_let_values_into_the_wrong_column(world):
     shop = Shop(world, cable=True)
     mistake = shop.commit("UPDATE orders SET a = 2")
@@ -795,7 +816,7 @@ def test_a_node_that_lags_behind_a_ddl_does_not_let_values_into_the_wrong_column
 # ---- interruptions
 
 @pytest.mark.parametrize("trouble", ["SIGINT", "SIGKILL", "lost answer", "lost COMMIT"])
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_an_interrupted_undo_in_batches_can_be_repeated(world, trouble):
     shop = Shop(world, orders=3000, cable=True)
     before = shop.source.content()
@@ -820,7 +841,7 @@ def test_an_interrupted_undo_in_batches_can_be_repeated(world, trouble):
     assert report["ok"] and report["tables"][0]["done"] > 0 and shop.source.content() == before
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_an_undo_that_fails_half_way_leaves_nothing_behind(world):
     shop = Shop(world, orders=20000, cable=True, options=["--max-allowed-packet=1M"])
     shop.sql("ALTER TABLE orders ADD note VARCHAR(200); UPDATE orders SET note = REPEAT('n', 200)")
@@ -843,7 +864,7 @@ def recreate_ops(shop, grants):
     shop.sql(f"DROP USER ops; CREATE USER ops IDENTIFIED BY '{PASSWORD}'; {grants.strip()}")
 
 
-@flavours(full=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_the_privileges_of_the_manual_are_enough(shop):
     recreate_ops(shop, printed_grants(shop))
     shop.add_items()
@@ -856,7 +877,7 @@ def test_the_privileges_of_the_manual_are_enough(shop):
     assert shop.source.content() == before
 
 
-@flavours(full=[*BOTH, MYSQL_8_4, MARIADB_11])
+@flavours(full=BOTH, soak=[MYSQL_8_4, MARIADB_11])
 def test_refusal_privileges(shop):
     """A foreign key from another database is invisible to an account that has privileges on `shop` only."""
     shop.sql("CREATE DATABASE other; CREATE TABLE other.items (id INT PRIMARY KEY, order_id INT, "
@@ -891,7 +912,7 @@ def test_an_account_with_less_changes_nothing_and_is_told_what_it_lacks(shop):
             assert not report["ok"] and privilege in str(report["error"]) and shop.state() == state
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_only_an_account_that_may_read_the_binlog_can_undo(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
     for role, status in ("monitor", 1), ("replica,monitor", 0):

@@ -1,8 +1,8 @@
 """The restore command that a refused undo prints. backup/test_restore_table.py runs such commands."""
 import shlex
 
-from harness import BOTH, flavours
-from undo.test_undo import APPLY, HIDE_CASCADES, Shop
+from harness import BOTH, MARIADB, MYSQL_8_4, flavours
+from undo.test_undo import APPLY, Shop
 
 
 def advice(shop, gtid, *words):
@@ -15,7 +15,7 @@ def advice(shop, gtid, *words):
     return set(options["--table"].split(",")), options["--as"]
 
 
-@flavours(full=HIDE_CASCADES)
+@flavours(full=MARIADB, soak=MYSQL_8_4)
 def test_the_advice_names_every_level_of_cascades(world):
     shop = Shop(world)
     shop.sql("CREATE DATABASE crm")

@@ -9,7 +9,7 @@ import traceback
 
 import pytest
 
-from harness import BOTH, MARIADB_11, OLDER, flavours, rounds
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, flavours, rounds
 from undo.history import History, as_text, read_snapshot
 from undo.model import PRESENT_TIME, Prediction, Transaction, starts_cascade
 from undo.site import Site
@@ -224,18 +224,18 @@ def play(world, count):
     return seen
 
 
-@flavours(default=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_a_few_random_histories_are_undone_as_the_model_predicts(world):
     play(world, 15)
 
 
 @pytest.mark.timeout(3600)
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_500_random_histories_are_undone_as_the_model_predicts(world):
     play(world, 500)
 
 
 @pytest.mark.timeout(1200)
-@flavours(full=[MARIADB_11, *OLDER])
+@flavours(full=MYSQL_8_4, soak=[MARIADB_11, MYSQL_8_0, MYSQL_5_7])
 def test_100_random_histories_are_undone_on_the_other_servers(world):
     play(world, 100)

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, Topology, Unattended, flavours, limit, now, wait_until
+from harness import ALL, BOTH, MARIADB, MYSQL, Topology, Unattended, flavours, limit, now, wait_until
 from harness.values import all_columns, selected
 from replica.test_compare import Repeating
 from replica.test_exact_rows import LOOSE
@@ -79,7 +79,7 @@ DEFINITIONS = {
 HOT = ["SET binlog_row_image = MINIMAL", "UPDATE hot SET n = {n}", "DO SLEEP(0.002)"]
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 @pytest.mark.timeout(900)
 def test_200_planted_differences_are_found_under_load(protected):
     source, replica = protected.source, protected.heir
@@ -176,7 +176,7 @@ def test_both_versions_are_printed_with_the_evidence_for_one(protected):
     protected.world.note(said)
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_what_each_server_has_for_itself_is_no_difference(protected):
     source, replica = protected.source, protected.heir
     source.sql("USE hf_load; CREATE TABLE cache (id INT) ENGINE=MEMORY; CREATE TABLE counted (id INT AUTO_INCREMENT PRIMARY KEY);"
@@ -198,7 +198,7 @@ FLIPS = {  # the way in which flip.v changes between 0 and 1
 }
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_row_that_changes_between_all_reads_is_not_reported(world):
     """Each read on the source sees 0, and each on the replica sees 1. Only the log shows that these are equal."""
     topology = Topology(world, cables=True)
@@ -239,7 +239,7 @@ CHURN = [HOT,
           "RENAME TABLE one TO swap, two TO one, swap TO two", "DROP DATABASE brief", "DO SLEEP(0.05)"]]
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 @pytest.mark.alone  # on a busy machine the replicas lag constantly, and one pass takes minutes
 @pytest.mark.timeout(900)
 def test_ddl_lag_and_source_changes_cause_no_false_report(world):
@@ -287,7 +287,7 @@ def test_ddl_lag_and_source_changes_cause_no_false_report(world):
     assert rows_found(reports[-1]) == []
 
 
-@flavours(full=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 @pytest.mark.parametrize("fate", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "suspended"])
 def test_writers_and_the_applier_continue_if_verify_dies_while_it_holds_a_lock(world, fate):
     topology = Topology(world, cables=True)

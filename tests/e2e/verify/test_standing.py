@@ -3,8 +3,12 @@ import re
 import signal
 import subprocess
 
+import pytest
+
 from harness import BOTH, MARIADB, MYSQL, flavours, holds_for, wait_for, wait_until
 from harness.pages import Reader, printed
+
+pytestmark = pytest.mark.background
 
 
 def create_shop(topology, doublings=0):
@@ -271,7 +275,7 @@ def test_replicas_from_one_dump_do_not_outvote_the_source(protected):
         assert "agrees" not in verify(protected, replica).out and listed(protected, replica) == "differs"
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_what_operators_do_on_each_server_does_not_end_failover(topology):
     source, heir, third = topology.servers
     topology.set("verify_rate=0")
