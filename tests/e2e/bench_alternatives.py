@@ -37,8 +37,9 @@ pytestmark = [pytest.mark.alone, pytest.mark.timeout(120 + 30 * ROUNDS * SECONDS
 
 
 def server_options(world):
-    appliers = "slave-parallel-threads" if world.flavour.startswith("mariadb") else "replica-parallel-workers"
-    return [*room_for_load(world.flavour), f"--{appliers}={APPLIERS}"]
+    appliers = ([f"--slave-parallel-threads={APPLIERS}", "--slave-parallel-mode=conservative"]
+                if world.flavour.startswith("mariadb") else [f"--replica-parallel-workers={APPLIERS}"])
+    return [*room_for_load(world.flavour), *appliers]
 
 
 class Setup:

@@ -1,17 +1,8 @@
-/* appliers.h: the parallel appliers of the candidates in managed mode.
- *
- * A durable replica syncs twice for each group of commits, and a group has at most one transaction
- * for each applier. Holdfast changes only variables that nobody has set, and only with SET GLOBAL,
- * so an option file always wins. The leader repeats the change after a restart. */
+/* appliers.h: observes a server's parallel appliers. Only the operator configures them. */
 #ifndef HOLDFAST_TOOLS_DB_APPLIERS_H
 #define HOLDFAST_TOOLS_DB_APPLIERS_H
 
 #include "tools/run/server.h"
-
-/* Would appliers_tune change anything? Both need server_look and run_read_cluster. */
-bool appliers_need_tuning(struct run *r, struct server *s, struct policy policy);
-/* Restarts a running channel. A failure is only a warning. */
-void appliers_tune(struct run *r, struct server *s, struct policy policy);
 
 /* For a server that CLONE is copying. Zero at first. */
 struct applier_stall {

@@ -251,9 +251,8 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-/* Runs `sql`, unless it is NULL, while `thread` is stopped. */
-static void channel_restart(struct run *r, struct server *s, const char *thread, const char *sql,
-                            const char *shown)
+/* Runs `sql`, unless it is NULL, while the receiver is stopped. */
+static void channel_restart(struct run *r, struct server *s, const char *sql, const char *shown)
 {
     bool stops_both = sql && !s->dialect.keeps_relay_log;
     LOCAL_GTIDS(unapplied) = replica_unapplied(s);
@@ -267,7 +266,7 @@ static void channel_restart(struct run *r, struct server *s, const char *thread,
     if (!channel_begin_change(r, s)) {
         return;
     }
-    thread = stops_both ? "" : thread;
+    const char *thread = stops_both ? "" : " IO_THREAD";
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, &before);
     r->must_finish = true;
@@ -293,12 +292,7 @@ static void channel_restart(struct run *r, struct server *s, const char *thread,
 void channel_restart_receiver(struct run *r, struct server *s, const char *options)
 {
     LOCAL_STR(sql) = options ? mem_printf("%s %s", s->dialect.change_source, options) : NULL;
-    channel_restart(r, s, " IO_THREAD", sql, sql);
-}
-
-void channel_restart_applier(struct run *r, struct server *s, const char *sql)
-{
-    channel_restart(r, s, " SQL_THREAD", sql, sql);
+    channel_restart(r, s, sql, sql);
 }
 
 /* ---- the leader's part ---- */
@@ -321,7 +315,7 @@ static void channel_renew_password(struct run *r, struct server *s)
     replica_set_password_on_nodes(r, s, s->source_user, password);
     buf_printf(&sql, "%s %s='%s'", s->dialect.change_source, option, password);
     explicit_bzero(password, sizeof password);
-    channel_restart(r, s, " IO_THREAD", buf_cstr(&sql), shown);
+    channel_restart(r, s, buf_cstr(&sql), shown);
 }
 
 /* Other commands are responsible for these servers. */

@@ -23,8 +23,6 @@ bool channel_end_change(struct run *r, struct server *s, uint32_t notes);
 /* Restarts the receiver with these options for its connection, or unchanged if they are NULL.
  * Signals wait until it runs again. */
 void channel_restart_receiver(struct run *r, struct server *s, const char *options);
-/* The same for the applier, with a statement to run while it is stopped. */
-void channel_restart_applier(struct run *r, struct server *s, const char *sql);
 
 /* For the leader: might channel_repair have something to do? */
 bool channel_needs_attention(struct run *r, struct server *s);

@@ -2,6 +2,7 @@
 #include "tools/db/strict_gtids.h"
 
 #include "tools/db/replication.h"
+#include "tools/run/known_servers.h"
 
 enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, ER_PRIOR_COMMIT_FAILED = 1964, PASS_S = 5, NEXT_S = 60 };
 
@@ -33,6 +34,13 @@ bool strict_gtids_suspend(struct run *r, struct server *s, struct policy policy)
         server_change(r, s, "SET GLOBAL gtid_strict_mode = OFF");
     }
     return run_ok(r);
+}
+
+bool strict_gtids_need_suspending(struct run *r, struct server *s, struct policy policy)
+{
+    return policy_excludes(&policy, CHECK_gtid_strict_mode) && s->running &&
+           known_server_find(r, s->server_id).status.data != DATA_CRASHED &&
+           strict_gtids_are_on(r, s) && strict_gtids_are_unsafe(r, s);
 }
 
 bool strict_gtids_may_have_skipped(struct run *r, struct server *s)

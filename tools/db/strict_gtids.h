@@ -19,6 +19,9 @@ bool strict_gtids_are_unsafe(struct run *r, struct server *s);
 bool strict_gtids_are_on(struct run *r, struct server *s);
 /* Switches the mode off for such a server, which is a replica or about to become one. */
 bool strict_gtids_suspend(struct run *r, struct server *s, struct policy policy);
+/* Is that due for a running replica? After a crash the mode stays on until the replica has been
+ * checked. Needs server_look and run_read_cluster. */
+bool strict_gtids_need_suspending(struct run *r, struct server *s, struct policy policy);
 /* Has it stopped in a way that may have skipped a transaction? Needs server_look. */
 bool strict_gtids_may_have_skipped(struct run *r, struct server *s);
 /* Has the applier stopped at a GTID that is out of order? Needs server_look. */

@@ -1,15 +1,14 @@
 /* check_servers.c: checks all known servers, and stores the results. With a failover account, the
  * leader does so every few seconds. Status and the automatic failover rely on these results.
  *
- * Only the leader's run changes servers, and only in managed mode: it keeps gtid_strict_mode on,
- * raises read_only, enables parallel appliers, opens an old source (demotion.h), and resolves
- * errant transactions that change no data.
+ * Only the leader's run changes servers, and only in managed mode: it keeps gtid_strict_mode as
+ * strict_gtids.h describes, raises read_only, opens an old source (demotion.h), and resolves errant
+ * transactions that change no data.
  *
  * Failure modes: a server that does not answer keeps those of its last answers that block
  * something. Nothing is stored while the source is being changed. */
 #include "tools/inspect/procedures.h"
 
-#include "tools/db/appliers.h"
 #include "tools/db/crash_damage.h"
 #include "tools/db/demotion.h"
 #include "tools/db/errant.h"
@@ -100,16 +99,12 @@ static void check_resolve_errant(struct run *r, struct server *s, const struct i
     }
 }
 
-/* A failover must not find the channel stopped, so the source has to be there. */
-static void check_tune_appliers(struct run *r, struct server *s, const struct inspection *in)
+/* The claim keeps a source change from promoting the server meanwhile. */
+static void check_suspend_strict_mode(struct run *r, struct server *s, const struct inspection *in)
 {
-    if (!r->options.unattended || !run_ok(r) || !appliers_need_tuning(r, s, in->policy)) {
-        return;
-    }
-    if (!s->channels ||
-        (!server_is_claimed(r, s) && server_claim(r, s, false) && check_roles_are_unchanged(r) &&
-         run_read_status(r) && run_source_phase(r) == SOURCE_STREAMING)) {
-        appliers_tune(r, s, in->policy);
+    if (r->options.unattended && strict_gtids_need_suspending(r, s, in->policy) &&
+        !server_is_claimed(r, s) && server_claim(r, s, false) && check_roles_are_unchanged(r)) {
+        strict_gtids_suspend(r, s, in->policy);
     }
 }
 
@@ -133,7 +128,6 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
                                               s->dialect.starts_without_semi_sync);
         if (!awaits_reopen && !s->read_only) {
             events_remember(r, s);
-            check_tune_appliers(r, s, in);
         }
         return;
     }
@@ -162,7 +156,7 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         read_only_raise(r, s);
     }
     check_resolve_errant(r, s, in, report);
-    check_tune_appliers(r, s, in);
+    check_suspend_strict_mode(r, s, in);
 }
 
 static unsigned check_say(struct run *r, const struct known_server *k,

@@ -26,6 +26,7 @@
     F(STOPPED, "it is not replicating") \
     F(STOPPED_BY_ERROR, "it is not replicating: $1") \
     F(LAGS, "it lags by more than $1 s") \
+    F(LAGS_WITH_ONE_APPLIER, "it lags by more than $1 s, and has a single applier (in its configuration, set $2)") \
     F(HAS_CUT, "it has transactions that were cut from an old source") \
     F(ERRANT, "it has errant transactions ($1): holdfast check $H lists them") \
     F(OLD_ERRANT, "it has errant transactions ($1): holdfast check $H lists them. Only if they are the load of a dump, give --allow-errant") \

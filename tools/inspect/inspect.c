@@ -172,7 +172,12 @@ static void ask_lag(struct question *q)
            run_ok(q->r)) {
         if (clock_seconds() > end) {
             LOCAL_STR(seconds) = mem_printf("%d", LAG_S);
-            found(q, FOUND_LAGS, seconds);
+            const struct dialect *d = &q->s->dialect;
+            if (value_is_yes(server_value(q->r, q->s, "SELECT %s", d->single_applier_test))) {
+                found_two(q, FOUND_LAGS_WITH_ONE_APPLIER, seconds, d->parallel_applier_advice);
+            } else {
+                found(q, FOUND_LAGS, seconds);
+            }
             return;
         }
         clock_nap();

@@ -19,7 +19,6 @@
 #include "protocol/base/mem.h"
 #include "tools/compare/compare.h"
 #include "tools/compare/cut.h"
-#include "tools/db/appliers.h"
 #include "tools/db/channel_repair.h"
 #include "tools/db/crash_damage.h"
 #include "tools/db/demotion.h"
@@ -313,7 +312,6 @@ static void rejoin_replicate(struct rejoining *j)
         replica_lift_account_limit(r, s);
     }
     if (j->known.candidate && !s->channels) {
-        appliers_tune(r, s, run_policy(r));
         strict_gtids_suspend(r, s, run_policy(r));
     }
     if (run_ok(r)) {

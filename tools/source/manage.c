@@ -11,7 +11,6 @@
 #include "protocol/base/mem.h"
 #include "tools/account/failover_account.h"
 #include "tools/client/redeem.h"
-#include "tools/db/appliers.h"
 #include "tools/db/durability.h"
 #include "tools/db/read_only.h"
 #include "tools/db/semi_sync.h"
@@ -140,9 +139,9 @@ static void manage_add_candidate(struct run *r, const struct preflight *p,
     known_server_alter(
         r, s->server_id, "SET candidate = 1, version = %u, priority = %lu", s->dialect.version,
         e->is_named && options->has_priority ? options->priority : (unsigned long)k.priority);
-    if (run_ok(r) && appliers_need_tuning(r, s, p->policy) && !server_is_claimed(r, s) &&
-        server_claim(r, s, false)) {
-        appliers_tune(r, s, p->policy);
+    if (run_ok(r) && e != p->source && strict_gtids_need_suspending(r, s, p->policy) &&
+        !server_is_claimed(r, s) && server_claim(r, s, false)) {
+        strict_gtids_suspend(r, s, p->policy);
         server_release(r, s);
     }
 }

@@ -1,5 +1,6 @@
-"""In managed mode, candidates get parallel appliers unless the operator has chosen otherwise."""
-from harness import BOTH, MARIADB, MARIADB_11, MYSQL_8_0, MYSQL_8_4, Topology, Unattended, flavours, holds_for, wait_for
+"""Only the operator configures parallel appliers. Holdfast advises them when a candidate lags."""
+from harness import MARIADB, Unattended, flavours, wait_for
+from harness.topology import PARALLEL_APPLIERS
 
 
 def workers(server):
@@ -7,46 +8,27 @@ def workers(server):
                         else "SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_worker")
 
 
-@flavours(full=BOTH, soak=[MYSQL_8_0, MARIADB_11, MYSQL_8_4])
-def test_they_outlast_restarts_and_source_changes_but_yield_to_the_operator(world):
-    t = Unattended(world)
-    t.load()
+@flavours(full=MARIADB)
+def test_they_are_advised_only_for_a_lagging_candidate_that_has_none(world):
+    t = Unattended(world, config="loose-replica_parallel_workers = 1")
+    name = "slave_parallel_threads" if t.heir.is_mariadb else "replica_parallel_workers"
+    t.third.sql(f"STOP REPLICA; SET GLOBAL {name} = 4; START REPLICA")
 
-    def check():
-        wait_for(lambda: [workers(t.heir), workers(t.third)], [16, 16])
-        if t.heir.is_mariadb:
-            assert t.heir.value("SELECT @@slave_parallel_mode") == "conservative"
-        if world.flavour == "mysql-8.0":
-            assert t.source.value("SELECT @@binlog_transaction_dependency_tracking") == "WRITESET"
-        t.wait_whole()
+    def findings():
+        rows = [row for row in t.cluster.any().rows("SHOW SERVER CONDITIONS") if row["Name"] == "lag"]
+        return {int(row["Server_id"]): f"{name} = 16" in str(row) for row in rows}
 
-    check()
-    t.heir.restart()
-    check()
-    t.source.kill()
-    t.wait_failover()
-    check()
-
-    name, default = ("slave_parallel_threads", 0) if t.heir.is_mariadb else ("replica_parallel_workers", 4)
-    t.third.sql(f"STOP REPLICA; SET GLOBAL {name} = {default}; START REPLICA")
-    t.heir.config.write_text(f"{t.heir.config.read_text()}{name} = {default}\n")
-    t.heir.restart()
-    t.wait_whole()
-    holds_for(lambda: [workers(t.heir), workers(t.third)] == [default] * 2, 12)
-    t.check_all_equal()
-
-
-@flavours(full=BOTH)
-def test_none_are_added_if_they_could_change_the_commit_order(world):
-    t = Topology(world, gates=True, config="loose-replica_preserve_commit_order = OFF")
-    before = workers(t.heir)
-    t.ops("manage", t.heir, t.third, "--yes", *["--waive", "one_domain"] * t.source.is_mariadb)
-    holds_for(lambda: workers(t.heir) == before, 7)
+    with t.heir.connect() as first, t.third.connect() as second:
+        for session in first, second:
+            session.sql("LOCK TABLES hf_load.commits READ")
+        t.source.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
+        wait_for(findings, {t.heir.port: True, t.third.port: False})
+    assert workers(t.heir) <= 1 and t.source.value(f"SELECT @@{name}") <= 1
 
 
 @flavours(full=MARIADB)
 def test_conflicting_changes_of_a_keyless_table_are_applied_in_order(world):
-    t = Unattended(world)
+    t = Unattended(world, config=PARALLEL_APPLIERS)
     t.source.sql("CREATE TABLE hf_load.t (id INT, n BIGINT); INSERT INTO hf_load.t VALUES (0, 1), (1, 1), (1, 1), (2, 1)")
     t.heir.sql("STOP REPLICA SQL_THREAD")
     t.source.sql("; ".join(f"UPDATE hf_load.t SET n = (n * 31 + {n}) % 1000003 WHERE id = {n % 3} LIMIT 1" for n in range(600)))

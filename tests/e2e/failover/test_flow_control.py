@@ -9,6 +9,7 @@ from harness.backups import backup_words
 from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, stray_ack, wait_proofs
 from harness.relaxed import RELAXED, enable_rebuilds, syncs
+from harness.topology import PARALLEL_APPLIERS
 
 pytestmark = pytest.mark.background
 
@@ -158,7 +159,7 @@ def test_lag_during_a_backup_is_ignored(world):
 def test_a_source_is_replaced_quickly_after_a_minute_of_64_writers(world):
     """Run it with -s to see the figures."""
     disks = SickDisk(world)
-    t = Unattended(world, options=room_for_load(world.flavour))
+    t = Unattended(world, config=PARALLEL_APPLIERS, options=room_for_load(world.flavour))
     bench = Sysbench(world, t.source)
     if t.source.is_mariadb:
         enable_rebuilds(t)

@@ -16,7 +16,6 @@ ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_an_old_source_does_not_get_the_transactions_of_an_imported_binlog_again(world, topology):
     old = topology.source
-    topology.use_single_appliers()
     topology.set("waive=one_domain")
     old.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts VALUES (1, 100)")
     old.sql("SET gtid_domain_id = 7, server_id = 99; UPDATE bank.accounts SET balance = 110")
@@ -75,7 +74,6 @@ def test_a_commit_that_no_replica_would_get_is_not_acknowledged(world):
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_logged(world, topology):
     old, new, copy = topology.servers
-    topology.use_single_appliers()
     old.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts VALUES (1, 100)")
     old.sql("SET gtid_domain_id = 7; UPDATE bank.accounts SET balance = 110")
     old.sql("UPDATE bank.accounts SET balance = 5000")

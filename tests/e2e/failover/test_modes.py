@@ -203,7 +203,7 @@ def test_leaving_the_profile_ends_failovers_but_not_commits_until_the_check_is_w
 
 @flavours(full=MARIADB)
 def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
-    topology = Unattended(world, config="slave_parallel_threads = 0")
+    topology = Unattended(world)
     heir, third = topology.heir, topology.third
     topology.load()
     heir.restart()
@@ -225,7 +225,7 @@ def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
 
 @flavours(full=MARIADB)
 def test_a_harmless_statement_does_not_stop_a_former_candidate(world):
-    topology = Unattended(world, config="slave_parallel_threads = 0")
+    topology = Unattended(world)
     replica = topology.third
     topology.cluster.holdfast("replica", "set", replica.address, "--no-candidate")
     topology.set("waive=writable")  # the checks must not rely on the gate's report

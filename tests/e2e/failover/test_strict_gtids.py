@@ -1,5 +1,6 @@
 """When gtid_strict_mode stops MariaDB's parallel appliers, later transactions may commit without the stopped one."""
 from harness import MARIADB, MARIADB_11, Unattended, flavours, wait_for, wait_until
+from harness.topology import PARALLEL_APPLIERS
 
 
 def modes(topology):
@@ -19,7 +20,7 @@ def analyze_during_a_transaction(source, replica):
 
 @flavours(full=[MARIADB, MARIADB_11])
 def test_only_the_source_is_strict_and_maintenance_on_a_candidate_loses_nothing(world):
-    topology = Unattended(world)
+    topology = Unattended(world, config=PARALLEL_APPLIERS)
     topology.load(clients=4)
     assert modes(topology) == [1, 0, 0]
     topology.switch(topology.heir)

@@ -21,6 +21,7 @@ from .power import DEFAULT_RECOVERY, Power
 from .programs import built
 from .sql import SqlError
 from .timing import limit, now, wait_for, wait_until
+from .topology import PARALLEL_APPLIERS
 from .unattended import Unattended
 from .uploads import Uploads
 
@@ -96,7 +97,7 @@ class Relaxed(Unattended):
     def __init__(self, world, file_system="ext4", backups=None, options=()):
         """By default only MariaDB has backups, so a MySQL server that needs a rebuild fails the test."""
         self.power = Power(world, file_system)
-        super().__init__(world, network=self.power.network, options=[*DEFAULT_RECOVERY, *options])
+        super().__init__(world, network=self.power.network, config=PARALLEL_APPLIERS, options=[*DEFAULT_RECOVERY, *options])
         self.source.sql(SCHEMA)
         self.twin = world.server("twin", place=self.power.network.place(), options=["--sync-binlog=0"])
         self.cluster.add_user("twin", "replica")

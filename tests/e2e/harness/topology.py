@@ -10,6 +10,10 @@ from .network import LOOPBACK
 from .pages import printed
 from .timing import wait_for, wait_until
 
+# What docs/automatic-failover.md advises, as `config` for any flavour.
+PARALLEL_APPLIERS = ("loose-slave_parallel_threads = 16\nloose-slave_parallel_mode = conservative\n"
+                     "loose-replica_parallel_workers = 16")
+
 
 class Topology:
     def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
@@ -100,13 +104,6 @@ class Topology:
         self.cluster.holdfast("setting", "set", setting)
 
     # ---- source changes
-
-    def use_single_appliers(self):
-        """MariaDB needs this before a second GTID domain is used, because parallel appliers reorder domains."""
-        self.source.sql("SET GLOBAL slave_parallel_threads = 0")
-        for replica in self.heir, self.third:
-            replica.sql("STOP REPLICA; SET GLOBAL slave_parallel_threads = 0; START REPLICA")
-            wait_until(lambda: replica.replica_status()["Replica_IO_Running"] == "Yes")
 
     def prepare(self):
         """Makes the replicas candidates. With gates that is managed mode, with manual failover."""

@@ -39,10 +39,6 @@ static void capabilities_begin_and_end(void)
     BEGINS(MYSQL, 80022, has_source_list);
     BEGINS(MYSQL, 80026, has_semi_sync_source);
     BEGINS(MYSQL, 80027, clone_allows_ddl);
-    BEGINS(MYSQL, 80027, applier_threads);
-    BEGINS(MARIADB, 100501, applier_threads);
-    BEGINS(MYSQL, 80027, tracks_only_commit_groups);
-    ENDS(MYSQL, 80200, tracks_only_commit_groups);
     BEGINS(MYSQL, 80030, recovers_xa_from_binlog);
     ENDS(MYSQL, 80030, needs_xa_comparison);
     BEGINS(MYSQL, 80030, has_invisible_primary_keys);
