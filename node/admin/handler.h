@@ -217,8 +217,4 @@ struct table *sql_status_table(struct sql_call *call);
 SQL_HANDLERS(SQL_HANDLER)
 #undef SQL_HANDLER
 
-/* sql_servers.c: may the gate rebuild this server, if it is in that state? */
-enum rebuild_verdict sql_judge_rebuild(const struct control *control, const struct record_server *s,
-                                       enum server_state server_state);
-
 #endif

@@ -10,19 +10,6 @@ bool sync_state_may_follow(enum sync_state state, enum sync_state next)
     return next == state || next == SYNC_DURABLE || next == state + 1;
 }
 
-/* Where a recovery is possible, a backup is no substitute: a rebuild takes far longer. */
-enum sync_reason decide_way_back(const struct way_back_facts *f)
-{
-    if (f->fails_requirement || f->recovers_from_log) {
-        return f->fails_requirement ? SYNCS_NO_RECOVERY : SYNCS_NOT_NEEDED;
-    }
-    return !f->has_auto_rebuild    ? SYNCS_NO_AUTO_REBUILD
-           : !f->has_backup        ? SYNCS_NO_BACKUP
-           : !f->has_backup_host   ? SYNCS_NO_BACKUP_HOST
-           : f->rebuild_is_blocked ? SYNCS_REBUILD_BLOCKED
-                                   : SYNCS_NOT_NEEDED;
-}
-
 enum standby decide_standby(const struct policy *policy, struct server_status status,
                             const struct check_set *failed)
 {
@@ -43,8 +30,14 @@ enum sync_reason decide_durability(const struct durability_facts *f)
         CALM_S = 3,
     };
     bool is_relaxed = f->state == SYNC_RELAXED;
-    if (!f->is_enabled || f->mode != MODE_MANAGED) {
-        return f->is_enabled ? SYNCS_NOT_MANAGED : SYNCS_BY_SETTING;
+    if (!f->is_enabled) {
+        return SYNCS_BY_SETTING;
+    }
+    if (!f->is_supported) {
+        return SYNCS_UNSUPPORTED;
+    }
+    if (f->mode != MODE_MANAGED) {
+        return SYNCS_NOT_MANAGED;
     }
     if (f->is_changing) {
         return SYNCS_CHANGING;
@@ -58,8 +51,8 @@ enum sync_reason decide_durability(const struct durability_facts *f)
     if (!f->holds_all_commits) {
         return SYNCS_NOT_FENCED;
     }
-    if (decide_way_back(&f->way_back)) {
-        return decide_way_back(&f->way_back);
+    if (f->fails_recovery_check) {
+        return SYNCS_NO_RECOVERY;
     }
     if (f->is_outside_profile) {
         return SYNCS_OUTSIDE_PROFILE;

@@ -16,20 +16,20 @@ extern const char *const SYNC_STATE_NAMES[SYNC_STATES];
 
 bool sync_state_may_follow(enum sync_state state, enum sync_state next);
 
+/* Other servers could only be rebuilt after a crash of their machine. */
+#define DURABILITY_UNSUPPORTED "durability=cluster needs MySQL 8.0.17 or later"
+
 /* Why the source has to sync its commits, in the order in which the reasons are tested. */
 enum sync_reason {
     SYNCS_NOT_NEEDED,
     SYNCS_BY_SETTING,
+    SYNCS_UNSUPPORTED,
     SYNCS_NOT_MANAGED,
     SYNCS_CHANGING,
     SYNCS_NOT_OPEN,
     SYNCS_UNPROTECTED,
     SYNCS_NOT_FENCED,
     SYNCS_NO_RECOVERY,
-    SYNCS_NO_AUTO_REBUILD,
-    SYNCS_NO_BACKUP,
-    SYNCS_NO_BACKUP_HOST,
-    SYNCS_REBUILD_BLOCKED,
     SYNCS_OUTSIDE_PROFILE,
     SYNCS_NO_CANDIDATE,
     SYNCS_NO_GUARD,
@@ -37,14 +37,6 @@ enum sync_reason {
     SYNCS_SETTLING, /* one of the other reasons has only just ended */
     SYNC_REASONS,
 };
-
-/* How the source would return after a crash of its machine. */
-struct way_back_facts {
-    bool recovers_from_log, fails_requirement;
-    bool has_auto_rebuild, has_backup, has_backup_host, rebuild_is_blocked;
-};
-
-enum sync_reason decide_way_back(const struct way_back_facts *facts);
 
 /* In ascending order. A failover restarts a candidate whose replication is merely interrupted. */
 enum standby { STANDBY_NONE, STANDBY_INTERRUPTED, STANDBY_READY };
@@ -60,7 +52,8 @@ struct durability_facts {
     bool is_changing; /* the source is about to be replaced, stopped or released */
     bool is_open;     /* writable, and checked since its start */
     bool is_protected, holds_all_commits, is_outside_profile;
-    struct way_back_facts way_back;
+    bool is_supported; /* the source's version can be recovered from the cluster's log */
+    bool fails_recovery_check;
     enum standby standby; /* of the best candidate */
     bool has_unknown_checks;
     bool is_rechecked; /* all servers were checked within calm_s */
@@ -73,7 +66,10 @@ enum sync_reason decide_durability(const struct durability_facts *facts);
 
 /* A server without atomic DDL can be damaged by a power cut even if it syncs every commit: a
  * statement has taken effect, but its position does not say so. Its applier then fails at that
- * statement. Is this candidate still to prove that it has passed the point of its crash? */
+ * statement. Is this candidate still to prove that it has passed the point of its crash?
+ *
+ * This matters only if the source may lose its own data, too. Such servers are no longer relaxed,
+ * so it concerns a cluster that has kept durability=cluster from version 0.3. */
 bool decide_damage_watch(const struct policy *policy, struct server_status status,
                          bool has_atomic_ddl);
 

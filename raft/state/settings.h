@@ -57,7 +57,7 @@ enum setting_kind {
     X(backup_from_source, SETTING_CHOICE, 0, 0, "off|on", "off", \
       "on: a base backup may be taken from the source; scheduled backups still prefer a replica") \
     X(durability, SETTING_CHOICE, 0, 0, "server|cluster", "server", \
-      "with cluster, only the nodes sync a commit, and the source does not; needs managed mode") \
+      "with cluster, only the nodes sync a commit, and the source does not; needs managed mode, and MySQL 8.0.17 or later") \
     X(auto_rebuild, SETTING_CHOICE, 0, 0, "off|on", "off", \
       "on: the gate rebuilds a former source that cannot be rewound, and keeps its old data; needs managed mode") \
     X(fetch_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \

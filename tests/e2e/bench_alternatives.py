@@ -18,7 +18,6 @@ import speed_report
 from harness import BOTH, PASSWORD, SickDisk, Topology, flavours, now, wait_for, wait_until
 from harness.bench import ROUNDS, ProcessorTime, Results, Sysbench, room_for_load
 from harness.ledger import Load
-from harness.relaxed import enable_rebuilds
 
 SECONDS = int(os.environ.get("HOLDFAST_BENCH_SECONDS", 2))  # of one measurement; half of it without the delay
 APPLIERS = 16
@@ -123,8 +122,6 @@ def holdfast(world, relaxed=False):
     topology = Topology(world, gates=True, options=server_options(world), http=False)
     topology.enable_failover()
     if relaxed:
-        if topology.source.is_mariadb:
-            enable_rebuilds(topology)
         wait_until(lambda: topology.cluster.holdfast("setting", "set", "durability=cluster"), 20)
         wait_for(lambda: durability_of(topology.source), (0, 2))
     return Setup(world, topology.servers, syncs=2 if relaxed else 4, fails_over=True)
@@ -194,6 +191,8 @@ def report():
 @pytest.mark.parametrize("name", SETUPS)
 @flavours(soak=BOTH)
 def test_setup(world, name):
+    if not speed_report.exists(world.flavour, name):
+        pytest.skip("durability=cluster needs MySQL")
     path = speed_report.path_of(world.flavour, name)
     path.unlink(missing_ok=True)
     disks, results = SickDisk(world), Results()

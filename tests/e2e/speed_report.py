@@ -44,6 +44,10 @@ text { font: 13px Helvetica, Arial, sans-serif; fill: var(--ink) }
 </style>"""
 
 
+def exists(flavour, name):
+    return (flavour, name) != (MARIADB, "holdfast_cluster")
+
+
 def path_of(flavour, name):
     return RESULTS / f"{flavour}-{name}.json"
 
@@ -69,7 +73,7 @@ class Report:
 
     def __init__(self):
         self.results = {(flavour, name): json.loads(path_of(flavour, name).read_text())
-                        for flavour in FLAVOURS for name in ROWS if path_of(flavour, name).exists()}
+                        for flavour in FLAVOURS for name in ROWS if exists(flavour, name) and path_of(flavour, name).exists()}
 
     def rows(self, flavour):
         return [(name, figures) for (of, name), figures in self.results.items() if of == flavour]
@@ -113,9 +117,9 @@ class Report:
                 " (CPU-bound)" * (is_saturated(ours, load) or is_saturated(theirs, load)))
 
     def ratios(self):
-        return markdown_table(["relative to", "clients", "goal", *FLAVOURS.values()], [
-            [title(name), load.split()[1] + ", appliers held" * load.startswith("held"), str(goal),
-             *(self.ratio(flavour, name, load, goal) for flavour in FLAVOURS)] for name, load, goal in GOALS])
+        return markdown_table(["relative to", "clients", "goal", FLAVOURS[MYSQL]], [
+            [title(name, MYSQL), load.split()[1] + ", appliers held" * load.startswith("held"), str(goal),
+             self.ratio(MYSQL, name, load, goal)] for name, load, goal in GOALS])
 
     def details(self):
         """The tables of docs/speed.md."""
@@ -133,7 +137,8 @@ class Report:
         def pauses(name):
             if name in ("single", "semi_sync"):
                 return "no automatic failover"
-            cells = [cell(self.results.get((flavour, name), {}), "pause", " s") for flavour in FLAVOURS]
+            cells = [cell(self.results.get((flavour, name), {}), "pause", " s") if exists(flavour, name) else "MySQL only"
+                     for flavour in FLAVOURS]
             return " / ".join(text or "not measured" for text in cells) if any(cells) else "not measured"
 
         return markdown_table(["", "a commit waits for the disk of", "lost if all machines lose power",
@@ -188,7 +193,8 @@ def main():
     replace_marked(SOURCES / "README.md", report.summary())
     replace_marked(SOURCES / "docs/speed.md", report.details())
     print(report.ratios())
-    missing = [f"{flavour}-{name}" for flavour in FLAVOURS for name in ROWS if (flavour, name) not in report.results]
+    missing = [f"{flavour}-{name}" for flavour in FLAVOURS for name in ROWS
+               if exists(flavour, name) and (flavour, name) not in report.results]
     if missing:
         sys.exit(f"the pages lack some rows; run make bench T='{' or '.join(missing)}'")
 

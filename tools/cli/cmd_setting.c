@@ -37,11 +37,9 @@ static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
                         "the source has to keep syncing, because %s. Correct that, and repeat this command",
                         rows_cell(&r, 0, "Recovery_fault"));
     }
-    LOCAL_STR(text) = mem_printf(
-        "The setting is changed; holdfast status shows when the source has stopped syncing.\nIf its host crashes, a candidate takes over, and the old source is %s.",
-        !strcmp(rows_cell(&r, 0, "Way_back"), "recovery") ? "recovered from the cluster's binlog"
-                                                          : "rebuilt from the newest backup");
-    return cli_done(cli, rv, text);
+    return cli_done(
+        cli, rv,
+        "The setting is changed; holdfast status shows when the source has stopped syncing.\nIf its host crashes, a candidate takes over, and the old source is recovered from the cluster's binlog.");
 }
 
 /* Setting the mode is the last resort of an emergency release, so it is never refused. */

@@ -75,10 +75,7 @@ void durability_put_other_engine(struct run *r, struct server *s, struct buf *fa
             r, s,
             "SELECT CONCAT('its table ', TABLE_SCHEMA, '.', TABLE_NAME, ' uses ', ENGINE, ' instead of InnoDB') "
             "FROM information_schema.TABLES WHERE ENGINE <> 'InnoDB' AND (" IS_USER_TABLE
-            "%s) LIMIT 1",
-            s->dialect.recovers_from_log
-                ? " OR TABLE_SCHEMA = 'mysql' AND TABLE_NAME NOT IN ('general_log', 'slow_log')"
-                : ""));
+            " OR TABLE_SCHEMA = 'mysql' AND TABLE_NAME NOT IN ('general_log', 'slow_log')) LIMIT 1"));
 }
 
 /* ---- restoring the syncs ---- */

@@ -37,11 +37,11 @@ bool missing_rows_may_have_crashed(struct run *r, struct server *s)
 bool missing_rows_may_lack_rows(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    /* MariaDB replicates lost rows again, but silently repeats DDL too. With durability=cluster
-     * there is a candidate that syncs, so distrusting this one costs no failover. */
+    /* MariaDB replicates lost rows again, but silently repeats DDL too. In managed mode no
+     * operator would look at such a candidate before its promotion. */
     return missing_rows_may_have_crashed(r, s) && (k.relaxed || known_server_skips_syncs(r, s)) &&
            (s->dialect.gtids_can_outlive_rows ||
-            ((r->settings.nrows || run_read_settings(r)) && run_policy(r).relaxes_source));
+            ((r->settings.nrows || run_read_settings(r)) && run_mode(r) == MODE_MANAGED));
 }
 
 bool missing_rows_has_cause(struct run *r, struct server *s)

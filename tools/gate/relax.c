@@ -1,11 +1,8 @@
 /* relax.c: switches the syncs of the running server off and on. */
 #include "tools/gate/relax.h"
 
-#include "protocol/base/units.h"
-#include "tools/backup/scratch.h"
 #include "tools/client/parent.h"
 #include "tools/gate/recovery.h"
-#include "tools/local/swap.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +11,7 @@
 #include <sys/file.h>
 #include <sys/wait.h>
 
-enum { RETRY_S = 1, RECHECK_S = 30, LOCK_WAIT_S = 30 };
+enum { RETRY_S = 1, LOCK_WAIT_S = 30 };
 
 /* Serializes the changes of the mark. Returns the descriptor that holds the lock, or -1. */
 static int relax_lock(struct run *r, const struct local_server *s, double seconds)
@@ -42,15 +39,6 @@ static bool relax_flush(struct run *r, struct server *session)
     return server_ask(r, session, "FLUSH LOCAL ENGINE LOGS");
 }
 
-static void relax_check_rebuild(struct run *r, const struct local_server *s)
-{
-    uint64_t size = swap_check(r, s) ? swap_data_size(s) : 0;
-    if (scratch_free_space(s->dir) < size) {
-        run_fail(r, ERROR_no_space, "a rebuild would need %s of free space in %s",
-                 units_size_text(size).text, s->dir);
-    }
-}
-
 static void relax_begin(struct asker *a, const struct local_server *s, pid_t server)
 {
     struct run *r = a->r;
@@ -61,13 +49,14 @@ static void relax_begin(struct asker *a, const struct local_server *s, pid_t ser
         run_fail(r, ERROR_server_read_only, "the server is read-only");
     }
     if (run_ok(r) && !session.dialect.recovers_from_log) {
-        relax_check_rebuild(r, s);
+        /* A leader of version 0.3 still asks for it. */
+        run_fail(r, ERROR_setting_conflict, "%s", DURABILITY_UNSUPPORTED);
     }
     if (run_ok(r) && !ask_tell_durability(a, NULL, SYNC_RELAXED, "")) {
         run_fail(r, ERROR_step_refused, "%s", a->error);
     }
     if (unsynced_read(s).stage == UNSYNCED_NONE) {
-        unsynced_begin(r, s, server, session.dialect.recovers_from_log);
+        unsynced_begin(r, s, server);
     }
     server_ask(r, &session,
                "SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 2");
@@ -85,17 +74,6 @@ static bool relax_end(struct run *r, const struct local_server *s)
     unsynced_end(r, s);
     run_say(r, "The server syncs each commit again.");
     return run_ok(r);
-}
-
-/* The data grows while the server is relaxed. */
-static void relax_recheck(struct run *r, const struct local_server *s)
-{
-    relax_check_rebuild(r, s);
-    if (!run_ok(r)) {
-        struct cleanup cleanup = run_cleanup_begin(r);
-        relax_end(r, s);
-        run_cleanup_end(r, &cleanup);
-    }
 }
 
 void relax_end_now(struct run *r, const struct local_server *s, pid_t server)
@@ -140,7 +118,7 @@ static enum sync_state relax_state(const struct local_server *s, pid_t server,
 }
 
 static void relax_take_step(struct asker *a, const struct local_server *s,
-                            const struct local_process *server, bool may_relax, bool only_checks)
+                            const struct local_process *server, bool may_relax)
 {
     struct run *r = a->r;
     struct attempt attempt = run_attempt(r);
@@ -162,25 +140,21 @@ static void relax_take_step(struct asker *a, const struct local_server *s,
         }
     } else if (mark.stage == UNSYNCED_RELAXED && !is_cached) {
         run_fail(r, ERROR_recovery_failed, RECOVERY_BYPASSED);
-    } else if (may_relax && !mark.reason[0]) {
-        if (mark.stage == UNSYNCED_RELAXED && !mark.is_recoverable) {
-            relax_recheck(r, s);
-        }
-        if (run_ok(r) && !only_checks) {
-            relax_begin(a, s, server->pid);
-        }
+    } else if (may_relax && !mark.reason[0] &&
+               (mark.stage == UNSYNCED_NONE || mark.is_recoverable)) {
+        relax_begin(a, s, server->pid);
     } else if (mark.stage != UNSYNCED_NONE) {
         relax_end(r, s);
     }
 }
 
 static void relax_work(struct asker *a, const struct local_server *s,
-                       const struct local_process *server, bool may_relax, bool only_checks)
+                       const struct local_process *server, bool may_relax)
 {
     struct run *r = a->r;
     struct standing known = {.note = ""};
     r->node->conn = NULL; /* that connection is the guard's */
-    relax_take_step(a, s, server, may_relax, only_checks);
+    relax_take_step(a, s, server, may_relax);
     const char *note = run_ok(r) ? "" : r->failure.text;
     if (ask_state(a, &known)) {
         ask_tell_durability(a, &known, relax_state(s, server->pid, &known), note);
@@ -217,18 +191,15 @@ void relax_follow(struct relax_worker *w, struct asker *a, const struct local_se
         w->retry_at = clock_seconds() + RETRY_S;
     }
     w->pid = 0;
-    bool is_settled = relax_is_settled(w, s, state);
-    bool only_checks = is_settled && state && state->may_relax && clock_seconds() >= w->recheck_at;
-    if (clock_seconds() < w->retry_at || (is_settled && !only_checks)) {
+    if (clock_seconds() < w->retry_at || relax_is_settled(w, s, state)) {
         return;
     }
-    w->recheck_at = clock_seconds() + RECHECK_S;
     pid_t guard = getpid();
     w->has_relaxed = state && state->may_relax;
     w->pid = fork();
     if (!w->pid) {
         end_with_parent(guard, SIGKILL);
-        relax_work(a, s, server, w->has_relaxed, only_checks);
+        relax_work(a, s, server, w->has_relaxed);
         _exit(!run_ok(a->r));
     }
 }

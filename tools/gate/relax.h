@@ -14,7 +14,7 @@
 struct relax_worker {
     pid_t pid;
     bool has_relaxed; /* the last child that was started relaxes the server, and has not failed */
-    double retry_at, recheck_at; /* clock_seconds */
+    double retry_at;  /* clock_seconds */
 };
 
 /* Takes the next step, if there is one. `state` NULL: no majority answers. */

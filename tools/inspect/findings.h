@@ -36,6 +36,7 @@
     F(RELAXED_RESTART, "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may be missing rows (holdfast replica rejoin $H compares it)") \
     F(RELAXED_UNWATCHED, "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may be missing rows if it has crashed") \
     F(UNSAFE_RESTART, "it may have crashed, and its tables that are not InnoDB have not been compared since (holdfast replica rejoin $H compares them)") \
+    F(CANNOT_BE_RELAXED, "it has to sync its own commits, because $1 (holdfast setting set durability=server)") \
     F(SKIPS_SYNCS, "it does not count as a durable candidate: $1") \
     F(UNRECOVERABLE, "it could not be recovered after a power cut: $1") \
     F(NOT_INNODB, "$1") \

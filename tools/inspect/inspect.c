@@ -10,6 +10,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/durability.h"
 #include "protocol/policy/setting_checks.h"
 #include "tools/account/failover_account.h"
 #include "tools/compare/compare.h"
@@ -333,13 +334,19 @@ static void ask_for_faults(struct question *q, enum finding_code code,
 
 static void ask_syncs(struct question *q)
 {
-    ask_for_faults(q, FOUND_SKIPS_SYNCS, durability_put_skipped_syncs);
+    if (q->s->dialect.recovers_from_log) {
+        ask_for_faults(q, FOUND_SKIPS_SYNCS, durability_put_skipped_syncs);
+    }
 }
 
+/* A cluster may have kept the setting from version 0.3. This finding tells the operator, and makes
+ * a leader of that version restore the syncs, too. */
 static void ask_recovery(struct question *q)
 {
     if (q->s->dialect.recovers_from_log) {
         ask_for_faults(q, FOUND_UNRECOVERABLE, durability_put_recovery_faults);
+    } else {
+        found(q, FOUND_CANNOT_BE_RELAXED, DURABILITY_UNSUPPORTED);
     }
 }
 
@@ -365,7 +372,9 @@ static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
 
 static void ask_innodb_only(struct question *q)
 {
-    ask_for_faults(q, FOUND_NOT_INNODB, put_other_engine);
+    if (q->s->dialect.recovers_from_log) {
+        ask_for_faults(q, FOUND_NOT_INNODB, put_other_engine);
+    }
 }
 
 /* ---- could it be a protected source? ---- */

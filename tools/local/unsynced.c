@@ -154,9 +154,9 @@ static bool unsynced_sync(struct run *r, const struct local_server *s, struct un
     return run_ok(r) && !mark->reason[0];
 }
 
-bool unsynced_begin(struct run *r, const struct local_server *s, pid_t pid, bool is_recoverable)
+bool unsynced_begin(struct run *r, const struct local_server *s, pid_t pid)
 {
-    struct unsynced mark = {UNSYNCED_RELAXED, pid, .is_recoverable = is_recoverable};
+    struct unsynced mark = {UNSYNCED_RELAXED, pid, .is_recoverable = true};
     LOCAL_STR(binlog) = local_binlog_file_after(s, "");
     if (!binlog || !strchr(strrchr(binlog, '/'), '.')) {
         return run_fail(r, ERROR_file_error, "the gate cannot find the server's binlog");

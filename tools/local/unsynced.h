@@ -19,7 +19,7 @@ enum unsynced_stage {
 struct unsynced {
     enum unsynced_stage stage;
     pid_t pid;             /* of the relaxed server */
-    bool is_recoverable;   /* as far as its version decides that */
+    bool is_recoverable;   /* false: version 0.3 has relaxed MariaDB or an older MySQL */
     char cache[256];       /* identifies the boot and the mounts */
     char binlog[PATH_MAX]; /* the newest file when the stage began */
     char reason[300];      /* why the mark has to stay; "": nothing has failed */
@@ -32,7 +32,7 @@ bool unsynced_give_up(struct run *r, const struct local_server *s, enum unsynced
                       const char *reason);
 
 /* Marks the running server as relaxed. */
-bool unsynced_begin(struct run *r, const struct local_server *s, pid_t pid, bool is_recoverable);
+bool unsynced_begin(struct run *r, const struct local_server *s, pid_t pid);
 /* Does the kernel still have everything that the relaxed server has written? `pid` is a server that
  * runs, or whose end the caller has witnessed; 0: there is none. */
 bool unsynced_is_cached(const struct local_server *s, const struct unsynced *mark, pid_t pid);

@@ -13,26 +13,20 @@
 
 enum {
     HOLD_S = 5,
-    INVENTORY_S = 2,
     SCAN_PAUSES = 100 /* the scan of the source's tables takes at most 1% of the time */
 };
-
-#define NEEDS_REBUILD "after a power cut the source would need a rebuild, but "
 
 /* clang-format off */
 static const char *const SYNC_REASON_TEXTS[SYNC_REASONS] = {
     [SYNCS_NOT_NEEDED] = "",
     [SYNCS_BY_SETTING] = "durability=server is set",
+    [SYNCS_UNSUPPORTED] = (DURABILITY_UNSUPPORTED "; use durability=server"),
     [SYNCS_NOT_MANAGED] = "durability=cluster needs managed mode; run holdfast source manage",
     [SYNCS_CHANGING] = "the source is about to be replaced, stopped or released",
     [SYNCS_NOT_OPEN] = "the source is not open for writes",
     [SYNCS_UNPROTECTED] = "commits are not protected",
     [SYNCS_NOT_FENCED] = "the cluster cannot prove that it holds every commit",
     [SYNCS_NO_RECOVERY] = "the source fails a check",
-    [SYNCS_NO_AUTO_REBUILD] = NEEDS_REBUILD "automatic rebuilds are off; run holdfast setting set auto_rebuild=on",
-    [SYNCS_NO_BACKUP] = NEEDS_REBUILD "there is no usable backup; run holdfast backup create on a replica's host",
-    [SYNCS_NO_BACKUP_HOST] = NEEDS_REBUILD "its host cannot read backups; run holdfast backup install there",
-    [SYNCS_REBUILD_BLOCKED] = NEEDS_REBUILD "an alarm or a difference between servers prevents that; resolve it first",
     [SYNCS_OUTSIDE_PROFILE] = "the source is outside the server profile, so no candidate would take over",
     [SYNCS_NO_CANDIDATE] = "no candidate is healthy and durable",
     [SYNCS_NO_GUARD] = "the source's guard is not reporting",
@@ -64,31 +58,6 @@ bool durability_recovers_from_log(const struct control *control)
 {
     const struct state_era *era = state_era(cluster_state(control->cluster));
     return era && dialect_parse(era->origin.flavour, era->origin.version).recovers_from_log;
-}
-
-static void durability_look_for_backup(struct control *control)
-{
-    LOCAL_INVENTORY(inventory, control);
-    control->durability.has_backup = backup_summarize(&inventory.set).newest;
-    control->durability.next_inventory_at = env_now(control->loop) + INVENTORY_S * ENV_S;
-}
-
-static struct way_back_facts durability_way_back(const struct control *control)
-{
-    const struct state *state = cluster_state(control->cluster);
-    struct record_server source = servers_get(state, servers_source_id(state));
-    enum rebuild_verdict rebuild = sql_judge_rebuild(control, &source, STATE_BLOCKED);
-    struct way_back_facts f = {.recovers_from_log = durability_recovers_from_log(control),
-                               .fails_requirement = durability_recovery_fault(state)[0],
-                               .has_auto_rebuild = rebuild != REBUILD_OFF,
-                               .has_backup = control->durability.has_backup,
-                               .rebuild_is_blocked = rebuild != REBUILD_ALLOWED &&
-                                                     rebuild != REBUILD_AWAITS_SOURCE};
-    for (size_t i = 0; i < state->n_users; i++) {
-        f.has_backup_host |= state->users[i].roles & ROLE_BACKUP &&
-                             inventory_server_of(state->users[i].name) == source.server_id;
-    }
-    return f;
 }
 
 static enum standby durability_best_standby(const struct state *state)
@@ -127,6 +96,7 @@ static struct durability_facts durability_collect(const struct control *control)
              since;
     struct policy policy = state_policy(state);
     struct durability_facts f = {.is_enabled = policy.relaxes_source,
+                                 .is_supported = durability_recovers_from_log(control),
                                  .mode = policy.mode,
                                  .state = servers_durability(state, id).state};
     struct monitor_report report;
@@ -144,7 +114,7 @@ static struct durability_facts durability_collect(const struct control *control)
     const char *fault;
     f.holds_all_commits = failover_holds_all_commits(control->failover) &&
                           failover_fence(control->failover, &fault) != FENCE_NONE;
-    f.way_back = durability_way_back(control);
+    f.fails_recovery_check = durability_recovery_fault(state)[0];
     f.is_outside_profile = failover_profile_fault(state);
     f.standby = durability_best_standby(state);
     f.has_unknown_checks = durability_finding(state, CHECK_reachable)[0] ||
@@ -173,9 +143,6 @@ void durability_tend(struct control *control)
     uint64_t now = env_now(control->loop);
     struct durability_facts f = durability_collect(control);
     enum sync_reason reason = decide_durability(&f);
-    if (f.is_enabled && now >= w->next_inventory_at && !durability_recovers_from_log(control)) {
-        durability_look_for_backup(control);
-    }
     if (!cluster_leading(control->cluster)) {
         w->followed_at = w->obeyed_at = now;
         w->disturbed_at = f.state == SYNC_RELAXED ? 0 : now;
@@ -205,14 +172,15 @@ bool durability_may_relax(const struct control *control, uint32_t server_id)
 
 const char *durability_refusal(struct control *control)
 {
-    if (state_mode(cluster_state(control->cluster)) != MODE_MANAGED) {
+    const struct state *state = cluster_state(control->cluster);
+    if (state_era(state) && !durability_recovers_from_log(control)) {
+        return SYNC_REASON_TEXTS[SYNCS_UNSUPPORTED];
+    }
+    if (state_mode(state) != MODE_MANAGED) {
         return SYNC_REASON_TEXTS[SYNCS_NOT_MANAGED];
     }
     durability_tend(control); /* the setting may have been off for less than one tick */
-    durability_look_for_backup(control);
-    struct way_back_facts facts = durability_way_back(control);
-    enum sync_reason reason = decide_way_back(&facts);
-    return reason && reason != SYNCS_NO_RECOVERY ? SYNC_REASON_TEXTS[reason] : NULL;
+    return NULL;
 }
 
 struct durability_report durability_get_report(const struct control *control)

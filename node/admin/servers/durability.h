@@ -16,8 +16,7 @@ struct durability_watch {
     uint64_t obeyed_at;  /* the source was not relaxed against the decision */
     uint64_t held_until; /* see ALTER DURABILITY HOLD */
     uint32_t held_server;
-    uint64_t next_scan_at, next_inventory_at;
-    bool has_backup;
+    uint64_t next_scan_at;
 };
 
 struct durability_report {

@@ -53,8 +53,9 @@ static bool read_u32(struct sql_call *call, uint32_t *value)
 
 /* ---- reading ---- */
 
-enum rebuild_verdict sql_judge_rebuild(const struct control *control, const struct record_server *s,
-                                       enum server_state server_state)
+static enum rebuild_verdict sql_judge_rebuild(const struct control *control,
+                                              const struct record_server *s,
+                                              enum server_state server_state)
 {
     const struct state *state = cluster_state(control->cluster);
     struct rebuild_facts f = {

@@ -1,15 +1,11 @@
-"""All MariaDB servers lose power during DDL. HOLDFAST_CUTS sets the length of the series."""
-import os
-import random
+"""All MariaDB servers lose power during DDL. Only a source that version 0.3 has relaxed loses its data, too."""
 import time
 
 import pytest
 
 from harness import MARIADB, MARIADB_11, flavours, limit, wait_until
 from harness.backups import host_config
-from harness.relaxed import Relaxed
-
-CUTS = int(os.environ.get("HOLDFAST_CUTS", 10))
+from harness.relaxed import Powered, relaxed_by_previous_release
 
 
 def cut_all(topology, unstartable=(), without_channel=()):
@@ -71,7 +67,7 @@ def tear(server, how):
 @pytest.mark.parametrize("tears", [("recovered", "unlogged"), ("logged",)], ids=["both", "one"])
 @flavours(full=[MARIADB], soak=[MARIADB_11])
 def test_damaged_candidates_stay_offline_until_the_printed_restore(world, tears):
-    topology = Relaxed(world)
+    topology = relaxed_by_previous_release(world)
     old, victims = topology.source, dict(zip([topology.heir, topology.third], tears))
     topology.set("probe=off")
     topology.work(ddl=False)
@@ -95,7 +91,7 @@ def test_damaged_candidates_stay_offline_until_the_printed_restore(world, tears)
 @pytest.mark.timeout(900)
 @flavours(full=[MARIADB], soak=[MARIADB_11])
 def test_candidates_whose_crash_recovery_fails_are_restored_too(world):
-    topology = Relaxed(world)
+    topology = relaxed_by_previous_release(world)
     topology.work()
     cut_all(topology, unstartable=[topology.heir, topology.third])
     wait_until(lambda: len(damaged(topology)) == 2, limit(60))
@@ -107,52 +103,35 @@ def test_candidates_whose_crash_recovery_fails_are_restored_too(world):
 @pytest.mark.parametrize("is_torn", [False, True])
 @flavours(full=[MARIADB], soak=[MARIADB_11])
 def test_definitions_that_the_server_does_not_sync(world, is_torn):
-    topology = Relaxed(world)
+    topology = relaxed_by_previous_release(world) if is_torn else Powered(world)
     old, candidates = topology.source, [topology.heir, topology.third]
     topology.power.sync()
     old.sql("CREATE DATABASE hf_new COLLATE utf8mb4_bin; CREATE TABLE hf_load.p (id INT) PARTITION BY HASH (id) PARTITIONS 2")
     for server in candidates:
         server.catch_up(old)
     time.sleep(limit(2))
-    topology.power.cut(*topology.servers)
+    topology.power.cut(*topology.servers, *topology.cluster)
     for server in candidates:
         assert (server.dir / "data/hf_new/db.opt").read_bytes() and (server.dir / "data/hf_load/p.par").read_bytes()
         if is_torn:
             (server.dir / "data/hf_load/p.par").write_bytes(b"")
-    topology.power.restore(*topology.servers)
-    wait_until(lambda: len(damaged(topology)) == 2 * is_torn, limit(60))
-    assert len(follow_status(topology, old)) == 2 * is_torn
+    topology.power.restore(*topology.cluster, *topology.servers)
+    if is_torn:
+        wait_until(lambda: len(damaged(topology)) == 2, limit(60))
+        assert len(follow_status(topology, old)) == 2
     topology.check()
-
-
-@pytest.mark.timeout(CUTS * 200 + 300)
-@flavours(soak=[MARIADB, MARIADB_11])
-def test_a_series_of_cuts_during_ddl(world):
-    topology = Relaxed(world)
-    for n in range(CUTS):
-        topology.wait_relaxed()
-        old = topology.source
-        topology.work()
-        topology.loads[-1].pause = 0
-        time.sleep(random.uniform(0.5, 2))
-        cut_all(topology)
-        wait_until(lambda: topology.cluster.variable("source") != old.address or len(damaged(topology)) == 2, limit(60))
-        print(world.flavour, "cut", n + 1, "restores:", follow_status(topology, old), flush=True)
-        topology.check()
-        wait_until(lambda: {row["data"] for row in topology.cluster.json("server", "list")} == {"trusted"}, limit(60))
 
 
 @pytest.mark.timeout(900)
 @flavours(full=[MARIADB])
 def test_a_candidate_that_does_not_sync_is_not_promoted_after_a_power_cut(world):
     """It keeps the RENAME but loses its position, and swaps the tables again without an error."""
-    topology = Relaxed(world)
+    topology = Powered(world)
     old, unsynced, durable = topology.source, topology.heir, topology.third
     unsynced.options += ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2", "--innodb-flush-log-at-timeout=60"]
     unsynced.restart()
     topology.wait_whole()
     topology.ops("set", unsynced, "--priority", "10")
-    topology.wait_relaxed()
     topology.power.sync()
     old.sql("INSERT INTO hf_load.a VALUES (1); RENAME TABLE hf_load.a TO hf_load.swap, hf_load.b TO hf_load.a, hf_load.swap TO hf_load.b;"
             "INSERT INTO hf_load.a VALUES (2)")

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, limit, wait_until
+from harness import MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, limit, wait_until
 from harness.relaxed import Relaxed
 
 pytestmark = pytest.mark.background
@@ -30,7 +30,7 @@ def all_machines(topology):
 def the_source_and_its_recovery(topology):
     old = topology.source
     seen = old.log.stat().st_size
-    sign = b"Rebuild the server" if old.is_mariadb else random.choice([b"is recovered from", b"Replay ", b"Replay "])
+    sign = random.choice([b"is recovered from", b"Replay ", b"Replay "])
     cut(topology, old)
     wait_until(lambda: sign in old.log.read_bytes()[seen:], limit(90))
     time.sleep(random.uniform(0, 0.4 if sign == b"Replay " else 3))
@@ -48,7 +48,7 @@ def a_change_of_the_setting(topology):
         wait_until(mark.exists, limit(60))
     cut(topology, topology.source)
     topology.wait_writes()
-    topology.rest()  # on a slow machine, a rebuilt server applies DDL no faster than the source runs it
+    topology.rest()  # on a slow machine, a recovered server applies DDL no faster than the source runs it
     topology.wait_whole()
     wait_until(lambda: topology.set("durability=cluster") or True)
     topology.work(ddl=False)
@@ -64,29 +64,25 @@ def play(world, cuts, file_system="ext4"):
         hit = ROUND[n % len(ROUND)]
         world.note(f"cut {n + 1} hits {hit.__name__}")
         topology.wait_relaxed()
-        # If all MariaDB servers lose power during DDL, an operator may be needed; that has a test of its own.
-        ddl = not (topology.source.is_mariadb and hit is all_machines) and n % 4 != 3
-        # MariaDB does not wait for the ACK of DDL that fills a binlog file, so there only FLUSH rotates it.
-        sizes = [1 << 30] if ddl and topology.source.is_mariadb else [8192, 32768, 1 << 30]
         for server in topology.servers:
-            server.sql(f"SET GLOBAL max_binlog_size = {random.choice(sizes)}")
-        topology.work(ddl=ddl)
+            server.sql(f"SET GLOBAL max_binlog_size = {random.choice([8192, 32768, 1 << 30])}")
+        topology.work(ddl=n % 4 != 3)
         time.sleep(random.uniform(0.2, 2))
         hit(topology)
         topology.wait_writes()
         topology.rest()
         counts.update({hit.__name__: 1, "rebuilds": topology.check()})
         print(world.flavour, n + 1, "cuts:", dict(counts), len(world.ledger.commits()), "commits", flush=True)
-    assert bool(counts["rebuilds"]) == topology.source.is_mariadb
+    assert not counts["rebuilds"]
 
 
 @pytest.mark.timeout(900)
-@flavours(full=MARIADB, soak=MYSQL_8_4)
+@flavours(full=[MYSQL_8_4])
 def test_each_kind_of_cut(world):
     play(world, 4)
 
 
 @pytest.mark.timeout(CUTS * 120 + 600)
-@flavours(soak=[MYSQL, MYSQL_8_4, MYSQL_8_0, MARIADB, MARIADB_11])
+@flavours(soak=[MYSQL, MYSQL_8_4, MYSQL_8_0])
 def test_a_series_of_cuts(world):
-    play(world, CUTS, "xfs" if world.flavour in (MYSQL_8_4, MARIADB_11) else "ext4")
+    play(world, CUTS, "xfs" if world.flavour == MYSQL_8_4 else "ext4")

@@ -9,10 +9,10 @@ import uuid
 import pytest
 
 from gate.test_gate_systemd import DB1, site
-from harness import BOTH, MARIADB, MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, holds_for, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, holds_for, wait_for, wait_until
 from harness.backups import host_config
 from harness.programs import built
-from harness.relaxed import DURABLE, RELAXED, Relaxed, syncs
+from harness.relaxed import DURABLE, RELAXED, Relaxed, relaxed_by_previous_release, syncs
 
 __all__ = ["site"]  # a fixture
 
@@ -204,7 +204,7 @@ def test_a_server_with_a_commit_that_the_cluster_lacks_is_not_rebuilt(world):
     check_blocked(topology, old, "committed transactions that the cluster is missing")
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(full=MYSQL)
 def test_a_server_that_was_started_without_its_gate_is_neither_opened_nor_rebuilt(world):
     topology = Relaxed(world)
     topology.set("failover=off")
@@ -225,7 +225,7 @@ def test_a_server_that_was_started_without_its_gate_is_neither_opened_nor_rebuil
     check_blocked(topology, old, "without its gate")
 
 
-@flavours(full=MYSQL, soak=BOTH)
+@flavours(full=MYSQL)
 def test_only_a_crash_of_the_machine_needs_a_recovery(world):
     topology = Relaxed(world)
     topology.set("failover=off")
@@ -286,12 +286,15 @@ def test_an_installed_gate_reads_the_log_only_during_a_recovery_and_its_old_file
 
 
 @flavours(full=MARIADB)
-def test_a_mariadb_source_waits_for_its_replacement(world):
-    topology = Relaxed(world)
+def test_a_mariadb_source_that_was_relaxed_before_the_upgrade_waits_for_its_replacement(world):
+    topology = relaxed_by_previous_release(world)
     topology.set("failover=off")
     old = topology.source
     topology.work()
     topology.power.cut(old)
+    for node in topology.cluster:
+        node.stop()
+        node.start()
     topology.power.restore(old)
     holds_for(lambda: not old.socket.exists(), 25)
     topology.promote(topology.heir)
@@ -344,7 +347,7 @@ def test_a_replay_that_times_out_on_a_lock_is_retried(world):
     assert topology.check() == 0
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(full=MYSQL)
 def test_a_server_is_left_alone_after_a_loss_window(world):
     topology = Relaxed(world)
     old = topology.source

@@ -1,16 +1,13 @@
 """When the cluster lets its source commit without syncs, and what it says about that."""
 import contextlib
-import shutil
 from pathlib import Path
 
 import pytest
 
-from harness import MARIADB, MYSQL, Unattended, Uploads, flavours, holds_for, limit, wait_for, wait_until
-from harness.backups import create_backup, host_config
+from harness import MARIADB, MYSQL, Unattended, flavours, holds_for, limit, wait_for, wait_until
 from harness.pages import printed_line
 from harness.process import Child
-from harness.programs import built
-from harness.relaxed import DURABLE, RELAXED, Relaxed, syncs
+from harness.relaxed import DURABLE, RELAXED, relaxed_by_previous_release, syncs
 
 pytestmark = pytest.mark.background
 
@@ -124,31 +121,28 @@ def test_the_setting_is_refused_without_a_recovery(world):
 
 
 @flavours(full=[MARIADB])
-def test_the_setting_is_refused_without_a_rebuild(world):
-    topology = Unattended(world)
-    cluster, source = topology.cluster, topology.source
-    cluster.refused("setting_conflict: auto_rebuild=on", *ENABLE)
-    topology.set("auto_rebuild=on")
-    cluster.refused("setting_conflict: backup create", *ENABLE)
-    Uploads(world, cluster).set()
-    create_backup(world, cluster, topology.third)
-    cluster.refused("setting_conflict: backup install", *ENABLE)
-    world.run(built("holdfast"), "--dir", source.dir / "etc", "backup", "install", "--server-config", host_config(source),
-              cluster.json("token", "create", "--for", "backup")["token"])
-    source.sql("CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=Aria")
-    cluster.refused("setting_conflict: hf_load.old", *ENABLE)
-    source.sql("DROP TABLE hf_load.old")
-    large = source.dir / "data/hf_load/sparse"
-    assert "rebuilt from the newest backup" in cluster.holdfast(*ENABLE).unwrapped
-    wait_relaxed(topology)
-    world.run("truncate", "--size", str(2 * shutil.disk_usage(source.dir).free), large)
-    wait_until(lambda: source.value("SELECT @@sync_binlog"), limit(60))
-    wait_durable(topology, "of free space")
-    holds_for(lambda: source.value("SELECT @@sync_binlog"), 5)
-    large.unlink()
-    wait_relaxed(topology)
-    topology.switch(topology.heir)
-    wait_durable(topology, "backup install")
+def test_the_setting_is_refused_for_mariadb(world):
+    cluster = Unattended(world).cluster
+    cluster.refused("setting_conflict: 8.0.17", *ENABLE)
+    assert cluster.variable("durability") == "server"
+
+
+@pytest.mark.timeout(600)
+@flavours(full=[MARIADB])
+def test_an_upgraded_mariadb_cluster_gets_its_syncs_back_from_its_old_gate(world):
+    topology = relaxed_by_previous_release(world)
+    cluster = topology.cluster
+    topology.work(ddl=False)
+    for node in (*cluster.followers(), cluster.leader()):
+        node.stop()
+        node.start()
+        world.ledger.wait_commits()
+    wait_durable(topology, "8.0.17")
+    wait_until(lambda: "recovery" in topology.conditions(topology.source))
+    assert "server_condition" in [problem["kind"] for problem in cluster.json("status")["problems"]]
+    cluster.holdfast(*DISABLE)
+    wait_until(lambda: "recovery" not in topology.conditions(topology.source))
+    topology.check_data(*topology.servers)
 
 
 @pytest.mark.timeout(600)
@@ -192,8 +186,8 @@ def test_a_server_that_is_not_known_to_be_durable_is_not_promoted(world):
         topology.refused("needs_recovery", "switchover", old)
 
 
-@flavours(full=[MARIADB])
+@flavours(full=[MYSQL])
 def test_a_source_outside_the_profile_syncs(world):
-    topology = Relaxed(world)
-    topology.source.sql("SET gtid_domain_id = 1; ALTER TABLE hf_load.a ADD x INT")
+    topology = relaxed(world)
+    topology.source.sql("SET GLOBAL binlog_checksum = NONE")
     wait_durable(topology, "outside the server profile")

@@ -1,5 +1,5 @@
-"""Random faults and power cuts in managed mode with everything on: archive, backups, verification, durability=cluster and
-a CDC reader. No commit may be lost, no operator may be needed, and nothing may accumulate.
+"""Random faults and power cuts in managed mode with everything on: archive, backups, verification, a CDC reader, and
+on MySQL durability=cluster. No commit may be lost, no operator may be needed, and nothing may accumulate.
 
 HOLDFAST_SEED repeats the choice of faults. HOLDFAST_MINUTES and HOLDFAST_MEGABYTES shorten a run.
 """
@@ -19,7 +19,7 @@ from harness.backups import backup_words
 from harness.footprint import own_memory
 from harness.ledger import Load, ids_on
 from harness.programs import built
-from harness.relaxed import CountedLoad, Relaxed
+from harness.relaxed import CountedLoad, Powered, Relaxed
 
 pytestmark = pytest.mark.background
 
@@ -50,7 +50,8 @@ def descriptors_by_kind(pid):
 
 class Soak:
     def __init__(self, world, minutes, megabytes):
-        self.world, self.topology, self.rows = world, Relaxed(world, backups=True), megabytes * 1000
+        kind = Powered if world.flavour == MARIADB else Relaxed
+        self.world, self.topology, self.rows = world, kind(world, backups=True), megabytes * 1000
         topology, cluster = self.topology, self.topology.cluster
         self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
         self.dice, self.faults = random.Random(self.seed), Faults(topology, topology.power)
@@ -81,12 +82,13 @@ class Soak:
 
         self.world.note(f"==== round {self.counts['rounds'] + 1} of HOLDFAST_SEED={self.seed}")
         assert self.reader.running, "the CDC reader has given up"
-        topology.wait_relaxed()
+        if isinstance(topology, Relaxed):
+            topology.wait_relaxed()
         if not (self.backup and self.backup.running):
             self.backup = self.start_backup("--if-due")
         kinds = dice.choices(Faults.KINDS + Faults.POWER_KINDS, k=dice.randint(1, 3))
         topology.loads.append(BallastLoad(topology.ledger, topology.servers, clients=1, pause=0.05, timeout=2))
-        topology.work(ddl=not topology.source.is_mariadb)  # see docs/durability.md: a crash during DDL may need an operator
+        topology.work(ddl=not topology.source.is_mariadb)  # see docs/limits.md: a crash during DDL may need an operator
         self.faults.play_round(dice, kinds)
         topology.wait_writes()
         topology.rest()  # a relaxed source outruns its durable replicas under the full load, so they would never be ready

@@ -8,7 +8,7 @@ from harness import BOTH, MARIADB, MYSQL, SickDisk, Unattended, Uploads, flavour
 from harness.backups import backup_words
 from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, stray_ack, wait_proofs
-from harness.relaxed import RELAXED, enable_rebuilds, syncs
+from harness.relaxed import RELAXED, syncs
 from harness.topology import PARALLEL_APPLIERS
 
 pytestmark = pytest.mark.background
@@ -161,10 +161,9 @@ def test_a_source_is_replaced_quickly_after_a_minute_of_64_writers(world):
     disks = SickDisk(world)
     t = Unattended(world, config=PARALLEL_APPLIERS, options=room_for_load(world.flavour))
     bench = Sysbench(world, t.source)
-    if t.source.is_mariadb:
-        enable_rebuilds(t)
-    wait_until(lambda: t.set("durability=cluster") or True)
-    wait_for(lambda: syncs(t.source), RELAXED, limit(60))
+    if not t.source.is_mariadb:
+        wait_until(lambda: t.set("durability=cluster") or True)
+        wait_for(lambda: syncs(t.source), RELAXED, limit(60))
     disks.slow(0.001)
 
     def rows(server):

@@ -11,10 +11,15 @@ not depend on any binlog: each commit also raises a counter and adds a row witho
 """
 import contextlib
 import itertools
+import os
 import random
 import re
 import shutil
+from pathlib import Path
 
+import pytest
+
+from . import programs
 from .backups import create_backup, host_config
 from .ledger import OK, UNKNOWN, Load, Try
 from .power import DEFAULT_RECOVERY, Power
@@ -93,26 +98,22 @@ def enable_rebuilds(topology):
     topology.set("auto_rebuild=on")
 
 
-class Relaxed(Unattended):
-    def __init__(self, world, file_system="ext4", backups=None, options=()):
-        """By default only MariaDB has backups, so a MySQL server that needs a rebuild fails the test."""
+class Powered(Unattended):
+    """The source is durable."""
+
+    def __init__(self, world, file_system="ext4", backups=False, options=()):
+        """Without `backups`, a server that needs a rebuild fails the test."""
         self.power = Power(world, file_system)
         super().__init__(world, network=self.power.network, config=PARALLEL_APPLIERS, options=[*DEFAULT_RECOVERY, *options])
         self.source.sql(SCHEMA)
         self.twin = world.server("twin", place=self.power.network.place(), options=["--sync-binlog=0"])
         self.cluster.add_user("twin", "replica")
-        if self.source.is_mariadb if backups is None else backups:
+        if backups:
             enable_rebuilds(self)
         self.power.sync()
-        wait_until(lambda: self.set("durability=cluster") or True)
-        self.wait_relaxed()
 
     def record(self, server):
         return self.cluster.any().rows(f"SHOW SERVERS {server.port}")[0]
-
-    def wait_relaxed(self):
-        __tracebackhide__ = True
-        wait_for(lambda: syncs(self.source), RELAXED, limit(60))
 
     def work(self, ddl=True):
         self.loads.append(CountedLoad(self.ledger, self.servers, clients=3, pause=0.02, timeout=2))
@@ -155,6 +156,25 @@ class Relaxed(Unattended):
         for path in rebuilt:
             shutil.rmtree(path)
         return len(rebuilt)
+
+
+class Relaxed(Powered):
+    def __init__(self, world, *arguments, **options):
+        super().__init__(world, *arguments, **options)
+        wait_until(lambda: self.set("durability=cluster") or True)
+        self.wait_relaxed()
+
+    def wait_relaxed(self):
+        __tracebackhide__ = True
+        wait_for(lambda: syncs(self.source), RELAXED, limit(60))
+
+
+def relaxed_by_previous_release(world):
+    """Version 0.3, in HOLDFAST_PREVIOUS, also relaxed MariaDB. Each node and each gate is upgraded by its next start."""
+    previous = Path(os.environ.get("HOLDFAST_PREVIOUS") or pytest.skip("HOLDFAST_PREVIOUS is not set"))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(programs, "BUILD", previous)
+        return Relaxed(world, backups=True)
 
 
 def frozen(item):

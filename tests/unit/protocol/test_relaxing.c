@@ -2,17 +2,16 @@
 #include "protocol/policy/durability.h"
 #include "tests/unit/unit.h"
 
-static const struct durability_facts HEALTHY = {
-    .is_enabled = true,
-    .mode = MODE_MANAGED,
-    .is_open = true,
-    .is_protected = true,
-    .holds_all_commits = true,
-    .way_back = {.has_auto_rebuild = true, .has_backup = true, .has_backup_host = true},
-    .standby = STANDBY_READY,
-    .is_rechecked = true,
-    .leading_s = 100,
-    .calm_s = 100};
+static const struct durability_facts HEALTHY = {.is_enabled = true,
+                                                .mode = MODE_MANAGED,
+                                                .is_open = true,
+                                                .is_protected = true,
+                                                .holds_all_commits = true,
+                                                .is_supported = true,
+                                                .standby = STANDBY_READY,
+                                                .is_rechecked = true,
+                                                .leading_s = 100,
+                                                .calm_s = 100};
 
 /* The results for a durable source and for a relaxed one. */
 #define EXPECT_EACH(durable, relaxed, ...) \
@@ -47,13 +46,9 @@ static void each_requirement_restores_the_syncs(void)
 
 static void the_source_needs_a_way_back(void)
 {
-    EXPECT_REASON(NO_AUTO_REBUILD, f.way_back.has_auto_rebuild = false);
-    EXPECT_REASON(NO_BACKUP, f.way_back.has_backup = false);
-    EXPECT_REASON(NO_BACKUP_HOST, f.way_back.has_backup_host = false);
-    EXPECT_REASON(NO_RECOVERY, f.way_back.fails_requirement = true);
-    EXPECT_REASON(REBUILD_BLOCKED, f.way_back.rebuild_is_blocked = true);
-    EXPECT_REASON(NOT_NEEDED, f.way_back = (struct way_back_facts){.recovers_from_log = true});
-    EXPECT_REASON(NO_RECOVERY, f.way_back.recovers_from_log = f.way_back.fails_requirement = true);
+    EXPECT_REASON(UNSUPPORTED, f.is_supported = false);
+    EXPECT_REASON(BY_SETTING, f.is_supported = f.is_enabled = false);
+    EXPECT_REASON(NO_RECOVERY, f.fails_recovery_check = true);
 }
 
 static void the_death_of_a_node_changes_nothing(void)
