@@ -8,7 +8,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
-#include <fts.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -141,25 +140,6 @@ bool swap_check(struct run *r, const struct local_server *s)
         }
     }
     return swap_each(r, s, ".", swap_check_entry);
-}
-
-uint64_t swap_data_size(const struct local_server *s)
-{
-    AS_OWNER(s->user);
-    LOCAL_STR(dir) = mem_str(s->dir);
-    FTS *tree = fts_open((char *[]){dir, NULL}, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
-    uint64_t size = 0;
-    for (FTSENT *e; tree && (e = fts_read(tree));) {
-        if (e->fts_level == 1 && !swap_is_data(s, e->fts_name)) {
-            fts_set(tree, e, FTS_SKIP);
-        } else if (e->fts_info == FTS_F) {
-            size += (uint64_t)e->fts_statp->st_size;
-        }
-    }
-    if (tree) {
-        fts_close(tree);
-    }
-    return size;
 }
 
 static void swap_move_out(struct run *r, const struct local_server *s, const char *name)

@@ -23,8 +23,6 @@
 
 /* Fails if the server keeps data files outside of its data directory. */
 bool swap_check(struct run *r, const struct local_server *s);
-/* Returns the bytes that a swap would replace, apart from the system tables. */
-uint64_t swap_data_size(const struct local_server *s);
 /* Makes SWAP_NEW the server's data. */
 bool swap_commit(struct run *r, const struct local_server *s);
 /* Is the file in the data directory, or on its way there? */
