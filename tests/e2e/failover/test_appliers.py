@@ -18,7 +18,7 @@ def test_they_are_advised_only_for_a_lagging_candidate_that_has_none(world):
         rows = [row for row in t.cluster.any().rows("SHOW SERVER CONDITIONS") if row["Name"] == "lag"]
         return {int(row["Server_id"]): f"{name} = 16" in str(row) for row in rows}
 
-    with t.heir.connect() as first, t.third.connect() as second:
+    with t.heir.connect() as first, t.third.connect() as second, world.allow_checks():
         for session in first, second:
             session.sql("LOCK TABLES hf_load.commits READ")
         t.source.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")

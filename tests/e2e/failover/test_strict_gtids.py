@@ -27,7 +27,8 @@ def test_only_the_source_is_strict_and_maintenance_on_a_candidate_loses_nothing(
     assert modes(topology) == [1, 0, 0]
     old, heir = topology.source, topology.heir
     heir.restart()
-    wait_for(lambda: (heir.value("SELECT @@slave_parallel_threads"), modes(topology)), (16, [1, 0, 0]))
+    with world.allow_checks():
+        wait_for(lambda: (heir.value("SELECT @@slave_parallel_threads"), modes(topology)), (16, [1, 0, 0]))
 
     analyze_during_a_transaction(old, heir)
     heir.catch_up(old)
