@@ -9,7 +9,7 @@
 static bool refuse_as_source(struct sql_call *call)
 {
     sql_error(call, 1235, "42000",
-              "this is a Holdfast node, not the source; holdfast topology names the source");
+              "this is a Holdfast node, not the source; holdfast server list names the source");
     return true;
 }
 

@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The disk of {{ $labels.instance }} will be full within four hours, or has less than 5 % left."
           action: "Set a limit with holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}setting set max_binlog_total_size=SIZE, or enlarge the disk."
-      # The lag of what is applied, without a delay that is wanted. It is known only for the servers in holdfast server list.
+      # The lag of what is applied, without a delay that is wanted. It is known only for servers that the cluster has recorded.
       - alert: HoldfastReplicaLag
         expr: max by (cluster, replica) (holdfast_replica_lag_seconds - holdfast_replica_delay_seconds) > 300
         for: 5m

@@ -275,7 +275,10 @@ int args_fail_unknown_command(const struct cli *cli)
         return OUTCOME_USAGE;
     }
     snprintf(typed, sizeof typed, "%s%s%s", first, group ? " " : "", group ? cli->words[1] : "");
-    const char *guess = command_guess(typed);
+    const char *replacement = command_replacement(typed), *guess = command_guess(typed);
+    if (replacement) {
+        return report_usage("the command '%s' was removed; use holdfast %s", typed, replacement);
+    }
     return guess ? report_usage("unknown command '%s'; did you mean '%s'?", typed, guess)
                  : report_usage("unknown command '%s'; holdfast --help lists the commands", typed);
 }

@@ -53,7 +53,7 @@ struct command_options {
     struct {
         const char *dsn_table;
         bool hosts;
-    } topology;
+    } server_list;
     struct {
         const char *role, *auth, *tables, *hold, *hold_max;
         bool unpack, no_unpack;
@@ -218,6 +218,10 @@ int cli_compare_gtids(struct cli *cli, const char *set);
 
 /* Warns if the source refuses the login of a new voter. */
 void cli_check_new_voter(struct cli *cli, const char *id);
+
+/* ---- replica_hosts.c ---- */
+
+int cli_list_replica_hosts(struct cli *cli);
 
 /* ---- cmd_token.c ---- */
 

@@ -163,7 +163,7 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
         int status = state_name_find(FILE_STATUS_NAMES, FILE_STATUSES, rows_cell(&r, 0, "State"));
         *sound = status == FILE_IS_SOUND || status == FILE_INDEX_IS_REBUILT;
         if (j) {
-            json_row(j, &r, 0);
+            json_row(j, NULL, &r, 0);
         } else {
             log_print_verdict(&cli->out, &r);
         }

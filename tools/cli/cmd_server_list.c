@@ -1,74 +1,390 @@
-/* cmd_server_list.c: `holdfast server list`: the database servers that the cluster knows. */
+/* cmd_server_list.c: `holdfast server list`: every database server, and every other reader.
+ *
+ * Happy path: four answers are joined into one line for each server. The leader has the stored
+ * records. The node that was asked has the connections, the lag and the alarms.
+ *
+ * Failure mode: no leader answers. The records are then those that the node has, which may be out
+ * of date, and the output says so. */
 #include "tools/cli/cli.h"
 
+#include "protocol/admin/problem_kinds.h"
+#include "protocol/base/mem.h"
+#include "protocol/base/units.h"
 #include "tools/client/topology.h"
 #include "tools/db/missing_rows.h"
 #include "tools/run/known_servers.h"
 
-static void server_list_put_json(struct cli *cli, const struct result *r)
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define NO_ROW SIZE_MAX
+#define READER_ROLE "reader" /* the role of a replica or a client of which there is no record */
+
+struct server_line {
+    const char *server_id, *address, *role;
+    size_t record, connection; /* rows of the answers, or NO_ROW */
+    const struct topology_item *item;
+};
+
+struct server_listing {
+    struct result records, connections, alarms;
+    struct topology topology;
+    bool is_confirmed; /* a majority has confirmed the records */
+    struct server_line *lines;
+    size_t n;
+};
+
+/* These return NULL if the line has no such row. */
+#define RECORD(column) \
+    (line->record == NO_ROW ? NULL : result_get(&l->records, line->record, column))
+#define CONNECTION(column) \
+    (line->connection == NO_ROW ? NULL : result_get(&l->connections, line->connection, column))
+
+static const struct topology_item NOT_OBSERVED = {.version = "",
+                                                  .upstream = "",
+                                                  .error = "",
+                                                  .verify_percent = "",
+                                                  .replication = REPLICATION_UNKNOWN};
+
+/* ---- joining the answers ---- */
+
+static int listing_read(struct cli *cli, struct server_listing *l)
 {
-    struct json j = json_begin(&cli->out, '[');
-    for (size_t i = 0; i < r->nrows; i++) {
-        const char *refusal = rows_cell(r, i, "Refusal"),
-                   *differences = rows_cell(r, i, "Differences");
+    LOCAL_RESULT(status);
+    const char *leader;
+    int rv = cli_read_status(cli, STATUS_leader_id, &status, &leader);
+    l->is_confirmed = !rv && strcmp(leader, "0") != 0 &&
+                      !node_try(&cli->node, "SHOW SERVERS", &l->records);
+    if (!rv && !l->is_confirmed) {
+        rv = node_query(&cli->node, "SHOW LOCAL SERVERS", &l->records);
+    }
+    /* This statement renews the node's list of connections, which SHOW TOPOLOGY then uses. */
+    rv = rv ? rv : node_query(&cli->node, "SHOW CLUSTER REPLICAS", &l->connections);
+    rv = rv ? rv : topology_read(&cli->node, &l->topology);
+    return rv ? rv : node_query(&cli->node, "SHOW ALARMS", &l->alarms);
+}
+
+static void listing_free(struct server_listing *l)
+{
+    result_free(&l->records);
+    result_free(&l->connections);
+    result_free(&l->alarms);
+    topology_free(&l->topology);
+    mem_free(l->lines);
+}
+
+static struct server_line *listing_add(struct server_listing *l, const char *server_id,
+                                       const char *address, const char *role)
+{
+    struct server_line *line = &l->lines[l->n++];
+    *line = (struct server_line){server_id, address, role, NO_ROW, NO_ROW, &NOT_OBSERVED};
+    return line;
+}
+
+/* Several readers may use one server_id. Only one connection belongs to the recorded server, and a
+ * live one is preferred. */
+static size_t listing_find_connection(const struct server_listing *l, const char *server_id)
+{
+    size_t found = NO_ROW;
+    for (size_t row = 0; row < l->connections.nrows; row++) {
+        if (!strcmp(rows_cell(&l->connections, row, "Server_id"), server_id) &&
+            (found == NO_ROW ||
+             replica_status_is_connected(rows_cell(&l->connections, row, "State")))) {
+            found = row;
+        }
+    }
+    return found;
+}
+
+static void listing_add_servers(struct server_listing *l)
+{
+    for (size_t row = 0; row < l->records.nrows; row++) {
+        struct server_line *line = listing_add(l, rows_cell(&l->records, row, "Server_id"),
+                                               rows_cell(&l->records, row, "Address"),
+                                               rows_cell(&l->records, row, "Role"));
+        line->record = row;
+        line->connection = listing_find_connection(l, line->server_id);
+    }
+    size_t recorded = l->n;
+    for (size_t row = 0; row < l->topology.n; row++) {
+        const struct topology_item *item = &l->topology.items[row];
+        const char *id = rows_cell(&l->topology.rows, row, "Id");
+        size_t i = 0;
+        while (i < recorded && strcmp(l->lines[i].server_id, id) != 0) {
+            i++;
+        }
+        if (i == recorded && item->kind == TOPOLOGY_SOURCE) { /* as in copy mode */
+            listing_add(l, id, item->address, item->role)->item = item;
+        } else if (i < recorded && (item->kind == TOPOLOGY_SOURCE || item->known)) {
+            l->lines[i].item = item;
+        }
+    }
+}
+
+static void listing_add_readers(struct server_listing *l)
+{
+    size_t servers = l->n;
+    for (size_t row = 0; row < l->connections.nrows; row++) {
+        size_t i = 0;
+        while (i < servers && l->lines[i].connection != row) {
+            i++;
+        }
+        if (i == servers) {
+            listing_add(l, rows_cell(&l->connections, row, "Server_id"),
+                        rows_cell(&l->connections, row, "Address"), READER_ROLE)
+                ->connection = row;
+        }
+    }
+}
+
+/* Returns the address of the errant replica that an alarm names. NULL: the alarm is of another
+ * kind, or it was acknowledged. */
+static const char *listing_errant_address(const struct server_listing *l, size_t alarm)
+{
+    bool is_errant = problem_kind_find(rows_cell(&l->alarms, alarm, "Kind")) ==
+                     &PROBLEM_KIND_ROWS[PROBLEM_errant_replica];
+    return is_errant && !value_is_yes(result_get(&l->alarms, alarm, "Acknowledged"))
+               ? result_get(&l->alarms, alarm, "Source")
+               : NULL;
+}
+
+/* A node may refuse an errant replica, so an alarm can be the only trace of it. */
+static void listing_add_errant(struct server_listing *l)
+{
+    for (size_t alarm = 0; alarm < l->alarms.nrows; alarm++) {
+        const char *address = listing_errant_address(l, alarm);
+        size_t i = 0;
+        while (address && i < l->n && strcmp(l->lines[i].address, address) != 0) {
+            i++;
+        }
+        if (address && i == l->n) {
+            listing_add(l, "", address, READER_ROLE);
+        }
+    }
+}
+
+/* Returns the node that the server reads from; 0: none. */
+static uint64_t listing_node(const struct server_listing *l, const struct server_line *line)
+{
+    uint64_t node = line->item->node;
+    if (!line->item->known && CONNECTION("Node") &&
+        !units_parse_number(CONNECTION("Node"), &node)) {
+        return 0;
+    }
+    return node;
+}
+
+/* ---- JSON ---- */
+
+static const char *unless_empty(const char *text)
+{
+    return text && text[0] ? text : NULL;
+}
+
+static void listing_json_record(struct json *j, const struct server_listing *l,
+                                const struct server_line *line)
+{
+    json_str(j, "state", RECORD("State"));
+    json_str(j, "data", RECORD("Data"));
+    json_str(j, "durability", RECORD("Durability"));
+    json_bool(j, "candidate", value_is_yes(RECORD("Candidate")));
+    json_number(j, "priority", RECORD("Priority"));
+    json_bool(j, "gate", value_is_yes(RECORD("Gate")));
+    json_bool(j, "filtered", value_is_yes(RECORD("Filtered")));
+    json_str(j, "refusal", unless_empty(RECORD("Refusal")));
+    json_str(j, "verification", RECORD("Verification"));
+    json_number(j, "verified_seconds_ago", RECORD("Verified_seconds_ago"));
+    json_str(j, "differences", unless_empty(RECORD("Differences")));
+}
+
+static void listing_json_errant(struct json *j, const struct server_listing *l, const char *address)
+{
+    json_open(j, "errant", '[');
+    for (size_t i = 0; i < l->alarms.nrows; i++) {
+        const char *named = listing_errant_address(l, i);
+        if (named && !strcmp(named, address)) {
+            json_open(j, NULL, '{');
+            json_str(j, "gtids", result_get(&l->alarms, i, "From_gtid"));
+            json_str(j, "since", result_get(&l->alarms, i, "Since"));
+            json_str(j, "text", result_get(&l->alarms, i, "Text"));
+            json_number(j, "alarm", result_get(&l->alarms, i, "Id"));
+            json_close(j, '}');
+        }
+    }
+    json_close(j, ']');
+}
+
+static void listing_put_json(struct buf *out, const struct server_listing *l)
+{
+    struct json j = json_begin(out, '[');
+    for (const struct server_line *line = l->lines; line < l->lines + l->n; line++) {
+        uint64_t node = listing_node(l, line);
         json_open(&j, NULL, '{');
-        json_number(&j, "server_id", rows_cell(r, i, "Server_id"));
-        json_str(&j, "address", rows_cell(r, i, "Address"));
-        json_str(&j, "role", rows_cell(r, i, "Role"));
-        json_str(&j, "state", result_get(r, i, "State"));
-        json_str(&j, "data", result_get(r, i, "Data"));
-        json_str(&j, "durability", result_get(r, i, "Durability"));
-        json_bool(&j, "candidate", value_is_yes(rows_cell(r, i, "Candidate")));
-        json_number(&j, "priority", rows_cell(r, i, "Priority"));
-        json_bool(&j, "gate", value_is_yes(rows_cell(r, i, "Gate")));
-        json_bool(&j, "filtered", value_is_yes(rows_cell(r, i, "Filtered")));
-        json_str(&j, "refusal", refusal[0] ? refusal : NULL);
-        json_str(&j, "verification", result_get(r, i, "Verification"));
-        json_number(&j, "verified_seconds_ago", rows_cell(r, i, "Verified_seconds_ago"));
-        json_str(&j, "differences", differences[0] ? differences : NULL);
+        json_number(&j, "server_id", line->server_id);
+        json_str(&j, "address", line->address);
+        json_str(&j, "role", line->role);
+        json_str(&j, "version", unless_empty(line->item->version));
+        json_bool(&j, "confirmed", l->is_confirmed);
+        listing_json_record(&j, l, line);
+        topology_json_number(&j, "node_id", node, node);
+        topology_json_replication(&j, line->item);
+        if (line->connection == NO_ROW) {
+            json_str(&j, "connection", NULL);
+        } else {
+            json_row(&j, "connection", &l->connections, line->connection);
+        }
+        listing_json_errant(&j, l, line->address);
         json_close(&j, '}');
     }
     json_end(&j, ']');
 }
 
+/* ---- text ---- */
+
+enum { ID, ADDRESS, ROLE, STATE, DATA, GATE, NODE, REPLICATION, LAG, UNSENT, ACCOUNT, CELLS };
+
+static void listing_describe(const struct server_listing *l, const struct server_line *line,
+                             struct buf *cells)
+{
+    const struct topology_item *item = line->item;
+    uint64_t node = listing_node(l, line), unsent;
+    const char *texts[CELLS] = {[ID] = line->server_id,
+                                [ADDRESS] = line->address,
+                                [ROLE] = line->role,
+                                [STATE] = RECORD("State"),
+                                [DATA] = RECORD("Data"),
+                                [GATE] = RECORD("Gate"),
+                                [REPLICATION] = item->replication == REPLICATION_UNKNOWN
+                                                    ? CONNECTION("State")
+                                                    : REPLICATION_STATE_NAMES[item->replication],
+                                [ACCOUNT] = CONNECTION("Account")};
+    for (size_t c = 0; c < CELLS; c++) {
+        out_text(&cells[c], "", texts[c] ? texts[c] : "", "");
+    }
+    if (value_is_yes(RECORD("Candidate")) && item->kind == TOPOLOGY_REPLICA) {
+        buf_str(&cells[ROLE], ", candidate");
+    }
+    if (node) {
+        buf_printf(&cells[NODE], "%" PRIu64, node);
+    }
+    if (item->has_lag) {
+        buf_printf(&cells[LAG], "%s%" PRIu64 " s", item->lag_is_exact ? "" : ">= ", item->lag);
+    } else if (strcmp(line->role, SERVER_ROLE_NAMES[SERVER_SOURCE]) != 0) {
+        buf_str(&cells[LAG], "unknown");
+    }
+    if (CONNECTION("Unsent_bytes") && units_parse_number(CONNECTION("Unsent_bytes"), &unsent)) {
+        buf_str(&cells[UNSENT], units_size_text(unsent).text);
+    }
+}
+
+static void listing_put_table(struct buf *b, const struct server_listing *l)
+{
+    static const char *const titles[CELLS] = {"SERVER ID", "ADDRESS", "ROLE",   "STATE",
+                                              "DATA",      "GATE",    "NODE",   "REPLICATION",
+                                              "LAG",       "UNSENT",  "ACCOUNT"};
+    size_t n = (l->n + 1) * CELLS, width[CELLS] = {0};
+    struct buf *cells = mem_array(n, sizeof *cells);
+    for (size_t i = 0; i < n; i++) {
+        buf_init(&cells[i], CLI_STATEMENT_MAX);
+        buf_str(&cells[i], i < CELLS ? titles[i] : "");
+    }
+    for (size_t i = 0; i < l->n; i++) {
+        listing_describe(l, &l->lines[i], cells + (i + 1) * CELLS);
+    }
+    for (size_t i = 0; i < n; i++) {
+        width[i % CELLS] = cells[i].len > width[i % CELLS] ? cells[i].len : width[i % CELLS];
+    }
+    for (size_t i = 0; i < n; i++) {
+        bool is_last = i % CELLS == CELLS - 1;
+        buf_printf(b, "%-*s%s", is_last ? 0 : (int)width[i % CELLS],
+                   cells[i].len ? buf_cstr(&cells[i]) : "-", is_last ? "\n" : "  ");
+        buf_free(&cells[i]);
+    }
+    mem_free(cells);
+}
+
+/* Appends the facts that only some servers have. */
+static void listing_put_notes(struct buf *b, const struct server_listing *l,
+                              const struct server_line *line)
+{
+    const char *id = line->server_id, *differences = unless_empty(RECORD("Differences"));
+    const struct topology_item *item = line->item;
+    if (unless_empty(RECORD("Refusal"))) {
+        buf_printf(b, "Server %s is refused: ", id);
+        out_text(b, "", RECORD("Refusal"), "\n");
+    }
+    if (item->error[0]) {
+        buf_printf(b, "Server %s: ", id);
+        out_text(b, "", item->error, "\n");
+    }
+    if (!item->node && item->upstream[0]) {
+        buf_printf(b, "Server %s reads from ", id);
+        out_text(b, "", item->upstream, ".\n");
+    }
+    if (item->delay) {
+        buf_printf(b, "Server %s is intentionally delayed by %" PRIu64 " s.\n", id, item->delay);
+    }
+    const char *priority = RECORD("Priority");
+    if (priority && strcmp(priority, "0") != 0) {
+        buf_printf(b, "Server %s has priority %s.\n", id, priority);
+    }
+    if (differences || unless_empty(RECORD("Verified_seconds_ago"))) {
+        char verified[40];
+        topology_describe_verification(&l->records, line->record, verified, sizeof verified);
+        buf_printf(b, "Server %s: %s%s", id, differences ? "" : "fully verified ", verified);
+        out_text(b, differences ? " in " : "", differences ? differences : "", ".\n");
+    }
+    int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
+                                     rows_cell(&l->records, line->record, "Durability"));
+    if (durability > SYNC_DURABLE) {
+        buf_printf(b, "Server %s %s.\n", id,
+                   durability == SYNC_RELAXED ? "is relaxed: only the nodes sync its commits"
+                                              : "has lost its unsynced writes");
+    }
+    if (value_is_yes(RECORD("Filtered"))) {
+        buf_printf(b, "Server %s cannot become the source: " KNOWN_SERVER_FILTERED ".\n", id);
+    }
+}
+
+static void listing_put_text(struct buf *b, const struct server_listing *l)
+{
+    if (!l->n) {
+        buf_str(b, "The cluster has no known servers. Begin with: holdfast source protect HOST\n");
+        return;
+    }
+    listing_put_table(b, l);
+    for (size_t i = 0; i < l->n && l->lines[i].record != NO_ROW; i++) {
+        listing_put_notes(b, l, &l->lines[i]);
+    }
+    for (size_t i = 0; i < l->alarms.nrows; i++) {
+        const char *address = listing_errant_address(l, i);
+        if (address) {
+            out_text(b, "Errant replica ", address, ": ");
+            out_text(b, "", rows_cell(&l->alarms, i, "Text"), "\n");
+        }
+    }
+}
+
 int cmd_server_list(struct cli *cli)
 {
-    LOCAL_RESULT(r);
-    int rv = node_query(&cli->node, "SHOW SERVERS", &r);
+    if (cli->options.server_list.dsn_table || cli->options.server_list.hosts) {
+        return cli_list_replica_hosts(cli);
+    }
+    __attribute__((cleanup(listing_free))) struct server_listing l = {
+        .records = rows_new(), .connections = rows_new(), .alarms = rows_new()};
+    int rv = listing_read(cli, &l);
     if (rv) {
         return rv;
     }
-    if (cli->json) {
-        server_list_put_json(cli, &r);
-    } else if (!r.nrows) {
-        buf_str(&cli->out,
-                "The cluster has no known servers. Begin with: holdfast source protect HOST\n");
-    } else {
-        out_named_columns(&cli->out, &r,
-                          "Server_id Address Role State Data Candidate Priority Gate Refusal",
-                          NULL);
+    if (!l.is_confirmed) {
+        report_warn("no leader answers, so the roles and states may be out of date");
     }
-    for (size_t i = 0; !cli->json && i < r.nrows; i++) {
-        const char *differences = rows_cell(&r, i, "Differences");
-        char verified[40];
-        topology_describe_verification(&r, i, verified, sizeof verified);
-        if (differences[0] || rows_cell(&r, i, "Verified_seconds_ago")[0]) {
-            buf_printf(&cli->out, "Server %s: %s%s", rows_cell(&r, i, "Server_id"),
-                       differences[0] ? "" : "fully verified ", verified);
-            out_text(&cli->out, differences[0] ? " in " : "", differences, ".\n");
-        }
-        int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
-                                         rows_cell(&r, i, "Durability"));
-        if (durability > SYNC_DURABLE) {
-            buf_printf(&cli->out, "Server %s %s.\n", rows_cell(&r, i, "Server_id"),
-                       durability == SYNC_RELAXED ? "is relaxed: only the nodes sync its commits"
-                                                  : "has lost its unsynced writes");
-        }
-        if (value_is_yes(rows_cell(&r, i, "Filtered"))) {
-            buf_printf(&cli->out,
-                       "Server %s cannot become the source: " KNOWN_SERVER_FILTERED ".\n",
-                       rows_cell(&r, i, "Server_id"));
-        }
-    }
+    l.lines = mem_array(l.records.nrows + l.topology.n + l.connections.nrows + l.alarms.nrows + 1,
+                        sizeof *l.lines);
+    listing_add_servers(&l);
+    listing_add_readers(&l);
+    listing_add_errant(&l);
+    (cli->json ? listing_put_json : listing_put_text)(&cli->out, &l);
     return OUTCOME_OK;
 }

@@ -287,7 +287,7 @@ static void user_warn_replicas(struct cli *cli, const struct account_name *accou
     }
     if (n) {
         report_note(
-            "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast replica list shows %s)",
+            "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast server list shows %s)",
             n, n == 1 ? "" : "s", n == 1 ? "it" : "them");
     }
 }

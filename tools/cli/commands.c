@@ -62,6 +62,20 @@ bool command_is_group(const char *word)
     return false;
 }
 
+const char *command_replacement(const char *typed)
+{
+    static const char *const removed[][2] = {
+        {"topology", "server list"},
+        {"replica list", "server list"},
+    };
+    for (size_t i = 0; i < sizeof removed / sizeof *removed; i++) {
+        if (!strcmp(typed, removed[i][0])) {
+            return removed[i][1];
+        }
+    }
+    return NULL;
+}
+
 /* Returns how many characters must be inserted, removed or replaced to turn `a` into `b`
  * (Levenshtein distance). SIZE_MAX: one of them is too long. */
 static size_t command_edit_distance(const char *a, const char *b)
@@ -92,7 +106,7 @@ const char *command_guess(const char *typed)
     static const char *const synonyms[][2] = {{"promote", "failover"},
                                               {"source unprotect", "source release"},
                                               {"source status", "source show"},
-                                              {"replica status", "topology"},
+                                              {"replica status", "server list"},
                                               {"replica attach", "replica rejoin"},
                                               {"gate status", "server list"},
                                               {"node", "member list"},

@@ -393,9 +393,9 @@ static const char *json_field_of_column(const char *column)
     return column;
 }
 
-void json_row(struct json *j, const struct result *r, size_t row)
+void json_row(struct json *j, const char *key, const struct result *r, size_t row)
 {
-    json_open(j, NULL, '{');
+    json_open(j, key, '{');
     for (size_t i = 0; i < r->ncols; i++) {
         LOCAL_STR(name) = mem_str(result_column_name(r, i));
         for (char *c = name; *c; c++) {
@@ -410,7 +410,7 @@ void json_rows(struct json *j, const char *key, const struct result *r)
 {
     json_open(j, key, '[');
     for (size_t row = 0; row < r->nrows; row++) {
-        json_row(j, r, row);
+        json_row(j, NULL, r, row);
     }
     json_close(j, ']');
 }

@@ -73,7 +73,7 @@ void json_number(struct json *j, const char *key, const char *digits);
 void json_cell(struct json *j, const char *key, const struct result *r, size_t row, size_t column);
 /* Writes one row as an object. The keys are the column names in lower case; out.c lists the
  * exceptions. */
-void json_row(struct json *j, const struct result *r, size_t row);
+void json_row(struct json *j, const char *key, const struct result *r, size_t row);
 /* Writes all rows as a list of such objects. */
 void json_rows(struct json *j, const char *key, const struct result *r);
 /* Like json_rows, but writes a whole document. */

@@ -107,13 +107,24 @@ static void topology_json_text(struct json *j, const char *key, const char *text
     json_str(j, key, text[0] ? text : NULL);
 }
 
-static void topology_json_number(struct json *j, const char *key, bool known, uint64_t number)
+void topology_json_number(struct json *j, const char *key, bool known, uint64_t number)
 {
     if (known) {
         json_u64(j, key, number);
     } else {
         json_str(j, key, NULL);
     }
+}
+
+void topology_json_replication(struct json *j, const struct topology_item *item)
+{
+    json_str(j, "replication", REPLICATION_STATE_NAMES[item->replication]);
+    topology_json_text(j, "upstream", item->upstream);
+    topology_json_number(j, "lag_seconds", item->has_lag, item->lag);
+    json_bool(j, "lag_exact", item->lag_is_exact);
+    topology_json_number(j, "delay_seconds", item->has_lag, item->delay);
+    topology_json_text(j, "error", item->error);
+    json_number(j, "verify_percent", item->verify_percent);
 }
 
 static void topology_json_item(struct json *j, const char *key, const struct topology_item *item)
@@ -128,18 +139,12 @@ static void topology_json_item(struct json *j, const char *key, const struct top
     }
     if (item->kind == TOPOLOGY_REPLICA) {
         topology_json_number(j, "node_id", item->node, item->node);
-        topology_json_text(j, "upstream", item->upstream);
         json_bool(j, "known", item->known);
         json_bool(j, "candidate", item->candidate);
-        json_str(j, "replication", REPLICATION_STATE_NAMES[item->replication]);
-        topology_json_number(j, "lag_seconds", item->has_lag, item->lag);
-        json_bool(j, "lag_exact", item->lag_is_exact);
-        topology_json_number(j, "delay_seconds", item->has_lag, item->delay);
+        topology_json_replication(j, item);
         json_number(j, "unsent_bytes", item->unsent_bytes);
-        topology_json_text(j, "error", item->error);
         topology_json_text(j, "verification", item->verification);
         json_number(j, "verified_seconds_ago", item->verified_ago);
-        json_number(j, "verify_percent", item->verify_percent);
     }
     json_close(j, '}');
 }

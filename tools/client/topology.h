@@ -1,6 +1,6 @@
 /* topology.h: the source, the nodes and the replicas, as one node knows them (SHOW TOPOLOGY). This
- * is the data. Its human-readable forms are elsewhere: tools/cli/cmd_topology.c, and the status
- * page.
+ * is the data. Its human-readable forms are elsewhere: tools/cli/cmd_server_list.c, and the
+ * status page.
  *
  * The caller owns the struct, which must be zero-initialized. */
 #ifndef HOLDFAST_TOOLS_CLIENT_TOPOLOGY_H
@@ -43,6 +43,9 @@ bool topology_is_awaited(const struct topology_item *item);
 /* "12 min ago", "no" or "differs", for a row of SHOW TOPOLOGY or SHOW SERVERS; "": unknown. */
 void topology_describe_verification(const struct result *rows, size_t row, char *text, size_t size);
 
+void topology_json_number(struct json *j, const char *key, bool known, uint64_t number);
+/* Adds what a login on the replica has shown to an open object. */
+void topology_json_replication(struct json *j, const struct topology_item *item);
 void topology_put_json(const struct topology *t, struct buf *out); /* a whole document */
 
 #endif

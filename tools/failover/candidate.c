@@ -173,7 +173,7 @@ bool candidates_find(struct run *r, const struct candidate_options *options, boo
         run_fail_because(r, ERROR_no_candidate, k.causes, "there is no candidate: %s",
                          refusals.len
                              ? buf_cstr(&refusals)
-                             : "name the replica to promote; holdfast topology lists them");
+                             : "name the replica to promote; holdfast server list lists them");
     }
     return run_ok(r);
 }

@@ -312,7 +312,7 @@ void watch_replicas(struct run *r)
 {
     static struct watcher watchers[WATCHED_MAX];
     if (r->options.json) {
-        run_fail_usage(r, "replica watch has no JSON output; see holdfast topology");
+        run_fail_usage(r, "replica watch has no JSON output; see holdfast server list");
     }
     if (!server_prepare_login(r, (struct server_list){.n = 0})) {
         return;

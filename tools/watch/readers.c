@@ -77,11 +77,11 @@ static int readers_judge_all(const struct topology *t, uint64_t allowed, const c
         if (!item->known) {
             buf_str(
                 text,
-                "no: the lag of one reader is not measured; see holdfast topology. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n");
+                "no: the lag of one reader is not measured; see holdfast server list. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n");
             return HTTP_UNAVAILABLE;
         }
         if (readers_judge(item, allowed, text) != HTTP_OK) {
-            buf_str(text, "That is one replica's answer; holdfast topology shows all\n");
+            buf_str(text, "That is one replica's answer; holdfast server list shows all\n");
             return HTTP_UNAVAILABLE;
         }
         buf_reset(text);

@@ -13,8 +13,8 @@ static void put_milliseconds(struct table *table, uint64_t us)
     }
 }
 
-static void put_member(struct table *table, const struct cluster_member_info *m,
-                       uint64_t leader_applied)
+static void put_member(struct table *table, const struct control *control,
+                       const struct cluster_member_info *m, uint64_t leader_applied)
 {
     static const char *const roles[] = {[CLUSTER_VOTER] = "voter",
                                         [CLUSTER_STANDBY] = "standby",
@@ -53,6 +53,8 @@ static void put_member(struct table *table, const struct cluster_member_info *m,
     }
     table_text(table, goals[m->goal]);
     table_text(table, m->site[0] ? m->site : NULL);
+    const char *client_address = nodes_address(control, m);
+    table_text(table, client_address[0] ? client_address : NULL);
 }
 
 void sql_show_members(struct sql_call *call)
@@ -61,12 +63,12 @@ void sql_show_members(struct sql_call *call)
     uint64_t leader_applied = 0;
     size_t n = cluster_infos(call->control->cluster, infos, CLUSTER_MEMBERS_MAX);
     struct table *table = table_of(
-        "#Id Address Role State Version #Applied Self #Lag =Seen =Disk_ms =Commit_ms Note Goal Site");
+        "#Id Address Role State Version #Applied Self #Lag =Seen =Disk_ms =Commit_ms Note Goal Site Client_address");
     for (size_t i = 0; i < n; i++) {
         leader_applied = infos[i].leader && infos[i].reported ? infos[i].applied : leader_applied;
     }
     for (size_t i = 0; i < n; i++) {
-        put_member(table, &infos[i], leader_applied);
+        put_member(table, call->control, &infos[i], leader_applied);
     }
     reply_rows(call->reply, table);
 }

@@ -258,7 +258,7 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     topology.set("replica_grace=3600")
     topology.third.catch_up(topology.source)
     topology.third.sql("STOP REPLICA")
-    wait_until(lambda: "gone" in [replica["state"] for replica in cluster.json("replica", "list")["replicas"]])
+    wait_until(lambda: "gone" in [row["connection"]["state"] for row in cluster.json("server", "list") if row["connection"]])
     needed = files[-1]
     add_files(topology.source, 2)
     commit(topology.source)

@@ -83,13 +83,13 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
     cluster, node, heir, third = topology.cluster, topology.cluster[1], topology.heir, topology.third
 
     def hosts():
-        return sorted(node.holdfast("topology", "--replica-hosts").out.strip().split(","))
+        return sorted(node.holdfast("server", "list", "--replica-hosts").out.strip().split(","))
 
     topology.load(topology.source, clients=1, pause=0.2)
     wait_for(lambda: [throttle(each) for each in cluster], [200] * 3)
     assert hosts() == sorted([heir.address, third.address])
     assert throttle(node, "?lag=soon") == 400
-    node.refused("usage", "topology", "--dsn-table", "dsns")
+    node.refused("usage", "server", "list", "--dsn-table", "dsns")
 
     with third.connect() as backup:  # the replica's threads run, and it falls behind
         backup.sql("FLUSH TABLES WITH READ LOCK")
@@ -105,7 +105,7 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
     wait_for(lambda: throttle(node), 503)
     assert throttle(node, "?ignore=unknown") == 200
     assert hosts() == sorted([heir.address, third.address])
-    assert "is not listed" in node.holdfast("topology", "--replica-hosts").err
+    assert "is not listed" in node.holdfast("server", "list", "--replica-hosts").err
     reader.kill()
     wait_for(lambda: throttle(node), 200)
 
@@ -115,8 +115,8 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
     delay(heir, 3600)
     wait_until(lambda: "no replica" in node.get("/replicas").text)
     assert throttle(node, "?lag=100000") == 503
-    assert node.holdfast("topology", "--dsn-table", "percona.dsns", check=False).out == ""
-    node.refused("no_replica", "topology", "--dsn-table", "percona.dsns")
+    assert node.holdfast("server", "list", "--dsn-table", "percona.dsns", check=False).out == ""
+    node.refused("no_replica", "server", "list", "--dsn-table", "percona.dsns")
 
 
 # ---- Percona Toolkit
@@ -126,7 +126,7 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
     need_program("pt-table-checksum")
     desk, source, third = Desk(topology), topology.source, topology.third
     for _ in range(2):
-        desk.run(printed_line("tools.md", "holdfast topology --dsn-table"))
+        desk.run(printed_line("tools.md", "holdfast server list --dsn-table"))
     assert source.value("SELECT COUNT(*) FROM percona.dsns") == 2
     desk.run(printed_line("tools.md", "pt-table-checksum"))
     third.locally("UPDATE shop.orders SET amount = -1 WHERE id = 7")
@@ -156,7 +156,7 @@ def test_percona_toolkit_never_takes_a_node_for_the_source(world, topology):
     need_program("pt-heartbeat")
     need_program("jq")
     desk, node, heir = Desk(topology), topology.cluster[2], topology.heir
-    desk.run(printed_line("tools.md", "holdfast topology --dsn-table"))
+    desk.run(printed_line("tools.md", "holdfast server list --dsn-table"))
     desk.run("pt-heartbeat h=db1 -D percona --update --create-table --run-time 1")
     heir.locally("UPDATE shop.orders SET amount = -1 WHERE id = 7")  # now only read_only protects the replica
     assert "--master-server-id" in desk.ends_cleanly("pt-heartbeat h=db2 -D percona --check")

@@ -42,7 +42,7 @@ def test_a_node_starts_with_the_data_directory(world, sample):
                                              "--format", "json").out, 10, "the node reads the archive in its new place")
     assert [(row["era"], row["inserted"]) for row in map(json.loads, found.splitlines())] == [(1, 0), (1, 2), (2, 3), (2, 4)]
     assert listed("history", "kind", "step") == [("switch", "done")]
-    assert sorted(listed("server list", "role")) == [("replica",), ("replica",), ("source",)]
+    assert sorted(role for role, in listed("server list", "role") if role != "reader") == ["replica", "replica", "source"]
     assert ("cdc", "shop.*", 7 * 86400) in listed("user list", "user", "tables", "hold_seconds")
     assert {("replica_grace", "5"), ("failover_after", "7")} <= set(listed("setting list", "name", "value"))
     assert ("node", 3) in listed("token list", "kind", "uses")

@@ -70,7 +70,8 @@ def test_a_relaxed_source_is_protected_and_stays_relaxed_under_a_new_leader(worl
     assert "durability: only the nodes sync\n" in text and len(text.splitlines()) <= 24
     assert shown(topology)["rewindable"] and shown(topology)["way_back"] == "recovery"
     assert "\nholdfast_source_relaxed 1" in cluster.leader().get("/metrics").text
-    assert [row["address"] for row in cluster.json("server", "list") if row["durability"] != "durable"] == [source.address]
+    assert [row["address"] for row in cluster.json("server", "list")
+            if row["role"] != "reader" and row["durability"] != "durable"] == [source.address]
     assert {row["Relaxed"] for row in cluster.any().rows("SHOW SERVERS")} == {"no"}
     assert not source.sql("SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_VALUE <> '1' AND "
                           "VARIABLE_NAME IN ('sync_binlog', 'innodb_flush_log_at_trx_commit')")

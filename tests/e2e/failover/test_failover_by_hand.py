@@ -74,8 +74,8 @@ class Site:
         wait_until(nothing_changes, 30)
 
     def errant_line(self, node, server):
-        """What `replica list` says about a server's errant transactions, or ""."""
-        lines = node.holdfast("replica", "list", quiet=True).out.splitlines()
+        """What `server list` says about a server's errant transactions, or ""."""
+        lines = node.holdfast("server", "list", quiet=True).out.splitlines()
         return next((line for line in lines if f"{server.address}: it has " in line), "")
 
 
@@ -152,7 +152,7 @@ def old_source_is_refused(site, old):
                                  cluster[1].log_text()), 30)
     for node in cluster:
         wait_until(lambda: errant in site.errant_line(node, old), 10)
-    listed = [row for row in cluster[2].json("replica", "list")["errant"] if row["replica"] == old.address]
+    listed = [row["errant"] for row in cluster[2].json("server", "list") if row["address"] == old.address]
     assert errant in str(listed)
     assert ("errant_replica", old.address) in [(p["kind"], p["subject"]) for p in cluster[2].status()["problems"]]
     # Anybody who may replicate can make the cluster name a host. No password goes there without a confirmation.

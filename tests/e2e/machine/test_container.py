@@ -21,7 +21,7 @@ def test_three_containers_form_a_cluster_and_one_that_ends_comes_back(world):
     cluster.start()
     wait_for(lambda: [node.get(path).status for node in cluster for path in ("/livez", "/readyz", "/voter")], [200] * 9, 20)
     wait_for(lambda: [member["site"] for member in cluster[1].json("member", "list")], ["zone-1", "zone-2", "zone-3"])
-    wait_for(lambda: [node["address"] for node in cluster[1].json("topology")["nodes"]], [f"localhost:{n}" for n in (1, 2, 3)])
+    wait_for(lambda: [node["client_address"] for node in cluster[1].json("member", "list")], [f"localhost:{n}" for n in (1, 2, 3)])
 
     cluster[2].stop()
     cluster[2].start()

@@ -308,7 +308,7 @@ def test_a_drained_machine_leads_nothing_and_counts_as_down(world):
     source = protect(world, first, "shop")
     first.holdfast("-C", "shop", "user", "add", "repl", "--role", "replica", input=PASSWORD)
     replica = world.server("replica")
-    node = first.json("-C", "shop", "topology")["nodes"][0]["address"].split(":")
+    node = first.json("-C", "shop", "member", "list")[0]["client_address"].split(":")
     replica.replicate_from(SimpleNamespace(host=node[0], port=node[1]))
     wait_until(replica.replicates)
 

@@ -82,7 +82,7 @@ def test_a_cluster_that_may_not_purge_waits_and_its_neighbour_goes_on(world):
     busy = fleet.sources["busy"]
     fleet.holdfast("busy", "user", "add", "repl", input=PASSWORD)
     replica = world.server("replica")
-    address = fleet.hosts[0].json("-C", "busy", "topology")["nodes"][0]["address"]
+    address = fleet.hosts[0].json("-C", "busy", "member", "list")[0]["client_address"]
     replica.replicate_from(Upstream(*address.split(":")))
     replica.catch_up(busy)
     replica.sql("STOP REPLICA")
@@ -175,7 +175,7 @@ def test_the_replica_of_a_dead_node_does_not_stop_commits_for_lack_of_room(world
     busy, away = fleet.sources["busy"], fleet.hosts[2]
     fleet.holdfast("busy", "user", "add", "repl", input=PASSWORD)
     replica = world.server("replica")
-    address = fleet.hosts[0].json("-C", "busy", "topology")["nodes"][2]["address"]
+    address = fleet.hosts[0].json("-C", "busy", "member", "list")[2]["client_address"]
     replica.replicate_from(Upstream(*address.split(":")))
     replica.catch_up(busy)
     time.sleep(2)  # the node reports its replica

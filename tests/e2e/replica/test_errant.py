@@ -98,7 +98,7 @@ def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
     commit_locally(former, "CREATE DATABASE errant")  # the leader would fill in a harmless transaction
     check(served=True)
     if not former.is_mariadb:
-        wait_until(lambda: cluster.json("replica", "list")["errant"])
+        wait_until(lambda: any(row["errant"] for row in cluster.json("server", "list")))
 
     former.sql("STOP REPLICA")
     if former.is_mariadb:
@@ -123,7 +123,7 @@ def test_the_alarm_ends_although_the_replica_disconnects_right_after_the_fill(wo
     replica.sql("STOP REPLICA")
     for n in range(1, 4):  # the node's check of every second may come first by chance
         commit_locally(replica, "FLUSH PRIVILEGES; START REPLICA")
-        wait_until(lambda: cluster.json("replica", "list")["errant"])
+        wait_until(lambda: any(row["errant"] for row in cluster.json("server", "list")))
         source.sql(f"SET GTID_NEXT = '{replica.value('SELECT @@server_uuid')}:{n}'; BEGIN; COMMIT")
         replica.sql("STOP REPLICA")
-        wait_until(lambda: not cluster.json("replica", "list")["errant"], 10)
+        wait_until(lambda: not any(row["errant"] for row in cluster.json("server", "list")), 10)

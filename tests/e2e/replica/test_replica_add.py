@@ -147,7 +147,7 @@ def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_
     check_is_copy(second, source)
     assert not second.sql("SELECT 1 FROM mysql.user WHERE User = 'intruder'")
     wait_until(lambda: first.content() == source.content())
-    assert [server["refusal"] for server in cluster.json("server", "list")] == [None] * 3
+    assert [server["refusal"] for server in cluster.json("server", "list") if server["role"] != "reader"] == [None] * 3
 
 
 @flavours(full=BOTH)

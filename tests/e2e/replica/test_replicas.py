@@ -13,8 +13,8 @@ def node_of(cluster, replica):
 
 
 def seen(node, replica):
-    """The replica in `holdfast topology`."""
-    return next((row for row in node.json("topology")["replicas"] if row["server_id"] == replica.port), {})
+    """The replica in `holdfast server list`."""
+    return next((row for row in node.json("server", "list") if row["server_id"] == replica.port), {})
 
 
 def ask(node, replica, query="?lag=5"):
@@ -29,6 +29,10 @@ def stranded(cluster):
     """The problem of a dead node names the replicas that it has stranded."""
     return [problem for problem in cluster.json("status")["problems"]
             if re.search("replicas? gets? nothing", problem["text"])]
+
+
+def connection_state(node, replica):
+    return (seen(node, replica).get("connection") or {}).get("state")
 
 
 def listed(replica):
@@ -144,14 +148,14 @@ def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_name
     cluster.holdfast("source", "account", "--remove")
     victim = node_of(cluster, replica)
     others = [node for node in cluster if node is not victim]
-    wait_for(lambda: [seen(node, replica).get("state") for node in others], ["connected"] * 2)
+    wait_for(lambda: [connection_state(node, replica) for node in others], ["connected"] * 2)
     wait_for(lambda: (seen(others[0], replica)["lag_seconds"], ask(others[0], replica).status), (None, 503))
     if cluster.leader() is not victim:
         cluster.holdfast("member", "lead", victim.id)
     victim.kill()
 
     assert replica.address in wait_until(lambda: stranded(cluster))[0]["text"]
-    assert [(row["node_id"], row["state"]) for row in cluster.json("replica", "list")["replicas"]
+    assert [(row["node_id"], row["connection"]["state"]) for row in cluster.json("server", "list")
             if row["server_id"] == replica.port] == [(victim.id, "stranded")]
     protected.ops("rejoin", replica)
     wait_for(lambda: stranded(cluster), [])
@@ -186,7 +190,7 @@ def test_a_relay_log_with_the_last_copy_is_not_dropped(protected):
     protected.third.catch_up(source)
     cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
     victim = node_of(cluster, delayed)
-    wait_for(lambda: [seen(node, delayed)["state"] for node in cluster], ["connected"] * 3)
+    wait_for(lambda: [connection_state(node, delayed) for node in cluster], ["connected"] * 3)
     victim.kill()
 
     wait_until(lambda: "relay log would be deleted" in cluster.log_text())
@@ -274,9 +278,9 @@ def test_the_lag_is_that_of_what_is_applied(world, protected):
     assert stopped["subject"] == replica.address
     assert "intentionally" in stopped["action"] and "START REPLICA" not in stopped["action"]
     assert f'holdfast_replica_delay_seconds{{replica="{other.port}"}} 600' in node.get("/metrics").text
-    assert min(row["lag_seconds"] for row in node.json("replica", "list")["replicas"]) > 6
-    tree = node.holdfast("topology").out
-    assert "delayed by 600 s" in tree and "applier stopped" in tree
+    assert min(seen(node, each)["connection"]["lag_seconds"] for each in (replica, other)) > 6
+    text = node.holdfast("server", "list").out
+    assert "delayed by 600 s" in text and "applier stopped" in text
 
     replica.sql("START REPLICA SQL_THREAD")
     wait_for(lambda: ask(node, replica).status, 200)

@@ -140,8 +140,7 @@ def check_lists(contract, source):
     found = contract.cluster.holdfast("--format", "json", "log", "find", quiet=True).out.splitlines()
     assert found and not [wrong for line in found for wrong in differences(json.loads(line), list(promised("log find")))]
     contract.seen.add("log find")
-    assert contract.check("replica list")["replicas"]
-    wait_until(lambda: contract.check("topology")["replicas"])
+    assert any(server["connection"] for server in contract.check("server list"))
     assert contract.check("log verify")["files"]
     source.sql("INSERT INTO hf_load.commits VALUES (6, 0, 'shown'); UPDATE hf_load.commits SET client = 1")
     contract.check("gtid wait", source.gtids())
@@ -227,7 +226,7 @@ def check_source_changes(contract, topology):
     assert contract.ops("source account")["account"].startswith("holdfast_failover_")
     assert sorted(contract.ops("source manage", heir, third, "--auto")["candidates"]) == sorted(
         server.address for server in topology.servers)
-    assert {server["address"]: server["role"] for server in contract.check("server list")} == {
+    assert {server["address"]: server["role"] for server in contract.check("server list") if server["role"] != "reader"} == {
         source.address: "source", heir.address: "replica", third.address: "replica"}
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = STATEMENT; START REPLICA SQL_THREAD")
     blocked = topology.cluster.json("check", "--db-user", "ops", check=False)["blocked"]

@@ -570,11 +570,15 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
     cluster = outputs.new_cluster()
     known = candidate_of(world, cluster, protect(world, cluster))
     unknown = world.replica(cluster[3])
-    wait_for(lambda: len(cluster.leader().json("topology")["replicas"]), 2)
+
+    def replicas_seen_by(node):
+        return sum(row["role"] != "source" for row in node.json("server", "list"))
+
+    wait_for(lambda: replicas_seen_by(cluster.leader()), 2)
 
     known.sql("STOP REPLICA SQL_THREAD")
     outputs.expect("replica_stopped", known.address)
-    wait_until(lambda: all(len(node.json("topology")["replicas"]) == 2 for node in cluster))
+    wait_until(lambda: all(replicas_seen_by(node) == 2 for node in cluster))
     cluster[3].kill()
     outputs.expect_consequence("replica_stranded", "member_unreachable", f"server_id {unknown.port}")
     outputs.expect("member_unreachable", "node 3", "holdfast replica move")

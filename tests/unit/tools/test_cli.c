@@ -504,13 +504,57 @@ static void history_shows_accepted_losses(void)
     fake_node_stop(&node);
 }
 
-static void server_list_shows_state_and_data(void)
+#define LEADER_IS(id) \
+    { \
+        "SHOW STATUS", "Variable_name\tValue\nHoldfast_leader_id\t" id \
+    }
+#define SERVER_ROWS \
+    "Server_id#\tAddress\tRole\tCandidate\tGate\tState\tData\n2\tdb2\treplica\tyes\tyes\ts\td"
+#define TOPOLOGY_ROWS \
+    "Kind\tId#\tAddress\tRole\tNode#\tKnown\tCandidate\tReplication\tLag_seconds#\tLag_exact\n" \
+    "source\t1\tdb1\tsource\t\\N\t\\N\t\\N\t\\N\t\\N\t\\N\n" \
+    "node\t2\tnode2\tvoter\t\\N\t\\N\t\\N\t\\N\t\\N\t\\N\n" \
+    "replica\t2\tdb2\treplica\t3\tyes\tyes\treplicating\t9\tyes"
+
+/* The source has no record, a client uses the server_id of db2, and db4 is only in an alarm. */
+static void server_list_has_one_line_for_each(void)
 {
-    START(node, {"SHOW SERVERS", "Address\tGate\tVersion\tState\tData\ndb1\tyes\t7\ts\td"});
+    START(
+        node, LEADER_IS("1"), {"SHOW SERVERS", SERVER_ROWS}, {"SHOW TOPOLOGY", TOPOLOGY_ROWS},
+        {"SHOW CLUSTER REPLICAS",
+         "Node#\tServer_id#\tAddress\tAccount\tState\n1\t2\tc:1\tcdc\tgone\n3\t2\tc:2\trepl\tconnected"},
+        {"SHOW ALARMS", "Id#\tKind\tAcknowledged\tSource\tFrom_gtid\tText\n"
+                        "3\terrant_replica\tno\tdb4\t0-4-7\tit has one\n"
+                        "4\terrant_replica\tyes\tdb5\t0-5-8\tread already\n"
+                        "5\tloss_window\tno\tdb6\t0-6-1\tanother thing"});
     struct ran r = cli_run("", "-S", node.socket, "server", "list", NULL);
-    EXPECT(r, 0, "ADDRESS  STATE  DATA  GATE\ndb1      s      d     yes\n", "");
+    UNIT_TRUE(!cli_has(&r.out, "db5") && !cli_has(&r.out, "db6"));
+    EXPECT(
+        r, 0,
+        "2          db2      replica, candidate  s      d     yes   3     replicating  9 s      -       repl\n"
+        "1          db1      source              -      -     -     -     -            -        -       -\n"
+        "2          c:1      reader              -      -     -     1     gone         unknown  -       cdc\n"
+        "-          db4      reader              -      -     -     -     -            unknown  -       -\n"
+        "Errant replica db4: it has one\n",
+        "");
     r = cli_run("", "-S", node.socket, "--format=json", "server", "list", NULL);
-    EXPECT(r, 0, "\"data\": \"d\"", "");
+    UNIT_TRUE(cli_has(&r.out, "\"gtids\": \"0-4-7\"") && cli_has(&r.out, "\"lag_seconds\": 9"));
+    EXPECT(r, 0, "\"confirmed\": true", "");
+    r = cli_run("", "topology", "--replica-hosts", NULL);
+    EXPECT(r, 2, "", "use holdfast server list");
+    r = cli_run("", "replica", "list", NULL);
+    EXPECT(r, 2, "", "use holdfast server list");
+    fake_node_stop(&node);
+}
+
+static void server_list_needs_no_leader(void)
+{
+    START(node, LEADER_IS("1"), {"SHOW SERVERS", "ERR 50006 no leader"},
+          {"SHOW LOCAL SERVERS", SERVER_ROWS}, {"SHOW TOPOLOGY", TOPOLOGY_ROWS},
+          {"SHOW CLUSTER REPLICAS", "Node#"}, {"SHOW ALARMS", "Id#"});
+    struct ran r = cli_run("", "-S", node.socket, "--format=json", "server", "list", NULL);
+    UNIT_TRUE(cli_has(&r.out, "\"data\": \"d\""));
+    EXPECT(r, 0, "\"confirmed\": false", "out of date");
     fake_node_stop(&node);
 }
 
@@ -552,18 +596,12 @@ static void lists_show_what_comes(void)
     START(node,
           {"SHOW ALL BINARY LOGS",
            "Log_name\tFile_size#\nmysql-bin.000001\t157\nmysql-bin.000002\t4711"},
-          {"SHOW CLUSTER REPLICAS", "Server_Id#"}, {"SHOW USERS", "User\tRoles\nu\x1b[31m\t\\N"},
-          {"SHOW STATUS", STATUS_ROWS});
+          {"SHOW USERS", "User\tRoles\nu\x1b[31m\t\\N"}, {"SHOW STATUS", STATUS_ROWS});
     struct ran r = cli_run("", "-S", node.socket, "log", "list", NULL);
     EXPECT(
         r, 0,
         "LOG NAME          FILE SIZE\nmysql-bin.000001        157\nmysql-bin.000002       4711\n",
         "");
-    r = cli_run("", "-S", node.socket, "replica", "list", NULL);
-    EXPECT(r, 0, "No replica is connected", "");
-    r = cli_run("", "-S", node.socket, "replica", "list", "--format=json", NULL);
-    /* this node does not know SHOW ALARMS */
-    EXPECT(r, 0, "{\n  \"replicas\": [],\n  \"errant\": null,\n  \"errant_error\": \"", "");
     r = cli_run("", "-S", node.socket, "user", "list", NULL);
     EXPECT(r, 0, "u\\x1b[31m  -\n", "");
     r = cli_run("", "-S", node.socket, "user", "list", "--format=json", NULL);
@@ -659,5 +697,6 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(passwords_are_wanted), UNIT_TEST(lists_show_what_comes),
           UNIT_TEST(logs_are_verified_file_by_file), UNIT_TEST(events_are_asked_for_as_told),
           UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(history_shows_accepted_losses),
-          UNIT_TEST(server_list_shows_state_and_data), UNIT_TEST(aliases_pass_their_arguments_on),
-          UNIT_TEST(alarms_are_listed_and_acknowledged), UNIT_TEST(sql_is_sent_as_it_is))
+          UNIT_TEST(server_list_has_one_line_for_each), UNIT_TEST(server_list_needs_no_leader),
+          UNIT_TEST(aliases_pass_their_arguments_on), UNIT_TEST(alarms_are_listed_and_acknowledged),
+          UNIT_TEST(sql_is_sent_as_it_is))

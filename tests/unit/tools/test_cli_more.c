@@ -604,32 +604,6 @@ static void member_lead_asks_again_if_a_third_node_wins(void)
     fake_node_stop(&node);
 }
 
-/* Replicas that were refused because of errant transactions are not connected. They are listed all
- * the same, until somebody acknowledges the alarm. */
-static void errant_replicas_are_named(void)
-{
-    START(node, {"SHOW CLUSTER REPLICAS", "Server_Id#\tHost\n7\tdb2"},
-          {"SHOW ALARMS",
-           "Id#\tKind\tState\tAcknowledged\tSince\tUntil\tSource\tFrom_gtid\tTo_gtid\tText\n"
-           "3\terrant_replica\tended\tno\tT1\tT2\tdb1:3306\t" U1 ":7\t\tit has one\n"
-           "4\terrant_replica\tended\tyes\tT3\tT4\tdb3:3306\t" U1 ":8\t\tread already\n"
-           "5\tloss_window\topen\tno\tT5\t\\N\tdb4:3306\tu:1\t\\N\tanother thing"});
-    struct ran r = cli_run("", "-S", node.socket, "replica", "list", NULL);
-    EXPECT(r, 0, "SERVER ID  HOST\n        7  db2\n\nErrant:\n  db1:3306: it has one\n", "");
-    r = cli_run("", "-S", node.socket, "--format=json", "replica", "list", NULL);
-    UNIT_TRUE(!strstr(buf_cstr(&r.out), "read already") &&
-              !strstr(buf_cstr(&r.out), "another thing"));
-    UNIT_TRUE(cli_has(
-        &r.out,
-        "\"replicas\": [\n    {\n      \"server_id\": 7,\n      \"host\": \"db2\"\n    }\n  ],\n"));
-    EXPECT(r, 0,
-           "\"errant\": [\n    {\n      \"replica\": \"db1:3306\",\n      \"gtids\": \"" U1
-           ":7\",\n      \"since\": \"T1\",\n"
-           "      \"text\": \"it has one\",\n      \"alarm\": 3\n    }\n  ]\n}\n",
-           "");
-    fake_node_stop(&node);
-}
-
 /* The command starts the program holdfastd from its own directory, which does the work and reports
  * errors. */
 static void recover_runs_the_daemon(void)
@@ -762,8 +736,8 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(a_history_is_put_away_under_a_name),
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),
           UNIT_TEST(member_lead_asks_again_if_a_third_node_wins),
-          UNIT_TEST(errant_replicas_are_named), UNIT_TEST(recover_runs_the_daemon),
-          UNIT_TEST(some_commands_need_no_account), UNIT_TEST(piped_gtids_are_no_password),
-          UNIT_TEST(a_purge_refuses_the_future), UNIT_TEST(what_would_have_no_effect_is_refused),
-          UNIT_TEST(a_setting_can_be_emptied), UNIT_TEST(certificates_are_printed_after_a_failure),
+          UNIT_TEST(recover_runs_the_daemon), UNIT_TEST(some_commands_need_no_account),
+          UNIT_TEST(piped_gtids_are_no_password), UNIT_TEST(a_purge_refuses_the_future),
+          UNIT_TEST(what_would_have_no_effect_is_refused), UNIT_TEST(a_setting_can_be_emptied),
+          UNIT_TEST(certificates_are_printed_after_a_failure),
           UNIT_TEST(what_cannot_be_undone_is_asked_on_a_terminal))

@@ -8,6 +8,7 @@
   changed_when: false
   until:
     - holdfast_known_result.rc == 0
+    - holdfast_known | selectattr('confirmed', 'defined') | rejectattr('confirmed') | list | length == 0
   retries: 30
   delay: 2
 

@@ -14,7 +14,7 @@ holdfast_node_options: >-
 holdfast_output: "{{ holdfast_result.stdout_lines | default([]) + holdfast_result.stderr_lines | default([]) }}"
 holdfast_answer: "{{ holdfast_result.stdout | from_json }}"
 holdfast_status: "{{ holdfast_status_result.stdout | from_json }}"
-holdfast_known: "{{ holdfast_known_result.stdout | from_json }}"
+holdfast_known: "{{ holdfast_known_result.stdout | from_json | rejectattr('role', 'eq', 'reader') | list }}"
 
 holdfast_wanted: >-
   {{ holdfast_server_hosts | intersect(ansible_play_hosts) | map('extract', hostvars, 'holdfast_server') | list }}
