@@ -279,8 +279,9 @@ int args_fail_unknown_command(const struct cli *cli)
     if (replacement) {
         return report_usage("the command '%s' was removed; use holdfast %s", typed, replacement);
     }
-    return guess ? report_usage("unknown command '%s'; did you mean '%s'?", typed, guess)
-                 : report_usage("unknown command '%s'; holdfast --help lists the commands", typed);
+    return guess
+               ? report_usage("unknown command '%s'; did you mean '%s'?", typed, guess)
+               : report_usage("unknown command '%s'; holdfast help all lists the commands", typed);
 }
 
 static int args_fail_option(const char *option, const struct command *c)

@@ -118,7 +118,7 @@ const char *command_guess(const char *typed)
     }
     const char *best = NULL;
     size_t least = 3; /* smallest edit distance so far; 3 allows up to two typing errors */
-    for (size_t i = 0; i < COMMANDS_COUNT; i++) {
+    for (size_t i = 0; i < commands_count_listed(); i++) {
         const char *name = COMMANDS_TABLE[i].name;
         const char *verb = strchr(name, ' ');
         size_t d = verb && !strcmp(typed, verb + 1) ? 0 : command_edit_distance(typed, name);

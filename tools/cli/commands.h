@@ -11,22 +11,24 @@ enum command_flag {
      * credentials must not keep a database server down. */
     COMMAND_NODE_OPTIONAL = 2,
     COMMAND_READS_GTIDS = 4, /* from standard input, if an argument is "-" */
-    /* Nodes, systemd or developers run it. Lists of commands and the completion leave it out. */
+    /* Only our own programs run it. Lists of commands, the completion and the reference leave it
+     * out. */
     COMMAND_INTERNAL = 8,
 };
 
 struct command {
     const char *name;    /* one word or two, such as "user add" */
     const char *section; /* the title of a section that begins with this command, or NULL */
-    /* The short description in `holdfast --help`. NULL: listed with the previous command, as in
+    /* The short description in `holdfast help all`. NULL: listed with the previous command, as in
      * "user list|add". */
     const char *brief;
-    const char *args;                 /* the arguments as the help shows them, or NULL */
-    const char *summary;              /* one line */
-    const char *details;              /* further paragraphs for the command's own help, or NULL */
-    const char *manual;               /* paragraphs that only the manual adds, or NULL */
-    const char *examples;             /* one per line, not indented */
-    const char *complete;             /* words that the shell offers as arguments, or NULL */
+    const char *everyday; /* its line in `holdfast --help`, which must fit one screen, or NULL */
+    const char *args;     /* the arguments as the help shows them, or NULL */
+    const char *summary;  /* one line */
+    const char *details;  /* further paragraphs for the command's own help, or NULL */
+    const char *manual;   /* paragraphs that only the manual adds, or NULL */
+    const char *examples; /* one per line, not indented */
+    const char *complete; /* words that the shell offers as arguments, or NULL */
     const struct option_row *options; /* in addition to COMMON_OPTIONS, or NULL */
     size_t min_words, max_words;
     int (*run)(struct cli *cli);

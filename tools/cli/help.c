@@ -139,9 +139,22 @@ static void help_put_sections(struct buf *b)
     }
 }
 
+#define PROGRAM_USAGE "usage: holdfast [-h HOST -u USER -p] [--format json] COMMAND [ARGUMENT]...\n"
+
 void help_program(struct buf *b)
 {
-    buf_str(b, "usage: holdfast [-h HOST -u USER -p] [--format json] COMMAND [ARGUMENT]...\n");
+    buf_str(b, PROGRAM_USAGE "\n");
+    for (const struct command *c = COMMANDS_TABLE; c < COMMANDS_TABLE + COMMANDS_COUNT; c++) {
+        if (c->everyday) {
+            buf_printf(b, "  %-18s%s\n", c->name, c->everyday);
+        }
+    }
+    buf_str(b, "\nAll commands: holdfast help all. More: holdfast COMMAND --help, man holdfast.\n");
+}
+
+static void help_all_commands(struct buf *b)
+{
+    buf_str(b, PROGRAM_USAGE);
     help_put_sections(b);
     buf_str(b, "\nMore: holdfast COMMAND --help, holdfast help options, man holdfast.\n");
 }
@@ -215,6 +228,8 @@ int cmd_help(struct cli *cli)
     const struct command *c = command_find(cli->words, cli->nwords, &used);
     if (c && used == cli->nwords) {
         help_command(&cli->out, c);
+    } else if (cli->nwords == 1 && strcmp(cli->words[0], "all") == 0) {
+        help_all_commands(&cli->out);
     } else if (cli->nwords == 1 && strcmp(cli->words[0], "options") == 0) {
         help_common_options(&cli->out);
     } else if (cli->nwords == 1 && command_is_group(cli->words[0])) {

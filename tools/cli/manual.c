@@ -113,7 +113,7 @@ static void manual_put_aliases(struct buf *b)
 void manual_print(struct buf *b)
 {
     buf_str(b, ".Sh COMMANDS\n");
-    for (size_t i = 0; i < COMMANDS_COUNT; i++) {
+    for (size_t i = 0; i < commands_count_listed(); i++) {
         const struct command *c = &COMMANDS_TABLE[i];
         if (c->section) {
             buf_printf(b, "%s.Ss %s\n.Bl -tag -width Ds\n", i ? ".El\n" : "", c->section);

@@ -105,7 +105,8 @@ void manual_print_markdown(struct buf *b)
 {
     buf_str(b, "\n## Common options\n");
     markdown_put_options(b, COMMON_OPTIONS);
-    for (const struct command *c = COMMANDS_TABLE; c < COMMANDS_TABLE + COMMANDS_COUNT; c++) {
+    for (const struct command *c = COMMANDS_TABLE; c < COMMANDS_TABLE + commands_count_listed();
+         c++) {
         if (c->section) {
             buf_printf(b, "\n## %.*s\n", (int)strcspn(c->section, ":"), c->section);
         }

@@ -9,8 +9,8 @@ from harness.spare import Spare
 from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover"}
-INTERNAL = {"gate leave", "balance"}  # --help does not list them
+ONLY_TEXT = {"help", "completion", "recover", "debug", "tap"}
+INTERNAL = {"gate leave", "balance"}  # `help all` does not list them
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"gate run", "gate leave", "gate override", "gate install", "gate uninstall"}
 # test_damage.py, test_replica_add.py, test_setup.py and test_many_clusters.py compare these
@@ -88,8 +88,8 @@ class Contract:
 
 
 def commands(node):
-    """The commands that --help lists. "user list|add" stands for two."""
-    lines = re.findall(r"^  (?:(\w+) )?(\w[\w|-]*)(?:  |$)", node.holdfast("--help", quiet=True).out, re.M)
+    """The commands that `help all` lists. "user list|add" stands for two."""
+    lines = re.findall(r"^  (?:(\w+) )?(\w[\w|-]*)(?:  |$)", node.holdfast("help", "all", quiet=True).out, re.M)
     return {f"{group} {word}".strip() for group, words in lines for word in words.split("|")}
 
 

@@ -67,6 +67,8 @@ static void wrong_use_is_2(void)
 static void help_comes_from_the_table(void)
 {
     struct ran r = cli_run("", "--help", NULL);
+    EXPECT(r, 0, "holdfast help all", "");
+    r = cli_run("", "help", "all", NULL);
     EXPECT(r, 0, "user list|add|set|holds|release|passwd|drop", "");
     r = cli_run("", "help", "options", NULL);
     EXPECT(r, 0, "--ssl-mode", "");
