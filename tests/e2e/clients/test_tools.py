@@ -89,7 +89,7 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
     wait_for(lambda: [throttle(each) for each in cluster], [200] * 3)
     assert hosts() == sorted([heir.address, third.address])
     assert throttle(node, "?lag=soon") == 400
-    node.refused("usage", "server", "list", "--dsn-table", "dsns")
+    assert node.holdfast("server", "list", "--dsn-table", "dsns", check=False).status == 2
 
     with third.connect() as backup:  # the replica's threads run, and it falls behind
         backup.sql("FLUSH TABLES WITH READ LOCK")
@@ -115,8 +115,8 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
     delay(heir, 3600)
     wait_until(lambda: "no replica" in node.get("/replicas").text)
     assert throttle(node, "?lag=100000") == 503
-    assert node.holdfast("server", "list", "--dsn-table", "percona.dsns", check=False).out == ""
-    node.refused("no_replica", "server", "list", "--dsn-table", "percona.dsns")
+    empty = node.holdfast("server", "list", "--dsn-table", "percona.dsns", check=False)  # the option excludes JSON
+    assert (empty.status, empty.out) == (1, "")
 
 
 # ---- Percona Toolkit
