@@ -27,13 +27,22 @@ def test_make_a_sample(world):
     topology.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); FLUSH BINARY LOGS")
     topology.source.sql("INSERT INTO shop.orders VALUES (1), (2)")
     topology.source.sql("FLUSH BINARY LOGS")
-    topology.ops("switchover", topology.heir)
-    topology.update_roles()
+    topology.heir.catch_up(topology.source)
+    uploads.wait_caught_up()
+    cluster.holdfast("archive", "keep", "sunday", topology.source.gtids())
+    topology.source.kill()  # it stays down, as a replaced source
+    topology.promote(topology.heir)
     topology.source.sql("INSERT INTO shop.orders VALUES (3), (4), (5)")
     uploads.wait_caught_up()
     shutil.copytree(node.dir / "data/binlog/1", sample / "binlog/1")
-    cluster.holdfast("log", "purge", "--to", "1/mysql-bin.000002")
+    cluster.holdfast("log", "purge", "--to", "1/mysql-bin.000002", "--force")
     cluster.holdfast("user", "add", "cdc", "--tables", "shop.*", "--hold", "7d", input=PASSWORD)
+
+    # A candidate must not have a delay, so the cluster also stores a failed check.
+    delayed = topology.heir
+    delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 3600; START REPLICA")
+    wait_until(lambda: node.rows(f"SHOW SERVERS {delayed.port}")[0]["Unfinished"] == 128 + 512 * 3600, 90)
+    wait_until(lambda: (delayed.port, "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")], 90)
 
     # A single voter can start at any address.
     cluster.holdfast("member", "lead", 1, check=False)
@@ -46,6 +55,7 @@ def test_make_a_sample(world):
     wait_until(lambda: 'failover_after value="7"' in node.holdfast("debug", node.dir / "data/raft/snapshot", quiet=True).out)
     topology.source.sql("INSERT INTO shop.orders VALUES (6), (7), (8), (9)")
     uploads.wait_caught_up()
+    node.sql(f"ALTER SERVER {delayed.port} SET priority = 7")
     node.kill()
 
     shutil.copytree(node.dir / "data/binlog/2", sample / "binlog/2")
