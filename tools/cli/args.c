@@ -9,7 +9,6 @@
  * what would be right. */
 #include "tools/cli/commands.h"
 #include "node/os/owner.h"
-#include "tools/cli/aliases.h"
 #include "tools/cli/options.h"
 
 #include "build.h"
@@ -71,17 +70,9 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct gi
 {
     const char *arg = cli->args[*at], *value = NULL, *equals = strchr(arg, '=');
     const struct option_row *row;
-    const struct alias *alias = NULL;
     if (arg[1] == '-') {
         size_t n = strcspn(arg + 2, "=");
-        const char *flag = aliases_find_flag(arg + 2, n);
-        if (flag && !equals) {
-            given->all[given->n++] = (struct given_option){.name = flag};
-            return OUTCOME_OK;
-        }
-        alias = aliases_find_option(arg + 2, n);
-        row = alias ? commands_find_option(alias->replacement + 2, strlen(alias->replacement + 2))
-                    : commands_find_option(arg + 2, n);
+        row = commands_find_option(arg + 2, n);
         value = equals ? equals + 1 : NULL;
     } else {
         row = arg[1] == '?' && !arg[2] ? commands_find_option("help", 4)
@@ -106,7 +97,7 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct gi
         return row->set(cli, row, value);
     }
     /* the command may not be known yet, and it decides which row reads the value */
-    given->all[given->n++] = (struct given_option){row->name, value, alias};
+    given->all[given->n++] = (struct given_option){row->name, value};
     return OUTCOME_OK;
 }
 
@@ -480,9 +471,7 @@ int args_parse(struct cli *cli, int argc, char **argv)
     }
     if (!rv) {
         args_override_file(cli, &in_file);
-        rv = aliases_replace_command(cli, &given);
-        rv = rv ? rv : args_find_command(cli, &given);
-        aliases_finish(cli, &given);
+        rv = args_find_command(cli, &given);
     }
     if (rv) {
         return rv;

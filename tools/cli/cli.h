@@ -139,13 +139,12 @@ struct cli {
     bool json, help, version;
 
     const struct command *command; /* NULL: none was given */
-    const struct alias *alias;     /* the deprecated name that was used for it, or NULL */
     char *words[CLI_WORDS_MAX];    /* its arguments */
     size_t nwords;
     struct command_options options;
 
-    /* copies of argv, values from the defaults file, and the replacement of an alias */
-    char *args[CLI_WORDS_MAX * 2 + 32 + 1];
+    /* copies of argv, and values from the defaults file */
+    char *args[CLI_WORDS_MAX * 2 + 32];
     size_t nargs;
 
     struct buf out;

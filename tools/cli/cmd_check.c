@@ -67,10 +67,10 @@ static bool check_settings_block(const struct result *settings)
     return check_count_settings(settings, check_grade_text(GRADE_CRITICAL)) > 0;
 }
 
-/* The leader's job and the commands of 0.2 succeed whatever they find. */
+/* The leader's job succeeds whatever it finds. */
 static int check_outcome(struct cli *cli, int rv, bool blocked)
 {
-    if (rv || !blocked || cli->options.run.unattended || cli->alias) {
+    if (rv || !blocked || cli->options.run.unattended) {
         return rv;
     }
     cli->keep_output = true;

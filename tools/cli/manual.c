@@ -2,7 +2,6 @@
 #include "tools/cli/commands.h"
 
 #include "protocol/base/mem.h"
-#include "tools/cli/aliases.h"
 
 #include <ctype.h>
 #include <string.h>
@@ -94,22 +93,6 @@ static void manual_put_options(struct buf *b, const struct option_row *list)
     }
 }
 
-static void manual_put_aliases(struct buf *b)
-{
-    buf_str(b, ".Sh DEPRECATED NAMES\n");
-    manual_put_sentences(
-        b,
-        "These names from version 0.2 still work, and print a notice on standard error. "
-        "Unlike their replacement, source check and server check exit with status 0 even if a check fails.");
-    buf_str(
-        b,
-        ".Bl -column \"source prepare --start-read-only\" Replacement\n.It Sy Deprecated Ta Sy Replacement\n");
-    for (const struct alias *a = ALIASES; a->old; a++) {
-        buf_printf(b, ".It Li %s Ta Li %s\n", a->old, a->replacement);
-    }
-    buf_str(b, ".El\n");
-}
-
 void manual_print(struct buf *b)
 {
     buf_str(b, ".Sh COMMANDS\n");
@@ -130,5 +113,4 @@ void manual_print(struct buf *b)
         manual_put_text(b, c->examples, true);
     }
     buf_str(b, ".El\n");
-    manual_put_aliases(b);
 }

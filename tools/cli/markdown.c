@@ -2,7 +2,6 @@
 #include "tools/cli/commands.h"
 
 #include "protocol/base/mem.h"
-#include "tools/cli/aliases.h"
 #include "tools/cli/options.h"
 
 #include <ctype.h>
@@ -111,10 +110,6 @@ void manual_print_markdown(struct buf *b)
             buf_printf(b, "\n## %.*s\n", (int)strcspn(c->section, ":"), c->section);
         }
         markdown_put_command(b, c);
-    }
-    buf_str(b, "\n## Deprecated names\n\n| Version 0.2 | Replacement |\n|---|---|\n");
-    for (const struct alias *a = ALIASES; a->old; a++) {
-        buf_printf(b, "| `%s` | `%s` |\n", a->old, a->replacement);
     }
     buf_str(b, "\n");
 }

@@ -46,8 +46,7 @@ option_setter option_set_text, option_set_flag, option_set_seconds, option_set_t
 struct given_options {
     struct given_option {
         const char *name, *value;
-        const struct alias *alias; /* the deprecated name that was used, or NULL */
-    } all[CLI_WORDS_MAX * 2];      /* an alias takes two arguments, and adds at most two options */
+    } all[CLI_WORDS_MAX * 2];
     size_t n;
 };
 

@@ -1,6 +1,5 @@
 """The packages of a release, on minimal Debian systems that boot systemd and have none of the build's packages."""
 import os
-import re
 import shutil
 from pathlib import Path
 
@@ -106,16 +105,8 @@ def test_the_deb_upgrades_that_of_the_previous_release(world):
     person, db1, db2 = start_machines(world, "bookworm", libraries="libinih1 libisal2 libmicrohttpd12 libuv1")
     for name in FORMATS:
         install(person, name, "deb", previous)
-    person.follow(printed("getting-started.md", "holdfast init --name shop --address 10.0.0.1"))
-    for name in NODES[1:]:
-        person.type(name, "holdfast join 10.0.0.1:4307 TOKEN")
-    person.follow(printed("getting-started.md", "mariadb -e"))
-    db2.sql("SET GLOBAL read_only = ON")  # version 0.2 leaves this to the operator
-    for words in ("source protect db1", "replica move db2", "source prepare db2"):
-        screen = person.type("node1", f"holdfast {words} --target-user ops")
-    for name in ("db1", "db2"):
-        person.type(name, re.search(r"holdfast server install [0-9a-f]{32}\S*", screen)[0])
-    wait_until(lambda: person.type("node1", "holdfast source prepare --auto --target-user ops"))
+    person.follow(printed("getting-started.md", "## 1. Install the package", "## 2. Create the cluster",
+                          "## 3. Create an operator account", "## 4. Protect the source")[1:])
     person.wait_status("failover: +ready")
     upgrade(person, dict.fromkeys(FORMATS, "deb"), released("work").parent)
     fail_over(person, db1, db2)

@@ -483,8 +483,6 @@ static void source_check_says_what_to_do(void)
     EXPECT(r, 1, "\nfilters (critical): lost\n  restart it\n", "");
     r = cli_run("", "-S", node.socket, "--format=json", "check", "--source", NULL);
     EXPECT(r, 1, "\"statement\": \"SET PERSIST t = 1\"", "");
-    r = cli_run("", "-S", node.socket, "--format=json", "source", "check", NULL);
-    EXPECT(r, 0, "\"statement\": \"SET PERSIST t = 1\"", "deprecated");
     r = cli_run("", "-S", node.socket, "check", NULL);
     EXPECT(
         r, 1,
@@ -557,17 +555,6 @@ static void server_list_needs_no_leader(void)
     struct ran r = cli_run("", "-S", node.socket, "--format=json", "server", "list", NULL);
     UNIT_TRUE(cli_has(&r.out, "\"data\": \"d\""));
     EXPECT(r, 0, "\"confirmed\": false", "out of date");
-    fake_node_stop(&node);
-}
-
-static void aliases_pass_their_arguments_on(void)
-{
-    START(node, {"SHOW STATUS", "Variable_name\tValue\nHoldfast_gtid_executed\t0-1-5"},
-          {"source switch --best", "OK"});
-    struct ran r = cli_run("", "gtid", "-S", node.socket, "missing", "0-1-9", NULL);
-    EXPECT(r, 0, "only in the set:     0-1-9", "deprecated");
-    r = cli_run("", "-S", node.socket, "sql", "--", "source", "switch", "--best", NULL);
-    EXPECT(r, 0, "\n", "");
     fake_node_stop(&node);
 }
 
@@ -700,5 +687,4 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(logs_are_verified_file_by_file), UNIT_TEST(events_are_asked_for_as_told),
           UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(history_shows_accepted_losses),
           UNIT_TEST(server_list_has_one_line_for_each), UNIT_TEST(server_list_needs_no_leader),
-          UNIT_TEST(aliases_pass_their_arguments_on), UNIT_TEST(alarms_are_listed_and_acknowledged),
-          UNIT_TEST(sql_is_sent_as_it_is))
+          UNIT_TEST(alarms_are_listed_and_acknowledged), UNIT_TEST(sql_is_sent_as_it_is))

@@ -491,11 +491,6 @@ static void an_old_source_is_told_how_to_rejoin(void)
     LOCAL_STR(advice) = mem_printf("holdfast replica rejoin %s --db-user ops --via node1:3307\n",
                                    target);
     EXPECT(r, 0, advice, "");
-    setenv("HOLDFAST_TARGET_PASSWORD", "secret", 1); /* the same with the names of 0.2 */
-    r = cli_run("", "-S", cluster.socket, "source", "check", target, "--target-user=ops",
-                "--via=node1:3307", NULL);
-    unsetenv("HOLDFAST_TARGET_PASSWORD");
-    EXPECT(r, 0, advice, "deprecated");
     fake_node_stop(&cluster);
     fake_node_stop(&server);
 }
