@@ -112,7 +112,7 @@ static void print_record(const char *before, const struct record *record, const 
     printf("%s%s%s", before, buf_cstr(&text), after);
 }
 
-static int print_small(enum entry_kind kind, struct cur *body)
+static int print_small(const struct entry_head *head, struct cur *body)
 {
     struct entry_setting setting;
     struct record record;
@@ -123,7 +123,7 @@ static int print_small(enum entry_kind kind, struct cur *body)
     struct entry_user user;
     struct entry_source_change source_change;
     int rv = 0;
-    switch (kind) {
+    switch (head->kind) {
     case ENTRY_SETTING:
         rv = entry_read_setting(body, &setting);
         if (!rv) {
@@ -131,7 +131,7 @@ static int print_small(enum entry_kind kind, struct cur *body)
         }
         break;
     case ENTRY_RECORD:
-        rv = entry_read_record(body, &record);
+        rv = entry_read_record(body, head->level, &record);
         if (!rv) {
             print_record(" ", &record, "");
         }
@@ -181,10 +181,10 @@ static int print_small(enum entry_kind kind, struct cur *body)
     return rv;
 }
 
-static int print_server_events(struct cur *body)
+static int print_server_events(struct cur *body, uint32_t level)
 {
     struct entry_server e;
-    int rv = entry_read_server(body, &e);
+    int rv = entry_read_server(body, level, &e);
     if (!rv) {
         printf(" events=%#" PRIx32, e.events);
         print_record(" ", &(struct record){.kind = RECORD_SERVER, .server = e.server}, "");
@@ -208,9 +208,9 @@ static int print_entry(const uint8_t *data, size_t n)
     case ENTRY_EVENTS: return print_events(&body);
     case ENTRY_FILE: return print_file(&body);
     case ENTRY_IMPORTED: return print_imported(&body);
-    case ENTRY_SERVER: return print_server_events(&body);
+    case ENTRY_SERVER: return print_server_events(&body, head.level);
     case ENTRY_MEMBER: return print_member(&body);
-    default: return print_small(head.kind, &body);
+    default: return print_small(&head, &body);
     }
 }
 

@@ -133,8 +133,8 @@ static void proposal_begin(struct cluster *c, struct proposal *p)
         entry_pack(&p->entry);
     }
     p->seq = ++c->proposals->seq;
-    entry_own(&p->entry, c->id, core_term(c->core), p->seq);
     entry_set_level(&p->entry, cluster_level(c));
+    entry_own(&p->entry, c->id, core_term(c->core), p->seq);
     if (p->entry.err) { /* the entry is larger than allowed */
         proposal_finish(p, p->entry.err);
         cluster_pump_later(c);

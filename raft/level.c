@@ -1,7 +1,8 @@
-/* level.c: refuses to start a holdfastd that is older than the data. */
+/* level.c: refuses to start a holdfastd that is older than the data, or two versions newer. */
 #include "raft/level.h"
 
 #include "raft/cluster_impl.h"
+#include "raft/state/previous.h"
 #include "raft/state/state.h"
 
 #include <inttypes.h>
@@ -18,18 +19,27 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
     int rv = s ? state_decode(&c, &state) : 0;
     uint32_t level = state ? state->members.level : 0;
     state_free(state);
+    bool has_level_1 = false;
     for (size_t i = 0; i < found->n && !rv && level <= ours; i++) {
         const struct wal_record *r = &found->records[i];
         struct entry_head head;
         struct entry_member m = {0};
         rv = r->type == RAFT_COMMAND ? entry_read(r->data, r->len, &head, &c) : E_NOTFOUND;
+        has_level_1 |= !rv && head.level < LEVEL_PREVIOUS;
+        if (!rv && level < LEVEL_PREVIOUS && previous_is_obsolete(&head, c)) {
+            rv = E_OBSOLETE;
+        }
         if (!rv && head.kind == ENTRY_MEMBER) {
             rv = entry_read_member(&c, &m);
         }
         if (!rv && m.verb == MEMBER_LEVEL && m.level > level) {
             level = m.level;
         }
-        rv = rv == E_VERSION ? rv : 0; /* a malformed entry is reported where it is applied */
+        /* A malformed entry is reported where it is applied. */
+        rv = rv == E_VERSION || rv == E_OBSOLETE ? rv : 0;
+    }
+    if (rv == E_OBSOLETE || (has_level_1 && level < LEVEL_PREVIOUS)) {
+        return err_set(em, E_VERSION, "%s: " PREVIOUS_ADVICE, data_dir);
     }
     if (rv == E_VERSION) {
         return err_set(em, rv,
@@ -48,5 +58,5 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
 
 uint32_t cluster_level(const struct cluster *c)
 {
-    return c->state->members.level ? c->state->members.level : 1;
+    return state_level(c->state);
 }

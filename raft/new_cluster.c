@@ -198,13 +198,14 @@ static int recover_put_configuration(uint64_t id, const char *address, struct wa
 /* Builds a MEMBER_PLAN entry as if this node got a new data directory. The cluster numbers its data
  * directories. Applying the entry uses up the number that this node has just taken (see
  * recover_force), so that no other directory gets it. */
-static void recover_put_plan(const struct formation_member *me, struct buf *b,
-                             struct wal_record *record)
+static void recover_put_plan(const struct state *state, const struct formation_member *me,
+                             struct buf *b, struct wal_record *record)
 {
     struct entry_member plan = {
         .verb = MEMBER_PLAN, .id = me->id, .goal = MEMBER_VOTER, .fresh = true, .again = true};
     snprintf(plan.address, sizeof plan.address, "%s", me->address);
     entry_put_member(b, &plan);
+    entry_set_level(b, state_level(state));
     CHECK(!b->err);
     *record = (struct wal_record){.type = RAFT_COMMAND, .data = b->data, .len = b->len};
 }
@@ -217,6 +218,7 @@ static void recover_pause_archive(const struct state *state, struct buf *b,
     struct record paused = {.kind = RECORD_ARCHIVE, .archive = *state_archive(state)};
     paused.archive.running = false;
     entry_put_record(b, &paused);
+    entry_set_level(b, state_level(state));
     CHECK(!b->err);
     *record = (struct wal_record){.type = RAFT_COMMAND, .data = b->data, .len = b->len};
 }
@@ -248,7 +250,7 @@ int recover_finish(struct rio *rio, struct formation *f, struct errmsg *em)
         bytes.base = (void *)(uintptr_t)records[n++].data;
     }
     if (log.state->members.counter < INCARNATION_COUNTER(me->incarnation)) {
-        recover_put_plan(me, &plan, &records[n++]);
+        recover_put_plan(log.state, me, &plan, &records[n++]);
     }
     if (state_archive(log.state)->running) {
         recover_pause_archive(log.state, &pause, &records[n++]);

@@ -140,8 +140,6 @@ bool sql_require_role(struct sql_call *call, uint32_t roles);
 /* True: a majority has confirmed that this node is up to date. False: the handler must return; the
  * statement has failed, or will run again when the confirmation has come. */
 bool sql_majority_confirms(struct sql_call *call);
-/* Returns false, with an error, until all members know this feature level. */
-bool sql_require_level(struct sql_call *call, uint32_t level);
 /* sql_verification.c: appends the cells for these columns. */
 #define VERIFICATION_COLUMNS "Verification #Verified_seconds_ago #Verify_percent"
 void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id);

@@ -123,12 +123,3 @@ void sql_time_text(uint64_t wall, char text[SQL_TIME_SIZE])
         strftime(text, SQL_TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", &tm);
     }
 }
-
-bool sql_require_level(struct sql_call *call, uint32_t level)
-{
-    if (cluster_level(call->control->cluster) < level) {
-        sql_fail(call, ERROR_not_upgraded,
-                 "this is possible only after all nodes have been upgraded");
-    }
-    return !call->failed;
-}

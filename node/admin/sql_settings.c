@@ -40,10 +40,6 @@ bool sql_names_setting(const struct sql_call *call)
     return find_setting_name(call, &global) != NULL;
 }
 
-/* Scripts and members of version 0.2 set this; raft/state/mode.h converts it. */
-static const struct setting OLD_PROTECT = {
-    .name = OLD_SETTING_PROTECT, .kind = SETTING_CHOICE, .choices = "off|on", .standard = ""};
-
 static bool setting_is(const struct entry_setting *s, const char *name, const char *value)
 {
     return !strcmp(s->name, name) && (!value || !strcmp(s->value, value));
@@ -55,12 +51,6 @@ static const char *setting_conflict(struct control *control, const struct entry_
     const struct cluster *cluster = control->cluster;
     const struct state *state = cluster_state(cluster);
     bool is_managed = state_mode(state) == MODE_MANAGED;
-    if ((setting_is(s, "mode", NULL) || setting_is(s, "probe", NULL) ||
-         setting_is(s, "failover_stall", NULL) || setting_is(s, "max_candidate_lag", NULL) ||
-         setting_is(s, "durability", "cluster") || setting_is(s, "waive", NULL)) &&
-        cluster_level(cluster) < LEVEL_MODES) {
-        return "this is possible only after all nodes have been upgraded";
-    }
     if (setting_is(s, "failover", "auto") && !is_managed) {
         return "failover=auto needs managed mode; run holdfast source manage";
     }
@@ -127,8 +117,7 @@ void sql_set_setting(struct sql_call *call)
     bool global;
     const struct sql_token *token = find_setting_name(call, &global);
     const char *name = token->text + sizeof PREFIX - 1;
-    const struct setting *setting = strcasecmp(name, OLD_PROTECT.name) ? setting_find(name)
-                                                                       : &OLD_PROTECT;
+    const struct setting *setting = setting_find(name);
     struct entry_setting s = {.name = ""};
     call->at = (size_t)(token - call->tokens->tokens) + 1;
     if (!setting) {

@@ -36,8 +36,7 @@ enum {
 static bool probe_is_enabled(const struct monitor *m)
 {
     const struct state *state = cluster_state(m->cluster);
-    return cluster_level(m->cluster) >= LEVEL_PROBE &&
-           decide_probing(state_mode(state), setting_text(state, SETTING_ID_probe));
+    return decide_probing(state_mode(state), setting_text(state, SETTING_ID_probe));
 }
 
 static uint32_t probe_early_server(const struct monitor *m)

@@ -87,7 +87,7 @@ bool dump_filter_checks_server(struct dump *d)
     struct record key = {.kind = RECORD_SERVER, .server.server_id = d->server_id};
     const struct record *known = records_find(&s->worker->view->records, &key);
     if (!d->is_server || !d->filter_asked.tables[0] ||
-        (known && server_status_decode(&known->server.flags, false).data == DATA_SUSPECT)) {
+        (known && known->server.status.data == DATA_SUSPECT)) {
         return false;
     }
     char text[64];

@@ -207,7 +207,7 @@ static void client_timer_fired(struct env_timer *timer)
 static void client_note_key(struct client *c, bool is_logged_in)
 {
     const struct client_auth_result *server = client_server(c);
-    if (!c->cluster || !login_policy_can_note(c->cluster)) {
+    if (!c->cluster || !cluster_leading(c->cluster)) {
         return;
     }
     struct key_trust now = login_policy_trust(c->cluster, c->settings.user, &c->addr, true);

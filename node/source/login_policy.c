@@ -42,11 +42,6 @@ bool login_policy_knows(const struct state *state, const char *address)
     return !strcmp(from, address) || !strcmp(to, address) || policy_is_source(state, address);
 }
 
-bool login_policy_can_note(const struct cluster *cluster)
-{
-    return cluster_leading(cluster) && cluster_level(cluster) >= LEVEL_TRUST;
-}
-
 struct key_trust login_policy_trust(const struct cluster *cluster, const char *user,
                                     const struct env_addr *addr, bool reports)
 {
@@ -56,7 +51,7 @@ struct key_trust login_policy_trust(const struct cluster *cluster, const char *u
     struct key_trust trust = pins_trust(state, address);
     if (trust.rule == TRUST_PINNED && !strcmp(user, state->source.user) &&
         policy_is_source(state, address) &&
-        ((reports && login_policy_can_note(cluster)) || pins_alarm(state, address))) {
+        ((reports && cluster_leading(cluster)) || pins_alarm(state, address))) {
         trust.rule = TRUST_ANY_KEY;
     }
     return trust;

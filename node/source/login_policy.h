@@ -12,8 +12,6 @@ bool login_policy_knows(const struct state *state, const char *address);
 /* `reports`: the caller will pass the key that it sees to login_policy_note. */
 struct key_trust login_policy_trust(const struct cluster *cluster, const char *user,
                                     const struct env_addr *addr, bool reports);
-/* Can this node store what it sees? */
-bool login_policy_can_note(const struct cluster *cluster);
 /* Pins the key of a first contact, or raises the alarm for a changed key. */
 void login_policy_note(struct env *loop, struct cluster *cluster, const struct env_addr *addr,
                        const struct server_key *key, bool may_pin);

@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* raft/state/source_change.h describes the record of a source change. */
 enum source_change_kind {
@@ -71,7 +72,7 @@ enum server_role {
 };
 
 /* Work that a procedure such as `replica add` has begun on a server, and has not finished: the bits
- * of Unfinished in SHOW SERVERS. They let the command go on after it was killed. */
+ * of Unfinished_work in SHOW SERVERS. They let the command go on after it was killed. */
 enum unfinished_work {
     UNFINISHED_MOVE = 1,       /* its replication ran, and may have been stopped for the move */
     UNFINISHED_COPY = 2,       /* its data is being replaced */
@@ -83,17 +84,12 @@ enum unfinished_work {
     UNFINISHED_BUILD = UNFINISHED_COPY | UNFINISHED_PROOF
 };
 
-/* An old source is still offline: see tools/db/demotion.h. */
-#define UNFINISHED_DEMOTION 0x80000000u
-
-/* The other bits of the same field: what a replica may forget about its channel in a power cut
- * (tools/db/channel_repair.c). Version 0.2 keeps them, but could not read a new field. */
-enum channel_note {
-    CHANNEL_IS_STANDARD = 128, /* it reads from a node, with the options that Holdfast sets */
-    CHANNEL_IS_STOPPED = 256,  /* an operator has stopped a thread */
-    CHANNEL_DELAY_UNIT = 512   /* the next 22 bits are its delay in seconds, up to 48 days */
+/* What a replica may forget about its channel in a power cut: see tools/db/channel_repair.c. */
+struct channel_notes {
+    bool is_standard; /* it reads from a node, with the options that Holdfast sets */
+    bool is_stopped;  /* an operator has stopped a thread */
+    uint32_t delay;   /* seconds */
 };
-#define CHANNEL_NOTES (UNFINISHED_DEMOTION - CHANNEL_IS_STANDARD)
 
 /* The switchover that a source has asked for before its shutdown: Leaving in SHOW SERVERS. */
 enum leave_state { LEAVE_NONE, LEAVE_RUNNING, LEAVE_DONE, LEAVE_FAILED, LEAVE_STATES };

@@ -34,7 +34,8 @@
     X(PEER, -20, "the peer reports an error") \
     X(TLS, -21, "TLS failure") \
     X(BUSY, -22, "busy") \
-    X(CONTRADICTION, -23, "histories contradict each other")
+    X(CONTRADICTION, -23, "histories contradict each other") \
+    X(OBSOLETE, -24, "it still depends on Holdfast 0.2; finish the upgrade to 0.3 first")
 
 enum err {
     E_OK = 0,

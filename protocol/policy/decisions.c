@@ -131,7 +131,7 @@ bool decide_guarding(const struct policy *policy, const struct guard_facts *f)
 enum offline_reason decide_offline(const struct policy *policy, bool hook_is_pending,
                                    bool has_prepared_xa)
 {
-    if (policy->mode != MODE_MANAGED || policy->is_upgrading || policy->waived.has[CHECK_offline]) {
+    if (policy->mode != MODE_MANAGED || policy->waived.has[CHECK_offline]) {
         return OFFLINE_NOT_NEEDED;
     }
     return hook_is_pending   ? OFFLINE_FOR_HOOK

@@ -90,14 +90,13 @@ void policy_put_waivers(const struct policy *policy, struct buf *names)
 
 bool policy_guards_writes(const struct policy *policy)
 {
-    return policy->mode == MODE_MANAGED && !policy->is_upgrading &&
-           !policy->waived.has[CHECK_writable];
+    return policy->mode == MODE_MANAGED && !policy->waived.has[CHECK_writable];
 }
 
 bool policy_excludes(const struct policy *policy, enum check_id id)
 {
     return policy->mode == MODE_MANAGED && check_is_in_profile(id) && !policy->waived.has[id] &&
-           !(id == CHECK_gate && policy->is_upgrading) && id != CHECK_administrators;
+           id != CHECK_administrators;
 }
 
 enum check_effect policy_effect(const struct policy *policy, enum check_id id)

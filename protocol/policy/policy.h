@@ -35,16 +35,10 @@ extern const char *const MODE_NAMES[MODES];
     P(administrators, "MariaDB: no unlisted remote account bypasses both read_only and offline mode; required only to enter the mode")
 /* clang-format on */
 
-/* The parts of the profile that version 0.2 did not require. An upgrade waives them, because it
- * must not end the automatic failover of servers that have the gate. */
-#define UPGRADE_WAIVERS "gtid_strict_mode,one_domain,binlog_checksum,upstream"
-#define UPGRADE_WAIVERS_WITHOUT_ROWS "binlog_format," UPGRADE_WAIVERS
-
 struct policy {
     enum mode mode;
     bool relaxes_source; /* durability=cluster */
     struct check_set waived;
-    bool is_upgrading; /* a member still runs version 0.2, whose candidates need no gate */
 };
 
 bool check_is_in_profile(enum check_id id);

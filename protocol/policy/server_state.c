@@ -125,44 +125,11 @@ bool server_transition(struct server_status *s, enum server_event event, uint64_
     return true;
 }
 
-/* ---- the format of version 0.2 ---- */
-
-static enum server_state state_of_flags(const struct server_flags *f, bool has_refusal)
+struct stored_status server_status_to_store(struct server_status s)
 {
-    bool may_run_as_source = f->replaced_by && f->must_end;
-    if (may_run_as_source && f->gate) {
-        return STATE_DEPOSED;
+    (void)server_transition(&s, ON_UNDONE, 0);
+    if (s.state == STATE_SOURCE || s.state == STATE_DEMOTED) {
+        s.state = s.replaced_by ? STATE_REJOINING : STATE_REPLICA;
     }
-    if (has_refusal) {
-        return f->not_started && f->replaced_by ? STATE_BLOCKED : STATE_REFUSED;
-    }
-    return may_run_as_source ? STATE_DETACHED
-           : f->interrupted  ? STATE_INTERRUPTED
-           : f->replaced_by  ? STATE_REJOINING
-                             : STATE_REPLICA;
-}
-
-struct server_status server_status_decode(const struct server_flags *f, bool has_refusal)
-{
-    return (struct server_status){.state = state_of_flags(f, has_refusal),
-                                  .data = f->filtered  ? DATA_SUSPECT
-                                          : f->crashed ? DATA_CRASHED
-                                                       : DATA_TRUSTED,
-                                  .startup = f->gate               ? STARTUP_GATE
-                                             : f->starts_read_only ? STARTUP_READ_ONLY
-                                                                   : STARTUP_PLAIN,
-                                  .replaced_by = f->replaced_by};
-}
-
-struct server_flags server_status_encode(struct server_status s)
-{
-    (void)server_transition(&s, ON_UNDONE, 0); /* so that undoing a source change stores nothing */
-    return (struct server_flags){.starts_read_only = s.startup == STARTUP_READ_ONLY,
-                                 .gate = s.startup == STARTUP_GATE,
-                                 .filtered = s.data == DATA_SUSPECT,
-                                 .crashed = s.data == DATA_CRASHED,
-                                 .must_end = s.state == STATE_DEPOSED || s.state == STATE_DETACHED,
-                                 .interrupted = s.state == STATE_INTERRUPTED,
-                                 .not_started = s.state == STATE_BLOCKED,
-                                 .replaced_by = s.replaced_by};
+    return (struct stored_status){s.state, s.data, s.startup, s.replaced_by};
 }

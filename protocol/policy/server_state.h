@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /* clang-format off */
-/* S(constant, name, meaning) */
+/* S(constant, name, meaning). Records store the number of a state, so new ones go to the end. */
 #define SERVER_STATE_ROWS(S) \
     S(REPLICA, "replica", "it is an ordinary replica") \
     S(SOURCE, "source", "it is the source") \
@@ -48,11 +48,7 @@ enum server_match {
     SERVER_MATCHES
 };
 
-enum server_startup {
-    STARTUP_PLAIN,
-    STARTUP_READ_ONLY, /* version 0.2 has configured it so, and promised to reopen it */
-    STARTUP_GATE
-};
+enum server_startup { STARTUP_PLAIN, STARTUP_GATE };
 
 struct server_status {
     enum server_state state;
@@ -61,6 +57,13 @@ struct server_status {
     uint64_t replaced_by;    /* the source change that replaced it; 0: none, or it has rejoined */
     enum server_match match; /* derived from its struct verification; no event changes it */
     bool is_unsynced;        /* derived likewise: its enum sync_state is not SYNC_DURABLE */
+};
+
+struct stored_status {
+    enum server_state state; /* never source, promoting, demoting or demoted */
+    enum server_data data;
+    enum server_startup startup;
+    uint64_t replaced_by;
 };
 
 #define SERVER_IS_UNSYNCED \
@@ -96,18 +99,16 @@ extern const char *const SERVER_DATA_NAMES[SERVER_DATA_STATES];
 extern const char *const SERVER_MATCH_NAMES[SERVER_MATCHES];
 
 bool server_event_is_legal(enum server_state state, enum server_event event);
+/* Returns the part of a status that the server's record stores. The rest follows from the source
+ * and its changes, so that undoing a source change has nothing to store. */
+struct stored_status server_status_to_store(struct server_status status);
+/* May this server still run as a source, although it was replaced? */
+static inline bool server_must_end(enum server_state state)
+{
+    return state == STATE_DEPOSED || state == STATE_DETACHED;
+}
 /* Returns false, and changes nothing, if the event is not legal. `change` is the number of the
  * source change for ON_SWITCHOVER and ON_FAILOVER. */
 bool server_transition(struct server_status *status, enum server_event event, uint64_t change);
-
-/* How version 0.2 stores and sends a status. Data directories and SHOW SERVERS keep this format. It
- * cannot express the states that follow from the record of source changes; servers_status in
- * raft/state/servers.h adds them. */
-struct server_flags {
-    bool starts_read_only, filtered, gate, crashed, must_end, interrupted, not_started;
-    uint64_t replaced_by;
-};
-struct server_status server_status_decode(const struct server_flags *flags, bool has_refusal);
-struct server_flags server_status_encode(struct server_status status);
 
 #endif

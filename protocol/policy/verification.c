@@ -307,9 +307,9 @@ void verification_rebase_old_source(struct verification *old, const struct verif
 
 /* ---- the leader ---- */
 
-bool verification_is_automatic(enum mode mode, bool is_upgraded, uint64_t rate)
+bool verification_is_automatic(enum mode mode, uint64_t rate)
 {
-    return mode == MODE_MANAGED && is_upgraded && rate;
+    return mode == MODE_MANAGED && rate;
 }
 
 static bool verification_needs_recheck(const struct verification *v, uint64_t now)

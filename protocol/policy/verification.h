@@ -140,6 +140,6 @@ struct verify_facts {
 enum verify_need decide_verification(const struct verification *v,
                                      const struct verify_facts *facts);
 /* Does the leader verify the replicas in the background? */
-bool verification_is_automatic(enum mode mode, bool is_upgraded, uint64_t rate);
+bool verification_is_automatic(enum mode mode, uint64_t rate);
 
 #endif

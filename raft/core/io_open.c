@@ -146,7 +146,7 @@ static int rio_repair_log(struct rio *rio, struct errmsg *em)
     struct log_position end = kept->n
                                   ? end_of(kept)
                                   : (struct log_position){rio->snapshot.term, rio->snapshot.index};
-    /* Holdfast 0.2 may have extended the log since the shutdown that the marker records. */
+    /* The marker describes the last shutdown only if nothing was written after it. */
     bool marker_is_last = wal_last_write(rio->wal).write_no <= rio->found_marker.write.write_no;
     bool stopped_cleanly = marker_is_last && rio->found_marker.stopped_at.term;
     struct floor floor = rio_floor_for(rio, stopped_cleanly ? rio->found_marker.stopped_at

@@ -25,20 +25,13 @@
  * (level_check in raft/level.h). */
 /* a test builds a program with the next level ("make holdfastd-next") */
 #ifndef HOLDFAST_FEATURE_LEVEL
-#define HOLDFAST_FEATURE_LEVEL 2
+#define HOLDFAST_FEATURE_LEVEL 3
 #endif
 
 enum { FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL };
-enum { LEVEL_CUT_ROWS = 2 }; /* has RECORD_CUT_ROWS */
-enum { LEVEL_REPAIR = 2 };   /* has REFUSAL_SHORT_LOG and ALARM_COMMITS_LOST */
-enum {
-    LEVEL_TRUST = 2
-}; /* has ALARM_LOSS_ACCEPTED, ALARM_KEY_CHANGED, SOURCE_CHANGE_CLEAR_CUTS and RECORD_PIN */
-enum { LEVEL_MODES = 2 }; /* has ENTRY_SERVER, ALARM_LOCAL_WRITE, and the settings mode and waive */
-enum { LEVEL_PROBE = 2 }; /* has RECORD_PROOF */
-enum { LEVEL_VERIFY = 2 };     /* has RECORD_VERIFICATION */
-enum { LEVEL_DURABILITY = 2 }; /* has RECORD_DURABILITY */
-enum { LEVEL_BACKUPS = 2 };    /* has RECORD_BASE_BACKUP, ROLE_BACKUP and TOKEN_FOR_BACKUP */
+/* The level of version 0.3, the only one from which a cluster upgrades: see raft/state/previous.h.
+ */
+enum { LEVEL_PREVIOUS = 2 };
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot

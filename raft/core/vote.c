@@ -2,8 +2,7 @@
  *
  * The file has two copies of term and vote, called slots. Each change is written to both. A slot is
  * one block: magic, version, a counter that grows with each change, term, vote, CRC32C. While there
- * is a floor, the version is 2, and the floor and a second CRC32C follow. So Holdfast 0.2, which
- * would ignore the floor, refuses to start. */
+ * is a floor, the version is 2, and the floor and a second CRC32C follow.  */
 #include "raft/core/vote.h"
 
 #include "protocol/base/mutation.h"

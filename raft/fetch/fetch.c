@@ -582,11 +582,14 @@ static void fetch_on_manifest(struct fetch *f)
 {
     struct state *target, *before = f->target;
     struct cur c = cur_of(f->manifest.data, f->manifest.len);
-    if (f->manifest.err || crc32c_of(0, f->manifest.data, f->manifest.len) != f->offer.sum ||
-        state_decode(&c, &target)) {
+    bool is_intact = !f->manifest.err &&
+                     crc32c_of(0, f->manifest.data, f->manifest.len) == f->offer.sum;
+    int rv = is_intact ? state_decode(&c, &target) : E_CORRUPT;
+    if (rv) {
         env_log(f->loop, ENV_ERROR,
-                "raft: node %" PRIu64 " sent an invalid manifest; waiting for another one",
-                f->offer.leader);
+                "raft: node %" PRIu64
+                " sent an invalid manifest; waiting for another one why=\"%s\"",
+                f->offer.leader, err_text(rv));
         fetch_end(f);
         return;
     }

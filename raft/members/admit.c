@@ -105,7 +105,7 @@ static bool admit_still_has_log(const struct cluster *c, const struct message_he
     /* Its last report may be older than the entries that it has acknowledged. */
     uint64_t held_term = rio_term_at(c->rio, log.held);
     log.term = held_term > log.term ? held_term : log.term;
-    if (h->term >= log.term && h->level >= LEVEL_REPAIR) {
+    if (h->term >= log.term) {
         return message_refuse(
             why, REFUSAL_SHORT_LOG,
             "node %" PRIu64
@@ -228,6 +228,13 @@ bool cluster_admit(const struct cluster *c, const struct message_hello *h,
     const struct raft_server *s = cluster_server(c, h->from);
     if (MUTATED(INCARNATION)) {
         return true;
+    }
+    if (h->level < LEVEL_PREVIOUS) {
+        return message_refuse(
+            why, REFUSAL_LEVEL,
+            "node %" PRIu64 " runs Holdfast 0.2, which cannot be in one cluster with node %" PRIu64
+            ": upgrade all nodes to 0.3 first",
+            h->from, c->id);
     }
     if (!c->started || !core_members(c->core)->n) {
         /* We have no log yet. All that we know of the members is what we were told when we

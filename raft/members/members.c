@@ -234,7 +234,7 @@ static void members_raise_level(struct cluster *c)
         uint32_t theirs = s->id == c->id ? c->level : r ? r->level : 0;
         level = theirs < level ? theirs : level;
     }
-    if (level > cluster_level(c)) {
+    if (level > c->state->members.level) {
         struct entry_member m = {.verb = MEMBER_LEVEL, .level = level};
         env_log(c->loop, ENV_INFO,
                 "members: raising the cluster's feature level to %u: all members support it",
@@ -266,7 +266,7 @@ static bool members_begin_change(struct cluster *c)
             return false;
         }
     }
-    if (c->level > cluster_level(c)) {
+    if (c->level > c->state->members.level) {
         members_raise_level(c);
     }
     return false;
@@ -274,7 +274,7 @@ static bool members_begin_change(struct cluster *c)
 
 static bool members_have_work(const struct cluster *c)
 {
-    return c->leading && (c->state->members.n_plans || c->level > cluster_level(c));
+    return c->leading && (c->state->members.n_plans || c->level > c->state->members.level);
 }
 
 bool cluster_members_come_first(struct cluster *c)

@@ -155,8 +155,7 @@ static void losses_on_alarm_stored(void *arg, int status)
 
 void cluster_losses_raise(struct cluster *c, uint64_t id, const char *text)
 {
-    if (!text[0] || !c->leading || c->closing || c->losses->is_proposing ||
-        cluster_level(c) < LEVEL_REPAIR || alarm_exists(c, text)) {
+    if (!text[0] || !c->leading || c->closing || c->losses->is_proposing || alarm_exists(c, text)) {
         return;
     }
     uint64_t now = env_wall(c->loop);

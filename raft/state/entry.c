@@ -8,6 +8,7 @@
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 #include "raft/core/message.h"
+#include "raft/state/previous.h"
 
 #include <lz4.h>
 
@@ -84,7 +85,7 @@ static void entry_get_text(struct cur *c, char *text, size_t size)
 void entry_begin(struct buf *b, enum entry_kind kind)
 {
     CHECK(b->len == 0);
-    buf_u8(b, ENTRY_VERSION);
+    buf_u8(b, FEATURE_LEVEL);
     buf_u8(b, (uint8_t)kind);
     buf_zero(b, ENTRY_HEAD - 2);
 }
@@ -105,7 +106,10 @@ void entry_own(struct buf *b, uint64_t node, uint64_t term, uint64_t seq)
 
 void entry_set_level(struct buf *b, uint32_t level)
 {
-    if (!b->err && level > ENTRY_VERSION) {
+    if (level <= LEVEL_PREVIOUS) {
+        previous_convert_entry(b);
+    }
+    if (!b->err) {
         b->data[0] = (uint8_t)(level < FEATURE_LEVEL ? level : FEATURE_LEVEL);
     }
 }
@@ -137,10 +141,10 @@ int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *
     if (!cur_ok(&c) || cur_left(&c) >= 8 || n % 8) {
         return E_MALFORMED;
     }
-    if (version < ENTRY_VERSION || version > FEATURE_LEVEL || kind < ENTRY_NOOP ||
-        kind > ENTRY_SERVER) {
+    if (!version || version > FEATURE_LEVEL || kind < ENTRY_NOOP || kind > ENTRY_SERVER) {
         return E_VERSION;
     }
+    head->level = version;
     head->kind = (enum entry_kind)kind;
     return 0;
 }

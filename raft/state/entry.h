@@ -16,9 +16,6 @@
 #include "storage/store.h"
 
 enum {
-    /* Version in the header of a newly built entry. Before the entry is proposed, entry_set_level
-     * replaces it by the cluster's feature level. */
-    ENTRY_VERSION = 1,
     ENTRY_HEAD = 32,
     /* under load, an entry is filled with about this many bytes of events */
     ENTRY_EVENTS_TARGET = 1 << 20,
@@ -45,6 +42,7 @@ enum entry_kind {
 };
 
 struct entry_head {
+    uint32_t level; /* the feature level whose layouts the body has */
     enum entry_kind kind;
     uint64_t node;
     uint64_t term;
@@ -282,8 +280,8 @@ void entry_begin(struct buf *b, enum entry_kind kind); /* b must be empty */
 void entry_end(struct buf *b);
 /* Fills in who has proposed the entry. */
 void entry_own(struct buf *b, uint64_t node, uint64_t term, uint64_t seq);
-/* Fills in the cluster's feature level (raft/core/message.h), so that no program with a lower one
- * reads the entry. */
+/* An entry is built at the feature level of this program (raft/core/message.h). This rewrites it
+ * for the cluster's level, so that all members can read it. Call it before entry_own. */
 void entry_set_level(struct buf *b, uint32_t level);
 
 void entry_noop(struct buf *b);

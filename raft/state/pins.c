@@ -48,7 +48,7 @@ static size_t pins_count(const struct state *s)
 bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, uint64_t now,
                        struct buf *entry)
 {
-    if (s->members.level < LEVEL_TRUST || pins_trust(s, seen->address).rule != TRUST_PINNED) {
+    if (pins_trust(s, seen->address).rule != TRUST_PINNED) {
         return false;
     }
     struct record record = pins_get(s, seen->address);

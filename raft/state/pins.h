@@ -4,7 +4,7 @@
  * key_changed, and gets no password until an operator trusts it. MariaDB servers have no pins: they
  * may generate a new key at each start, and their logins work by challenge-response.
  *
- * Pins need LEVEL_TRUST. Below that level, every login is a first contact. Pure functions. */
+ * Pure functions. */
 #ifndef HOLDFAST_RAFT_STATE_PINS_H
 #define HOLDFAST_RAFT_STATE_PINS_H
 

@@ -6,6 +6,8 @@
 #include "protocol/base/err.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
+#include "raft/core/message.h"
+#include "raft/state/previous.h"
 
 /* clang-format off */
 #define F(type, name) FIELD(type, struct record_identity, name)
@@ -31,10 +33,10 @@ static const struct field record_counters_fields[] = {F(text, source), F(u64, ye
 #define F(type, name) FIELD(type, struct record_server, name)
 static const struct field record_server_fields[] = {
     F(u32, server_id), F(text, address), F(text, uuid), F(flag, candidate), F(u32, priority), F(u32, version),
-    F(flag, flags.starts_read_only), F(text, accepted), F(flag, flags.filtered), F(u64, checked_start), F(flag, relaxed), F(flag, flags.gate),
-    F(u64, starts), F(flag, flags.crashed), F(u32, max_user_connections), F(u64, recovery_until), F(u64, flags.replaced_by),
-    F(flag, flags.must_end), F(flag, flags.interrupted), F(flag, flags.not_started), F(text, refusal), F(u32, unfinished),
-    F(text, compared)};
+    F(u8, status.state), F(u8, status.data), F(u8, status.startup), F(u64, status.replaced_by), F(text, accepted),
+    F(text, compared), F(u64, checked_start), F(flag, relaxed), F(u64, starts), F(u32, max_user_connections),
+    F(u64, recovery_until), F(text, refusal), F(u32, unfinished), F(flag, channel.is_standard),
+    F(flag, channel.is_stopped), F(u32, channel.delay), F(flag, demotion_pending)};
 #undef F
 #define F(type, name) FIELD(type, struct record_check, name)
 static const struct field record_check_fields[] = {F(u32, server_id), F(text, name), F(text, text)};
@@ -154,21 +156,37 @@ void records_free(struct records *records)
     *records = (struct records){0};
 }
 
-static void record_put(struct buf *b, const struct record *record)
+static void record_put(struct buf *b, uint32_t level, const struct record *record)
 {
+    const struct previous_layout *old = previous_layout(record->kind, level);
     buf_u8(b, (uint8_t)record->kind);
-    fields_put(b, RECORD_BODY(record), formats[record->kind].fields, formats[record->kind].n);
+    if (old) {
+        old->put(b, record);
+    } else {
+        fields_put(b, RECORD_BODY(record), formats[record->kind].fields, formats[record->kind].n);
+    }
 }
 
-/* False: this program does not know the kind. */
-static bool record_get(struct cur *c, struct record *record)
+/* E_VERSION: this program does not know the kind. Malformed fields make the cursor bad. */
+static int record_get_fields(struct cur *c, uint8_t kind, uint32_t level, struct record *record)
 {
-    uint8_t kind = cur_u8(c);
     if (kind >= RECORD_KIND_COUNT) {
-        return false;
+        return E_VERSION;
     }
     *record = (struct record){.kind = (enum record_kind)kind};
-    fields_get(c, RECORD_BODY(record), formats[kind].fields, formats[kind].n);
+    const struct previous_layout *old = previous_layout(record->kind, level);
+    int rv = 0;
+    if (old) {
+        rv = old->get(c, record);
+    } else {
+        fields_get(c, RECORD_BODY(record), formats[kind].fields, formats[kind].n);
+    }
+    const struct stored_status *status = &record->server.status;
+    if (kind == RECORD_SERVER &&
+        (status->state >= SERVER_STATES || status->data >= SERVER_DATA_STATES ||
+         status->startup > STARTUP_GATE)) {
+        cur_fail(c);
+    }
     const struct base_backup *b = &record->base_backup;
     if (kind == RECORD_BASE_BACKUP &&
         (b->slot >= BASE_BACKUPS_MAX || b->state >= BACKUP_STATES || b->method >= BACKUP_METHODS)) {
@@ -180,22 +198,20 @@ static bool record_get(struct cur *c, struct record *record)
     if (kind == RECORD_VERIFICATION && record->verification.objects.n > VERIFY_OBJECTS_MAX) {
         cur_fail(c);
     }
-    return true;
+    return rv;
 }
 
 void entry_put_record(struct buf *b, const struct record *record)
 {
     entry_begin(b, ENTRY_RECORD);
-    record_put(b, record);
+    record_put(b, FEATURE_LEVEL, record);
     entry_end(b);
 }
 
-int entry_read_record(struct cur *body, struct record *record)
+int entry_read_record(struct cur *body, uint32_t level, struct record *record)
 {
-    if (!record_get(body, record)) {
-        return E_VERSION;
-    }
-    return cur_done(body) ? 0 : E_MALFORMED;
+    int rv = record_get_fields(body, cur_u8(body), level, record);
+    return rv ? rv : cur_done(body) ? 0 : E_MALFORMED;
 }
 
 void entry_put_server(struct buf *b, const struct entry_server *e)
@@ -206,31 +222,38 @@ void entry_put_server(struct buf *b, const struct entry_server *e)
     entry_end(b);
 }
 
-int entry_read_server(struct cur *body, struct entry_server *e)
+int entry_read_server(struct cur *body, uint32_t level, struct entry_server *e)
 {
-    *e = (struct entry_server){.events = cur_u32(body)};
-    fields_get(body, &e->server, FIELDS(record_server_fields));
+    struct record record;
+    e->events = cur_u32(body);
+    (void)record_get_fields(body, RECORD_SERVER, level,
+                            &record); /* only the status can be obsolete */
+    e->server = record.server;
     return !cur_done(body) ? E_MALFORMED : e->events >> ON_CHOSEN ? E_VERSION : 0;
 }
 
-void records_encode(const struct records *records, struct buf *b)
+void records_encode(const struct records *records, uint32_t level, struct buf *b)
 {
     buf_lenenc(b, records->n);
     for (size_t i = 0; i < records->n; i++) {
-        record_put(b, &records->all[i]);
+        record_put(b, level, &records->all[i]);
     }
 }
 
-void records_decode(struct cur *c, struct records *records)
+int records_decode(struct cur *c, uint32_t level, struct records *records)
 {
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
         struct record record;
-        if (record_get(c, &record) && cur_ok(c)) {
-            records_set(records, &record);
-        } else {
-            cur_fail(c);
+        int rv = record_get_fields(c, cur_u8(c), level, &record);
+        if (rv == E_VERSION || !cur_ok(c)) {
+            return E_MALFORMED;
         }
+        if (rv) {
+            return rv;
+        }
+        records_set(records, &record);
     }
+    return 0;
 }
 
 void record_print(const struct record *record, struct buf *out)

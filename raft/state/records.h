@@ -4,13 +4,16 @@
  * A RECORD entry carries one record. It replaces the stored record with the same kind and key. Most
  * kinds have no key, so the state has at most one record of them.
  *
- * A new kind needs a struct, a row in RECORD_KINDS, and its list of fields in records.c.
+ * A new kind needs a struct, a row in RECORD_KINDS, and its list of fields in records.c. If
+ * the fields of a kind change, previous.c gets the old ones. `level` is a feature level, and
+ * selects between the two.
  *
  * Owner: raft/state/state.c. Pure functions, with the same result on every node. */
 #ifndef HOLDFAST_RAFT_STATE_RECORDS_H
 #define HOLDFAST_RAFT_STATE_RECORDS_H
 
 #include "protocol/admin/archiving.h"
+#include "protocol/admin/states.h"
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/policy/backups.h"
@@ -53,11 +56,11 @@ struct record_counters {
 struct record_server {
     uint32_t server_id;
     char address[MEMBER_ADDRESS_SIZE]; /* "": only its gate knows it, or it was removed */
-    char uuid[UUID_TEXT_SIZE]; /* MySQL's server_uuid; "": unknown, or another server has it */
-    bool candidate;            /* it may become the source */
-    uint32_t priority;         /* a failover prefers the candidate with the highest */
-    uint32_t version;          /* 80023 is 8.0.23; 0: unknown */
-    struct server_flags flags; /* its status, as stored; only servers.c reads and writes this */
+    char uuid[UUID_TEXT_SIZE];   /* MySQL's server_uuid; "": unknown, or another server has it */
+    bool candidate;              /* it may become the source */
+    uint32_t priority;           /* a failover prefers the candidate with the highest */
+    uint32_t version;            /* 80023 is 8.0.23; 0: unknown */
+    struct stored_status status; /* servers_status completes it; only servers.c changes it */
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
     char accepted[256];
     /* MariaDB: transactions with its own server_id that its binlog lacks, and whose rows a
@@ -77,7 +80,9 @@ struct record_server {
     uint64_t recovery_until;
 
     char refusal[400];   /* why it is blocked or refused; "" in any other state */
-    uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
+    uint32_t unfinished; /* bits of enum unfinished_work */
+    struct channel_notes channel;
+    bool demotion_pending; /* an old source is still offline: see tools/db/demotion.h */
 };
 
 /* A check (protocol/policy/checks.h) that a server failed when it was last asked. */
@@ -279,19 +284,21 @@ struct records records_copy(const struct records *records);
 void records_free(struct records *records);
 
 void entry_put_record(struct buf *b, const struct record *record);
-int entry_read_record(struct cur *body, struct record *record); /* E_MALFORMED, E_VERSION */
+/* E_MALFORMED, E_VERSION, E_OBSOLETE */
+int entry_read_record(struct cur *body, uint32_t level, struct record *record);
 
-/* Events for a server, with the new values of its other fields. `server.flags` is ignored. */
+/* Events for a server, with the new values of its other fields. `server.status` is ignored. */
 struct entry_server {
     uint32_t events; /* a bit for each enum server_event before ON_CHOSEN; applied in that order */
     struct record_server server;
 };
 void entry_put_server(struct buf *b, const struct entry_server *e);
-int entry_read_server(struct cur *body, struct entry_server *e);
+int entry_read_server(struct cur *body, uint32_t level, struct entry_server *e);
 
 /* All records, for the manifest in a snapshot. */
-void records_encode(const struct records *records, struct buf *b);
-void records_decode(struct cur *c, struct records *records);
+void records_encode(const struct records *records, uint32_t level, struct buf *b);
+int records_decode(struct cur *c, uint32_t level,
+                   struct records *records); /* like entry_read_record */
 
 /* For holdfast debug: "record=fence era=2 ...". */
 void record_print(const struct record *record, struct buf *out);

@@ -2,7 +2,6 @@
 #include "raft/state/servers.h"
 
 #include "protocol/base/check.h"
-#include "raft/core/message.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
 
@@ -68,9 +67,11 @@ uint32_t servers_source_id(const struct state *s)
 
 struct server_status servers_status(const struct state *s, uint32_t server_id)
 {
-    struct record_server server = servers_get(s, server_id);
-    server.flags.starts_read_only |= mode_old_start_read_only(s);
-    struct server_status status = server_status_decode(&server.flags, server.refusal[0]);
+    struct stored_status stored = servers_get(s, server_id).status;
+    struct server_status status = {.state = stored.state,
+                                   .data = stored.data,
+                                   .startup = stored.startup,
+                                   .replaced_by = stored.replaced_by};
     const struct source_change *replaced = source_change_find(s, status.replaced_by);
     status.match = verification_match(verifications_get(s, server_id));
     status.is_unsynced = servers_durability(s, server_id).state != SYNC_DURABLE;
@@ -120,8 +121,7 @@ enum rejoining_by servers_rejoining(const struct state *s, const struct record_s
 bool servers_is_guarded(const struct state *s, const struct record_server *server)
 {
     struct policy policy = state_policy(s);
-    return s->members.level >= LEVEL_MODES &&
-           servers_durability(s, server->server_id).state != SYNC_LOST &&
+    return servers_durability(s, server->server_id).state != SYNC_LOST &&
            decide_guarding(
                &policy, &(struct guard_facts){
                             .state = servers_status(s, server->server_id).state,
@@ -211,22 +211,16 @@ uint64_t servers_rank(const struct state *s, const struct record_server *server)
 
 /* ---- changes ---- */
 
-static struct record servers_record(const struct record_server *server, struct server_status status)
+void servers_set(struct state *s, const struct record_server *server, struct server_status status)
 {
     struct record r = {.kind = RECORD_SERVER, .server = *server};
-    r.server.flags = server_status_encode(status);
+    r.server.status = server_status_to_store(status);
     if (status.state != STATE_BLOCKED && status.state != STATE_REFUSED) {
         r.server.refusal[0] = 0;
     } else if (!r.server.refusal[0]) {
         snprintf(r.server.refusal, sizeof r.server.refusal, "no reason was given");
     }
-    return r;
-}
-
-void servers_set(struct state *s, const struct record_server *server, struct server_status status)
-{
-    struct record record = servers_record(server, status);
-    records_set(&s->records, &record);
+    records_set(&s->records, &r);
 }
 
 static bool servers_status_after(const struct state *s, const struct entry_server *e,
@@ -248,20 +242,15 @@ bool servers_put_entry(const struct state *s, const struct entry_server *e, stru
     if (!servers_status_after(s, e, &status)) {
         return false;
     }
-    if (s->members.level >= LEVEL_MODES) {
-        entry_put_server(entry, e);
-    } else {
-        struct record record = servers_record(&e->server, status);
-        entry_put_record(entry, &record);
-    }
+    entry_put_server(entry, e);
     return true;
 }
 
-int servers_apply(struct state *s, struct cur *body, int *status)
+int servers_apply(struct state *s, struct cur *body, uint32_t level, int *status)
 {
     struct entry_server e;
     struct server_status next;
-    int rv = entry_read_server(body, &e);
+    int rv = entry_read_server(body, level, &e);
     if (!rv && servers_status_after(s, &e, &next)) {
         verifications_note_events(s, &e);
         servers_set(s, &e.server, next);
@@ -273,10 +262,7 @@ int servers_apply(struct state *s, struct cur *body, int *status)
 
 bool servers_may_store(const struct state *s, const struct record_server *server)
 {
-    struct record_server old = servers_get(s, server->server_id);
-    struct server_status a = server_status_decode(&old.flags, old.refusal[0]),
-                         b = server_status_decode(&server->flags, server->refusal[0]);
-    return s->members.level < LEVEL_MODES ||
-           (a.state == b.state && a.data == b.data && a.startup == b.startup &&
-            a.replaced_by == b.replaced_by);
+    struct stored_status a = servers_get(s, server->server_id).status, b = server->status;
+    return a.state == b.state && a.data == b.data && a.startup == b.startup &&
+           a.replaced_by == b.replaced_by;
 }

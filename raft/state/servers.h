@@ -62,12 +62,12 @@ uint64_t servers_rank(const struct state *s, const struct record_server *server)
 
 /* ---- changes ---- */
 
-/* Writes the entry in a format that all members know. False: one of its events is illegal. */
+/* Writes the entry. False: one of its events is illegal. */
 bool servers_put_entry(const struct state *s, const struct entry_server *e, struct buf *entry);
 
 /* The rest is only for the code that applies entries. */
-int servers_apply(struct state *s, struct cur *body, int *status);
-/* May a RECORD entry store this? Once all members have upgraded, it must not change the status. */
+int servers_apply(struct state *s, struct cur *body, uint32_t level, int *status);
+/* May a RECORD entry store this? It must not change the status. */
 bool servers_may_store(const struct state *s, const struct record_server *server);
 void servers_set(struct state *s, const struct record_server *server, struct server_status status);
 

@@ -5,7 +5,6 @@
 
 #include "protocol/base/err.h"
 #include "protocol/base/units.h"
-#include "raft/state/mode.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -88,8 +87,7 @@ void setting_range(const struct setting *setting, struct buf *out)
 
 const char *setting_text(const struct state *state, enum setting_id id)
 {
-    const char *set = mode_old_setting(state, id);
-    set = set ? set : state_setting(state, SETTINGS_TABLE[id].name);
+    const char *set = state_setting(state, SETTINGS_TABLE[id].name);
     return set && *set ? set : SETTINGS_TABLE[id].standard;
 }
 

@@ -192,8 +192,7 @@ static const char *source_change_begin_obstacle(const struct state *s,
         (source_change_unfinished(s) && with->kind == SOURCE_CHANGE_SWITCHOVER)) {
         return "another source change is not finished; see holdfast history";
     }
-    if (s->members.level >= LEVEL_MODES &&
-        !server_event_is_legal(servers_status(s, with->to_id).state, ON_CHOSEN)) {
+    if (!server_event_is_legal(servers_status(s, with->to_id).state, ON_CHOSEN)) {
         return "that server cannot be promoted in its present state; see holdfast server list";
     }
     return NULL;
@@ -245,7 +244,7 @@ static struct record_server source_change_server(const struct state *s, uint32_t
     return server;
 }
 
-/* An illegal event has no effect. Only the log of version 0.2 can have one. */
+/* An illegal event has no effect. */
 static void source_change_tell(struct state *s, const struct record_server *server,
                                enum server_event event, uint64_t number)
 {

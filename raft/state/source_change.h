@@ -64,7 +64,7 @@ enum source_change_verb {
     SOURCE_CHANGE_TAKE, /* another runner takes over */
     SOURCE_CHANGE_TOLD,
     SOURCE_CHANGE_CUT,       /* records the GTIDs and tables that a rewind cuts */
-    SOURCE_CHANGE_CLEAR_CUTS /* forgets the cuts of the server `from_id`; needs LEVEL_TRUST */
+    SOURCE_CHANGE_CLEAR_CUTS /* forgets the cuts of the server `from_id` */
 };
 
 /* `with` has the number of the source change, and the fields that the verb sets. */

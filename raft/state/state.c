@@ -13,6 +13,7 @@
 #include "protocol/binlog/gtid.h"
 #include "raft/state/mode.h"
 #include "raft/state/pins.h"
+#include "raft/state/previous.h"
 #include "raft/state/servers.h"
 #include "raft/state/verifications.h"
 #include "storage/store.h"
@@ -20,7 +21,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { STATE_VERSION = 9 }; /* of the encoded state */
+enum { STATE_VERSION = 10 }; /* of the encoded state */
 
 struct state *state_new(void)
 {
@@ -52,6 +53,11 @@ void state_free(struct state *s)
     mem_free(s->source_changes);
     state_members_free(&s->members);
     mem_free(s);
+}
+
+uint32_t state_level(const struct state *s)
+{
+    return s->members.level > LEVEL_PREVIOUS ? s->members.level : LEVEL_PREVIOUS;
 }
 
 const struct state_era *state_era(const struct state *s)
@@ -598,7 +604,7 @@ static int state_apply_user(struct state *s, struct cur *body)
     return rv;
 }
 
-void state_store_setting(struct state *s, const struct entry_setting *setting)
+static void state_store_setting(struct state *s, const struct entry_setting *setting)
 {
     size_t at = state_setting_at(s, setting->name);
     if (at == s->n_settings) {
@@ -611,9 +617,9 @@ static int state_apply_setting(struct state *s, struct cur *body)
 {
     struct entry_setting setting;
     int rv = entry_read_setting(body, &setting);
+    rv = rv ? rv : previous_convert_setting(s, &setting);
     if (!rv) {
         state_store_setting(s, &setting);
-        mode_convert_old_settings(s);
     }
     return rv;
 }
@@ -662,9 +668,9 @@ static void state_drop_eras(struct state *s, uint64_t oldest)
 }
 
 /* Any reader can cause alarms about errant replicas, so those must not displace the others. */
-static unsigned state_alarm_worth(const struct state *s, const struct alarm *a)
+static unsigned state_alarm_worth(const struct alarm *a)
 {
-    if (a->kind == ALARM_ERRANT_REPLICA && s->members.level >= LEVEL_TRUST) {
+    if (a->kind == ALARM_ERRANT_REPLICA) {
         return a->acknowledged ? 0 : 2;
     }
     return !a->until ? 4 : !a->acknowledged || a->kind == ALARM_LOSS_ACCEPTED ? 3 : 1;
@@ -675,7 +681,7 @@ static void state_drop_alarm(struct state *s)
 {
     size_t at = 0;
     for (size_t i = 1; i < s->n_alarms; i++) {
-        at = state_alarm_worth(s, &s->alarms[i]) < state_alarm_worth(s, &s->alarms[at]) ? i : at;
+        at = state_alarm_worth(&s->alarms[i]) < state_alarm_worth(&s->alarms[at]) ? i : at;
     }
     s->dropped_alarms += !(s->alarms[at].acknowledged && s->alarms[at].until);
     memmove(&s->alarms[at], &s->alarms[at + 1], (--s->n_alarms - at) * sizeof *s->alarms);
@@ -795,7 +801,7 @@ static int state_apply_purge(struct state *s, struct cur *body, struct state_eff
 static int state_apply_record(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct record record;
-    int rv = entry_read_record(body, &record);
+    int rv = entry_read_record(body, effect->head.level, &record);
     if (rv) {
         return rv;
     }
@@ -914,6 +920,9 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     if (rv) {
         return rv;
     }
+    if (s->members.level < LEVEL_PREVIOUS && previous_is_obsolete(&effect->head, body)) {
+        return E_OBSOLETE;
+    }
     CHECK(index > s->index);
     s->index = index;
     enum entry_kind kind = effect->head.kind;
@@ -937,11 +946,8 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     case ENTRY_PURGE: return state_apply_purge(s, &body, effect);
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);
     case ENTRY_SOURCE_CHANGE: return state_apply_source_change(s, &body, effect);
-    case ENTRY_SERVER: return servers_apply(s, &body, &effect->status);
-    case ENTRY_MEMBER:
-        rv = state_members_apply(&s->members, &body, &effect->status);
-        mode_convert_old_settings(s);
-        return rv;
+    case ENTRY_SERVER: return servers_apply(s, &body, effect->head.level, &effect->status);
+    case ENTRY_MEMBER: return state_members_apply(&s->members, &body, &effect->status);
     }
     return E_VERSION;
 }
@@ -959,7 +965,9 @@ static const struct field state_fields[] = {
 
 void state_encode(const struct state *s, struct buf *b)
 {
-    buf_u32(b, STATE_VERSION);
+    /* A new cluster has no level yet. In the previous format it would pass for one of 0.2. */
+    bool is_previous = s->members.level == LEVEL_PREVIOUS;
+    buf_u32(b, is_previous ? PREVIOUS_STATE_VERSION : STATE_VERSION);
     fields_put(b, s, FIELDS(state_fields));
     entry_set_put(b, s->executed);
     entry_set_put(b, s->logged);
@@ -998,7 +1006,7 @@ void state_encode(const struct state *s, struct buf *b)
     for (size_t i = 0; i < s->n_alarms; i++) {
         entry_alarm_put(b, &s->alarms[i]);
     }
-    records_encode(&s->records, b);
+    records_encode(&s->records, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, b);
     source_changes_encode(s, b);
     state_members_encode(&s->members, b);
 }
@@ -1053,7 +1061,7 @@ static void state_decode_alarms(struct cur *c, struct state *s)
     }
 }
 
-static int state_decode_rest(struct cur *c, struct state *s)
+static int state_decode_rest(struct cur *c, bool is_previous, struct state *s)
 {
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
         s->users = mem_grow(s->users, s->n_users + 1, sizeof *s->users);
@@ -1068,10 +1076,15 @@ static int state_decode_rest(struct cur *c, struct state *s)
         cur_text(c, cur_lenenc(c), setting->value, sizeof setting->value);
     }
     state_decode_alarms(c, s);
-    records_decode(c, &s->records);
+    int rv = records_decode(c, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, &s->records);
+    if (rv) {
+        return rv;
+    }
     source_changes_decode(c, s);
     state_members_decode(c, &s->members);
-    return cur_done(c) ? 0 : E_MALFORMED;
+    return !cur_done(c)                                       ? E_MALFORMED
+           : is_previous && s->members.level < LEVEL_PREVIOUS ? E_OBSOLETE
+                                                              : 0;
 }
 
 static int state_decode_set(struct cur *c, enum flavour flavour, struct gtid_set **set)
@@ -1082,7 +1095,9 @@ static int state_decode_set(struct cur *c, enum flavour flavour, struct gtid_set
 
 int state_decode(struct cur *c, struct state **out)
 {
-    if (cur_u32(c) != STATE_VERSION) {
+    uint32_t version = cur_u32(c);
+    bool is_previous = version == PREVIOUS_STATE_VERSION;
+    if (version != STATE_VERSION && !is_previous) {
         return cur_ok(c) ? E_VERSION : E_MALFORMED;
     }
     struct state *s = state_new();
@@ -1100,7 +1115,7 @@ int state_decode(struct cur *c, struct state **out)
         rv = state_decode_set(c, FLAVOUR_MYSQL, &s->imported);
     }
     rv = rv ? rv : state_decode_files(c, s);
-    rv = rv ? rv : state_decode_rest(c, s);
+    rv = rv ? rv : state_decode_rest(c, is_previous, s);
     if (rv) {
         state_free(s);
         return rv;
@@ -1109,13 +1124,12 @@ int state_decode(struct cur *c, struct state **out)
     return 0;
 }
 
-/* The newest file alone would agree again after the next rotation, but the GTIDs keep differing.
- * Version 0.2 does not add them, so they count only when no member can have that version. */
+/* The newest file alone would agree again after the next rotation, but the GTIDs keep differing. */
 static uint32_t state_gtids_sum(const struct state *s)
 {
     enum { TEXT_MAX = 1 << 20 }; /* bytes; the rest of a larger set is ignored */
     LOCAL_BUF(text, TEXT_MAX);
-    if (s->executed && s->members.level >= LEVEL_REPAIR) {
+    if (s->executed) {
         gtid_set_print(s->executed, &text);
     }
     return text.len ? crc32c_of(0, text.data, text.len) : 0;

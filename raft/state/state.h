@@ -124,6 +124,8 @@ struct state_effect {
 
 struct state *state_new(void);
 void state_free(struct state *s);
+/* The feature level at which entries are written. A new cluster has not stored one yet. */
+uint32_t state_level(const struct state *s);
 
 /* Applies an entry, and fills in its effect. E_MALFORMED, E_VERSION, E_TOOBIG, E_CORRUPT: this
  * program cannot read the entry, and the node has to stop. */
@@ -142,7 +144,7 @@ enum state_holds { HOLDS_NO, HOLDS_YES, HOLDS_UNKNOWN };
 enum state_holds state_holds(const struct state *s, const struct binlog_end *end);
 
 void state_encode(const struct state *s, struct buf *b);
-int state_decode(struct cur *c, struct state **s); /* E_MALFORMED, E_VERSION */
+int state_decode(struct cur *c, struct state **s); /* E_MALFORMED, E_VERSION, E_OBSOLETE */
 
 /* the newest era; NULL before the first file */
 const struct state_era *state_era(const struct state *s);
@@ -155,8 +157,6 @@ const struct gtid_set *state_head(const struct state *s);
 const struct gtid_set *state_logged(const struct state *s);
 const struct user_account *state_user(const struct state *s, const char *name, const char *host);
 const char *state_setting(const struct state *s, const char *name); /* NULL when not set */
-/* Only for the code that applies entries. */
-void state_store_setting(struct state *s, const struct entry_setting *setting);
 /* the UUID under which the source knows the cluster; "" until the first leader has stored it */
 const char *state_uuid(const struct state *s);
 const struct record_archive *state_archive(const struct state *s); /* never NULL */

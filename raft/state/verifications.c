@@ -64,7 +64,6 @@ void verifications_note_events(struct state *s, const struct entry_server *e)
     }
 }
 
-/* Makes no record unless one exists, so it has no effect below LEVEL_VERIFY. */
 void verifications_change_source(struct state *s, uint32_t old_id, uint32_t new_id, bool is_planned)
 {
     const struct record_server *server;

@@ -49,7 +49,7 @@ static void check_manifest(const uint8_t *p, size_t n)
     uint8_t *exact = fuzz_exact(p, n);
     struct cur c = cur_of(exact, n);
     int rc = state_decode(&c, &s);
-    MUST(rc == 0 || rc == E_MALFORMED || rc == E_VERSION);
+    MUST(rc == 0 || rc == E_MALFORMED || rc == E_VERSION || rc == E_OBSOLETE);
     if (rc == 0) {
         check_state(s);
         state_free(s);
@@ -122,12 +122,12 @@ static void check_parts(const uint8_t *entry, size_t n)
         }
     } else if (head.kind == ENTRY_RECORD) {
         struct record r, again;
-        if (entry_read_record(&body, &r) == 0) {
+        if (entry_read_record(&body, head.level, &r) == 0) {
             LOCAL_BUF(first, STATE_MAX);
             LOCAL_BUF(second, STATE_MAX);
             entry_put_record(&b, &r);
             MUST(!b.err && entry_read(b.data, b.len, &head, &body) == 0 &&
-                 entry_read_record(&body, &again) == 0);
+                 entry_read_record(&body, head.level, &again) == 0);
             record_print(&r, &first);
             record_print(&again, &second);
             MUST(!strcmp(buf_cstr(&first), buf_cstr(&second)));
@@ -378,7 +378,8 @@ static void check_entries(struct cur *in, uint64_t most)
         free(exact);
         buf_free(&entry);
         if (rc) {
-            MUST(rc == E_MALFORMED || rc == E_VERSION || rc == E_TOOBIG || rc == E_CORRUPT);
+            MUST(rc == E_MALFORMED || rc == E_VERSION || rc == E_OBSOLETE || rc == E_TOOBIG ||
+                 rc == E_CORRUPT);
             break; /* the node would stop here */
         }
     }

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-/* SQL and JSON keep the names that the kinds had in 0.2. */
+/* SQL and JSON have other names for the kinds than the commands, and scripts depend on them. */
 static const char *history_translate(const char *column, const char *value)
 {
     static const char *const words[SOURCE_CHANGE_KINDS] = {

@@ -99,7 +99,6 @@ static void put_durability_line(struct buf *b, const struct result *status)
     }
 }
 
-/* A node of version 0.2 reports neither a mode nor waivers. */
 static void put_mode_and_failover(struct buf *b, const struct result *status)
 {
     const char *mode = rows_find(status, "Holdfast_", "mode"),
@@ -198,7 +197,7 @@ static const char *look_up(const struct part *part, const char *key, const char 
     return "";
 }
 
-/* The state that the cluster has stored for a server. Without a leader, and in version 0.2, only
+/* The state that the cluster has stored for a server. Without a leader, only
  * its role is known. */
 static const char *stored_state(const struct report *r, size_t row)
 {

@@ -50,7 +50,7 @@ void cut_erase(struct run *r, uint32_t server_id)
 static bool cut_load(struct run *r, uint32_t server_id, uint64_t change, struct buf *stored,
                      struct span *list)
 {
-    if (!run_is_upgraded(r) || !run_sql(r, "SHOW CUT ROWS %" PRIu32, server_id)) {
+    if (!run_sql(r, "SHOW CUT ROWS %" PRIu32, server_id)) {
         return false;
     }
     for (size_t i = 0; i < r->rows.nrows; i++) {

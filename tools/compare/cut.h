@@ -1,5 +1,5 @@
 /* cut.h: carries the list of cut rows (protocol/binlog/cut_rows.h) from the gate to the rejoin,
- * through the cluster. Without the list, as with a gate of version 0.2, the rejoin compares the
+ * through the cluster. Without the list, the rejoin compares the
  * whole tables. So these functions never fail the run. */
 #ifndef HOLDFAST_TOOLS_COMPARE_CUT_H
 #define HOLDFAST_TOOLS_COMPARE_CUT_H

@@ -8,8 +8,8 @@
  * drops the delay, so the cluster stores the delay first.
  *
  * Failure modes:
- * - The server has lost its info files. The cluster's notes (enum channel_note) have the delay, and
- *   say whether replica_follow_node would create the same channel again.
+ * - The server has lost its info files. The cluster's notes (struct channel_notes) have the delay,
+ * and say whether replica_follow_node would create the same channel again.
  * - The relay log may have the last copy of a transaction. Nothing is changed.
  * - This process dies. UNFINISHED_RESTART tells the next one to set the delay and start the
  *   channel.
@@ -52,12 +52,6 @@ static struct known_server channel_record(struct run *r, const struct server *s)
     return k;
 }
 
-static uint32_t channel_delay_note(unsigned long seconds)
-{
-    const uint32_t most = CHANNEL_NOTES / CHANNEL_DELAY_UNIT;
-    return (seconds < most ? (uint32_t)seconds : most) * CHANNEL_DELAY_UNIT;
-}
-
 static bool channel_has_our_account(const struct server *s)
 {
     char user[32];
@@ -66,32 +60,51 @@ static bool channel_has_our_account(const struct server *s)
 }
 
 /* Returns the notes that describe an undamaged channel now. */
-static uint32_t channel_notes(const struct server *s, const struct known_server *k)
+static struct channel_notes channel_notes(const struct server *s, const struct known_server *k)
 {
     if (!s->channels) {
-        return 0;
+        return (struct channel_notes){0};
     }
     bool is_on_node = s->source_id ? s->source_id - NODE_SERVER_ID_FIRST < NODE_SERVER_IDS
-                                   : (k->unfinished & CHANNEL_IS_STANDARD) != 0;
+                                   : k->channel.is_standard;
     bool is_standard = is_on_node && channel_has_our_account(s) && s->by_gtid && !s->has_ca &&
                        !s->filters_ids;
     bool is_stopped = s->has_until || (!s->applies && !s->sql_errno) ||
                       (!s->receives && !s->io_errno);
-    return channel_delay_note(s->delay) | (is_standard ? CHANNEL_IS_STANDARD : 0) |
-           (is_stopped && k->status.state != STATE_INTERRUPTED ? CHANNEL_IS_STOPPED : 0);
+    return (struct channel_notes){.is_standard = is_standard,
+                                  .is_stopped = is_stopped && k->status.state != STATE_INTERRUPTED,
+                                  .delay = (uint32_t)s->delay};
+}
+
+static bool channel_notes_are_current(const struct server *s, const struct known_server *k)
+{
+    struct channel_notes now = channel_notes(s, k);
+    return now.is_standard == k->channel.is_standard && now.is_stopped == k->channel.is_stopped &&
+           now.delay == k->channel.delay;
 }
 
 bool channel_begin_change(struct run *r, struct server *s)
 {
-    return known_server_mark(r, s->server_id, UNFINISHED_RESTART | channel_delay_note(s->delay),
-                             CHANNEL_NOTES & ~(uint32_t)CHANNEL_IS_STANDARD);
+    struct known_server old = {0};
+    known_server_read(r, s->server_id, &old);
+    struct known_server k = old;
+    k.unfinished |= UNFINISHED_RESTART;
+    k.channel.is_stopped = false;
+    k.channel.delay = (uint32_t)s->delay;
+    return known_server_store_marks(r, &old, &k);
 }
 
-bool channel_end_change(struct run *r, struct server *s, uint32_t notes)
+bool channel_end_change(struct run *r, struct server *s, bool is_standard)
 {
+    struct known_server old;
     s->has_lost_channel = false;
-    if (notes || channel_record(r, s).unfinished & UNFINISHED_RESTART) {
-        known_server_mark(r, s->server_id, notes, UNFINISHED_RESTART | CHANNEL_IS_STOPPED);
+    if ((is_standard || channel_record(r, s).unfinished & UNFINISHED_RESTART) &&
+        known_server_read(r, s->server_id, &old)) {
+        struct known_server k = old;
+        k.unfinished &= ~(uint32_t)UNFINISHED_RESTART;
+        k.channel.is_stopped = false;
+        k.channel.is_standard |= is_standard;
+        known_server_store_marks(r, &old, &k);
     }
     return run_ok(r);
 }
@@ -160,17 +173,17 @@ bool channel_is_broken(struct run *r, struct server *s)
 
 /* ---- may the relay log be deleted? ---- */
 
-static bool channel_reads_from_node(struct run *r, const struct server *s, uint32_t notes)
+static bool channel_reads_from_node(struct run *r, const struct server *s,
+                                    struct channel_notes notes)
 {
     struct nodes nodes;
     if (!s->channels) {
-        return notes & CHANNEL_IS_STANDARD;
+        return notes.is_standard;
     }
     /* With --via, the address is not one that a node advertises. */
-    return s->by_gtid &&
-           ((nodes_read(r, s, &nodes) && nodes_find(&nodes, s->source)) ||
-            (s->source_id ? missing_rows_reads_from_node(r, s)
-                          : notes & CHANNEL_IS_STANDARD && channel_has_our_account(s)));
+    return s->by_gtid && ((nodes_read(r, s, &nodes) && nodes_find(&nodes, s->source)) ||
+                          (s->source_id ? missing_rows_reads_from_node(r, s)
+                                        : notes.is_standard && channel_has_our_account(s)));
 }
 
 /* Can the nodes, with their archive, serve everything that the server has not executed? */
@@ -192,7 +205,7 @@ static bool channel_can_refetch(struct run *r, const struct server *s)
     return true;
 }
 
-static bool channel_check_reset(struct run *r, const struct server *s, uint32_t notes)
+static bool channel_check_reset(struct run *r, const struct server *s, struct channel_notes notes)
 {
     if (!channel_can_refetch(r, s)) {
         run_fail(
@@ -223,11 +236,11 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
     bool was_replica = s->channels || !(k.status.replaced_by || k.unfinished & UNFINISHED_BUILD);
     bool is_resumed = was_replica && k.unfinished & UNFINISHED_RESTART;
     if (!(is_damaged || is_resumed) ||
-        (is_damaged && was_replica && !channel_check_reset(r, s, k.unfinished))) {
+        (is_damaged && was_replica && !channel_check_reset(r, s, k.channel))) {
         return run_ok(r);
     }
     bool has_lost_delay = was_replica && !s->delay && (is_resumed || !s->has_relay_position);
-    s->delay = has_lost_delay ? (k.unfinished & CHANNEL_NOTES) / CHANNEL_DELAY_UNIT : s->delay;
+    s->delay = has_lost_delay ? k.channel.delay : s->delay;
     s->has_lost_channel = was_replica && !s->channels;
     if (is_damaged) {
         run_say(r, "The relay log or the info files of %s are damaged:", s->name);
@@ -281,7 +294,7 @@ static void channel_restart(struct run *r, struct server *s, const char *sql, co
     /* A source change ends our connection when it takes the server. Then the server is its own. */
     if (s->conn || (server_reconnect(r, s) && !server_is_claimed(r, s))) {
         server_change(r, s, "START %s%s", s->dialect.replica, thread);
-        channel_end_change(r, s, 0);
+        channel_end_change(r, s, false);
     }
     r->failure = run_ok(r) ? failure : r->failure;
     s->extra_time = 0;
@@ -297,7 +310,8 @@ void channel_restart_receiver(struct run *r, struct server *s, const char *optio
 
 /* ---- the leader's part ---- */
 
-static bool channel_has_wrong_password(struct run *r, const struct server *s, uint32_t notes)
+static bool channel_has_wrong_password(struct run *r, const struct server *s,
+                                       struct channel_notes notes)
 {
     return s->applies && !s->connected && !s->has_until && s->io_errno == ACCESS_DENIED &&
            channel_has_our_account(s) && channel_reads_from_node(r, s, notes);
@@ -326,9 +340,9 @@ static bool channel_is_off_limits(const struct server *s, const struct known_ser
 }
 
 /* Older servers have no variable for skip-slave-start. */
-static bool channel_must_stay_stopped(struct run *r, struct server *s, uint32_t notes)
+static bool channel_must_stay_stopped(struct run *r, struct server *s, struct channel_notes notes)
 {
-    return notes & CHANNEL_IS_STOPPED || (s->channels && s->has_until) ||
+    return notes.is_stopped || (s->channels && s->has_until) ||
            (!s->channel_opens &&
             server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'skip\\_%%\\_start'") &&
             value_is_yes(rows_cell(&r->rows, 0, "Value")));
@@ -339,8 +353,8 @@ bool channel_needs_attention(struct run *r, struct server *s)
     struct known_server k = channel_record(r, s);
     return run_ok(r) && !channel_is_off_limits(s, &k) &&
            (k.unfinished & UNFINISHED_RESTART || channel_is_unreadable(s) ||
-            channel_may_not_open(s) || channel_has_wrong_password(r, s, k.unfinished) ||
-            channel_notes(s, &k) != (k.unfinished & CHANNEL_NOTES));
+            channel_may_not_open(s) || channel_has_wrong_password(r, s, k.channel) ||
+            !channel_notes_are_current(s, &k));
 }
 
 bool channel_repair(struct run *r, struct server *s)
@@ -353,7 +367,7 @@ bool channel_repair(struct run *r, struct server *s)
     bool is_resumed = k.unfinished & UNFINISHED_RESTART &&
                       (s->channels ? s->by_gtid : s->read_only);
     if (is_resumed || channel_is_damaged(r, s)) {
-        if (!is_resumed && channel_must_stay_stopped(r, s, k.unfinished)) {
+        if (!is_resumed && channel_must_stay_stopped(r, s, k.channel)) {
             return run_fail(
                 r, ERROR_channel_damaged,
                 "the replication files of %s are damaged, but its replication was stopped intentionally. To repair and start it: holdfast replica rejoin %s",
@@ -362,15 +376,17 @@ bool channel_repair(struct run *r, struct server *s)
         if (s->channels) {
             channel_reset_if_damaged(r, s);
             replica_start(r, s);
-            channel_end_change(r, s, 0);
+            channel_end_change(r, s, false);
         } else if (run_read_cluster(r) && server_find_plugin(r, s)) {
             replica_follow_node(r, s);
         }
-    } else if (channel_has_wrong_password(r, s, k.unfinished)) {
+    } else if (channel_has_wrong_password(r, s, k.channel)) {
         channel_renew_password(r, s);
     } else {
-        known_server_mark(r, s->server_id, channel_notes(s, &k),
-                          CHANNEL_NOTES | UNFINISHED_RESTART);
+        struct known_server now = k;
+        now.channel = channel_notes(s, &k);
+        now.unfinished &= ~(uint32_t)UNFINISHED_RESTART;
+        known_server_store_marks(r, &k, &now);
         return false;
     }
     return server_look(r, s);

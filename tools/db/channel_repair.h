@@ -17,9 +17,10 @@ bool channel_is_broken(struct run *r, struct server *s);
 bool channel_reset_if_damaged(struct run *r, struct server *s);
 
 /* Call these before stopping a channel and after starting it again. If this process dies in
- * between, the leader starts the channel. `notes`: bits of enum channel_note to set. */
+ * between, the leader starts the channel. `is_standard`: Holdfast has just created it with
+ * its own options. */
 bool channel_begin_change(struct run *r, struct server *s);
-bool channel_end_change(struct run *r, struct server *s, uint32_t notes);
+bool channel_end_change(struct run *r, struct server *s, bool is_standard);
 /* Restarts the receiver with these options for its connection, or unchanged if they are NULL.
  * Signals wait until it runs again. */
 void channel_restart_receiver(struct run *r, struct server *s, const char *options);

@@ -35,7 +35,7 @@ const char *demotion_obstacle(struct run *r, struct server *s)
     struct policy policy = run_policy(r);
     struct known_server k;
     if (policy.mode != MODE_MANAGED || !known_server_read(r, s->server_id, &k) ||
-        !(k.status.replaced_by || k.unfinished & UNFINISHED_DEMOTION)) {
+        !(k.status.replaced_by || k.demotion_pending)) {
         return NULL;
     }
     return clauses[decide_offline(&policy, k.hook_is_pending, demotion_has_prepared_xa(r, s))];
@@ -47,7 +47,7 @@ bool demotion_end_sessions(struct run *r, struct server *s)
         return run_ok(r);
     }
     if (demotion_obstacle(r, s)) {
-        known_server_mark(r, s->server_id, UNFINISHED_DEMOTION, 0);
+        known_server_note_demotion(r, s->server_id, true);
         read_only_close(r, s);
         known_servers_read(r); /* for the limit of connections that it has stored */
     }
@@ -60,7 +60,7 @@ bool demotion_finish(struct run *r, struct server *s, double seconds)
     double end = clock_seconds() + seconds;
     for (const char *obstacle; read_only_is_closed(r, s) && (obstacle = demotion_obstacle(r, s));) {
         if (clock_seconds() >= end) {
-            known_server_mark(r, s->server_id, UNFINISHED_DEMOTION, 0);
+            known_server_note_demotion(r, s->server_id, true);
             run_say(r, "%s stays offline until %s. The leader then brings it online.", s->name,
                     obstacle);
             return false;
@@ -68,5 +68,5 @@ bool demotion_finish(struct run *r, struct server *s, double seconds)
         clock_nap();
     }
     read_only_admit_clients(r, s);
-    return known_server_mark(r, s->server_id, 0, UNFINISHED_DEMOTION);
+    return known_server_note_demotion(r, s->server_id, false);
 }

@@ -6,7 +6,7 @@
  * transactions have been resolved through replication.
  *
  * Meanwhile it replicates and is a candidate, so a broken hook does not prevent the next failover.
- * The mark UNFINISHED_DEMOTION tells any leader that it has to open the server later. */
+ * The mark demotion_pending tells any leader that it has to open the server later. */
 #ifndef HOLDFAST_TOOLS_DB_DEMOTION_H
 #define HOLDFAST_TOOLS_DB_DEMOTION_H
 

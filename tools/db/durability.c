@@ -88,7 +88,6 @@ static bool durability_answer_is_relaxed(const struct run *r)
     return !strcmp(rows_cell(&r->rows, 0, "State"), SYNC_STATE_NAMES[SYNC_RELAXED]);
 }
 
-/* A node of version 0.2 reports neither variable. */
 static bool durability_may_be_relaxed(const struct run *r)
 {
     const char *setting = rows_find(&r->status, "", STATUS_NAMES[STATUS_durability]);

@@ -15,7 +15,7 @@ bool missing_rows_is_marked(struct run *r, const struct server *s)
     if (known_server_find(r, s->server_id).status.data == DATA_SUSPECT) {
         return true;
     }
-    /* Version 0.2 marked any server_id that a reader claimed, even 0 or that of a node. */
+    /* A mark on the server_id 0, or on that of a node, says nothing about this server. */
     return s->channels && s->source_id &&
            known_server_find(r, s->source_id).status.data == DATA_SUSPECT &&
            !missing_rows_reads_from_node(r, s);

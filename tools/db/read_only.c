@@ -159,10 +159,8 @@ bool read_only_is_opened_by_cluster(struct run *r, const struct server *s)
 
 bool read_only_allow_writes(struct run *r, struct server *s)
 {
-    bool only_now = known_server_find(r, s->server_id).status.startup == STARTUP_READ_ONLY;
     read_only_unlock(r, s);
-    return server_change(r, s, "SET %s %sread_only = OFF",
-                         only_now ? "GLOBAL" : s->dialect.lasting_scope,
+    return server_change(r, s, "SET %s %sread_only = OFF", s->dialect.lasting_scope,
                          s->dialect.has_super_read_only ? "super_read_only = OFF, " : "");
 }
 

@@ -373,7 +373,7 @@ bool replica_follow_node(struct run *r, struct server *s)
     /* The old password stays valid until the server has accepted the new one. */
     replica_set_password_on_nodes(r, s, user, password);
     replica_start(r, s);
-    channel_end_change(r, s, s->has_ca || s->filters_ids ? 0 : CHANNEL_IS_STANDARD);
+    channel_end_change(r, s, !s->has_ca && !s->filters_ids);
     if (list == SOURCE_LIST_ON) {
         run_say(
             r,

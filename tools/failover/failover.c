@@ -44,9 +44,7 @@ struct failover_run {
 /* Has every commit on the old source waited for the cluster, as far as the leader has seen? */
 static bool failover_source_has_waited(struct run *r)
 {
-    const char *fence = rows_find(&r->status, "", STATUS_NAMES[STATUS_source_fence]);
-    return fence ? state_name_find(FENCE_NAMES, FENCES, fence) > FENCE_NONE
-                 : run_status_is_yes(r, STATUS_source_fenced); /* version 0.2 */
+    return run_status_state(r, STATUS_source_fence, FENCE_NAMES, FENCES) > FENCE_NONE;
 }
 
 /* A source without the gate may have restarted where the nodes cannot see it. */

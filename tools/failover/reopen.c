@@ -115,12 +115,8 @@ static bool reopen_restarted(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
     bool gate = server_has_passed_gate(r, s);
-    /* The present start counts, which may have bypassed the gate. Without an earlier start, the
-     * server has become the source by other means than ours. */
-    enum server_startup startup = gate              ? STARTUP_GATE
-                                  : k.checked_start ? k.status.startup
-                                                    : STARTUP_PLAIN;
-    startup = startup == STARTUP_GATE && !gate ? STARTUP_PLAIN : startup;
+    /* The present start counts, which may have bypassed the gate. */
+    enum server_startup startup = gate ? STARTUP_GATE : STARTUP_PLAIN;
     bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
     enum reopening reopening = !r->options.unattended && reopen_is_read_only(r, s)
                                    ? REOPEN_WRITES

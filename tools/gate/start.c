@@ -110,8 +110,7 @@ static void start_put_users_file(struct run *r, const struct local_server *s, st
         return;
     }
     int rv = input_read_path(path, &text);
-    if (rv == E_IO &&
-        errno == EACCES) { /* in version 0.2.0 root read the file, and the server started */
+    if (rv == E_IO && errno == EACCES) { /* this alone must not keep the server from starting */
         report_warn("skipping the server's init_file %s: its user cannot read it", path);
     } else if (rv) { /* the server would not start either */
         run_fail(r, ERROR_file_error, "cannot read the server's init_file %s: %s", path,

@@ -132,8 +132,8 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         return;
     }
     known_server_check_gate(r, s);
-    if (r->options.unattended && k.unfinished & UNFINISHED_DEMOTION &&
-        k.status.state == STATE_REPLICA && !failed[CHECK_offline]) {
+    if (r->options.unattended && k.demotion_pending && k.status.state == STATE_REPLICA &&
+        !failed[CHECK_offline]) {
         demotion_finish(r, s, 0);
     }
     if (!k.candidate) {

@@ -90,11 +90,7 @@ bool check_report_store(struct run *r, uint32_t server_id, const struct check_re
             continue;
         }
         LOCAL_STR(words) = mem_printf("CONDITION '%s'", CHECK_ROWS[id].name);
-        struct attempt attempt = run_attempt(r);
         known_server_alter_text(r, server_id, words, report->text[id]);
-        if (!run_is_upgraded(r) && r->failure.number && !error_passes(r->failure.number)) {
-            run_recover(r, attempt, NULL); /* a leader of version 0.2 does not know this check */
-        }
     }
     return run_ok(r);
 }

@@ -77,7 +77,7 @@ static void ask_rejoined(struct question *q)
     if (q->known.unfinished & UNFINISHED_BUILD) {
         found(q, FOUND_NOT_BUILT, "");
     } else if (!q->known.status.replaced_by && q->known.status.state != STATE_REFUSED &&
-               !(q->known.unfinished & UNFINISHED_DEMOTION) && read_only_is_closed(q->r, q->s)) {
+               !q->known.demotion_pending && read_only_is_closed(q->r, q->s)) {
         found(q, FOUND_CLOSED, "");
     }
 }
@@ -869,7 +869,7 @@ static void ask_writable(struct question *q)
 
 static void ask_offline(struct question *q)
 {
-    const char *obstacle = q->known.unfinished & UNFINISHED_DEMOTION && !q->in->urgent &&
+    const char *obstacle = q->known.demotion_pending && !q->in->urgent &&
                                    read_only_is_closed(q->r, q->s)
                                ? demotion_obstacle(q->r, q->s)
                                : NULL;

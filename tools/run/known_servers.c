@@ -6,6 +6,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/policy/checks.h"
+#include "tools/run/previous.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,17 +15,11 @@
 
 static struct server_status known_server_parse_status(struct row_reader *in)
 {
-    struct server_flags flags = {.gate = row_is_yes(in, "Gate"),
-                                 .must_end = row_is_yes(in, "Must_end"),
-                                 .interrupted = row_is_yes(in, "Interrupted"),
-                                 .crashed = row_is_yes(in, "Crashed"),
-                                 .starts_read_only = row_is_yes(in, "Starts_read_only"),
-                                 .filtered = row_is_yes(in, "Filtered"),
-                                 .replaced_by = row_number(in, "Replaced_by")};
-    struct server_status status = server_status_decode(&flags, row_text(in, "Refusal")[0]);
-    if (rows_cell(in->rows, in->row, "State")[0]) { /* version 0.2 sends only the flags */
-        status.state = (enum server_state)row_state(in, "State", SERVER_STATE_NAMES, SERVER_STATES);
-    }
+    struct server_status status = {
+        .state = (enum server_state)row_state(in, "State", SERVER_STATE_NAMES, SERVER_STATES),
+        .data = (enum server_data)row_state(in, "Data", SERVER_DATA_NAMES, SERVER_DATA_STATES),
+        .startup = row_is_yes(in, "Gate") ? STARTUP_GATE : STARTUP_PLAIN,
+        .replaced_by = row_number(in, "Replaced_by")};
     if (rows_cell(in->rows, in->row, "Verification")[0]) {
         status.match = (enum server_match)row_state(in, "Verification", SERVER_MATCH_NAMES,
                                                     SERVER_MATCHES);
@@ -46,9 +41,15 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
         .priority = (uint32_t)row_number(&in, "Priority"),
         .version = (uint32_t)row_number(&in, "Version"),
         .max_user_connections = (uint32_t)row_number(&in, "Max_user_connections"),
-        .unfinished = (uint32_t)row_number(&in, "Unfinished"),
         .starts = row_number(&in, "Starts"),
         .checked_start = row_number(&in, "Checked_start")};
+    if (!previous_read_marks(&in, k)) {
+        k->unfinished = (uint32_t)row_number(&in, "Unfinished_work");
+        k->channel = (struct channel_notes){.is_standard = row_is_yes(&in, "Channel_standard"),
+                                            .is_stopped = row_is_yes(&in, "Channel_stopped"),
+                                            .delay = (uint32_t)row_number(&in, "Channel_delay")};
+        k->demotion_pending = row_is_yes(&in, "Demotion_pending");
+    }
     snprintf(k->address, sizeof k->address, "%s", row_text(&in, "Address"));
     snprintf(k->refusal, sizeof k->refusal, "%s", row_text(&in, "Refusal"));
     snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, "Accepted"));
@@ -95,7 +96,7 @@ bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k
 
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k)
 {
-    run_sql(r, "SHOW LOCAL SERVERS"); /* a node of version 0.2 takes no server_id here */
+    run_sql(r, "SHOW LOCAL SERVERS");
     for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
         if (strtoul(rows_cell(&r->rows, row, "Server_id"), NULL, 10) == server_id) {
             return known_server_parse(r, row, k);
@@ -163,11 +164,46 @@ uint32_t known_server_unfinished(struct run *r, uint32_t server_id)
     return known_server_read(r, server_id, &k) ? k.unfinished : 0;
 }
 
+bool known_server_store_marks(struct run *r, const struct known_server *old,
+                              const struct known_server *k)
+{
+    const struct {
+        const char *name;
+        uint32_t old, new;
+    } marks[] = {{"unfinished_work", old->unfinished, k->unfinished},
+                 {"channel_standard", old->channel.is_standard, k->channel.is_standard},
+                 {"channel_stopped", old->channel.is_stopped, k->channel.is_stopped},
+                 {"channel_delay", old->channel.delay, k->channel.delay},
+                 {"demotion_pending", old->demotion_pending, k->demotion_pending}};
+    LOCAL_BUF(words, RUN_TEXT_MAX);
+    for (size_t i = 0; i < sizeof marks / sizeof *marks; i++) {
+        if (marks[i].new != marks[i].old) {
+            buf_printf(&words, "%s %s = %" PRIu32, words.len ? "," : "SET", marks[i].name,
+                       marks[i].new);
+        }
+    }
+    struct attempt attempt = run_attempt(r);
+    return !words.len ? run_ok(r)
+                      : known_server_alter(r, k->server_id, "%s", buf_cstr(&words)) ||
+                            previous_store_marks(r, attempt, k);
+}
+
 bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear)
 {
-    uint32_t before = known_server_unfinished(r, server_id), after = (before & ~clear) | set;
-    return after == before ? run_ok(r)
-                           : known_server_alter(r, server_id, "SET unfinished = %" PRIu32, after);
+    struct known_server old = {0};
+    known_server_read(r, server_id, &old);
+    struct known_server k = old;
+    k.unfinished = (k.unfinished & ~clear) | set;
+    return known_server_store_marks(r, &old, &k);
+}
+
+bool known_server_note_demotion(struct run *r, uint32_t server_id, bool is_pending)
+{
+    struct known_server old = {0};
+    known_server_read(r, server_id, &old);
+    struct known_server k = old;
+    k.demotion_pending = is_pending;
+    return known_server_store_marks(r, &old, &k);
 }
 
 bool known_server_has_bypassed_gate(struct run *r, struct server *s)

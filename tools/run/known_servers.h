@@ -16,7 +16,9 @@ struct known_server {
     bool hook_is_pending; /* the failover hook has not announced the present source yet */
     enum leave_state leaving;
     uint32_t priority, version, max_user_connections;
-    uint32_t unfinished; /* bits of enum unfinished_work and enum channel_note */
+    uint32_t unfinished; /* bits of enum unfinished_work */
+    struct channel_notes channel;
+    bool demotion_pending;
     uint64_t starts, checked_start;
     char refusal[400], accepted[256], compared[256], uuid[UUID_TEXT_SIZE];
     char differences[256];    /* the names of a few objects */
@@ -62,6 +64,11 @@ bool known_server_compared(struct run *r, uint32_t server_id);
 /* Asks which bits of enum unfinished_work a server has; sets and clears some of them. */
 uint32_t known_server_unfinished(struct run *r, uint32_t server_id);
 bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear);
+/* Stores the unfinished work, the channel notes and the pending demotion of `k`, where they differ
+ * from `old`, in one statement. */
+bool known_server_store_marks(struct run *r, const struct known_server *old,
+                              const struct known_server *k);
+bool known_server_note_demotion(struct run *r, uint32_t server_id, bool is_pending);
 bool known_server_has_bypassed_gate(struct run *r, struct server *s); /* at its present start */
 /* Stores that the server has no gate any more, if it has started without it. */
 void known_server_check_gate(struct run *r, struct server *s);

@@ -12,6 +12,7 @@
 #include "protocol/base/mem.h"
 #include "tools/client/progress.h"
 #include "tools/run/known_servers.h"
+#include "tools/run/previous.h"
 #include "tools/run/revert.h"
 
 #include <inttypes.h>
@@ -448,7 +449,7 @@ bool run_read_cluster(struct run *r)
     /* The settings before the servers: `source manage` stores them in the opposite order. */
     run_read_settings(r);
     known_servers_read(r);
-    return run_read_status_and_gtids(r);
+    return run_read_status_and_gtids(r) && previous_check_level(r);
 }
 
 bool run_check_no_change(struct run *r)
@@ -499,41 +500,20 @@ const char *run_setting(struct run *r, const char *name)
     return value ? value : "";
 }
 
-/* A node of version 0.2 runs this program between the upgrade of its package and its restart. It
- * may still fail over automatically, so it must get all the checks that it relies on. */
-static struct policy run_policy_of_old_node(struct run *r)
-{
-    struct policy policy = {.mode = value_is_yes(run_setting(r, "protect")) ? MODE_PROTECTED
-                                                                            : MODE_COPY};
-    bool changes_roles = !strcmp(run_setting(r, "failover"), "auto");
-    for (size_t i = 0; i < r->n_servers; i++) {
-        changes_roles |= known_server_has_gate(&r->servers[i]);
-    }
-    if (policy.mode == MODE_PROTECTED && changes_roles) {
-        policy.mode = MODE_MANAGED;
-        (void)policy_waive(&policy, UPGRADE_WAIVERS_WITHOUT_ROWS, NULL);
-    }
-    return policy;
-}
-
 struct policy run_policy(struct run *r)
 {
     const char *name = rows_find(&r->settings, "", "mode");
     int mode = state_name_find(MODE_NAMES, MODES, name);
-    struct policy policy = {.mode = MODE_COPY};
+    struct policy policy = {.mode = mode < 0 ? MODE_COPY : (enum mode)mode};
     struct errmsg em;
-    if (mode >= 0) {
-        policy.mode = (enum mode)mode;
-        (void)policy_waive(&policy, run_setting(r, "waive"), NULL);
-    } else {
-        policy = run_policy_of_old_node(r);
+    if (mode < 0) {
+        run_fail_version(r, "mode");
     }
-    policy.is_upgrading = !run_is_upgraded(r);
+    (void)policy_waive(&policy, run_setting(r, "waive"), NULL);
     if (r->options.waive && policy_waive(&policy, r->options.waive, &em)) {
         run_fail_usage(r, "--waive: %s", em.text);
     }
-    const char *durability = rows_find(&r->settings, "", "durability");
-    policy.relaxes_source = durability && !strcmp(durability, "cluster");
+    policy.relaxes_source = !strcmp(run_setting(r, "durability"), "cluster");
     return policy;
 }
 
@@ -542,16 +522,9 @@ enum mode run_mode(struct run *r)
     return run_policy(r).mode;
 }
 
-bool run_is_upgraded(const struct run *r)
-{
-    const char *level = rows_find(&r->status, "", STATUS_NAMES[STATUS_feature_level]);
-    return !level || strcmp(level, "1") != 0;
-}
-
 bool run_set_mode(struct run *r, enum mode mode)
 {
-    return run_is_upgraded(r) ? run_set(r, "mode", MODE_NAMES[mode])
-                              : run_set(r, "protect", mode == MODE_COPY ? "off" : "on");
+    return run_set(r, "mode", MODE_NAMES[mode]);
 }
 
 struct dialect run_dialect(const struct run *r)

@@ -229,7 +229,5 @@ const char *run_setting(struct run *r, const char *name);
 /* The mode, and the waivers of the cluster and of --waive. Needs the settings. */
 struct policy run_policy(struct run *r);
 enum mode run_mode(struct run *r);
-/* Do all members run version 0.3 or later? Needs the status. */
-bool run_is_upgraded(const struct run *r);
 
 #endif

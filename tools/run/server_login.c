@@ -5,7 +5,7 @@
  * changed key.
  *
  * Failure modes: if no node answers, the last policy for that address applies, or the login fails.
- * Without a cluster, or with a node of version 0.2, a pin lasts only until the command ends. */
+ * Without a cluster, a pin lasts only until the command ends. */
 #include "tools/run/server.h"
 
 #include "protocol/admin/problem_kinds.h"

@@ -150,7 +150,7 @@ static void manage_add_candidates(struct run *r, struct preflight *p,
                                   const struct manage_options *options)
 {
     manage_store_waivers(r, &p->policy);
-    if (run_ok(r) && p->policy.mode == MODE_MANAGED && run_is_upgraded(r)) {
+    if (run_ok(r) && p->policy.mode == MODE_MANAGED) {
         manage_protect_and_move(r, p);
     }
     if (r->options.dry_run && !p->is_followed) {
@@ -199,10 +199,6 @@ void manage_source(struct run *r, const struct manage_options *options)
         !run_check_no_change(r)) {
         return;
     }
-    if (!run_is_upgraded(r)) {
-        run_fail(r, ERROR_not_upgraded,
-                 "managed mode can be entered only after all nodes have been upgraded");
-    }
     struct preflight *p = mem_new(sizeof *p);
     p->policy = run_policy(r);
     bool manual = options->manual || (!options->automatic && p->policy.mode == MODE_MANAGED &&
@@ -237,10 +233,6 @@ void unmanage_source(struct run *r)
 {
     manage_read_cluster(r);
     run_check_no_change(r);
-    if (run_mode(r) == MODE_MANAGED && !run_is_upgraded(r)) {
-        run_fail(r, ERROR_not_upgraded,
-                 "managed mode can be left only after all nodes have been upgraded");
-    }
     durability_restore_syncs(r);
     run_set(r, "failover", "off");
     if (run_mode(r) == MODE_MANAGED) {

@@ -436,11 +436,8 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     known_servers_read(r);
     server_identify(r, p->s);
 
-    bool awaits_opening =
-        dialect_is_read_only(protect_variable(p, "read_only")) &&
-        (server_has_passed_gate(r, p->s) ||
-         (p->cluster_protects &&
-          known_server_find(r, p->s->server_id).status.startup == STARTUP_READ_ONLY));
+    bool awaits_opening = dialect_is_read_only(protect_variable(p, "read_only")) &&
+                          server_has_passed_gate(r, p->s);
     if (!awaits_opening) {
         known_server_checked(r, p->s);
     }
@@ -451,8 +448,7 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
         strict_gtids_apply(r, p->s, policy);
         run_set_mode(r, policy.mode);
         if (!p->was_on) {
-            revert_add(r, NULL, "SET GLOBAL holdfast_%s",
-                       run_is_upgraded(r) ? "mode = 'copy'" : "protect = 'off'");
+            revert_add(r, NULL, "SET GLOBAL holdfast_mode = 'copy'");
         }
     }
 }

@@ -58,22 +58,16 @@ static void release_open_source(struct run *r, struct server *s)
 
     struct known_server k =
         known_server_find(r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10));
-    if (s && k.status.startup != STARTUP_PLAIN && server_identify(r, s)) {
-        if (s->dialect.has_set_persist && known_server_has_gate(&k)) {
+    if (s && known_server_has_gate(&k) && server_identify(r, s)) {
+        if (s->dialect.has_set_persist) {
             /* A persisted OFF would override read_only in the configuration. */
             server_change(r, s, "RESET PERSIST IF EXISTS super_read_only");
             server_change(r, s, "RESET PERSIST IF EXISTS read_only");
-        } else if (s->dialect.has_set_persist) {
-            server_change(r, s, "SET PERSIST_ONLY super_read_only = OFF, read_only = OFF");
         }
         if (server_start_time(r, s) != k.checked_start) { /* it still waits to be opened */
             read_only_admit_clients(r, s);
             server_change(r, s, "SET GLOBAL read_only = OFF");
         }
-    }
-    if (run_ok(r) && k.status.startup == STARTUP_READ_ONLY && !(s && s->dialect.has_set_persist)) {
-        report_warn(
-            "the source starts read-only, and the cluster no longer makes it writable.\nRemove read_only from its configuration; on MySQL run there: SET PERSIST super_read_only = OFF, read_only = OFF");
     }
 }
 

@@ -69,9 +69,8 @@ int push_report(struct push *p)
     READ_TEXT(&in, "Trial_credentials_file", o.trial_place.credentials_file);
     READ_TEXT(&in, "Trial_ca_file", o.trial_place.ca_file);
     READ_TEXT(&in, "Trial_key_file", o.trial_place.key_file);
-    /* A leader of version 0.2 does not send these. */
-    snprintf(o.to_check.text, BACKUP_ID_SIZE, "%s", rows_cell(&rows, 0, "Backup_to_check"));
-    snprintf(o.to_delete.text, BACKUP_ID_SIZE, "%s", rows_cell(&rows, 0, "Backup_to_delete"));
+    READ_TEXT(&in, "Backup_to_check", o.to_check.text);
+    READ_TEXT(&in, "Backup_to_delete", o.to_delete.text);
     if (in.bad) {
         return err_set(&p->em, E_VERSION, "the leader did not report %s", in.bad);
     }

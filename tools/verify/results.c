@@ -22,7 +22,7 @@ enum { WRITE_TRIES = 8 };
 bool results_read(struct run *r, uint32_t server_id, struct verification *v, uint64_t *now)
 {
     *v = (struct verification){0};
-    if (run_is_upgraded(r) && run_sql(r, "SHOW VERIFICATION %" PRIu32, server_id) &&
+    if (run_sql(r, "SHOW VERIFICATION %" PRIu32, server_id) &&
         !verification_read_hex(rows_cell(&r->rows, 0, "Record"), v)) {
         run_fail_version(r, "Record");
     }
@@ -62,9 +62,7 @@ bool results_was_equal(struct run *r, uint32_t server_id)
 
 bool results_come_automatically(struct run *r)
 {
-    return verification_is_automatic(
-        run_mode(r), run_is_upgraded(r),
-        run_is_upgraded(r) ? strtoul(run_setting(r, "verify_rate"), NULL, 10) : 0);
+    return verification_is_automatic(run_mode(r), strtoul(run_setting(r, "verify_rate"), NULL, 10));
 }
 
 /* ---- the names of tables ---- */
@@ -141,8 +139,8 @@ bool recording_begin(struct recording *rec, bool may_resume)
 {
     struct run *r = rec->r;
     char owner[17] = "";
-    if (!run_ok(r) || !run_is_upgraded(r)) {
-        return run_ok(r);
+    if (!run_ok(r)) {
+        return false;
     }
     random_hex(owner, 8);
     server_look_at_replication(r, rec->replica);

@@ -1,6 +1,6 @@
 /* results.h: records the progress and the findings of a pass in the cluster.
  *
- * Nothing is recorded while a member runs version 0.2. All functions need run_read_cluster. */
+ * All functions need run_read_cluster. */
 #ifndef HOLDFAST_TOOLS_VERIFY_RESULTS_H
 #define HOLDFAST_TOOLS_VERIFY_RESULTS_H
 

@@ -22,12 +22,6 @@ static bool build_account(struct control *control, const void *what, struct repl
         return reply_fail(reply, ERROR_failover_account_needed,
                           "managed mode needs this account; first run holdfast source unmanage");
     }
-    if (drops_needed &&
-        servers_status(state, servers_source_id(state)).startup == STARTUP_READ_ONLY) {
-        return reply_fail(
-            reply, ERROR_failover_account_needed,
-            "the source starts read-only, and without this account no node could open it");
-    }
     if (drops_needed && servers_has_gate(state, servers_source_id(state))) {
         return reply_fail(
             reply, ERROR_failover_account_needed,

@@ -37,9 +37,8 @@ void sql_show_login_policy(struct sql_call *call)
         return;
     }
     struct key_trust trust = pins_trust(state, address);
-    /* While a member may run version 0.2, its jobs and ours must use the same names. */
     char lock_secret[SEAL_WORD_SIZE] = "";
-    if (call->session->roles & ROLE_ADMIN && cluster_level(cluster) >= LEVEL_TRUST) {
+    if (call->session->roles & ROLE_ADMIN) {
         login_policy_lock_secret(cluster, "procedure", lock_secret);
     }
     struct table *table = table_of("Known Uses_pins Tls_key Rsa_key Ssl_mode Ssl_ca Lock_secret");
@@ -94,8 +93,7 @@ static bool build_trust(struct control *control, const void *what, struct reply 
 void sql_trust_server(struct sql_call *call)
 {
     struct record record = {.kind = RECORD_PIN, .pin.by_operator = true};
-    if (read_address(call, record.pin.address) && read_fingerprints(call, &record.pin.key) &&
-        sql_require_level(call, LEVEL_TRUST)) {
+    if (read_address(call, record.pin.address) && read_fingerprints(call, &record.pin.key)) {
         sql_propose(call, build_trust, &record, sizeof record);
     }
 }

@@ -169,8 +169,7 @@ void sql_create_token(struct sql_call *call)
         !read_hex_string(call, token.key, sizeof token.key) ||
         !read_token_limit(call, "USES", TOKEN_USES_MAX, &uses) ||
         !read_token_limit(call, "EXPIRES", TOKEN_LIFETIME_MAX_S, &seconds) ||
-        !sql_expect_end(call) ||
-        (t.kind == TOKEN_FOR_BACKUP && !sql_require_level(call, LEVEL_BACKUPS))) {
+        !sql_expect_end(call)) {
         return;
     }
     if (tokens_check_kind(control, t.kind, &em)) {

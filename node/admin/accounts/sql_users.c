@@ -672,9 +672,6 @@ void sql_grant(struct sql_call *call)
     } while (item && sql_take_mark(call, ","));
     while (read_account_option(call, &change)) {
     }
-    if (change.roles & ROLE_BACKUP) {
-        sql_require_level(call, LEVEL_BACKUPS);
-    }
     if (sql_match(call, "WITH GRANT OPTION") && !(change.roles & ROLE_ADMIN)) {
         sql_error(call, 1235, "42000",
                   "WITH GRANT OPTION is possible only together with CLUSTER_ADMIN");

@@ -8,11 +8,11 @@
  * Failure modes: a statement that got no answer is sent again, so each may run twice. Reading fails
  * without a majority: a stale role could let an old source start as the source. */
 #include "node/admin/handler.h"
+#include "node/admin/previous.h"
 #include "node/admin/servers/durability.h"
 #include "node/failover/failover.h"
 #include "node/monitor/monitor.h"
 #include "protocol/base/fields.h"
-#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
@@ -98,15 +98,16 @@ static void put_server(struct table *table, const struct control *control,
     const struct state *state = cluster_state(control->cluster);
     enum server_role role = servers_role(state, s->server_id);
     struct server_status status = servers_status(state, s->server_id);
-    struct server_flags flags = server_status_encode(status);
     struct policy policy = state_policy(state);
     TABLE_ROW(table, s->server_id, s->address, SERVER_ROLE_NAMES[role], yes_no(s->candidate),
-              s->priority, yes_no(flags.gate), s->refusal, s->version, yes_no(flags.must_end),
+              s->priority, yes_no(status.startup == STARTUP_GATE), s->refusal, s->version,
+              yes_no(server_must_end(status.state)),
               LEAVE_STATE_NAMES[failover_leave_state(control->failover, s->server_id)]);
-    TABLE_10(table, status.replaced_by, yes_no(flags.interrupted), s->starts, yes_no(flags.crashed),
-             s->checked_start, yes_no(s->relaxed), yes_no(flags.starts_read_only),
-             s->max_user_connections, s->accepted, s->uuid);
-    TABLE_3(table, yes_no(flags.filtered), s->unfinished, s->compared);
+    TABLE_8(table, status.replaced_by, s->starts, yes_no(status.data == DATA_CRASHED),
+            s->checked_start, yes_no(s->relaxed), s->max_user_connections, s->accepted, s->uuid);
+    TABLE_3(table, yes_no(status.data == DATA_SUSPECT), s->unfinished, s->compared);
+    TABLE_4(table, yes_no(s->channel.is_standard), yes_no(s->channel.is_stopped), s->channel.delay,
+            yes_no(s->demotion_pending));
     /* No commit beyond this position has returned, so the gate may truncate a torn binlog there. */
     bool known = role == SERVER_SOURCE && state_file(state) &&
                  state_era(state)->origin.server_id == s->server_id &&
@@ -117,8 +118,7 @@ static void put_server(struct table *table, const struct control *control,
             yes_no(has_profile && policy_excludes(&policy, CHECK_gtid_strict_mode)));
     bool has_written = status.state == STATE_REFUSED && servers_has_write_alarm(state, s->address);
     TABLE_3(table, yes_no(control->config->failover_command[0] && source_change_untold(state)),
-            yes_no(s->unfinished & UNFINISHED_DEMOTION || has_written ||
-                   refusal_is_for_damage(s->refusal)),
+            yes_no(s->demotion_pending || has_written || refusal_is_for_damage(s->refusal)),
             yes_no(servers_is_guarded(state, s)));
     const struct verification *v = verifications_get(state, s->server_id);
     LOCAL_BUF(objects, 1024);
@@ -131,6 +131,7 @@ static void put_server(struct table *table, const struct control *control,
     struct record_durability durability = servers_durability(state, s->server_id);
     TABLE_4(table, SYNC_STATE_NAMES[durability.state], durability.note,
             yes_no(durability_may_relax(control, s->server_id)), servers_rank(state, s));
+    previous_put_server_cells(table, s);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -150,10 +151,11 @@ void sql_show_servers(struct sql_call *call)
     }
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
-        "#Replaced_by Interrupted #Starts Crashed #Checked_start Relaxed Starts_read_only "
-        "#Max_user_connections Accepted Uuid Filtered #Unfinished Compared Acked_file "
+        "#Replaced_by #Starts Crashed #Checked_start Relaxed "
+        "#Max_user_connections Accepted Uuid Filtered #Unfinished_work Compared "
+        "Channel_standard Channel_stopped #Channel_delay Demotion_pending Acked_file "
         "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
-        " Differences Harmless Has_conclusive_pass Rebuild Doubt Durability Durability_note May_relax #Rank");
+        " Differences Harmless Has_conclusive_pass Rebuild Doubt Durability Durability_note May_relax #Rank " PREVIOUS_SERVER_COLUMNS);
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -257,12 +259,16 @@ enum server_verb {
     VERB_CHECK
 };
 
+/* clang-format off */
+#define F(type, name, member) {FIELD_##type, offsetof(struct record_server, member), sizeof((struct record_server *)0)->member, name}
 static const struct field settable[] = {
-#define F(type, name) FIELD(type, struct record_server, name)
-    F(text, address), F(flag, candidate), F(u32, priority),   F(u32, version),   F(text, accepted),
-    F(flag, relaxed), F(text, uuid),      F(u32, unfinished), F(text, compared),
+    F(text, "address", address), F(flag, "candidate", candidate), F(u32, "priority", priority),
+    F(u32, "version", version), F(text, "accepted", accepted), F(flag, "relaxed", relaxed), F(text, "uuid", uuid),
+    F(text, "compared", compared), F(u32, "unfinished_work", unfinished),
+    F(flag, "channel_standard", channel.is_standard), F(flag, "channel_stopped", channel.is_stopped),
+    F(u32, "channel_delay", channel.delay), F(flag, "demotion_pending", demotion_pending)};
 #undef F
-};
+/* clang-format on */
 enum { N_SETTABLE = sizeof settable / sizeof *settable };
 
 #define EVENT(event) (UINT32_C(1) << (event))
@@ -274,6 +280,8 @@ struct server_change {
     unsigned set;              /* VERB_SET: a bit for each row of `settable` */
     bool new_data; /* a start: no gate of this server has seen its data directory before */
     bool by_admin;
+    bool has_previous_marks; /* VERB_SET: see PREVIOUS_MARKS */
+    uint32_t previous_marks;
     struct record_check check;
     struct record_durability durability;
     struct entry_source_change cut;
@@ -458,6 +466,9 @@ static bool build_server(struct control *control, const void *what, struct reply
     case VERB_REFUSED: memcpy(s->refusal, change->with.refusal, sizeof s->refusal); break;
     case VERB_CUT: return build_cut(state, change, reply, entry);
     case VERB_SET:
+        if (change->has_previous_marks) {
+            previous_set_marks(s, change->previous_marks);
+        }
         for (size_t i = 0; i < N_SETTABLE; i++) {
             if (change->set >> i & 1) {
                 memcpy((char *)s + settable[i].at, (const char *)&change->with + settable[i].at,
@@ -511,7 +522,12 @@ static void read_assignment(struct sql_call *call, struct server_change *change)
 {
     size_t i = 0;
     uint32_t number = 0;
-    if (sql_take_word(call, "filtered")) { /* a leader of version 0.2 understands this form, too */
+    if (sql_take_word(call, PREVIOUS_MARKS)) {
+        change->has_previous_marks = sql_need_mark(call, "=") &&
+                                     read_u32(call, &change->previous_marks);
+        return;
+    }
+    if (sql_take_word(call, "filtered")) {
         sql_need_mark(call, "=");
         change->events |= EVENT(read_u32(call, &number) && number ? ON_SUSPECTED : ON_COMPARED);
         return;
@@ -555,7 +571,6 @@ static void read_durability(struct sql_call *call, struct server_change *change)
         sql_syntax(call);
     }
     sql_read_text(call, "DURABILITY", d->note, sizeof d->note);
-    sql_require_level(call, LEVEL_DURABILITY);
 }
 
 static void read_server_change(struct sql_call *call, struct server_change *change)
@@ -589,7 +604,6 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         change->verb = VERB_WROTE;
         sql_read_text(call, "WROTE", change->gtid, sizeof change->gtid);
         sql_read_text(call, "WROTE", change->written, sizeof change->written);
-        sql_require_level(call, LEVEL_MODES);
     } else if (sql_match(call, "CLOSES MAX_USER_CONNECTIONS")) {
         change->verb = VERB_CLOSES;
         read_u32(call, &with->max_user_connections);
@@ -612,7 +626,6 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         change->verb = VERB_CLEAR_MARKS;
     } else if (sql_match(call, "CLEAR CUTS")) {
         change->verb = VERB_CLEAR_CUTS;
-        sql_require_level(call, LEVEL_TRUST);
     } else if (sql_take_word(call, "REJOINED")) {
         change->verb = VERB_REJOINED;
     } else if (sql_need_word(call, "CONDITION")) {
@@ -689,8 +702,7 @@ void sql_alter_cut_rows(struct sql_call *call)
     char hex[2 * CUT_PART_BYTES + 1];
     if (!read_u32(call, &rows->server_id) || !may_speak_for(call, rows->server_id, SQL_ADMIN) ||
         !sql_need_word(call, "PART") || !read_u32(call, &rows->part) ||
-        !sql_read_text(call, "PART", hex, sizeof hex) || !sql_expect_end(call) ||
-        !sql_require_level(call, LEVEL_CUT_ROWS)) {
+        !sql_read_text(call, "PART", hex, sizeof hex) || !sql_expect_end(call)) {
         return;
     }
     rows->length = (uint32_t)strlen(hex) / 2;

@@ -22,7 +22,7 @@ static bool verifier_is_on(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
     return servers_account(state) &&
-           verification_is_automatic(state_mode(state), state->members.level >= LEVEL_VERIFY,
+           verification_is_automatic(state_mode(state),
                                      setting_number(state, SETTING_ID_verify_rate));
 }
 

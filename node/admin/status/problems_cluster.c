@@ -98,10 +98,6 @@ static void find_damaged_logs(const struct control *control,
     }
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         struct node_subject node = problem_node(m->id);
-        if (m->loss[0] && cluster_level(control->cluster) < LEVEL_REPAIR) {
-            problem_add(list, PROBLEM_commits_lost, node.text, "%s", m->loss)->action =
-                "Save the old source's binlog before it restarts. Then upgrade the remaining nodes, so that the alarm can be stored";
-        }
         if (!m->up || m->log_health == LOG_INTACT) {
             continue;
         }

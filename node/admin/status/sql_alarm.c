@@ -72,7 +72,7 @@ void sql_report_loss(struct sql_call *call)
     const char *risk = sql_take_string(call);
     sql_need_word(call, "REASON");
     const char *reason = sql_take_string(call);
-    if (sql_expect_end(call) && sql_require_level(call, LEVEL_TRUST)) {
+    if (sql_expect_end(call)) {
         snprintf(e.alarm.source, sizeof e.alarm.source, "%s", call->session->user);
         snprintf(e.alarm.text, sizeof e.alarm.text, "%s accepted possible data loss (%.150s): %.*s",
                  call->session->user, reason, (int)strcspn(risk, "\n"), risk);

@@ -1,4 +1,4 @@
-"""This version reads the data directory and the archive of every release.
+"""This version reads the archive of every release, and the data directory of the previous one.
 
 The samples are in tests/samples/release-VERSION, and never change. new_release_sample.py makes those of a new
 release, and tells their story.
@@ -14,6 +14,7 @@ from harness.sql import Session
 
 SAMPLES = [pytest.param(path, id=f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
            for path in sorted(SOURCES.glob("tests/samples/release-*/*.tar.xz"))]
+TOO_OLD = [sample for sample in SAMPLES if sample.id.startswith("release-0.2.")]
 
 pytestmark = pytest.mark.quick
 
@@ -23,13 +24,32 @@ def test_the_present_version_has_samples_if_it_is_released():
     assert "not released" in newest or list(SOURCES.glob(f"tests/samples/release-{newest.split()[0]}/*.tar.xz"))
 
 
-@pytest.mark.parametrize("sample", SAMPLES)
-def test_a_node_starts_with_the_data_directory(world, sample):
+def node_with(world, sample):
     world.run("tar", "-C", world.dir, "-xf", sample)
     cluster = world.cluster(size=1, start=False)
     node = cluster[1]
     (world.dir / "sample/data").rename(node.dir / "data")
     node.configure({"raft": {"secret_file": world.dir / "sample/secret"}})
+    return cluster, node
+
+
+@pytest.mark.parametrize("sample", TOO_OLD)
+def test_an_older_data_directory_is_refused_and_left_unchanged(world, sample):
+    _, node = node_with(world, sample)
+
+    def content():  # a sample has no keys, so the node generates them
+        return {path: path.read_bytes() for path in node.dir.glob("data/**/*") if path.is_file() and path.suffix != ".pem"}
+
+    before = content()
+    node.start(wait=False)
+    assert node.wait_exit() == 2
+    assert "upgrade to 0.3 first" in node.log_text()
+    assert content() == before
+
+
+@pytest.mark.parametrize("sample", [sample for sample in SAMPLES if sample not in TOO_OLD])
+def test_a_node_starts_with_the_data_directory(world, sample):
+    cluster, node = node_with(world, sample)
     cluster.start()
 
     def listed(command, *fields):
@@ -41,8 +61,18 @@ def test_a_node_starts_with_the_data_directory(world, sample):
     found = wait_until(lambda: node.holdfast("log", "find", "--table", "shop.orders", "--since", "2020-01-01",
                                              "--format", "json").out, 10, "the node reads the archive in its new place")
     assert [(row["era"], row["inserted"]) for row in map(json.loads, found.splitlines())] == [(1, 0), (1, 2), (2, 3), (2, 4)]
-    assert listed("history", "kind", "step") == [("switch", "done")]
-    assert sorted(role for role, in listed("server list", "role") if role != "reader") == ["replica", "replica", "source"]
+    assert listed("history", "kind", "step") == [("promote", "done")]
+
+    def check_servers():
+        servers = {row["State"]: row for row in node.rows("SHOW SERVERS")}
+        assert sorted(servers) == ["deposed", "replica", "source"]
+        assert [servers["deposed"][name] for name in ("Replaced_by", "Gate")] == [1, "yes"]
+        assert [servers["replica"][name] for name in ("Unfinished_work", "Channel_standard", "Channel_delay", "Priority")] == [
+            0, "yes", 3600, 7]
+        assert (servers["replica"]["Server_id"], "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")]
+
+    check_servers()
+    assert [backup["name"] for backup in node.json("archive", "show")["backups"]] == ["sunday"]
     assert ("cdc", "shop.*", 7 * 86400) in listed("user list", "user", "tables", "hold_seconds")
     assert {("replica_grace", "5"), ("failover_after", "7")} <= set(listed("setting list", "name", "value"))
     assert ("node", 3) in listed("token list", "kind", "uses")
@@ -50,10 +80,12 @@ def test_a_node_starts_with_the_data_directory(world, sample):
         assert session.sql("SELECT 1")
     assert "password_unreadable" not in [problem["kind"] for problem in node.status()["problems"]]
 
+    cluster.wait_variable("feature_level", "^3$")
     node.holdfast("setting", "set", "failover_after=8")
     node.kill()
     cluster.start()
     assert ("failover_after", "8") in listed("setting list", "name", "value")
+    check_servers()
 
 
 @pytest.mark.parametrize("sample", SAMPLES)

@@ -9,125 +9,132 @@ from pathlib import Path
 
 import pytest
 
-from harness import (BOTH, MARIADB, Topology, Unattended, Uploads, check_times, flavours, holds_for, now, programs,
-                     wait_for, wait_until)
+from harness import BOTH, Unattended, Uploads, check_times, flavours, now, programs, wait_for, wait_until
+from harness.backups import create_backup
 from harness.impostor import Impostor
+from harness.restores import empty_server, into
 
 
-# The harness speaks the present command line.
-OLD_WORDS = r"""#!/bin/bash
-export HOLDFAST_TARGET_PASSWORD=$HOLDFAST_DB_PASSWORD
-mapfile -t words < <(printf '%s\n' "$@" | sed -z 's/--db-/--target-/g; s/gate\nrun/server\ngate/;
-    s/replica\nrejoin/source\nrejoin/; s/source\nmanage/source\nprepare\n--auto\n--yes/')
-exec {}/holdfast "${{words[@]}}"
-"""
+class Previous:
+    """The previous release. Nodes run a copy of it, in which a test can replace `holdfast` as a package does."""
 
+    def __init__(self, world):
+        self.dir = Path(os.environ.get("HOLDFAST_PREVIOUS") or pytest.skip("HOLDFAST_PREVIOUS is not set")).resolve()
+        self.on_nodes, self.links = world.dir / "on-nodes", world.dir / "previous"
+        self.on_nodes.mkdir()
+        self.links.mkdir()
+        for name in ("holdfast", "holdfastd", "holdfast-watch"):
+            shutil.copy(self.dir / name, self.on_nodes)
+        (self.links / "holdfastd").symlink_to(self.on_nodes / "holdfastd")
+        (self.links / "holdfast").symlink_to(self.dir / "holdfast")
 
-@pytest.fixture
-def previous():
-    return Path(os.environ.get("HOLDFAST_PREVIOUS") or pytest.skip("HOLDFAST_PREVIOUS is not set"))
+    @contextlib.contextmanager
+    def programs(self):
+        """The nodes, gates and commands that the body starts are those of the previous release."""
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(programs, "BUILD", self.links)
+            yield
 
+    def install_new_command(self):
+        os.replace(shutil.copy(programs.built("holdfast"), self.on_nodes / "new"), self.on_nodes / "holdfast")
 
-@contextlib.contextmanager
-def programs_of(world, previous):
-    world.file("holdfast", OLD_WORDS.format(previous)).chmod(0o755)
-    (world.dir / "holdfastd").symlink_to(previous / "holdfastd")
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(programs, "BUILD", world.dir)
-        yield
-
-
-@flavours(full=MARIADB, soak=BOTH)
-def test_without_gates_the_automatic_failover_ends_loudly_and_commits_stay_protected(world, previous):
-    with programs_of(world, previous):
-        topology = Topology(world)
-        topology.enable_failover()
-    cluster = topology.cluster
-    topology.load()
-    for node in (*cluster.followers(), cluster.leader()):
-        node.stop()
-        node.start()
-        world.ledger.wait_commits()
-    cluster.wait_variable("feature_level", "^2$")
-    cluster.wait_variable("protected", "^yes")
-    assert cluster.variable("mode") == "protected"
-    status = cluster.holdfast("status", "--check", check=False)
-    assert status.status and "automatic failover has ended" in status.out
-
-    topology.source.kill()
-    holds_for(lambda: not topology.change()["number"], 7)
-    topology.source.start()  # read-only, as version 0.2 has configured it
-    world.ledger.wait_commits()
-    topology.check_all_equal()
-    cluster.refused("failover_account_needed", "source", "account", "--remove")
-    cluster.holdfast("source", "unmanage")
-    wait_for(lambda: cluster.json("status")["problems"], [])
+    def runs(self, machine):
+        return Path(f"/proc/{machine.process.pid}/exe").resolve().parent in (self.dir, self.on_nodes)
 
 
 @flavours(full=BOTH)
-def test_nodes_and_gates_are_upgraded_while_clients_write(world, previous):
-    with programs_of(world, previous):
+def test_nodes_and_gates_are_upgraded_while_clients_write(world):
+    previous = Previous(world)
+    with previous.programs():
         topology = Unattended(world)
-        uploads = Uploads(world, topology.cluster).set()
-    cluster = topology.cluster
-    for machine in (*cluster, *topology.servers):
-        assert Path(f"/proc/{machine.process.pid}/exe").resolve().parent == previous.resolve()
-    topology.load()
-    uploads.wait_progress()
+        cluster = topology.cluster
+        uploads = Uploads(world, cluster).set()
+        delayed = world.server("delayed", config="read_only = ON")
+        delayed.replicate_from(topology.source, tls=False)
+        delayed.catch_up(topology.source)
+        topology.ops("rejoin", delayed)
+        backup = create_backup(world, cluster, topology.third)
+        cluster.holdfast("archive", "keep", "sunday", topology.source.gtids())
+    assert all(map(previous.runs, (*cluster, *topology.servers)))
 
-    began = now()
-    for node in (*cluster.followers(), cluster.leader()):
-        for each in cluster:  # the new command works through old and new nodes
-            each.holdfast(*topology.ops_words("rejoin", topology.third, "--no-checksum"))
+    def stored(server, column):
+        return cluster.leader().rows(f"SHOW SERVERS {server.port}")[0][column]
+
+    def set_delay(seconds):
+        """The leader's job stores the delay. Commands of 0.3 read it in the column Unfinished."""
+        delayed.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = {seconds}; START REPLICA")
+        with world.allow_checks():
+            wait_for(lambda: stored(delayed, "Unfinished"), 128 + 512 * seconds, 90)
+
+    def restart(node):
+        began = now()
         node.stop()
         node.start()
         topology.wait_writes()
+        check_times(f"the longest pause while {node} restarts", [world.ledger.longest_pause(began)], 3)
         topology.wait_whole()
         uploads.wait_progress()
-    cluster.wait_variable("feature_level", "^2$")
-    assert cluster.variable("mode") == "managed"
-    check_times("the longest pause while the nodes are upgraded", [world.ledger.longest_pause(began)], 3)
-    if not topology.source.is_mariadb:
-        for server in topology.servers:
-            wait_until(lambda: cluster.any().rows(f"SHOW LOGIN POLICY FOR '{server.address}'")[0]["Tls_key"])
 
-    for server in (topology.third, topology.heir, topology.source):  # the source's old gate causes a switchover
+    def lead(node):
+        cluster.holdfast("member", "lead", node.id)
+        wait_until(lambda: cluster.leader() is node)
+        topology.wait_whole()
+
+    def fail_over():
+        old = topology.source
+        topology.switch_off(old)
+        topology.wait_failover()
+        for node in cluster:
+            wait_for(lambda: {row["Server_id"]: row["State"] for row in node.rows("SHOW LOCAL SERVERS")}[old.port], "deposed")
+        topology.switch_on(old)
+        topology.wait_whole()
+
+    topology.load()
+    previous.install_new_command()
+    set_delay(3600)
+
+    # An old leader runs the new command, and a new node follows it.
+    first, second, last = *cluster.followers(), cluster.leader()
+    restart(first)
+    with previous.programs():
+        fail_over()
+
+    # A new leader writes what the old nodes can read, for old gates and old commands too.
+    lead(first)
+    set_delay(7200)
+    with previous.programs():
+        topology.switch(topology.heir)
+        topology.wait_whole()
+        restart(first)  # there is still a way back
+    assert previous.runs(first) and cluster.variable("feature_level") == "2"
+    assert stored(delayed, "Unfinished") == 128 + 512 * 7200
+
+    for node in (first, second, last):
+        restart(node)
+    cluster.wait_variable("feature_level", "^3$")
+    assert cluster.variable("mode") == "managed"
+    assert (stored(delayed, "Channel_delay"), stored(delayed, "Channel_standard")) == (7200, "yes")
+    assert "sunday" in [kept["name"] for kept in uploads.show()["backups"]]
+
+    # The gates come last. That of the source causes a switchover.
+    assert all(map(previous.runs, topology.servers))
+    for server in (topology.third, topology.heir, topology.source):
         server.restart()
         topology.wait_whole()
         topology.wait_writes()
-    topology.ops("manage", "--waive", "none")
-    wait_for(lambda: cluster.json("status")["waivers"], [])
-    topology.source.kill()
-    topology.wait_failover()
-    topology.wait_whole()
+    assert not any(map(previous.runs, (*cluster, *topology.servers)))
+    fail_over()
     topology.check_all_equal()
     topology.check_one_source()
-    topology.set("probe=off")
-    topology.load().stop()  # a probe is archived only together with a later transaction
     uploads.check()
+
+    restored = empty_server(world, "restored")
+    cluster.holdfast(*into(restored, "--backup", backup["id"]))
+    restored.start()
+    assert restored.content() == topology.source.content()
 
     topology.third.restarts_itself = False
     impostor = Impostor(world, topology.third)
-    wait_until(lambda: len(impostor.users) > 2)
+    with world.allow_checks():
+        wait_until(lambda: len(impostor.users) > 2)
     assert not impostor.passwords
-
-
-@flavours(full="mariadb-10.11")
-def test_an_old_node_keeps_its_rules_when_it_runs_the_new_command(world, previous):
-    """The package replaces the programs, and restarts no node."""
-    installed = world.dir / "bin"
-    installed.mkdir()
-    for name in ("holdfast", "holdfastd", "holdfast-watch"):
-        shutil.copy(previous / name, installed)
-    with programs_of(world, installed):
-        topology = Topology(world)
-        topology.enable_failover()
-    os.replace(shutil.copy(programs.BUILD / "holdfast", installed / "new"), installed / "holdfast")
-    topology.source.add_user("web", "ALL ON *.*")
-    topology.cluster.wait_variable("failover_reason", "web@%")
-    topology.source.sql("DROP USER web")
-    topology.wait_failover_ready()
-    topology.cluster.refused("not_upgraded", "source", "unmanage")
-    topology.load()
-    topology.source.kill()
-    topology.wait_failover()

@@ -81,7 +81,7 @@ class Unattended(Supervised):
         known = {row["Address"]: row for row in self.cluster.any().rows("SHOW SERVERS")}
         for server in {self.heir, self.third} - set(but):
             row = known[server.address]
-            if int(row["Replaced_by"] or 0) or row["Crashed"] == "yes" or row["Interrupted"] == "yes":
+            if int(row["Replaced_by"] or 0) or row["Crashed"] == "yes" or row["State"] in ("interrupted", "promoting"):
                 return f"{server} has not rejoined: {row}"
             if server.closed or not server.read_only or not server.replicates():
                 return f"{server} is not an open replica: {server.replica_status()}"

@@ -8,7 +8,6 @@ from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8
                      Uploads, flavours, holds_for, limit, now, wait_for, wait_until)
 
 OTHERS = [MARIADB_11, MYSQL_8_4]
-RESTART, STANDARD, STOPPED, DELAY = 64, 128, 256, 512  # see enum channel_note
 
 
 def make_topology(world, **options):
@@ -30,13 +29,15 @@ def commit(topology):
     topology.source.sql(f"INSERT INTO hf_load.commits VALUES ({next(topology.ledger.ids)}, 0, '')")
 
 
-def wait_notes(topology, server, notes):
-    wait_for(lambda: topology.cluster.any().rows(f"SHOW SERVERS {server.port}")[0]["Unfinished"], notes, 30)
+def wait_notes(topology, server, standard="yes", stopped="no", delay=0):
+    columns = "Unfinished_work", "Channel_standard", "Channel_stopped", "Channel_delay"
+    wait_for(lambda: [topology.cluster.any().rows(f"SHOW SERVERS {server.port}")[0][name] for name in columns],
+             [0, standard, stopped, delay], 30)
 
 
 def set_delay(topology, server, seconds):
     server.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = {seconds}; START REPLICA")
-    wait_notes(topology, server, STANDARD + seconds * DELAY)
+    wait_notes(topology, server, delay=seconds)
 
 
 def check_replicates(topology, server):
@@ -135,8 +136,8 @@ def test_a_direct_replica_and_a_stopped_one_wait_for_the_operator(world):
     direct, stopped = topology.heir, topology.third
     direct.replicate_from(topology.source, tls=False)
     stopped.sql("STOP REPLICA SQL_THREAD")
-    wait_notes(topology, direct, 0)
-    wait_notes(topology, stopped, STANDARD + STOPPED)
+    wait_notes(topology, direct, standard="no")
+    wait_notes(topology, stopped, stopped="yes")
     for replica in (direct, stopped):
         crash(replica, INDEX)
     check_is_reported(topology, direct, "does not read from a node")
@@ -160,8 +161,8 @@ def test_an_intact_channel_that_was_not_started_or_was_removed_is_left_alone(wor
     skipped.start("--skip-slave-start" if skipped.is_mariadb else "--skip-replica-start")
     removed.sql("STOP REPLICA; RESET REPLICA ALL")
     removed.restart()
-    wait_notes(topology, skipped, STANDARD + STOPPED)
-    wait_notes(topology, removed, 0)
+    wait_notes(topology, skipped, stopped="yes")
+    wait_notes(topology, removed, standard="no")
     assert not removed.replica_status()
     assert {int(count) for _, count in skipped.sql("SHOW GLOBAL STATUS WHERE Variable_name IN "
                                                   "('Com_start_slave', 'Com_replica_start')")} == {0}

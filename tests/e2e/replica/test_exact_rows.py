@@ -47,7 +47,7 @@ def test_the_comparison_sees_differences_that_the_text_of_a_value_hides(world):
         changes["price"] = "DELETE HISTORY FROM shop.price"
     replica = site.replica("db2")
     rejoin = "replica", "rejoin", replica.address, "--db-user", "ops"
-    compare_all = f"ALTER SERVER {replica.port} SET unfinished = 4"  # as after a copy
+    compare_all = f"ALTER SERVER {replica.port} SET unfinished_work = 4"  # as after a copy
     site.cluster.any().sql(compare_all)
     site.cluster.holdfast(*rejoin, quiet=True)
     for table, change in changes.items():
@@ -171,7 +171,7 @@ def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves
     source.sql("CREATE TABLE shop.cache (id INT) ENGINE=MEMORY; CREATE DATABASE IF NOT EXISTS sys")
     replica = site.replica("db2")
     rejoin = "replica", "rejoin", replica.address, "--db-user", "ops"
-    compare_all = f"ALTER SERVER {replica.port} SET unfinished = 4"  # as after a copy
+    compare_all = f"ALTER SERVER {replica.port} SET unfinished_work = 4"  # as after a copy
     key = "(c INT, FOREIGN KEY (c) REFERENCES shop.orders (id) ON DELETE {})"
     cases = [("shop.t", "(c ENUM('{}')) CHARSET utf8mb4", "👍", "?", "shop.t.c"),
              ("shop.t", "(c CHAR(1) DEFAULT '{}') CHARSET utf8mb4", "📦", "?", "shop.t.c"),

@@ -260,7 +260,7 @@ def test_the_proof_finds_a_missing_role_and_another_donor_can_be_named_after_a_c
     copy = site.replica("db2")
     copy.locally("REVOKE reader FROM clerk")
     for more, status in ([], 1), (["--replace", "--from", source, "--yes"], 0):
-        cluster.any().sql(f"ALTER SERVER {copy.port} SET unfinished = 4")  # the copy is complete
+        cluster.any().sql(f"ALTER SERVER {copy.port} SET unfinished_work = 4")  # the copy is complete
         said = add(cluster, copy, *more, status=status)
         assert ("the role reader" in said) == bool(status)
 
@@ -382,7 +382,7 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
     assert new.has_old_words or "An earlier run copied" in said
     assert traces(donor) == before
     check_is_copy(new, site.source)
-    assert [server["Unfinished"] % 128 for server in cluster.any().rows("SHOW SERVERS")] == [0] * 3  # without notes
+    assert [server["Unfinished_work"] for server in cluster.any().rows("SHOW SERVERS")] == [0] * 3
 
 
 @flavours(full=MYSQL_5_7, soak=[MARIADB, MARIADB_11])
@@ -526,7 +526,7 @@ def test_the_checksum_of_a_large_table_gives_way_to_ddl_on_the_source(world):
                + "INSERT INTO shop.wide SELECT NULL FROM shop.wide;" * 18 + "ALTER TABLE shop.wide "
                + ", ".join(f"ADD c{i} DOUBLE DEFAULT 1" for i in range(800)) + "; ANALYZE TABLE shop.wide")
     replica = site.replica("db2")
-    site.cluster.any().sql(f"ALTER SERVER {replica.port} SET unfinished = 4")  # the copy is complete
+    site.cluster.any().sql(f"ALTER SERVER {replica.port} SET unfinished_work = 4")  # the copy is complete
     command = start_add(site.cluster, replica)
     wait_until(lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%SUM(CRC32%c0%' "
                                   "AND TIME > 1"))

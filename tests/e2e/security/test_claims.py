@@ -38,7 +38,7 @@ def test_a_claimed_server_id_marks_no_server(world, topology):
             dump_as(node, "cdc", server_id, "mysqld")
     assert not marked(cluster)
 
-    for node in cluster:  # as version 0.2 may have left it
+    for node in cluster:  # as an upgraded cluster may have it
         cluster.holdfast("sql", f"ALTER SERVER {node.value('SELECT @@server_id')} READS FILTERED")
     topology.switch(topology.heir)
 

@@ -330,7 +330,7 @@ def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
     outputs.expect_end("commits_return_early")
 
     for user, host in source.sql("SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_probe%'"):
-        source.sql(f"DROP USER {user}@'{host}'")  # as after an upgrade from version 0.2
+        source.sql(f"DROP USER {user}@'{host}'")
     problem = outputs.expect("no_proof", source.address, "holdfast source account")
     assert cluster.json("status")["protected"]
     obey(cluster, problem)

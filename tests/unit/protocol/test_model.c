@@ -361,7 +361,7 @@ static void rejoin(struct world w, int i, bool compares_all)
 {
     union server *s = &w.db[i];
     require(!s->tail, "semi-sync is never switched off under a waiting commit");
-    bool defers = !compares_all && verification_is_automatic(scenario.mode, true, 1) &&
+    bool defers = !compares_all && verification_is_automatic(scenario.mode, 1) &&
                   (s->data == DATA_SUSPECT || s->mismatch);
     if (s->errant || (!defers && (s->differs || (s->data == DATA_SUSPECT && !compares_all)))) {
         tell(s, ON_REFUSED);
@@ -428,7 +428,7 @@ static void explore_rejoins(struct world w, int i)
         rejoin(w, i, false);
     }
     bool is_in_doubt = s->state == STATE_REPLICA && (s->data == DATA_SUSPECT || s->mismatch);
-    if (is_in_doubt && !s->differs && verification_is_automatic(scenario.mode, true, 1)) {
+    if (is_in_doubt && !s->differs && verification_is_automatic(scenario.mode, 1)) {
         struct verify_facts facts = {.status = status_of(s), .is_candidate = true};
         static const struct verification invalidated;
         if (s->running && decide_verification(&invalidated, &facts) == VERIFY_SUSPECT) {

@@ -18,8 +18,6 @@ static void a_possible_source_is_never_closed(void)
         UNIT_TRUE(decide_guarding(&MANAGED, &f) == !may_write);
         UNIT_TRUE(!decide_guarding(&(struct policy){.mode = MODE_COPY}, &f));
         UNIT_TRUE(!decide_guarding(&(struct policy){.mode = MODE_PROTECTED}, &f));
-        UNIT_TRUE(
-            !decide_guarding(&(struct policy){.mode = MODE_MANAGED, .is_upgrading = true}, &f));
         UNIT_TRUE(!decide_guarding(
             &(struct policy){.mode = MODE_MANAGED, .waived.has[CHECK_writable] = true}, &f));
     }

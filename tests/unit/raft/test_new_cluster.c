@@ -385,26 +385,27 @@ static void who_cannot_be_one_is_told(void)
     refused(&(struct variation){.phase = FORMATION_JOINED}, 0, "");
 }
 
-/* The cluster was upgraded to feature level 3. A program that supports only level 2 must not change
+/* The cluster was upgraded to feature level 4. A program that supports only level 3 must not change
  * its log: it refuses to recover it, as it refuses to start with it (raft/cluster.c). */
 static void a_newer_level_is_refused(void)
 {
-    const char *text = "the cluster uses feature level 3, this holdfastd supports only 2: install";
-    CU_ASSERT_TRUE_FATAL(FEATURE_LEVEL == 2);
-    refused(&(struct variation){.level = 3}, E_VERSION, text);
-    refused(&(struct variation){.level = 3, .snapshot = true}, E_VERSION, text);
-    refused(&(struct variation){.level = 2}, 0, "");
-    for (unsigned version = 0; version <= 3; version++) {
+    const char *text = "the cluster uses feature level 4, this holdfastd supports only 3: install";
+    CU_ASSERT_TRUE_FATAL(FEATURE_LEVEL == 3);
+    refused(&(struct variation){.level = 4}, E_VERSION, text);
+    refused(&(struct variation){.level = 4, .snapshot = true}, E_VERSION, text);
+    refused(&(struct variation){.level = 3}, 0, "");
+    refused(&(struct variation){.level = 2, .snapshot = true}, 0, "");
+    for (unsigned version = 0; version <= 4; version++) {
         struct entry_head head;
         struct cur body;
         struct buf b;
         buf_init(&b, ENTRY_MAX);
         entry_noop(&b);
-        entry_set_level(&b, 3); /* a program never writes a version that it cannot read */
-        UNIT_INT(b.data[0], 2);
+        entry_set_level(&b, 4); /* a program never writes a version that it cannot read */
+        UNIT_INT(b.data[0], 3);
         b.data[0] = (uint8_t)version;
         UNIT_INT(entry_read(b.data, b.len, &head, &body),
-                 version == 1 || version == 2 ? 0 : E_VERSION);
+                 version >= 1 && version <= 3 ? 0 : E_VERSION);
         buf_free(&b);
     }
 }

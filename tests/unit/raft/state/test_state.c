@@ -678,9 +678,9 @@ static void a_damaged_record_is_refused(void)
     struct cur bodies[] = {cur_of(unknown, sizeof unknown), cur_of(cut, sizeof cut),
                            cur_of(longer, sizeof longer)};
     struct record record;
-    UNIT_INT(entry_read_record(&bodies[0], &record), E_VERSION);
-    UNIT_INT(entry_read_record(&bodies[1], &record), E_MALFORMED);
-    UNIT_INT(entry_read_record(&bodies[2], &record), E_MALFORMED);
+    UNIT_INT(entry_read_record(&bodies[0], FEATURE_LEVEL, &record), E_VERSION);
+    UNIT_INT(entry_read_record(&bodies[1], FEATURE_LEVEL, &record), E_MALFORMED);
+    UNIT_INT(entry_read_record(&bodies[2], FEATURE_LEVEL, &record), E_MALFORMED);
 }
 
 static void manifest_holds_everything(void)
@@ -1151,12 +1151,11 @@ static void an_entry_is_applied_once(void)
     state_free(s);
 }
 
-static uint64_t files_sum_after_rotation(uint64_t gno, uint8_t level)
+static uint64_t files_sum_after_rotation(uint64_t gno)
 {
     struct state *s = state_new();
     struct state_effect e;
     struct buf b;
-    s->members.level = level;
     put_file(&b, 1, "b.000001");
     UNIT_INT(apply(s, &b, &e), 0);
     put_events(&b, "b.000001", 4, 100, 104, gno);
@@ -1170,9 +1169,7 @@ static uint64_t files_sum_after_rotation(uint64_t gno, uint8_t level)
 
 static void a_rotation_does_not_hide_different_transactions(void)
 {
-    UNIT_TRUE(files_sum_after_rotation(1, LEVEL_REPAIR) !=
-              files_sum_after_rotation(2, LEVEL_REPAIR));
-    UNIT_UINT(files_sum_after_rotation(1, 1), files_sum_after_rotation(2, 1)); /* as in 0.2 */
+    UNIT_TRUE(files_sum_after_rotation(1) != files_sum_after_rotation(2));
 }
 
 static void claims_of_readers_do_not_displace_other_alarms(void)
@@ -1180,7 +1177,6 @@ static void claims_of_readers_do_not_displace_other_alarms(void)
     struct state *s = state_new();
     struct state_effect e;
     struct buf b;
-    s->members.level = LEVEL_TRUST;
     for (size_t i = 0; i < 2 * STATE_ALARMS_MAX; i++) {
         buf_init(&b, ENTRY_MAX);
         entry_put_alarm(&b, &(struct entry_alarm){
@@ -1194,66 +1190,7 @@ static void claims_of_readers_do_not_displace_other_alarms(void)
     state_free(s);
 }
 
-/* ---- server states and modes ---- */
-
-static void store_setting(struct state *s, const char *name, const char *value)
-{
-    struct buf b = {.max = ENTRY_MAX};
-    struct state_effect e;
-    entry_put_setting(&b, name, value);
-    UNIT_INT(apply(s, &b, &e), 0);
-}
-
-static void finish_upgrade(struct state *s)
-{
-    struct buf b = {.max = ENTRY_MAX};
-    struct state_effect e;
-    entry_put_member(&b, &(struct entry_member){.verb = MEMBER_LEVEL, .level = LEVEL_MODES});
-    UNIT_INT(apply(s, &b, &e), 0);
-}
-
-static void store_flags(struct state *s, uint32_t id, struct server_flags flags)
-{
-    store_record(s,
-                 (struct record){.kind = RECORD_SERVER,
-                                 .server = {.server_id = id, .candidate = true, .flags = flags}});
-}
-
-/* Server 7 is the source, and 8 is a candidate. */
-static struct state *cluster_of_version_0_2(bool source_has_gate, bool candidate_has_gate)
-{
-    struct state *s = state_new();
-    struct buf b;
-    struct state_effect e;
-    put_file(&b, 1, "bin.000001");
-    UNIT_INT(apply(s, &b, &e), 0);
-    store_record(s, (struct record){.kind = RECORD_FAILOVER_ACCOUNT, .failover_account.user = "f"});
-    store_flags(s, 7, (struct server_flags){.gate = source_has_gate});
-    store_flags(s, 8, (struct server_flags){.gate = candidate_has_gate});
-    store_setting(s, "protect", "on");
-    store_setting(s, "start_read_only", "on");
-    return s;
-}
-
-static void an_upgrade_chooses_the_mode_that_fits(void)
-{
-    for (unsigned gates = 0; gates < 4; gates++) {
-        struct state *s = cluster_of_version_0_2(gates & 1, gates & 2);
-        for (int upgraded = 0; upgraded < 2; upgraded++) {
-            UNIT_INT(state_mode(s), gates == 3 ? MODE_MANAGED : MODE_PROTECTED);
-            UNIT_INT(state_policy(s).waived.has[CHECK_gtid_strict_mode], gates == 3);
-            UNIT_INT(servers_status(s, 7).startup, gates & 1 ? STARTUP_GATE : STARTUP_READ_ONLY);
-            finish_upgrade(s);
-        }
-        UNIT_TRUE(!mode_old_start_read_only(s));
-        store_setting(s, "mode", "protected");
-        store_setting(s, "protect", "on"); /* as an old script does */
-        UNIT_INT(state_mode(s), MODE_PROTECTED);
-        store_setting(s, "protect", "off");
-        UNIT_INT(state_mode(s), MODE_COPY);
-        state_free(s);
-    }
-}
+/* ---- server states ---- */
 
 static int send_event(struct state *s, uint32_t id, enum server_event event)
 {
@@ -1264,13 +1201,18 @@ static int send_event(struct state *s, uint32_t id, enum server_event event)
     return rv ? rv : e.status;
 }
 
-static void transitions_are_enforced_once_all_members_have_upgraded(void)
+static void transitions_are_enforced(void)
 {
-    struct state *s = cluster_of_version_0_2(true, true);
-    store_flags(s, 8, (struct server_flags){.gate = true, .replaced_by = 1, .must_end = true});
-    UNIT_INT(servers_status(s, 8).state, STATE_DEPOSED);
-    finish_upgrade(s);
-    store_flags(s, 8, (struct server_flags){.gate = true});
+    struct state *s = state_new();
+    struct buf b;
+    struct state_effect e;
+    put_file(&b, 1, "bin.000001"); /* of server 7 */
+    UNIT_INT(apply(s, &b, &e), 0);
+    struct record server = {.kind = RECORD_SERVER, .server.server_id = 8};
+    servers_set(
+        s, &server.server,
+        (struct server_status){.state = STATE_DEPOSED, .startup = STARTUP_GATE, .replaced_by = 1});
+    store_record(s, server);
     UNIT_INT(send_event(s, 8, ON_START_BLOCKED), E_CONTRADICTION);
     UNIT_INT(send_event(s, 8, ON_FAILOVER), E_VERSION);
     UNIT_INT(send_event(s, 7, ON_REFUSED), E_CONTRADICTION);
@@ -1282,24 +1224,6 @@ static void transitions_are_enforced_once_all_members_have_upgraded(void)
     UNIT_INT(servers_status(s, 8).state, STATE_REJOINING);
     UNIT_TRUE(!source_change_obstacle(s, &begin));
     state_free(s);
-}
-
-/* Otherwise a snapshot, or a member of version 0.2, would change a server's state. */
-static void every_transition_survives_the_stored_format(void)
-{
-    for (unsigned bits = 0; bits < 512; bits++) {
-        struct server_flags flags = {bits & 1,  bits & 2,  bits & 4,  bits & 8,
-                                     bits & 16, bits & 32, bits & 64, bits & 128};
-        for (enum server_event event = 0; event < ON_CHOSEN; event++) {
-            struct server_status a = server_status_decode(&flags, bits & 256);
-            (void)server_transition(&a, event, 0);
-            struct server_flags stored = server_status_encode(a);
-            struct server_status b = server_status_decode(&stored, a.state == STATE_BLOCKED ||
-                                                                       a.state == STATE_REFUSED);
-            UNIT_REQUIRE(a.state == b.state && a.data == b.data && a.startup == b.startup &&
-                         a.replaced_by == b.replaced_by);
-        }
-    }
 }
 
 UNIT_MAIN("state", UNIT_TEST(claims_of_readers_do_not_displace_other_alarms),
@@ -1321,6 +1245,4 @@ UNIT_MAIN("state", UNIT_TEST(claims_of_readers_do_not_displace_other_alarms),
           UNIT_TEST(gtids_that_no_file_shows_are_held), UNIT_TEST(a_history_is_put_away),
           UNIT_TEST(users_can_be_dropped), UNIT_TEST(alarms_begin_end_and_are_read),
           UNIT_TEST(alarms_are_bounded), UNIT_TEST(hostile_entries),
-          UNIT_TEST(an_upgrade_chooses_the_mode_that_fits),
-          UNIT_TEST(transitions_are_enforced_once_all_members_have_upgraded),
-          UNIT_TEST(every_transition_survives_the_stored_format))
+          UNIT_TEST(transitions_are_enforced))

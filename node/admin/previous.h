@@ -1,0 +1,17 @@
+/* previous.h: everything that the SQL interface keeps only for the commands and gates of version
+ * 0.3. The next version replaces this file. tools/run/previous.h is the other direction. */
+#ifndef HOLDFAST_NODE_ADMIN_PREVIOUS_H
+#define HOLDFAST_NODE_ADMIN_PREVIOUS_H
+
+#include "node/admin/handler.h"
+
+/* Appends the cells for these columns of SHOW SERVERS. */
+#define PREVIOUS_SERVER_COLUMNS "Interrupted Starts_read_only #Unfinished"
+void previous_put_server_cells(struct table *table, const struct record_server *server);
+
+/* In ALTER SERVER SET, this name sets the unfinished work, the channel notes and the pending
+ * demotion at once. */
+#define PREVIOUS_MARKS "unfinished"
+void previous_set_marks(struct record_server *server, uint32_t value);
+
+#endif

@@ -1,0 +1,141 @@
+/* previous.c: reads and writes the formats of version 0.3; see previous.h. */
+#include "raft/state/previous.h"
+
+#include "protocol/admin/previous.h"
+#include "protocol/base/err.h"
+#include "protocol/base/fields.h"
+#include "raft/core/message.h"
+#include "raft/state/mode.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* ---- RECORD_SERVER: the status is a set of flags, and `unfinished` is packed ---- */
+
+struct old_server {
+    struct record_server same; /* the fields that have not changed */
+    bool starts_read_only, filtered, gate, crashed, must_end, interrupted, not_started;
+    uint32_t packed;
+};
+
+/* clang-format off */
+#define F(type, name) FIELD(type, struct old_server, name)
+static const struct field old_server_fields[] = {
+    F(u32, same.server_id), F(text, same.address), F(text, same.uuid), F(flag, same.candidate), F(u32, same.priority),
+    F(u32, same.version), F(flag, starts_read_only), F(text, same.accepted), F(flag, filtered),
+    F(u64, same.checked_start), F(flag, same.relaxed), F(flag, gate), F(u64, same.starts), F(flag, crashed),
+    F(u32, same.max_user_connections), F(u64, same.recovery_until), F(u64, same.status.replaced_by), F(flag, must_end),
+    F(flag, interrupted), F(flag, not_started), F(text, same.refusal), F(u32, packed), F(text, same.compared)};
+#undef F
+/* clang-format on */
+
+static void old_server_put(struct buf *b, const struct record *record)
+{
+    const struct record_server *s = &record->server;
+    struct old_server old = {
+        .same = *s,
+        .filtered = s->status.data == DATA_SUSPECT,
+        .gate = s->status.startup == STARTUP_GATE,
+        .crashed = s->status.data == DATA_CRASHED,
+        .must_end = server_must_end(s->status.state),
+        .interrupted = s->status.state == STATE_INTERRUPTED,
+        .not_started = s->status.state == STATE_BLOCKED,
+        .packed = previous_pack(s->unfinished, s->channel, s->demotion_pending)};
+    fields_put(b, &old, FIELDS(old_server_fields));
+}
+
+static enum server_state old_server_state(const struct old_server *old)
+{
+    bool is_replaced = old->same.status.replaced_by,
+         may_run_as_source = is_replaced && old->must_end;
+    if (may_run_as_source && old->gate) {
+        return STATE_DEPOSED;
+    }
+    if (old->same.refusal[0]) {
+        return old->not_started && is_replaced ? STATE_BLOCKED : STATE_REFUSED;
+    }
+    return may_run_as_source  ? STATE_DETACHED
+           : old->interrupted ? STATE_INTERRUPTED
+           : is_replaced      ? STATE_REJOINING
+                              : STATE_REPLICA;
+}
+
+static int old_server_get(struct cur *c, struct record *record)
+{
+    struct record_server *s = &record->server;
+    struct old_server old = {0};
+    fields_get(c, &old, FIELDS(old_server_fields));
+    *s = old.same;
+    s->status.state = old_server_state(&old);
+    s->status.data = old.filtered ? DATA_SUSPECT : old.crashed ? DATA_CRASHED : DATA_TRUSTED;
+    s->status.startup = old.gate ? STARTUP_GATE : STARTUP_PLAIN;
+    previous_unpack(old.packed, &s->unfinished, &s->channel, &s->demotion_pending);
+    /* Version 0.2 has configured this server to start read-only, and 0.3 reopens it if it is the
+     * source. We would leave it read-only. */
+    return old.starts_read_only && !old.gate && s->address[0] ? E_OBSOLETE : 0;
+}
+
+/* ---- all kinds of records ---- */
+
+static const struct previous_layout LAYOUTS[RECORD_KIND_COUNT] = {
+    [RECORD_SERVER] = {old_server_put, old_server_get},
+};
+
+const struct previous_layout *previous_layout(enum record_kind kind, uint32_t level)
+{
+    return level <= LEVEL_PREVIOUS && LAYOUTS[kind].put ? &LAYOUTS[kind] : NULL;
+}
+
+void previous_convert_entry(struct buf *entry)
+{
+    struct entry_head head;
+    struct cur body;
+    struct record record = {.kind = RECORD_SERVER};
+    struct entry_server e;
+    LOCAL_BUF(old, ENTRY_MAX);
+    if (entry->err || entry_read(entry->data, entry->len, &head, &body)) {
+        return;
+    }
+    if (head.kind == ENTRY_SERVER && !entry_read_server(&body, head.level, &e)) {
+        record.server = e.server;
+        entry_begin(&old, ENTRY_SERVER);
+        buf_u32(&old, e.events);
+    } else if (head.kind == ENTRY_RECORD && !entry_read_record(&body, head.level, &record) &&
+               LAYOUTS[record.kind].put) {
+        entry_begin(&old, ENTRY_RECORD);
+        buf_u8(&old, (uint8_t)record.kind);
+    } else {
+        return;
+    }
+    LAYOUTS[record.kind].put(&old, &record);
+    entry_end(&old);
+    buf_move(entry, &old);
+}
+
+/* ---- what 0.3 still accepts from 0.2 ---- */
+
+bool previous_is_obsolete(const struct entry_head *head, struct cur body)
+{
+    return head->level < LEVEL_PREVIOUS &&
+           (head->kind == ENTRY_SETTING || head->kind == ENTRY_SOURCE_CHANGE ||
+            head->kind == ENTRY_ALARM ||
+            (head->kind == ENTRY_RECORD && cur_u8(&body) == RECORD_SERVER));
+}
+
+/* An old script may set `protect` through a leader of 0.3. In copy mode, 0.3 then chooses a mode by
+ * rules that we no longer have. No commit waits for the nodes in that mode, so this one may stop.
+ */
+int previous_convert_setting(const struct state *s, struct entry_setting *setting)
+{
+    if (strcmp(setting->name, "protect") != 0 || !setting->value[0]) {
+        return 0;
+    }
+    bool is_on = !strcmp(setting->value, "on");
+    if (is_on && state_mode(s) == MODE_COPY) {
+        return E_OBSOLETE;
+    }
+    snprintf(setting->name, sizeof setting->name, "mode");
+    snprintf(setting->value, sizeof setting->value, "%s",
+             MODE_NAMES[is_on ? state_mode(s) : MODE_COPY]);
+    return 0;
+}
