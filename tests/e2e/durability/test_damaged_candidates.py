@@ -7,6 +7,8 @@ from harness import MARIADB, MARIADB_11, flavours, limit, wait_until
 from harness.backups import host_config
 from harness.relaxed import Powered, relaxed_by_previous_release
 
+pytestmark = pytest.mark.background  # a rebuilt server rejoins only while the verification runs
+
 
 def cut_all(topology, unstartable=(), without_channel=()):
     topology.power.cut(*topology.servers, *topology.cluster)

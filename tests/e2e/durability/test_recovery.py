@@ -160,6 +160,7 @@ def test_without_a_candidate_the_recovered_server_is_the_source_again(world):
     recover(topology, old)
 
 
+@pytest.mark.background
 @pytest.mark.parametrize("backups", [False, True])
 @flavours(full=MYSQL_8_4)
 def test_a_myisam_table_from_just_before_the_cut_prevents_the_recovery(world, backups):
@@ -285,6 +286,7 @@ def test_an_installed_gate_reads_the_log_only_during_a_recovery_and_its_old_file
     wait_for(lambda: sorted(old.dir.glob("binlog/unsynced-*")), rest, 90)
 
 
+@pytest.mark.background
 @flavours(full=MARIADB)
 def test_a_mariadb_source_that_was_relaxed_before_the_upgrade_waits_for_its_replacement(world):
     topology = relaxed_by_previous_release(world)
