@@ -6,6 +6,7 @@ import shutil
 import signal
 import sys
 import tempfile
+import time
 
 import pytest
 
@@ -49,12 +50,40 @@ def pytest_collection_modifyitems(config, items):
     items.sort(key=lambda item: item.get_closest_marker("alone") is not None)
 
 
+def processor_is_free():
+    """Was a fifth of the processor time unused during the last moment? Work with a low priority does not count."""
+    def ticks():
+        with open("/proc/stat") as stat:
+            user, nice, system, idle, iowait, *rest = map(int, stat.readline().split()[1:9])
+        return nice + idle + iowait, user + system + sum(rest)
+
+    before = ticks()
+    time.sleep(0.4)
+    free, busy = (now - then for now, then in zip(ticks(), before))
+    return 4 * free > busy
+
+
+def takes_a_core(cores):
+    for core in cores:
+        with contextlib.suppress(BlockingIOError):
+            fcntl.flock(core, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return True
+    return False
+
+
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtest_protocol(item):
-    """Keeps other tests away from one that is marked `alone`. Waiting is not part of the time limit."""
-    locks = os.environ["HOLDFAST_LOCKS"]
-    with open(f"{locks}/queue", "w") as queue, open(f"{locks}/machine", "w") as machine:
+    """Decides when a test starts. Waiting is not part of its time limit.
+
+    One test for each core always runs. Many tests mostly wait, so further ones start while the processor has time
+    left. No test runs beside one that is marked `alone`.
+    """
+    with contextlib.ExitStack() as files:
+        queue, machine, *cores = (files.enter_context(open(f"{os.environ['HOLDFAST_LOCKS']}/{name}", "w"))
+                                  for name in ("queue", "machine", *os.sched_getaffinity(0)))
         fcntl.flock(queue, fcntl.LOCK_EX)  # without it, shared locks could overtake for ever
+        while not takes_a_core(cores) and not processor_is_free():
+            pass
         fcntl.flock(machine, fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH)
         fcntl.flock(queue, fcntl.LOCK_UN)
         yield
