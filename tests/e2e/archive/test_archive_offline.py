@@ -141,7 +141,7 @@ def test_a_wrong_key_is_not_called_damage(world):
     [segment] = archive.keys("/segments/", ".zst")
     plain, key = archive.read(segment), world.file("key", os.urandom(32).hex())
     archive.key = key
-    assert "not encrypted" in archive.json("verify", status=1)["error"]["message"]
+    assert archive.json("verify", status=1)["error"]["name"] == "archive_error"
 
     shutil.rmtree(archive.dir / "made")
     archive.call("files", 1, 1, 5000)

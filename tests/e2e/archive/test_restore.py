@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, NEWEST, SqlError, Uploads, flavours, holds_for, printed,
-                     wait_for, wait_until)
+from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, NEWEST, SqlError, Uploads, check_refusal, flavours, holds_for,
+                     printed, wait_for, wait_until)
 from harness.probe import probed_source, wait_proofs
 from harness.spare import Held, Shop, Spare, orders, utc
 
@@ -271,10 +271,10 @@ def test_an_interrupted_restore_never_passes_the_point_and_is_continued(world):
     check_clean()
 
     world.note("somebody writes meanwhile")
-    held = Held(shop, spare, points[4])
+    held = Held(shop, spare, [*points[4], "--format", "json"])
     server.sql("CREATE DATABASE mine")
     held.release()
-    assert held.process.wait() == 1 and "another client wrote" in held.process.output
+    check_refusal(held.process.result(), "errant_transactions")
     check_clean()
 
     world.note("the server crashes")
@@ -394,8 +394,8 @@ def test_from_refuses_the_servers_of_the_cluster_too(world, protected):
     protected.heir.sql("STOP REPLICA")
     words = ["--from", uploads.url, "--db-user", "ops", "--yes"]
     cluster.refused("server_in_use", "restore", protected.heir.address, *words)
-    refusal = world.run(BUILD / "holdfast", "restore", protected.source.address, *words, check=False)
-    assert refusal.status == 1 and "last source" in refusal.err
+    refusal = world.run(BUILD / "holdfast", "restore", protected.source.address, *words, "--format", "json", check=False)
+    check_refusal(refusal, "is_source")
 
 
 @flavours(full=MARIADB)

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, PASSWORD, Uploads, flavours, limit, need, need_program, now, printed, wait_for, wait_until
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Uploads, check_refusal, flavours, limit, need, need_program, now,
+                     printed, wait_for, wait_until)
 from harness.backups import backup_words, create_backup
 from harness.programs import E2E
 from harness.restores import AS_ME, empty_server, into
@@ -220,7 +221,7 @@ def test_an_interrupted_backup_is_not_listed_and_can_be_repeated(world):
     s3 = world.s3()
     shop = Shop(world, s3)
     staging, moments = world.dir / "staging", []
-    moments.append(lambda: list(staging.glob("*")))
+    moments.append(lambda: list(staging.glob("*/*")))  # an empty directory may stay until the next backup
     if not shop.replica.is_mariadb:
         moments.append(lambda: list(staging.glob("*/data/ibdata1")))
     moments.append(lambda: programs_in(staging))
@@ -273,10 +274,10 @@ def test_clone_is_cancelled_before_the_disk_fills(world):
     world.cleanup.callback(os.system, f"umount -l {staging}")
     shop = Shop(world)
     shop.cluster.holdfast("setting", "set", f"backup_rate={1 << 20}")
-    backup = start_backup(shop.cluster, shop.replica)
+    backup = start_backup(shop.cluster, shop.replica, "--format", "json")
     wait_until(lambda: list(staging.glob("*/data/ibdata1")))
     world.run("fallocate", "-l", "400M", staging / "ballast")
-    assert backup.wait(50) == 1 and "not enough space" in backup.output
+    check_refusal(backup.result(50), "no_space")
     shop.refused("no_space")
     (staging / "ballast").unlink()
     shop.check_nothing_left()

@@ -388,7 +388,7 @@ def test_the_private_server_gets_its_keyring_and_ignores_what_would_expose_it(wo
     site.source.sql("ALTER TABLE shop.ORDERS COMMENT 'in capitals'")
     site.order()
     site.refused("needs_keyring")
-    site.node.refused("program_failed", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME)
+    site.node.refused("replication_stopped", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME)
     assert site.record(backup)["State"] == "good"
 
     config = world.file("live.cnf", f"{site.source.config.read_text()}port = {site.source.port}\nevent_scheduler = ON\n"

@@ -300,8 +300,7 @@ def test_a_replica_that_may_lack_rows_is_not_made_the_source_by_hand(protected, 
         assert "must not become the source" in cluster.holdfast(*words, damaged.address, *ops).text
     damaged.sql("RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
-    said = protected.ops("protect", damaged, "--yes", check=False)
-    assert said.status and "must not become the source" in said.err
+    protected.refused("loss_not_accepted", "protect", damaged, "--yes")
 
     protected.ops("protect", damaged, "--yes", "--accept-data-loss=test")
 

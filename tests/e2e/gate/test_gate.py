@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
-                     flavours, holds_for, limit, now, wait_for, wait_until)
+                     check_refusal, flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.process import children_of
 from status.test_json import differences, promised
 from gate.test_rewind import ROW, guards_of, hang, has_row
@@ -469,7 +469,8 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     topology = gated(world)
     source, replica = topology.source, topology.heir
     replica.catch_up(source)
-    assert "is not the source" in server_command(replica, "override", "--writable", "--accept-data-loss=test", check=False).err
+    check_refusal(server_command(replica, "override", "--writable", "--accept-data-loss=test", "--format", "json",
+                                 check=False), "not_source")
     kill_nodes(topology.cluster)
 
     replica.kill()
@@ -556,7 +557,7 @@ def test_the_gates_accounts_can_do_nothing_else(world):
 @flavours(full=MARIADB)
 def test_the_wrapper_is_transparent(world):
     cluster, source = lone_source(world)
-    assert "a server is running" in server_command(source, "run", check=False).err
+    check_refusal(server_command(source, "run", "--format", "json", check=False), "server_running")
 
     (guard,) = guards_of(source)
     guard.signal(signal.SIGKILL)

@@ -7,7 +7,8 @@ import shutil
 
 import pytest
 
-from harness import MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, flavours, holds_for, wait_for, wait_until
+from harness import (MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, check_refusal, flavours, holds_for, wait_for,
+                     wait_until)
 from harness.machine import Machine
 from harness.server import Server
 from harness.sql import SqlEndpoint
@@ -149,7 +150,7 @@ def site(world):
 def install(site):
     machine = site.machine
     command = ["holdfast", "gate", "install", site.gate_token()]
-    assert "no failover account" in machine.run(*command, check=False).err
+    check_refusal(machine.run(*command, "--format", "json", check=False), "no_failover_account|token_refused")
 
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")

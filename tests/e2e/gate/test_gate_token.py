@@ -130,8 +130,9 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     site.refused("token_refused", f"{'0' * 32}@{member}", server_id=8)
     short_lived = site.token("--expires", "1s")
     wait_until(lambda: site.refused("token_refused", short_lived, "--dry-run", server_id=8) or True)
-    joined = world.run(built("holdfast"), "join", member, digits, "--dir", world.dir / "joins", check=False)
-    assert "not for a node" in joined.err
+    joined = world.run(built("holdfast"), "join", member, digits, "--dir", world.dir / "joins", "--format", "json",
+                       check=False)
+    check_refusal(joined, "token_refused")
 
     # Another machine claims the source's server_id. With a file that looks like an interrupted install, its
     # command does not stop by itself.

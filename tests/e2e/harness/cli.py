@@ -14,7 +14,7 @@ def check_refusal(result, expected):
     assert result.status > 0, f"not refused: {result.text}"
     names, _, values = expected.partition(": ")
     last_document = result.out[[0, *(start.start() for start in re.finditer(r"(?m)^\{", result.out))][-1]:]
-    error = json.loads(last_document)["error"]
+    error = json.JSONDecoder().raw_decode(last_document)[0]["error"]
     for name in names.split():
         assert {error["name"], *error["causes"]} & set(name.split("|")), f"refused, but not with {name}: {error}"
     assert re.search(values, result.text), f"the refusal does not mention '{values}': {result.text}"

@@ -72,6 +72,10 @@ class Process:
         """Returns the exit status."""
         return self.popen.wait(seconds)
 
+    def result(self, seconds=60):
+        """Waits for the end of a process that has a log."""
+        return Result(self.wait(seconds), self.output, "")
+
     def stop(self, seconds=60):
         self.signal(signal.SIGTERM)
         return self.wait(seconds)

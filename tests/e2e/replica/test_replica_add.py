@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError, Topology,
-                     flavours, holds_for, limit, wait_for, wait_until)
+                     check_refusal, flavours, holds_for, limit, wait_for, wait_until)
 from harness.cable import Fault
 from status.test_json import differences, promised
 
@@ -395,7 +395,7 @@ def test_a_dump_of_the_source_gives_way_to_whatever_waits_for_it_and_to_nothing_
     is_copying = slow_down(world, site.cluster, new)
     source.sql("CREATE PROCEDURE shop.migrate() ALTER TABLE shop.big ADD COLUMN c INT")
     for statement in "-- V12: one more column\nALTER TABLE shop.big ADD COLUMN b INT", "CALL shop.migrate()":
-        command = start_add(site.cluster, new, "--yes")
+        command = start_add(site.cluster, new, "--yes", "--format", "json")
         wait_until(is_copying)
         source.sql("ALTER TABLE hf_load.commits COMMENT 'has been read already'", timeout=limit(10))
         with source.connect() as client:
@@ -403,7 +403,7 @@ def test_a_dump_of_the_source_gives_way_to_whatever_waits_for_it_and_to_nothing_
             other = world.background(source.sql, "ALTER TABLE shop.orders COMMENT 'waits for a client'")
             holds_for(lambda: command.running and not other.done(), 2)
         source.sql(statement, timeout=limit(10))
-        assert command.wait() == 1 and "clients of `shop`.`big`" in command.output
+        check_refusal(command.result(), "blocks_clients: `shop`.`big`")
 
 
 @flavours(full=[MARIADB])

@@ -5,8 +5,9 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Reader, SqlError, flavours,
-                     holds_for, limit, now, printed, printed_line, wait_for, wait_until, with_slack)
+from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Reader, SqlError,
+                     check_refusal, flavours, holds_for, limit, now, printed, printed_line, wait_for, wait_until,
+                     with_slack)
 
 ENDLESS = 2**64 - 1  # MariaDB's longest timeout
 
@@ -528,8 +529,8 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
     wait_until(lambda: not source.read_only)
 
     def remove_gate():
-        said = world.run(BUILD / "holdfast", "gate", "uninstall", "--dir", source.dir, check=False)
-        assert said.status and "restart it" in said.err
+        said = world.run(BUILD / "holdfast", "gate", "uninstall", "--dir", source.dir, "--format", "json", check=False)
+        check_refusal(said, "server_running|service_setup")
         source.gate_file = None
         assert source.stop() == 0
         source.start()

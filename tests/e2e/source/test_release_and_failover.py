@@ -1,5 +1,5 @@
 """The nodes have lost the source, but an operator reaches it. A release and a failover must not both happen."""
-from harness import MARIADB, Topology, flavours, holds_for, wait_until
+from harness import MARIADB, Topology, check_refusal, flavours, holds_for, wait_until
 from harness.cable import Cable
 
 
@@ -32,10 +32,10 @@ def test_a_promotion_that_waits_for_its_candidate_notices_a_release(world):
     topology = Topology(world, cables=True).prepare()
     locks = cut_off_while_the_candidates_lag(world, topology)
     promotion = world.start(*topology.cluster.any().command(*topology.ops_words("failover", topology.heir)),
-                            log="promote.log")
+                            "--format", "json", log="promote.log")
     holds_for(lambda: promotion.running, 3)
     topology.cluster.holdfast("source", "release", f"127.0.0.1:{topology.source.port}", "--db-user", "ops")
-    assert promotion.wait(30) and "so it stays the source" in promotion.output
+    check_refusal(promotion.result(30), "source_not_fenced|source_answers")
     check_source_stays(topology, locks)
 
 

@@ -3,7 +3,7 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, PASSWORD, Topology, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, Topology, check_refusal, flavours, holds_for, wait_for, wait_until
 from harness.sql import Session
 
 RELEASED = "source release has run without a majority"
@@ -131,12 +131,12 @@ def test_a_failover_notices_a_mark_that_comes_while_it_runs(world):
     cluster.wait_variable("source_fence", "until restart")
     topology.source.kill()
     cluster.wait_variable("source_phase", "wait|connecting")
-    promote = world.start(*cluster.any().command(*topology.ops_words("failover", topology.heir)), log="promote.log",
-                          env={"HOLDFAST_PAUSE_AFTER": "closed"})
+    promote = world.start(*cluster.any().command(*topology.ops_words("failover", topology.heir)), "--format", "json",
+                          log="promote.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
     wait_until(lambda: promote.paused)
     topology.heir.locally("CREATE USER holdfast_released@localhost")
     promote.resume()
-    assert promote.wait(60) == 1 and "source release has just run" in promote.output
+    check_refusal(promote.result(), "source_released")
     assert topology.heir.read_only and topology.change()["step"] == "undone"
 
 

@@ -26,24 +26,6 @@ class Shop(Site):
     def __init__(self, world, orders=5, **options):
         super().__init__(world, **options)
         self.create(orders)
-        self.at_first = self.setup()
-
-    def setup(self):
-        """Returns what a test may have changed outside of the databases."""
-        return (len(self.world.processes),
-                [row for row in self.source.sql("SHOW GLOBAL VARIABLES") if "gtid" not in row[0]],
-                [self.source.sql(f"SHOW GRANTS FOR '{user}'@'{host}'")
-                 for user, host in self.source.sql("SELECT User, Host FROM mysql.user ORDER BY 1, 2")],
-                self.source.sql("XA RECOVER"), self.source.sql("SHOW DATABASES"),
-                self.source.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'root' AND ID <> CONNECTION_ID()"),
-                self.source.replica_status(), self.node.sql("SHOW USERS"))
-
-    def reset(self):
-        if not all(process.running for process in self.world.processes) or self.setup() != self.at_first:
-            return False
-        self.source.sql("DROP DATABASE shop")
-        self.create(5)
-        return True
 
     def create(self, orders):
         self.source.sql("CREATE DATABASE shop")
@@ -110,6 +92,27 @@ class Shop(Site):
         process.wait()
 
 
+class SharedShop(Shop):
+    def __init__(self, world):
+        super().__init__(world)
+        self.at_first = self.surroundings()
+
+    def surroundings(self):
+        """Returns what a test may have changed outside of the database."""
+        questions = ["SHOW DATABASES", "XA RECOVER", "SHOW REPLICA STATUS",
+                     "SHOW GLOBAL VARIABLES WHERE Variable_name NOT LIKE '%gtid%'",
+                     "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'root' AND ID <> CONNECTION_ID()",
+                     *(f"SELECT * FROM information_schema.{of}_PRIVILEGES" for of in ("USER", "SCHEMA", "TABLE"))]
+        return [len(self.world.processes), self.node.sql("SHOW USERS"), *map(self.source.sql, questions)]
+
+    def reset(self):
+        if not all(process.running for process in self.world.processes) or self.surroundings() != self.at_first:
+            return False
+        self.source.sql("DROP DATABASE shop")
+        self.create(5)
+        return True
+
+
 def summary(report):
     return sorted((each["table"], each["key"], each["reason"], each["gtid"]) for each in report["conflicts"])
 
@@ -122,7 +125,7 @@ def report_of(process):
 
 @pytest.fixture
 def shop(shared):
-    return shared(Shop)
+    return shared(SharedShop)
 
 
 # ---- the story
