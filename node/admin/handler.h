@@ -174,7 +174,7 @@ void replicas_forget_refused(struct control *control);
 /* On the leader: does it follow its source without trouble, or has it none? (sql_drain.c) */
 bool sql_source_is_calm(const struct control *control);
 
-/* sql_backups.c. After a failure, `reply` has the error. The caller frees the set. */
+/* sql_backup_external.c. After a failure, `reply` has the error. The caller frees the set. */
 bool sql_archive_is_running(const struct state *state, struct reply *reply);
 struct gtid_set *sql_parse_backup_gtids(const struct state *state, const char *text,
                                         struct reply *reply);
@@ -205,7 +205,7 @@ struct table *sql_status_table(struct sql_call *call);
     X(alter_failover_account) X(drop_failover_account) X(check_failover_account) X(check_server) \
     X(show_login_policy) X(report_login) X(trust_server) X(check_filtered) X(show_certificates) X(show_restore) \
     X(show_archive) X(show_archive_files) X(show_archive_members) X(report_archive) X(report_trial) \
-    X(alter_archive) X(alter_trial) X(show_backups) X(keep_backup) X(forget_backup) \
+    X(alter_archive) X(alter_trial) X(keep_backup) X(forget_backup) \
     X(show_base_backups) X(show_backup_id) X(check_archived) X(alter_backup) \
     X(show_nodes) X(show_topology) X(report_replica) X(report_progress) X(show_purged) X(show_start) \
     X(show_holds) X(release_hold) X(note_release) X(drain_node) X(show_readiness) X(accept_loss)

@@ -25,6 +25,8 @@ enum backup_state {
     BACKUP_STATES
 };
 extern const char *const BACKUP_STATE_NAMES[BACKUP_STATES];
+/* The state that is shown for a backup of another tool. No decision below sees such a backup. */
+#define BACKUP_EXTERNAL "external"
 
 /* In ascending order of thoroughness. */
 enum backup_test {

@@ -154,8 +154,8 @@ struct record_trial {
     char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
 };
 
-/* A backup of `archive keep`. No record can be removed, so the slot of a forgotten one is used
- * again. */
+/* An external backup: see node/admin/backups/inventory.h. No record can be removed, so the slot of
+ * a forgotten one is used again. */
 struct record_backup {
     uint32_t slot;
     char name[128];   /* "": the slot is free */

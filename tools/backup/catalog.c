@@ -260,7 +260,8 @@ size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n
     for (size_t i = 0; i < n; i++) {
         struct backup_id id = ids[i];
         for (size_t row = 0; row < rows.nrows; row++) {
-            if (!strcmp(rows_cell(&rows, row, "Id"), id.text)) {
+            if (!strcmp(rows_cell(&rows, row, "Id"), id.text) &&
+                strcmp(rows_cell(&rows, row, "State"), BACKUP_EXTERNAL) != 0) {
                 memmove(ids + recorded + 1, ids + recorded, (i - recorded) * sizeof id);
                 ids[recorded++] = id;
                 break;

@@ -1,4 +1,4 @@
-/* cmd_backup_catalog.c: `holdfast backup list`, `delete` and `install`. */
+/* cmd_backup_catalog.c: `holdfast backup list`, `add`, `delete` and `install`. */
 #include "tools/cli/cli.h"
 
 #include "protocol/admin/errors.h"
@@ -74,13 +74,22 @@ static void put_recorded_backup(struct buf *b, struct row_reader *in)
 {
     const char *state = row_text(in, "State"), *error = row_text(in, "Error"),
                *rehearsed = row_text(in, "Rehearsed");
-    uint64_t stored = row_number(in, "Stored");
-    buf_printf(b, LIST_LINE, row_text(in, "Id"), state, row_text(in, "Server_id"),
+    const char *server_id = row_text(in, "Server_id");
+    bool is_external = !strcmp(state, BACKUP_EXTERNAL);
+    uint64_t stored = is_external ? 0 : row_number(in, "Stored");
+    LOCAL_BUF(id, CLI_STATEMENT_MAX);
+    out_text(&id, "", row_text(in, "Id"), "");
+    buf_printf(b, LIST_LINE, buf_cstr(&id), state, server_id[0] ? server_id : "-",
                stored ? units_size_text(stored).text : "-", rehearsed[0] ? rehearsed : "-");
     if (error[0]) {
         out_text(b, "  ", error, "\n");
     }
-    if (!strcmp(state, BACKUP_STATE_NAMES[BACKUP_GOOD]) && !row_is_yes(in, "Reaches_present")) {
+    if (is_external) {
+        out_text(b, "  recorded ", row_text(in, "Finished"), "");
+        out_text(b, "; keeps the binlog from ", row_text(in, "Needs_from"), "\n");
+    }
+    if ((is_external || !strcmp(state, BACKUP_STATE_NAMES[BACKUP_GOOD])) &&
+        !row_is_yes(in, "Reaches_present")) {
         buf_str(b, "  the archived binlog after it does not reach the present\n");
     }
     if (row_is_yes(in, "In_use")) {
@@ -190,15 +199,54 @@ int cmd_backup_list(struct cli *cli)
     return cli_use_backup_host(cli).access.url ? list_manifests(cli) : list_recorded_backups(cli);
 }
 
+/* ---- add ---- */
+
+int cmd_backup_add(struct cli *cli)
+{
+    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
+    sql_literal(&sql, "ALTER ARCHIVE KEEP ", cli->words[0]);
+    sql_literal(&sql, " ", cli->words[1]);
+    return sql.err ? report_usage("backup add: the GTIDs are too long")
+                   : cli_done(cli, cli_change(cli, buf_cstr(&sql)),
+                              "The backup is recorded. The binlog after it does not expire.");
+}
+
 /* ---- delete ---- */
+
+static bool is_external_backup(struct run *r, const char *name)
+{
+    for (size_t i = 0, n = run_sql(r, "SHOW BACKUPS") ? r->rows.nrows : 0; i < n; i++) {
+        if (!strcmp(rows_cell(&r->rows, i, "Id"), name) &&
+            !strcmp(rows_cell(&r->rows, i, "State"), BACKUP_EXTERNAL)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void forget_external_backup(struct run *r, const char *name)
+{
+    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
+    sql_literal(&sql, "ALTER ARCHIVE FORGET ", name);
+    consent_continue(r, "The archived binlog that only this backup needs may then be deleted.");
+    if (run_change(r, "%s", buf_cstr(&sql)) && !r->options.dry_run) {
+        run_done(r, "The backup is forgotten. Its own files are not touched.");
+    }
+}
 
 int cmd_backup_delete(struct cli *cli)
 {
     const char *id = cli->words[0];
-    if (!backup_id_is_valid(id)) {
-        return report_usage("invalid backup id '%s'; see holdfast backup list", id);
-    }
     struct run *r = procedure_begin(cli);
+    /* If a name equals an id, the external backup is meant, because that deletes no objects. */
+    if (is_external_backup(r, id)) {
+        forget_external_backup(r, id);
+        return procedure_end(cli, r);
+    }
+    if (run_ok(r) && !backup_id_is_valid(id)) {
+        run_fail(r, ERROR_unknown_backup, "unknown backup '%s'; see holdfast backup list", id);
+        return procedure_end(cli, r);
+    }
     struct attempt attempt = run_attempt(r);
     bool is_last = !run_sql(r, "ALTER BACKUP '%s' DELETE DRY RUN", id) &&
                    r->failure.number == ERROR_step_refused && run_recover(r, attempt, NULL);

@@ -26,7 +26,7 @@ int cmd_archive_set(struct cli *cli)
 }
 
 static void show_archive_json(struct buf *out, const struct result *archive,
-                              const struct result *members, const struct result *backups)
+                              const struct result *members)
 {
     struct json j = json_begin(out, '{');
     if (rows_cell(archive, 0, "Url")[0]) {
@@ -50,12 +50,11 @@ static void show_archive_json(struct buf *out, const struct result *archive,
         json_close(&j, '}');
     }
     json_close(&j, ']');
-    json_rows(&j, "backups", backups);
     json_end(&j, '}');
 }
 
 static void show_archive_text(struct buf *out, const struct result *archive,
-                              const struct result *members, const struct result *backups)
+                              const struct result *members)
 {
     static const char *const lines[][2] = {{"archive", "Url"},
                                            {"folder", "Cluster"},
@@ -79,32 +78,22 @@ static void show_archive_text(struct buf *out, const struct result *archive,
         buf_str(out, "\n");
         out_columns(out, members, MEMBER_COLUMNS, TITLES_HUMAN, 0);
     }
-    if (backups->nrows) {
-        buf_str(out, "\nbase backups:\n");
-        out_table(out, backups, TITLES_HUMAN, 2);
-    } else {
-        buf_str(
-            out,
-            "\nNo external backup is recorded (holdfast archive keep). For Holdfast's own: holdfast backup list\n");
-    }
 }
 
 int cmd_archive_show(struct cli *cli)
 {
     LOCAL_RESULT(archive);
     LOCAL_RESULT(members);
-    LOCAL_RESULT(backups);
     /* This one comes first: its answer waits until the node has caught up with the leader. */
     bool has_leader = !node_try(&cli->node, "SHOW ARCHIVE MEMBERS", &members);
     int rv = node_query(&cli->node, "SHOW ARCHIVE", &archive);
-    rv = rv ? rv : node_query(&cli->node, "SHOW ARCHIVE BACKUPS", &backups);
     if (rv) {
         return rv;
     }
     if (!has_leader) {
         report_warn("no leader answers, so the members are not listed");
     }
-    (cli->json ? show_archive_json : show_archive_text)(&cli->out, &archive, &members, &backups);
+    (cli->json ? show_archive_json : show_archive_text)(&cli->out, &archive, &members);
     return OUTCOME_OK;
 }
 
@@ -124,26 +113,6 @@ int cmd_archive_off(struct cli *cli)
     }
     return cli_done(cli, rv ? rv : cli_change(cli, "ALTER ARCHIVE OFF"),
                     url[0] ? "Archiving is off. The objects stay." : "There is no archive.");
-}
-
-int cmd_archive_keep(struct cli *cli)
-{
-    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
-    sql_literal(&sql, "ALTER ARCHIVE KEEP ", cli->words[0]);
-    sql_literal(&sql, " ", cli->words[1]);
-    return sql.err ? report_usage("archive keep: the GTIDs are too long")
-                   : cli_done(cli, cli_change(cli, buf_cstr(&sql)),
-                              "The base backup is recorded. The binlog after it does not expire.");
-}
-
-int cmd_archive_forget(struct cli *cli)
-{
-    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
-    sql_literal(&sql, "ALTER ARCHIVE FORGET ", cli->words[0]);
-    int rv = cli_confirm_on_terminal(
-        cli, "the archived binlog that only this backup needs may then be deleted");
-    return cli_done(cli, rv ? rv : cli_change(cli, buf_cstr(&sql)),
-                    "The base backup is forgotten.");
 }
 
 int cmd_archive_push(struct cli *cli)

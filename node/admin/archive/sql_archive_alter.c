@@ -242,8 +242,7 @@ static bool apply_expire(struct control *control, const struct archive_step *ste
     size_t first = state_archive_first(state), end = first, used = 0, unbroken;
     size_t limit = least(least(at, state_archive_next(state)), purge_oldest_need(control));
     LOCAL_INVENTORY(backups, control);
-    limit = least(limit, backups.oldest_need);
-    limit = backups_oldest_need(state, least(limit, first + EXPIRE_AT_ONCE));
+    limit = least(least(limit, backups.oldest_need), first + EXPIRE_AT_ONCE);
     struct filelist_walk w;
     /* The uploader has judged the age already. But one wrong clock must not empty the archive. */
     if (a->expired[0] || !expire || step->time + expire >= env_wall(control->loop) / 1000000) {

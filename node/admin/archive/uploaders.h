@@ -62,8 +62,4 @@ struct archive_lag {
 };
 struct archive_lag uploaders_lag(const struct control *control);
 
-/* sql_backups.c: the number of the oldest file that a base backup needs, or `most` if that is
- * lower. */
-size_t backups_oldest_need(const struct state *state, size_t most);
-
 #endif

@@ -105,6 +105,36 @@ static void inventory_find_files(const struct state *state, struct inventory *in
     inventory->oldest_need = missing ? 0 : inventory->oldest_need;
 }
 
+const struct record_backup *inventory_next_external(const struct state *state, size_t *i)
+{
+    while (*i < state->records.n) {
+        const struct record *r = &state->records.all[(*i)++];
+        if (r->kind == RECORD_BACKUP) {
+            return &r->backup;
+        }
+    }
+    return NULL;
+}
+
+bool inventory_external_has_binlog(const struct state *state, const struct record_backup *b)
+{
+    size_t at;
+    return state_archive(state)->url[0] && filelist_find(state->files, b->era, b->file, &at) &&
+           at >= state_archive_first(state) && at >= filelist_after_gap(state->files);
+}
+
+/* Like any other backup, an external one whose file is not listed keeps everything. */
+static void inventory_hold_external(const struct state *state, struct inventory *inventory)
+{
+    const struct record_backup *b;
+    for (size_t i = 0, at; (b = inventory_next_external(state, &i));) {
+        if (b->name[0]) {
+            at = filelist_find(state->files, b->era, b->file, &at) ? at : 0;
+            inventory->oldest_need = inventory->oldest_need < at ? inventory->oldest_need : at;
+        }
+    }
+}
+
 struct inventory inventory_take(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -132,6 +162,7 @@ struct inventory inventory_take(const struct control *control)
         inventory.plans = mem_array(set->n, sizeof *inventory.plans);
         decide_backup_retention(set, inventory.plans);
     }
+    inventory_hold_external(state, &inventory);
     return inventory;
 }
 

@@ -1,5 +1,8 @@
 /* inventory.h: a node's view of the base backups: their records, leases and binlog files.
  *
+ * An external backup was made by another tool, and only holds the binlog. It is not in the set from
+ * which the schedule, the retention and the checks decide.
+ *
  * Leases are only in the leader's memory, and use its monotonic clock. A new leader grants every
  * holder a full lease. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_ADMIN_BACKUPS_INVENTORY_H
@@ -30,6 +33,11 @@ struct inventory inventory_take(const struct control *control);
 void inventory_free(struct inventory *inventory);
 #define LOCAL_INVENTORY(name, control) \
     __attribute__((cleanup(inventory_free))) struct inventory name = inventory_take(control)
+
+/* Iterates over the records of external backups, including free slots. *i starts at 0. */
+const struct record_backup *inventory_next_external(const struct state *state, size_t *i);
+/* Does the archive have the binlog from this backup to the present? */
+bool inventory_external_has_binlog(const struct state *state, const struct record_backup *b);
 
 void inventory_note_term(struct control *control); /* starts the leases of a new leader */
 void inventory_renew(struct control *control, uint32_t slot);

@@ -8,11 +8,24 @@ static void put_backup_time(struct table *t, uint64_t seconds)
     table_text(t, seconds ? text : NULL);
 }
 
+static void put_external_backup(struct table *t, const struct state *state,
+                                const struct record_backup *b)
+{
+    TABLE_ROW(t, b->name, BACKUP_EXTERNAL, NULL, NULL,
+              inventory_external_has_binlog(state, b) ? "yes" : "no", "no", BACKUP_EXTERNAL, NULL,
+              NULL, NULL);
+    table_text(t, NULL);
+    put_backup_time(t, b->since / 1000000);
+    TABLE_2(t, NULL, NULL);
+    table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
+    table_text(t, b->gtids);
+}
+
 void sql_show_base_backups(struct sql_call *call)
 {
     LOCAL_INVENTORY(inventory, call->control);
     struct table *t = table_of(
-        "Id State #Server_id Method Reaches_present In_use Kept_for Error #Size #Stored Started Finished Verified Rehearsed");
+        "Id State #Server_id Method Reaches_present In_use Kept_for Error #Size #Stored Started Finished Verified Rehearsed Needs_from Gtids");
     for (size_t i = 0; i < inventory.set.n; i++) {
         const struct backup_facts *facts = &inventory.set.all[i];
         const struct base_backup *b = facts->record;
@@ -27,6 +40,20 @@ void sql_show_base_backups(struct sql_call *call)
         put_backup_time(t, b->ended);
         put_backup_time(t, b->verified);
         put_backup_time(t, b->rehearsed);
+        if (backup_needs_binlog(b)) {
+            table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
+        } else {
+            table_text(t, NULL);
+        }
+        table_text(t, NULL);
+    }
+    /* These come last, because a name may equal an id, and a host takes the first row with it. */
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct record_backup *external;
+    for (size_t i = 0; (external = inventory_next_external(state, &i));) {
+        if (external->name[0]) {
+            put_external_backup(t, state, external);
+        }
     }
     reply_rows(call->reply, t);
 }

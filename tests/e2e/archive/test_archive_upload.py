@@ -216,7 +216,7 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     commit(topology.source)
     sunday = topology.source.gtids()
     add_files(topology.source, 2)
-    cluster.refused("no_archive", "archive", "keep", "sunday", sunday)
+    cluster.refused("no_archive", "backup", "add", "sunday", sunday)
     topology.switch(topology.heir)
     add_files(topology.source, 2)
     commit(topology.source)
@@ -228,8 +228,8 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     files = uploads.files()
 
     def keep(name, gtids):
-        cluster.holdfast("archive", "keep", name, gtids)
-        return next(backup["needs_from"] for backup in uploads.show()["backups"] if backup["name"] == name)
+        cluster.holdfast("backup", "add", name, gtids)
+        return next(backup["needs_from"] for backup in cluster.json("backup", "list") if backup["id"] == name)
 
     def wait_oldest(name):
         wait_for(uploads.files, files[files.index(name):])
@@ -239,18 +239,18 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
 
     assert keep("monday", monday) == files[-4] and files[-4].startswith("2/")
     assert keep("sunday", sunday) == files[files.index(next(name for name in files if name.startswith("2/"))) - 3]
-    cluster.refused("already_exists", "archive", "keep", "sunday", monday)
+    cluster.refused("already_exists", "backup", "add", "sunday", monday)
     other_flavour = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5" if topology.source.is_mariadb else "0-1-5"
-    cluster.refused("invalid_argument", "archive", "keep", "other", other_flavour)
+    cluster.refused("invalid_argument", "backup", "add", "other", other_flavour)
 
     # The first deletion is interrupted, and another member finishes it.
     s3.proxy.call(lambda request: uploads.program(uploads.uploader()).signal(9), "DELETE", "/index")
     topology.set("archive_expire=1")
     wait_oldest(keep("sunday", sunday))
-    cluster.refused("backup_too_old", "archive", "keep", "late", too_old)
+    cluster.refused("backup_too_old", "backup", "add", "late", too_old)
     purge(cluster)
-    cluster.holdfast("archive", "forget", "sunday")
-    cluster.refused("unknown_backup", "archive", "forget", "sunday")
+    cluster.holdfast("backup", "delete", "sunday", "--yes")
+    cluster.refused("unknown_backup", "backup", "delete", "sunday", "--yes")
     wait_oldest(files[-4])
     assert cluster.json("log", "list")[0]["file"] == files[-4].split("/")[1]
 
@@ -264,7 +264,7 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     commit(topology.source)
     uploads.wait_caught_up()
     files = uploads.files()
-    cluster.holdfast("archive", "forget", "monday")
+    cluster.holdfast("backup", "delete", "monday", "--yes")
     wait_until(lambda: uploads.files()[0] == needed, 100)  # a node that has just started keeps all for a minute
     wait_oldest(needed)
     topology.set("replica_grace=0")
@@ -293,7 +293,7 @@ def test_the_recoverable_range_begins_anew_after_a_gap_and_after_a_reset(world):
     commit(source)
     s3.proxy.mend()
     wait_new_range()
-    cluster.refused("binlog_gap", "archive", "keep", "old", before_the_gap)
+    cluster.refused("binlog_gap", "backup", "add", "old", before_the_gap)
 
     old = s3.keys()
     cluster.holdfast("source", "stop", "--yes")
@@ -337,7 +337,7 @@ def test_the_commands_of_the_page_work(world):
                           "## Keep less on the nodes"))
     uploads = Uploads(world, cluster, s3)
     uploads.check()
-    assert uploads.show()["backups"]
+    assert [backup["state"] for backup in cluster.json("backup", "list")] == ["external"]
 
     world.env.update((name.upper(), value) for name, value in re.findall(r"(aws_\w+) *= *(\S+)", s3.credentials.read_text()))
     reader.follow(printed("archive.md", "### Without the cluster"))
@@ -362,9 +362,11 @@ def test_forgotten_files_expire_too_but_not_while_a_backup_needs_them(world):
     cluster, source, uploads = begin_archive(world)
     add_files(source, 1)
     commit(source)
-    cluster.holdfast("archive", "keep", "sunday", source.gtids())
+    cluster.holdfast("backup", "add", "sunday", source.gtids())
+    assert [(row["state"], row["reaches_present"]) for row in cluster.json("backup", "list")] == [("external", True)]
+    assert cluster.json("status")["backups"] is None  # it does not count as one of ours
     for foreign in ("0-77-99999", "5-77-1"):
-        cluster.refused("other_history", "archive", "keep", "typo", foreign)
+        cluster.refused("other_history", "backup", "add", "typo", foreign)
     add_files(source, 2)
     wait_archived(uploads, source)
     purge(cluster)
@@ -375,7 +377,8 @@ def test_forgotten_files_expire_too_but_not_while_a_backup_needs_them(world):
     files = uploads.files()
     cluster.holdfast("setting", "set", "archive_expire=1")
     holds_for(lambda: uploads.files() == files, 5)
-    cluster.holdfast("archive", "forget", "sunday")
+    assert "sunday" in cluster.holdfast("backup", "list").out
+    cluster.holdfast("backup", "delete", "sunday", "--yes")
     wait_for(uploads.files, files[-1:])
     uploads.check()
 

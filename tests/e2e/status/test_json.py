@@ -15,7 +15,7 @@ INTERNAL = {"gate leave", "balance"}  # `help all` does not list them
 GATE = {"gate run", "gate leave", "gate override", "gate install", "gate uninstall"}
 # test_damage.py, test_replica_add.py, test_setup.py and test_many_clusters.py compare these
 ELSEWHERE = GATE | {"member accept-loss", "replica add", "init", "join", "drain", "undrain", "restart", "balance"}
-ELSEWHERE |= {f"backup {verb}" for verb in ("install", "create", "verify", "list", "delete")}  # test_backup_hosts.py
+ELSEWHERE |= {f"backup {verb}" for verb in ("install", "create", "verify")}  # test_backup_hosts.py
 
 
 def read_page():
@@ -181,10 +181,11 @@ def check_archive_readers(contract, world):
 def check_archive(contract, world):
     (world.dir / "archive").mkdir()
     assert not contract.check("archive set", f"file://{world.dir}/archive")["dry_run"]
-    contract.check("archive keep", "sunday", contract.check("gtid show")["gtid_executed"])
+    contract.check("backup add", "sunday", contract.check("gtid show")["gtid_executed"])
     wait_until(lambda: contract.check("status")["archive"]["first_recoverable"])
-    assert contract.check("archive show")["backups"]
-    contract.check("archive forget", "sunday")
+    contract.check("archive show")
+    assert contract.check("backup list")
+    contract.check("backup delete", "sunday", "--yes")
     contract.check("archive off", "--yes")
 
 

@@ -707,12 +707,13 @@ static int answer_on_terminal(const struct fake_node *node, const char *command,
 
 static void what_cannot_be_undone_is_asked_on_a_terminal(void)
 {
-    START(node, {"RESET", "OK"}, {"PURGE", "OK"}, {"ALTER ARCHIVE", "OK"});
+    START(node, {"RESET", "OK"}, {"PURGE", "OK"}, {"ALTER ARCHIVE FORGET", "OK"},
+          {"SHOW BACKUPS", "Id\tState\nsunday\texternal"});
     UNIT_INT(answer_on_terminal(&node, "source reset --keep-old old", "n"), 1);
     UNIT_INT(answer_on_terminal(&node, "log purge --to b.2 --force", "n"), 1);
-    UNIT_INT(answer_on_terminal(&node, "archive forget sunday", ""), 1);
-    cli_expect_log(&node, "");
-    UNIT_INT(answer_on_terminal(&node, "archive forget sunday", "y"), 0);
+    UNIT_INT(answer_on_terminal(&node, "backup delete sunday", ""), 1);
+    cli_expect_log(&node, "SHOW BACKUPS\n");
+    UNIT_INT(answer_on_terminal(&node, "backup delete sunday", "y"), 0);
     UNIT_INT(answer_on_terminal(&node, "source reset --keep-old old --yes", NULL), 0);
     UNIT_INT(answer_on_terminal(&node, "log purge --to b.2", NULL), 0);
     fake_node_stop(&node);

@@ -100,9 +100,9 @@ static void a_backup_must_reach_the_archive(void)
         {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-9'", "OK"},
         {"ALTER ARCHIVE FORGET 'a'", "OK"},
         {"ALTER ARCHIVE FORGET 'a'", "50048 unknown base backup"},
-        {"SHOW ARCHIVE BACKUPS", "Name,Recorded,Needs_from,Gtids|b,"},
+        {"SHOW BACKUPS", "*Needs_from,Gtids|b,external,"},
         {"ALTER ARCHIVE KEEP 'c' '" CONTROL_UUID ":1-9'", "OK"},
-        {"SHOW ARCHIVE BACKUPS", "*:1-9|b,"},
+        {"SHOW BACKUPS", "*:1-9|b,"},
     };
     static const char *const mariadb[][2] = {
         SET_ARCHIVE,

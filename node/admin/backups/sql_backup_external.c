@@ -1,11 +1,9 @@
-/* sql_backups.c: the base backups that the operator has recorded (struct record_backup).
+/* sql_backup_external.c: records and forgets external backups, which another tool has made.
  *
  * Happy path: the GTIDs of a backup are turned into the file at which a replica with these GTIDs
  * would begin. Neither that file nor a later one expires in the archive.
  *
- * Failure modes: a backup is refused if it could not be rolled forward to the present. A backup
- * whose file has left the list, after `archive off` or `source reset`, is older than all listed
- * files. It keeps them all, and whatever the archive has from before. */
+ * Failure modes: a backup is refused if it could not be rolled forward to the present. */
 #include "node/admin/handler.h"
 
 #include "storage/reader.h"
@@ -15,53 +13,12 @@
 
 enum { BACKUPS_MAX = 400 };
 
-static const struct record_backup *backup_next(const struct state *state, size_t *i)
-{
-    while (*i < state->records.n) {
-        const struct record *r = &state->records.all[(*i)++];
-        if (r->kind == RECORD_BACKUP) {
-            return &r->backup;
-        }
-    }
-    return NULL;
-}
-
-size_t backups_oldest_need(const struct state *state, size_t most)
-{
-    const struct record_backup *b;
-    size_t at;
-    for (size_t i = 0; (b = backup_next(state, &i));) {
-        if (b->name[0] && !filelist_find(state->files, b->era, b->file, &at)) {
-            return 0;
-        }
-        most = b->name[0] && at < most ? at : most;
-    }
-    return most;
-}
-
-void sql_show_backups(struct sql_call *call)
-{
-    const struct state *state = cluster_state(call->control->cluster);
-    struct table *t = table_of("Name Recorded Needs_from Gtids");
-    const struct record_backup *b;
-    for (size_t i = 0; (b = backup_next(state, &i));) {
-        char since[SQL_TIME_SIZE];
-        if (b->name[0]) {
-            sql_time_text(b->since, since);
-            TABLE_ROW(t, b->name, since);
-            table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
-            table_text(t, b->gtids);
-        }
-    }
-    reply_rows(call->reply, t);
-}
-
 /* Finds the backup of that name; "" finds a free slot. Without one, *slot is a new slot. */
 static bool find_backup_slot(const struct state *state, const char *name, uint32_t *slot)
 {
     const struct record_backup *b;
     *slot = 0;
-    for (size_t i = 0; (b = backup_next(state, &i)); ++*slot) {
+    for (size_t i = 0; (b = inventory_next_external(state, &i)); ++*slot) {
         if (!strcmp(b->name, name)) {
             *slot = b->slot;
             return true;
@@ -169,12 +126,12 @@ static bool build_keep(struct control *control, const void *what, struct reply *
     if (find_backup_slot(state, b->name, &b->slot)) {
         if (strcmp(records_find(&state->records, &record)->backup.gtids, b->gtids) != 0) {
             return reply_fail(reply, ERROR_already_exists,
-                              "the base backup '%s' exists with other GTIDs; forget it first",
+                              "the base backup '%s' exists with other GTIDs; delete it first",
                               b->name);
         }
     } else if (!find_backup_slot(state, "", &b->slot) && b->slot >= BACKUPS_MAX) {
         return reply_fail(reply, ERROR_limit_exceeded,
-                          "there are already %d base backups; forget one first", BACKUPS_MAX);
+                          "there are already %d external backups; delete one first", BACKUPS_MAX);
     }
     if (!find_needed_file(state, asked->gtids, &file, reply)) {
         return false;
@@ -209,7 +166,7 @@ static bool build_forget(struct control *control, const void *what, struct reply
     struct record record = {.kind = RECORD_BACKUP};
     if (!find_backup_slot(cluster_state(control->cluster), b->name, &record.backup.slot)) {
         return reply_fail(reply, ERROR_unknown_backup,
-                          "unknown base backup '%s'; holdfast archive show lists them", b->name);
+                          "unknown base backup '%s'; see holdfast backup list", b->name);
     }
     entry_put_record(entry, &record);
     return true;
