@@ -29,7 +29,7 @@ def test_make_a_sample(world):
     topology.source.sql("FLUSH BINARY LOGS")
     topology.heir.catch_up(topology.source)
     uploads.wait_caught_up()
-    cluster.holdfast("archive", "keep", "sunday", topology.source.gtids())
+    cluster.holdfast("backup", "add", "sunday", topology.source.gtids())
     topology.source.kill()  # it stays down, as a replaced source
     topology.promote(topology.heir)
     topology.source.sql("INSERT INTO shop.orders VALUES (3), (4), (5)")

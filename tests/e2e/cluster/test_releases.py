@@ -72,7 +72,7 @@ def test_a_node_starts_with_the_data_directory(world, sample):
         assert (servers["replica"]["Server_id"], "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")]
 
     check_servers()
-    assert [backup["name"] for backup in node.json("archive", "show")["backups"]] == ["sunday"]
+    assert [name for name, state in listed("backup list", "id", "state") if state == "external"] == ["sunday"]
     assert ("cdc", "shop.*", 7 * 86400) in listed("user list", "user", "tables", "hold_seconds")
     assert {("replica_grace", "5"), ("failover_after", "7")} <= set(listed("setting list", "name", "value"))
     assert ("node", 3) in listed("token list", "kind", "uses")

@@ -114,7 +114,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     cluster.wait_variable("feature_level", "^3$")
     assert cluster.variable("mode") == "managed"
     assert (stored(delayed, "Channel_delay"), stored(delayed, "Channel_standard")) == (7200, "yes")
-    assert "sunday" in [kept["name"] for kept in uploads.show()["backups"]]
+    assert "sunday" in [kept["id"] for kept in cluster.json("backup", "list") if kept["state"] == "external"]
 
     # The gates come last. That of the source causes a switchover.
     assert all(map(previous.runs, topology.servers))
