@@ -48,7 +48,6 @@ class Topology:
         for server in self.servers:
             server.wait_up()
         self.add_accounts()
-        self.source.sql("SET GLOBAL read_only = ON")  # or the command would wait some seconds for clients
         self.ops("protect", self.source)
         self.source.sql("SET GLOBAL read_only = OFF")
         if account:
