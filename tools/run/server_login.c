@@ -192,7 +192,6 @@ bool server_prepare_login_without_node(struct run *r, struct server_list named)
 
 static bool login_read_policy(struct run *r, struct login_target *t)
 {
-    enum { UNKNOWN_STATEMENT = 1064, NOT_SUPPORTED = 1235 };
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     LOCAL_RESULT(policy);
     sql_literal(&sql, "SHOW LOGIN POLICY FOR ", t->address);
@@ -201,8 +200,8 @@ static bool login_read_policy(struct run *r, struct login_target *t)
         rv = node_try(r->node, buf_cstr(&sql), &policy);
     }
     unsigned error = rv ? r->node->error_number : 0;
-    if (!r->has_login_policy || error == UNKNOWN_STATEMENT || error == NOT_SUPPORTED) {
-        t->is_known = r->has_login_policy;
+    if (!r->has_login_policy) {
+        t->is_known = false;
         t->trust.rule = r->held && !run_dialect(r).has_server_key ? TRUST_NO_KEY : TRUST_PINNED;
         return true;
     }

@@ -271,6 +271,20 @@ static void release_names_the_replicas_that_get_nothing(void)
     fake_node_stop(&node);
 }
 
+static void a_cluster_at_the_level_of_0_2_is_refused(void)
+{
+    START(node,
+          {"SHOW CLUSTER STATUS",
+           "Variable_name\tValue\nHoldfast_gtid_executed\t0-1-5\nHoldfast_feature_level\t1"},
+          {"", "OK"});
+    setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
+    struct ran r = cli_run("", "-S", node.socket, "--format=json", "replica", "fill", "db2",
+                           "--db-user=ops", NULL);
+    unsetenv("HOLDFAST_DB_PASSWORD");
+    EXPECT(r, 1, "not_upgraded", "0.3");
+    fake_node_stop(&node);
+}
+
 /* A node of another version lacks a variable or a column, or sends an unknown step. An empty value
  * would mean "no commit waits" or "the change is over", so the command must change nothing. */
 static void what_the_node_does_not_report_is_an_error(void)
@@ -334,9 +348,12 @@ static void numbers_decide_and_not_words(void)
 
 static void start_cluster(struct fake_node *cluster)
 {
-    static const struct fake_answer answers[] = {{"SHOW CLUSTER STATUS", HOLDS_117},
-                                                 {"SHOW CLUSTER NODES", "Id\tAddress"},
-                                                 {"SHOW LOCAL SERVERS", "Server_id"}};
+    static const struct fake_answer answers[] = {
+        {"SHOW CLUSTER STATUS", HOLDS_117},
+        {"SHOW CLUSTER NODES", "Id\tAddress"},
+        {"SHOW LOGIN POLICY",
+         "Known\tUses_pins\tTls_key\tRsa_key\tSsl_mode\tSsl_ca\tLock_secret\nyes\tyes\t\t\t\t\t"},
+        {"SHOW LOCAL SERVERS", "Server_id"}};
     fake_node_start(cluster, answers, sizeof answers / sizeof answers[0], false, NULL);
 }
 
@@ -725,6 +742,7 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(early_reader_is_no_failure),
           UNIT_TEST(a_followed_source_is_stopped_by_a_command),
           UNIT_TEST(release_names_the_replicas_that_get_nothing),
+          UNIT_TEST(a_cluster_at_the_level_of_0_2_is_refused),
           UNIT_TEST(what_the_node_does_not_report_is_an_error),
           UNIT_TEST(numbers_decide_and_not_words), UNIT_TEST(what_a_server_lacks_is_brought),
           UNIT_TEST(several_servers_are_ranked), UNIT_TEST(an_old_source_is_told_how_to_rejoin),
