@@ -364,8 +364,8 @@ def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_o
     fourth = cluster.new_node(4, first)
     first.holdfast("member", "add", 4, fourth.raft_address, "--no-wait")
     assert fourth.wait_exit() == 2
-    assert "node 4 supports only feature level 2, cluster" in fourth.log_text()
-    assert "uses level 3: install a newer holdfastd" in fourth.log_text()
+    assert "node 4 supports only feature level 3, cluster" in fourth.log_text()
+    assert "uses level 4: install a newer holdfastd" in fourth.log_text()
     fourth.program = new
     fourth.start()
     wait_for(lambda: voters(first), [1, 2, 3, 4])

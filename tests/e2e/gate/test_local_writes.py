@@ -234,7 +234,8 @@ def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
         assert has_ended(idle) and first.closed
     first.restart()
     wait_until(first.replicates)
-    wait_for(lambda: topology.conditions(first), ["offline"])
+    with topology.world.allow_checks():
+        wait_for(lambda: topology.conditions(first), ["offline"])
     assert first.closed
 
     topology.switch(first)  # it is still a candidate
