@@ -232,7 +232,8 @@ bool cluster_admit(const struct cluster *c, const struct message_hello *h,
     if (h->level < LEVEL_PREVIOUS) {
         return message_refuse(
             why, REFUSAL_LEVEL,
-            "node %" PRIu64 " runs Holdfast 0.2, which cannot be in one cluster with node %" PRIu64
+            "node %" PRIu64
+            " has the feature level of Holdfast 0.2, and cannot be in one cluster with node %" PRIu64
             ": upgrade all nodes to 0.3 first",
             h->from, c->id);
     }
