@@ -1,5 +1,6 @@
 /* previous.h: everything that the SQL interface keeps only for the commands and gates of version
- * 0.3. The next version replaces this file. tools/run/previous.h is the other direction. */
+ * 0.3. The next version replaces this file. tools/common/procedure/previous.h is the other
+ * direction. */
 #ifndef HOLDFAST_NODE_ADMIN_PREVIOUS_H
 #define HOLDFAST_NODE_ADMIN_PREVIOUS_H
 

@@ -84,7 +84,8 @@ enum unfinished_work {
     UNFINISHED_BUILD = UNFINISHED_COPY | UNFINISHED_PROOF
 };
 
-/* What a replica may forget about its channel in a power cut: see tools/db/channel_repair.c. */
+/* What a replica may forget about its channel in a power cut: see
+ * tools/common/mysqld/channel_repair.c. */
 struct channel_notes {
     bool is_standard; /* it reads from a node, with the options that Holdfast sets */
     bool is_stopped;  /* an operator has stopped a thread */

@@ -9,7 +9,7 @@
  * that a database machine needs.
  *
  * Pure functions. The node's side is node/admin/accounts/redeem_token.c; the holder's is
- * tools/client/redeem.c. */
+ * tools/common/client/redeem.c. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
 #define HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
 

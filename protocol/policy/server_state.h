@@ -34,7 +34,8 @@ enum server_state {
 enum server_data {
     DATA_TRUSTED,
     DATA_CRASHED, /* it has crashed, and has not been checked since */
-    DATA_SUSPECT, /* unknown until all tables are compared: see tools/db/missing_rows.h */
+    DATA_SUSPECT, /* unknown until all tables are compared: see tools/common/mysqld/missing_rows.h
+                   */
     SERVER_DATA_STATES
 };
 

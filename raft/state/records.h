@@ -64,7 +64,7 @@ struct record_server {
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
     char accepted[256];
     /* MariaDB: transactions with its own server_id that its binlog lacks, and whose rows a
-     * comparison has found there (tools/db/own_server_id.h) */
+     * comparison has found there (tools/common/mysqld/own_server_id.h) */
     char compared[256];
 
     /* When the server had started that a procedure last opened or checked, in seconds since 1970
@@ -82,7 +82,7 @@ struct record_server {
     char refusal[400];   /* why it is blocked or refused; "" in any other state */
     uint32_t unfinished; /* bits of enum unfinished_work */
     struct channel_notes channel;
-    bool demotion_pending; /* an old source is still offline: see tools/db/demotion.h */
+    bool demotion_pending; /* an old source is still offline: see tools/common/mysqld/demotion.h */
 };
 
 /* A check (protocol/policy/checks.h) that a server failed when it was last asked. */
@@ -101,7 +101,7 @@ struct record_cut_rows {
 /* Which scheduled events run on the source. A replica cannot tell: it has them all disabled. */
 struct record_events {
     bool scheduler;  /* event_scheduler is ON */
-    char list[4096]; /* only tools/db/scheduled_events.c understands it */
+    char list[4096]; /* only tools/common/mysqld/scheduled_events.c understands it */
 };
 
 /* A variable that says how the source writes its binlog: see node/monitor/source_variables.h. */

@@ -1,8 +1,8 @@
 /* source_change.h: the cluster's record of each source change.
  *
  * A program outside of the node, the runner, sends the statements to the database servers
- * (tools/run/run.h). The runner records each step here. So another runner can finish or undo
- * the source change if the first one dies.
+ * (tools/common/procedure/run.h). The runner records each step here. So another runner can finish
+ * or undo the source change if the first one dies.
  *
  * The steps also decide which server the cluster follows. The step CLOSED fixes the end of the old
  * source's era. Later entries cannot add a byte to that era, so no node can acknowledge anything

@@ -6,8 +6,8 @@
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/scratch_dir.h"
-#include "tools/client/input.h"
-#include "tools/db/server_config.h"
+#include "tools/common/client/input.h"
+#include "tools/common/mysqld/server_config.h"
 
 enum { WORDS_MAX = 32, TEXT_MAX = 16 << 20 };
 

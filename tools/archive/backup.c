@@ -9,7 +9,7 @@
 #include "protocol/base/mem.h"
 #include "tools/archive/archive_impl.h"
 #include "tools/archive/description.h"
-#include "tools/client/out.h"
+#include "tools/common/client/out.h"
 
 #include <inttypes.h>
 #include <stdio.h>

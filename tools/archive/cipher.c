@@ -4,7 +4,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <ctype.h>
 #include <errno.h>

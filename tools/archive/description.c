@@ -4,7 +4,7 @@
 #include "tools/archive/description.h"
 
 #include "tools/archive/layout.h"
-#include "tools/client/out.h"
+#include "tools/common/client/out.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -15,7 +15,7 @@
 #include "storage/index.h"
 #include "tools/archive/archive.h"
 #include "tools/archive/pull_cache.h"
-#include "tools/client/clock.h"
+#include "tools/common/client/clock.h"
 
 #include <dirent.h>
 #include <errno.h>

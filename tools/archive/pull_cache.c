@@ -4,7 +4,7 @@
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "storage/cache.h"
-#include "tools/client/clock.h"
+#include "tools/common/client/clock.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -4,7 +4,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
+#include "tools/common/client/clock.h"
 
 #include <string.h>
 

@@ -16,7 +16,7 @@
 #include "tools/archive/s3_credentials.h"
 #include "tools/archive/s3_url.h"
 #include "tools/archive/s3_xml.h"
-#include "tools/client/clock.h"
+#include "tools/common/client/clock.h"
 
 #include <curl/curl.h>
 #include <errno.h>

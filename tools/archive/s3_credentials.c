@@ -5,7 +5,7 @@
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
 #include "tools/archive/s3_role.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -9,7 +9,7 @@
 #include "protocol/base/mem.h"
 #include "tools/archive/remote_impl.h"
 #include "tools/archive/s3_xml.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

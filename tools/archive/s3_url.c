@@ -3,7 +3,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/archive/remote_impl.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -3,8 +3,8 @@
 #include "tools/archive/survey_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/progress.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_BACKUP_CATALOG_H
 
 #include "tools/archive/backup.h"
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 /* The pointers may point into the struct itself, so do not copy it. */
 struct backup_place {

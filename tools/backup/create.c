@@ -13,8 +13,8 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/client/progress.h"
-#include "tools/db/backup_sessions.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/mysqld/backup_sessions.h"
 #include "tools/inspect/inspect.h"
 
 #include <inttypes.h>

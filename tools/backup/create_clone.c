@@ -9,9 +9,9 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/client/progress.h"
-#include "tools/db/appliers.h"
-#include "tools/db/backup_sessions.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/mysqld/appliers.h"
+#include "tools/common/mysqld/backup_sessions.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 #include "tools/backup/create_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <stdio.h>
 

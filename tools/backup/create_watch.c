@@ -6,7 +6,7 @@
 #include "tools/backup/create_impl.h"
 
 #include "protocol/base/units.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,9 +2,9 @@
 #include "tools/backup/host.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/file.h"
-#include "tools/client/input.h"
-#include "tools/client/local_clusters.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/input.h"
+#include "tools/common/client/local_clusters.h"
 #include "tools/local/enrol.h"
 #include "tools/local/node_list.h"
 

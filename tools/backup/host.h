@@ -9,7 +9,7 @@
 
 #include "protocol/admin/token.h"
 #include "tools/archive/remote.h"
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 /* NULL: not configured. */
 struct backup_host {

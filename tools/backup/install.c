@@ -9,8 +9,8 @@
 
 #include "protocol/base/mem.h"
 #include "tools/backup/catalog.h"
-#include "tools/client/file.h"
-#include "tools/client/local_clusters.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/local_clusters.h"
 #include "tools/local/enrol.h"
 #include "tools/local/systemctl.h"
 

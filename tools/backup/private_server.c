@@ -9,8 +9,8 @@
 #include "tools/backup/private_server.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/input.h"
+#include "tools/common/client/progress.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -8,7 +8,7 @@
 #include "tools/archive/backup.h"
 #include "tools/backup/program.h"
 #include "tools/backup/scratch.h"
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct private_server_options {
     struct owner owner;

@@ -6,7 +6,7 @@
 #include "tools/backup/program.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/parent.h"
+#include "tools/common/client/parent.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,7 +6,7 @@
 #define HOLDFAST_TOOLS_BACKUP_PROGRAM_H
 
 #include "node/os/owner.h"
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 #include <limits.h>
 

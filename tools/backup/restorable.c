@@ -2,8 +2,8 @@
 #include "tools/backup/create_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/db/privileges.h"
-#include "tools/run/consent.h"
+#include "tools/common/mysqld/privileges.h"
+#include "tools/common/procedure/consent.h"
 
 #include <dirent.h>
 

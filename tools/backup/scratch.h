@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_BACKUP_SCRATCH_H
 
 #include "node/os/owner.h"
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 #include <limits.h>
 

@@ -7,7 +7,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/client/parent.h"
+#include "tools/common/client/parent.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,7 +6,7 @@
 #define HOLDFAST_TOOLS_BACKUP_TRANSFER_H
 
 #include "tools/archive/backup.h"
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 struct transfer;
 

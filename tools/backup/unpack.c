@@ -7,7 +7,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/backup/catalog.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <stdio.h>
 #include <sys/statvfs.h>

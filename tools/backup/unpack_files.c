@@ -5,8 +5,8 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/backup/transfer.h"
-#include "tools/client/progress.h"
-#include "tools/db/server_config.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/mysqld/server_config.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -13,7 +13,7 @@
 
 #include "build.h"
 #include "protocol/base/mem.h"
-#include "tools/client/local_clusters.h"
+#include "tools/common/client/local_clusters.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -10,16 +10,16 @@
 #ifndef HOLDFAST_TOOLS_CLI_CLI_H
 #define HOLDFAST_TOOLS_CLI_CLI_H
 
-#include "tools/account/failover_account.h"
+#include "tools/common/mysqld/failover_account.h"
 #include "tools/archive/remote.h"
 #include "tools/backup/create.h"
 #include "tools/backup/host.h"
-#include "tools/client/clock.h"
-#include "tools/client/input.h"
-#include "tools/client/local_clusters.h"
-#include "tools/client/quote.h"
-#include "tools/client/redeem.h"
-#include "tools/client/status.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/input.h"
+#include "tools/common/client/local_clusters.h"
+#include "tools/common/client/quote.h"
+#include "tools/common/client/redeem.h"
+#include "tools/common/client/status.h"
 #include "tools/provision/add.h"
 #include "tools/failover/procedures.h"
 #include "tools/gate/gate.h"
@@ -131,7 +131,7 @@ struct cli {
     /* the options of all commands; most are in `node` */
     struct node node;
     const char *hosts, *socket;
-    const char *cluster, *dir; /* see tools/client/local_clusters.h */
+    const char *cluster, *dir; /* see tools/common/client/local_clusters.h */
     bool names_node; /* the command line, and not only a defaults file, chooses one node */
     uint16_t port;
     bool has_port, has_timeout, ask_password, has_password;

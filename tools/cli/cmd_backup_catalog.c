@@ -7,7 +7,7 @@
 #include "protocol/policy/backups.h"
 #include "tools/archive/backup.h"
 #include "tools/archive/description.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/policy/setting_checks.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <string.h>
 

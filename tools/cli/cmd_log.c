@@ -4,7 +4,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/admin/states.h"
 #include "protocol/base/units.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/log/reader.h"
 
 #include <stdio.h>

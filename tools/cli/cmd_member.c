@@ -10,7 +10,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/admin/states.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <limits.h>
 #include <stdio.h>

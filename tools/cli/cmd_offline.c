@@ -2,7 +2,7 @@
  * can read. So this program replaces itself with holdfastd. */
 #include "tools/cli/cli.h"
 
-#include "tools/client/holdfastd.h"
+#include "tools/common/client/holdfastd.h"
 
 int cmd_recover(struct cli *cli)
 {

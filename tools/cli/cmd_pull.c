@@ -3,7 +3,7 @@
 
 #include "protocol/base/units.h"
 #include "tools/archive/pull.h"
-#include "tools/client/parent.h"
+#include "tools/common/client/parent.h"
 
 #include <signal.h>
 #include <unistd.h>

@@ -10,9 +10,9 @@
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/client/topology.h"
-#include "tools/db/missing_rows.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/client/topology.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>

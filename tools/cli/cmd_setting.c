@@ -1,7 +1,7 @@
 /* cmd_setting.c: `holdfast setting …`: the settings of the cluster. */
 #include "tools/cli/cli.h"
 #include "protocol/base/mem.h"
-#include "tools/db/durability.h"
+#include "tools/common/mysqld/durability.h"
 
 #include <string.h>
 #include <strings.h>

@@ -1,8 +1,8 @@
-/* cmd_status.c: `holdfast status`. tools/client/status.c and overview.c do the work, also for
- * holdfast-watch. */
+/* cmd_status.c: `holdfast status`. tools/common/client/status.c and overview.c do the work, also
+ * for holdfast-watch. */
 #include "tools/cli/cli.h"
 
-#include "tools/client/overview.h"
+#include "tools/common/client/overview.h"
 
 static int status_show_all(struct cli *cli, enum status_form form)
 {

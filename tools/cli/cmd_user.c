@@ -11,7 +11,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "protocol/binlog/pattern.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 #include "tools/cli/commands.h"
 
 #include "build.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <signal.h>
 #include <stdlib.h>

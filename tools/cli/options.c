@@ -4,7 +4,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/log/when.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <limits.h>
 #include <stddef.h>

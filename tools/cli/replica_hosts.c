@@ -3,8 +3,8 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/quote.h"
-#include "tools/client/topology.h"
+#include "tools/common/client/quote.h"
+#include "tools/common/client/topology.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #define HOLDFAST_TOOLS_CLI_SHARED_OPTIONS_H
 
 #include "tools/cli/options.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #define WAIT(help) OPTION("wait", "DURATION", help, SECONDS(options.run.wait))
 

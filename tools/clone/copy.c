@@ -2,7 +2,7 @@
 #include "tools/clone/copy.h"
 
 #include "protocol/base/units.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <stdlib.h>
 

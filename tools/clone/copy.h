@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_CLONE_COPY_H
 #define HOLDFAST_TOOLS_CLONE_COPY_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct copy {
     struct run *r;

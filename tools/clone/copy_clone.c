@@ -13,12 +13,12 @@
 #include "tools/clone/copy.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/progress.h"
-#include "tools/db/appliers.h"
-#include "tools/db/privileges.h"
-#include "tools/db/read_only.h"
-#include "tools/db/replication.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/mysqld/appliers.h"
+#include "tools/common/mysqld/privileges.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -21,12 +21,12 @@
 #include "tools/clone/copy.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/compare/column_definitions.h"
 #include "tools/compare/lossless_read.h"
 #include "tools/compare/time_zone_columns.h"
-#include "tools/db/privileges.h"
-#include "tools/db/read_only.h"
+#include "tools/common/mysqld/privileges.h"
+#include "tools/common/mysqld/read_only.h"
 
 #include <string.h>
 

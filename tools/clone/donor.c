@@ -11,7 +11,7 @@
 #include "protocol/base/mem.h"
 #include "tools/compare/compare.h"
 #include "tools/inspect/inspect.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #define MEMORY_TABLES \
     "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA

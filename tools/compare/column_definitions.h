@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_TOOLS_COMPARE_COLUMN_DEFINITIONS_H
 #define HOLDFAST_TOOLS_COMPARE_COLUMN_DEFINITIONS_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 /* Lists the columns that may be printed wrongly. For messages, the field `what` is a text such as
  * "the default of shop.orders.icon". */

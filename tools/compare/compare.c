@@ -13,10 +13,10 @@
  * Failure modes: see compare_with_source. */
 #include "tools/compare/compare.h"
 
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/compare/compare_impl.h"
-#include "tools/db/privileges.h"
-#include "tools/db/replication.h"
+#include "tools/common/mysqld/privileges.h"
+#include "tools/common/mysqld/replication.h"
 
 #include <string.h>
 #include <strings.h>

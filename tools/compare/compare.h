@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_COMPARE_COMPARE_H
 
 #include "protocol/policy/verification.h"
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 /* Each scope includes those before it. */
 enum compare_scope {

@@ -4,7 +4,7 @@
 #ifndef HOLDFAST_TOOLS_COMPARE_CUT_H
 #define HOLDFAST_TOOLS_COMPARE_CUT_H
 
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 void cut_store(struct run *r, const struct change *change, const struct buf *list);
 void cut_erase(struct run *r, uint32_t server_id); /* the list has values of rows */

@@ -10,7 +10,7 @@
  * operator's consent. */
 #include "tools/compare/compare_impl.h"
 
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #ifndef HOLDFAST_TOOLS_COMPARE_LOSSLESS_READ_H
 #define HOLDFAST_TOOLS_COMPARE_LOSSLESS_READ_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 enum exact_kind {
     EXACT_TEXT,   /* its text says everything: integers, DECIMAL, times, addresses */

@@ -6,8 +6,8 @@
  * snapshots end with their session, and the server ends a session that holds one and stays idle. */
 #include "tools/compare/compare_impl.h"
 
-#include "tools/db/missing_rows.h"
-#include "tools/db/replication.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/replication.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

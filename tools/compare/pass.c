@@ -11,7 +11,7 @@
 #include "protocol/base/check.h"
 #include "protocol/binlog/pattern.h"
 #include "tools/compare/time_zone_columns.h"
-#include "tools/db/privileges.h"
+#include "tools/common/mysqld/privileges.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #define HOLDFAST_TOOLS_COMPARE_PASS_H
 
 #include "protocol/policy/verification.h"
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 enum {
     PASS_PLACE_SIZE = 1024, /* bytes, with the NUL */

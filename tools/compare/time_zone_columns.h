@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_TOOLS_COMPARE_TIME_ZONE_COLUMNS_H
 #define HOLDFAST_TOOLS_COMPARE_TIME_ZONE_COLUMNS_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 /* Appends "the index on DATABASE.TABLE.COLUMN" for each such VIRTUAL column, and the like for an
  * index on an expression. `with_stored`: also each such STORED column. Each text ends with a NUL.

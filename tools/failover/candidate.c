@@ -8,10 +8,10 @@
 #include "tools/failover/candidate.h"
 
 #include "protocol/base/mem.h"
-#include "tools/db/gtid_difference.h"
-#include "tools/db/replication.h"
+#include "tools/common/mysqld/gtid_difference.h"
+#include "tools/common/mysqld/replication.h"
 #include "tools/inspect/promotion.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <string.h>

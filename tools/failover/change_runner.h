@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_FAILOVER_CHANGE_RUNNER_H
 #define HOLDFAST_TOOLS_FAILOVER_CHANGE_RUNNER_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct change_runner {
     struct run *r;

@@ -4,7 +4,7 @@
 #include "tools/failover/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <string.h>
 

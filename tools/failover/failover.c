@@ -10,13 +10,13 @@
 #include "tools/failover/procedures.h"
 
 #include "tools/clone/copy.h"
-#include "tools/db/backup_sessions.h"
-#include "tools/db/read_only.h"
-#include "tools/db/replication.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/backup_sessions.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/failover/candidate.h"
 #include "tools/failover/change_runner.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

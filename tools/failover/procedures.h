@@ -1,9 +1,9 @@
 /* procedures.h: the commands that change the source, or reopen it after a restart. The caller calls
- * run_begin before and run_end after a procedure (tools/run/run.h). */
+ * run_begin before and run_end after a procedure (tools/common/procedure/run.h). */
 #ifndef HOLDFAST_TOOLS_FAILOVER_PROCEDURES_H
 #define HOLDFAST_TOOLS_FAILOVER_PROCEDURES_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 /* Which server is to become the source. */
 struct candidate_options {

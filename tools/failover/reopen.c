@@ -13,11 +13,11 @@
 
 #include "protocol/base/mem.h"
 #include "tools/compare/compare.h"
-#include "tools/db/replication.h"
-#include "tools/db/scheduled_events.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/mysqld/scheduled_events.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/failover/change_runner.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,13 +5,13 @@
  * during it, so whatever could fail or take long there is refused here. */
 #include "tools/failover/procedures.h"
 
-#include "tools/db/durability.h"
-#include "tools/db/errant.h"
-#include "tools/db/replication.h"
-#include "tools/db/scheduled_events.h"
+#include "tools/common/mysqld/durability.h"
+#include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/mysqld/scheduled_events.h"
 #include "tools/failover/candidate.h"
 #include "tools/failover/change_runner.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -12,8 +12,9 @@
  *     install.c    makes systemd do all three; systemd.c has its files
  *     override.c   the way out if no node answers
  *
- * They are procedures (tools/run/run.h): the caller does run_begin before and run_end after. It
- * also does local_server_enter, except for gate_wrap and the installation, which need root. */
+ * They are procedures (tools/common/procedure/run.h): the caller does run_begin before and run_end
+ * after. It also does local_server_enter, except for gate_wrap and the installation, which need
+ * root. */
 #ifndef HOLDFAST_TOOLS_GATE_GATE_H
 #define HOLDFAST_TOOLS_GATE_GATE_H
 

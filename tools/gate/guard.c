@@ -20,8 +20,8 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
-#include "tools/db/read_only.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/local_writes.h"
 #include "tools/gate/recovery.h"

@@ -6,7 +6,7 @@
  * on the server. Write the files (systemd.h), and start the guard. The server is not restarted.
  *
  * Both commands need root throughout. So they switch to the server's user only for each step that
- * touches its files (AS_OWNER, and the functions of tools/client/file.h).
+ * touches its files (AS_OWNER, and the functions of tools/common/client/file.h).
  *
  * Failure modes: a check fails: nothing was changed. A later step fails: the server can still
  * start, because the init file is written before the option that names it, and removed after it.
@@ -14,8 +14,8 @@
 #include "tools/gate/gate.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/file.h"
-#include "tools/db/read_only.h"
+#include "tools/common/client/file.h"
+#include "tools/common/mysqld/read_only.h"
 #include "tools/gate/ask.h"
 #include "tools/local/enrol.h"
 #include "tools/gate/start.h"

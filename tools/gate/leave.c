@@ -9,8 +9,8 @@
  * SIGKILL. */
 #include "tools/gate/gate.h"
 
-#include "tools/db/read_only.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/relax.h"
 

@@ -9,7 +9,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/harmless.h"
-#include "tools/db/errant.h"
+#include "tools/common/mysqld/errant.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

@@ -7,12 +7,12 @@
  * majority answers and says that this server is not the source. */
 #include "tools/gate/gate.h"
 
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/gate/ask.h"
 #include "tools/gate/relax.h"
 #include "tools/gate/start.h"
 #include "tools/local/unsynced.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -9,7 +9,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/backup/host.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 #include "tools/gate/rewind.h"
 #include "tools/local/unsynced.h"
 #include "tools/restore/replacement.h"

@@ -8,9 +8,9 @@
 #include "tools/gate/recovery.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
-#include "tools/db/appliers.h"
-#include "tools/db/durability.h"
+#include "tools/common/client/input.h"
+#include "tools/common/mysqld/appliers.h"
+#include "tools/common/mysqld/durability.h"
 #include "tools/log/reader.h"
 
 #include <inttypes.h>

@@ -5,7 +5,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
-#include "tools/client/file.h"
+#include "tools/common/client/file.h"
 
 #include <errno.h>
 #include <fcntl.h>

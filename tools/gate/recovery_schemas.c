@@ -9,7 +9,7 @@
 #include "tools/gate/recovery.h"
 
 #include "protocol/base/mem.h"
-#include "tools/db/channel_repair.h"
+#include "tools/common/mysqld/channel_repair.h"
 
 #include <dirent.h>
 #include <errno.h>

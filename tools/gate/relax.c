@@ -1,7 +1,7 @@
 /* relax.c: switches the syncs of the running server off and on. */
 #include "tools/gate/relax.h"
 
-#include "tools/client/parent.h"
+#include "tools/common/client/parent.h"
 #include "tools/gate/recovery.h"
 
 #include <errno.h>

@@ -17,12 +17,12 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "protocol/policy/checks.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 #include "tools/compare/cut.h"
-#include "tools/db/server_config.h"
+#include "tools/common/mysqld/server_config.h"
 #include "tools/inspect/release_mark.h"
 #include "tools/local/local_server.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,9 +1,9 @@
 /* rewind.h: cuts the unacknowledged tail from the binlog of an old source. The caller calls
- * run_begin before and run_end after a procedure (tools/run/run.h). */
+ * run_begin before and run_end after a procedure (tools/common/procedure/run.h). */
 #ifndef HOLDFAST_TOOLS_GATE_REWIND_H
 #define HOLDFAST_TOOLS_GATE_REWIND_H
 
-#include "tools/db/server_config.h"
+#include "tools/common/mysqld/server_config.h"
 
 struct rewind_options {
     const char *data_dir;

@@ -2,7 +2,7 @@
 #include "tools/gate/schema_sync.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/parent.h"
+#include "tools/common/client/parent.h"
 
 #include <fcntl.h>
 #include <glob.h>

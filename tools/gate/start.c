@@ -6,8 +6,8 @@
 #include "tools/gate/start.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
-#include "tools/client/password.h"
+#include "tools/common/client/input.h"
+#include "tools/common/client/password.h"
 
 #include <errno.h>
 #include <inttypes.h>

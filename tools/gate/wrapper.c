@@ -15,7 +15,7 @@
 #include "tools/gate/gate.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/parent.h"
+#include "tools/common/client/parent.h"
 #include "tools/gate/rebuild.h"
 #include "tools/gate/relax.h"
 #include "tools/gate/start.h"

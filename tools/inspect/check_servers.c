@@ -9,12 +9,12 @@
  * something. Nothing is stored while the source is being changed. */
 #include "tools/inspect/procedures.h"
 
-#include "tools/db/crash_damage.h"
-#include "tools/db/demotion.h"
-#include "tools/db/errant.h"
-#include "tools/db/read_only.h"
-#include "tools/db/scheduled_events.h"
-#include "tools/db/strict_gtids.h"
+#include "tools/common/mysqld/crash_damage.h"
+#include "tools/common/mysqld/demotion.h"
+#include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/scheduled_events.h"
+#include "tools/common/mysqld/strict_gtids.h"
 #include "tools/inspect/inspect.h"
 
 #include <inttypes.h>

@@ -4,8 +4,8 @@
  * stores again whatever it still finds. */
 #include "tools/inspect/procedures.h"
 
-#include "tools/run/consent.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/consent.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

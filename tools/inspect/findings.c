@@ -4,9 +4,9 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/db/missing_rows.h"
-#include "tools/db/own_server_id.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/own_server_id.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_INSPECT_FINDINGS_H
 #define HOLDFAST_TOOLS_INSPECT_FINDINGS_H
 
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 /* clang-format off */
 /* F(code, sentence). $1 and $2 are the values, $H is the server, and $C is the check. */

@@ -4,9 +4,9 @@
 #ifndef HOLDFAST_TOOLS_INSPECT_INSPECT_H
 #define HOLDFAST_TOOLS_INSPECT_INSPECT_H
 
-#include "tools/db/missing_rows.h"
+#include "tools/common/mysqld/missing_rows.h"
 #include "tools/inspect/findings.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/known_servers.h"
 
 struct inspection {
     /* The caller sets these. */

@@ -1,9 +1,9 @@
 /* procedures.h: the commands that report on database servers. The caller calls run_begin before and
- * run_end after a procedure (tools/run/run.h). */
+ * run_end after a procedure (tools/common/procedure/run.h). */
 #ifndef HOLDFAST_TOOLS_INSPECT_PROCEDURES_H
 #define HOLDFAST_TOOLS_INSPECT_PROCEDURES_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 bool check_servers(struct run *r);
 void report_errant(struct run *r, char *address);

@@ -2,8 +2,8 @@
 #include "tools/inspect/release_mark.h"
 
 #include "protocol/base/mem.h"
-#include "tools/account/cluster_account.h"
-#include "tools/db/read_only.h"
+#include "tools/common/mysqld/cluster_account.h"
+#include "tools/common/mysqld/read_only.h"
 #include "tools/inspect/inspect.h"
 
 #include <string.h>

@@ -23,7 +23,7 @@
 #ifndef HOLDFAST_TOOLS_INSPECT_RELEASE_MARK_H
 #define HOLDFAST_TOOLS_INSPECT_RELEASE_MARK_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 #define RELEASED_USER "holdfast_released"
 /* how the mark begins in a binlog */

@@ -10,13 +10,13 @@
 #include "tools/inspect/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/db/errant.h"
-#include "tools/db/gtid_difference.h"
-#include "tools/db/own_server_id.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/gtid_difference.h"
+#include "tools/common/mysqld/own_server_id.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/inspect/promotion.h"
-#include "tools/run/advice.h"
-#include "tools/run/node_addresses.h"
+#include "tools/common/procedure/advice.h"
+#include "tools/common/procedure/node_addresses.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -11,9 +11,9 @@
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
-#include "tools/client/file.h"
-#include "tools/client/input.h"
-#include "tools/client/redeem.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/input.h"
+#include "tools/common/client/redeem.h"
 #include "tools/local/node_list.h"
 
 #include <errno.h>

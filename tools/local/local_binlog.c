@@ -7,7 +7,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 #include "tools/inspect/release_mark.h"
 
 #include <errno.h>

@@ -3,8 +3,8 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/client/file.h"
-#include "tools/client/input.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/input.h"
 #include "tools/local/swap.h"
 
 #include <errno.h>

@@ -15,8 +15,8 @@
 #define HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
 
 #include "protocol/admin/token.h"
-#include "tools/db/server_config.h"
-#include "tools/run/server.h"
+#include "tools/common/mysqld/server_config.h"
+#include "tools/common/procedure/server.h"
 
 #include <sys/types.h>
 

@@ -3,7 +3,7 @@
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <string.h>
 

@@ -13,7 +13,7 @@
 #ifndef HOLDFAST_TOOLS_LOCAL_NODE_LIST_H
 #define HOLDFAST_TOOLS_LOCAL_NODE_LIST_H
 
-#include "tools/client/node.h"
+#include "tools/common/client/node.h"
 
 enum { NODE_LIST_MAX = 1 << 20 }; /* bytes */
 

@@ -2,8 +2,8 @@
 #include "tools/local/swap.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/file.h"
-#include "tools/client/input.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/input.h"
 
 #include <dirent.h>
 #include <errno.h>

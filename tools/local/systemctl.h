@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_LOCAL_SYSTEMCTL_H
 #define HOLDFAST_TOOLS_LOCAL_SYSTEMCTL_H
 
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 bool systemd_is_running(void);
 /* Does nothing without systemd. `unit` may be NULL. */

@@ -2,7 +2,7 @@
 #include "tools/local/unsynced.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <errno.h>
 #include <fcntl.h>

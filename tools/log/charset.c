@@ -8,7 +8,7 @@
 #include "tools/log/charset.h"
 
 #include "protocol/binlog/collation.h"
-#include "tools/client/out.h"
+#include "tools/common/client/out.h"
 
 #include <iconv.h>
 #include <string.h>

@@ -15,7 +15,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/pattern.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/log/columns.h"
 #include "tools/log/key.h"
 #include "tools/log/summary.h"

@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_LOG_FIND_H
 #define HOLDFAST_TOOLS_LOG_FIND_H
 
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 /* NULL and 0: not given. */
 struct find_options {

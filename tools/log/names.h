@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_TOOLS_LOG_NAMES_H
 #define HOLDFAST_TOOLS_LOG_NAMES_H
 
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 /* `log find` ends with a line that begins like this, if it fails after it has printed others */
 #define LOG_INCOMPLETE "INCOMPLETE:"

@@ -17,7 +17,7 @@
 #include "protocol/binlog/payload.h"
 #include "protocol/binlog/probe.h"
 #include "protocol/binlog/txn.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/log/stream.h"
 
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_LOG_SCHEMA_H
 
 #include "protocol/binlog/table_map.h"
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 /* The strings are those of information_schema.COLUMNS, and belong to the schema. */
 struct schema_column {

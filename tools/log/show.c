@@ -8,7 +8,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/pattern.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/log/charset.h"
 #include "tools/log/columns.h"
 #include "tools/log/key.h"

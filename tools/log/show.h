@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_LOG_SHOW_H
 #define HOLDFAST_TOOLS_LOG_SHOW_H
 
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 /* NULL, 0 and false: not given. */
 struct show_options {

@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_LOG_SHOWN_H
 
 #include "protocol/binlog/value.h"
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 #define SHOWN_MAX (SIZE_MAX / 2) /* bytes; the size of an event bounds each value */
 

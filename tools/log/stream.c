@@ -14,7 +14,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/wire/command.h"
 #include "storage/store.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -10,9 +10,9 @@
 
 #include "protocol/admin/drain.h"
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/file.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/progress.h"
 #include "tools/machine/readiness.h"
 #include "tools/machine/service.h"
 

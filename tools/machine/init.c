@@ -9,7 +9,7 @@
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
-#include "tools/client/random.h"
+#include "tools/common/client/random.h"
 
 #include <string.h>
 #include <unistd.h>

@@ -10,8 +10,8 @@
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
-#include "tools/client/redeem.h"
-#include "tools/client/status.h"
+#include "tools/common/client/redeem.h"
+#include "tools/common/client/status.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* maintenance.c: what the commands of maintenance.h share: a lock, and their output. */
 #include "tools/machine/maintenance.h"
 
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <errno.h>
 #include <string.h>

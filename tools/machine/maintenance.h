@@ -6,8 +6,8 @@
 #ifndef HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
 #define HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
 
-#include "tools/client/local_nodes.h"
-#include "tools/client/out.h"
+#include "tools/common/client/local_nodes.h"
+#include "tools/common/client/out.h"
 
 enum { MAINTENANCE_WAIT_S = 60 /* unless --wait is given */ };
 

@@ -6,10 +6,10 @@
 #include "protocol/admin/ports.h"
 #include "protocol/admin/site.h"
 #include "protocol/base/mem.h"
-#include "tools/client/file.h"
-#include "tools/client/input.h"
-#include "tools/client/progress.h"
-#include "tools/client/random.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/input.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/client/random.h"
 #include "tools/machine/free_ports.h"
 
 #include <dirent.h>

@@ -10,10 +10,10 @@
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/file.h"
-#include "tools/client/progress.h"
-#include "tools/client/status.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/file.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/client/status.h"
 #include "tools/machine/free_ports.h"
 
 #include <errno.h>

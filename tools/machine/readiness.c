@@ -6,7 +6,7 @@
 #include "tools/machine/readiness.h"
 
 #include "protocol/admin/states.h"
-#include "tools/client/status.h"
+#include "tools/common/client/status.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #ifndef HOLDFAST_TOOLS_MACHINE_READINESS_H
 #define HOLDFAST_TOOLS_MACHINE_READINESS_H
 
-#include "tools/client/local_nodes.h"
+#include "tools/common/client/local_nodes.h"
 
 /* From the worst to the best. */
 enum readiness_state {

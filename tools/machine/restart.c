@@ -13,9 +13,9 @@
 
 #include "node/os/owner.h"
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/holdfastd.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/holdfastd.h"
+#include "tools/common/client/progress.h"
 #include "tools/machine/readiness.h"
 #include "tools/machine/service.h"
 

@@ -12,9 +12,9 @@
 #include "node/os/owner.h"
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/conn.h"
-#include "tools/client/holdfastd.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/conn.h"
+#include "tools/common/client/holdfastd.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -8,8 +8,8 @@
 #ifndef HOLDFAST_TOOLS_MACHINE_SERVICE_H
 #define HOLDFAST_TOOLS_MACHINE_SERVICE_H
 
-#include "tools/client/local_clusters.h"
-#include "tools/client/report.h"
+#include "tools/common/client/local_clusters.h"
+#include "tools/common/client/report.h"
 
 /* The name of holdfast-watch as a service. No cluster that init or join makes has this name. */
 #define SERVICE_WATCH "watch"

@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_TOOLS_MACHINE_SETUP_H
 #define HOLDFAST_TOOLS_MACHINE_SETUP_H
 
-#include "tools/client/node.h"
+#include "tools/common/client/node.h"
 #include "tools/machine/service.h"
 
 /* NULL, 0 and false: not given. */

@@ -1,5 +1,5 @@
 /* add.h: `holdfast replica add` builds a replica from a copy of another server. The caller calls
- * run_begin before and run_end after a procedure (tools/run/run.h). */
+ * run_begin before and run_end after a procedure (tools/common/procedure/run.h). */
 #ifndef HOLDFAST_TOOLS_PROVISION_ADD_H
 #define HOLDFAST_TOOLS_PROVISION_ADD_H
 

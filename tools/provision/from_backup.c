@@ -8,8 +8,8 @@
 #include "tools/local/swap.h"
 #include "tools/local/systemctl.h"
 #include "tools/restore/replacement.h"
-#include "tools/run/consent.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/consent.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <string.h>
 

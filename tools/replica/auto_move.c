@@ -20,9 +20,9 @@
  * wait until it runs again. */
 #include "tools/replica/auto_move.h"
 
-#include "tools/db/channel_repair.h"
-#include "tools/db/replication.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/mysqld/channel_repair.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <stdio.h>
 #include <string.h>

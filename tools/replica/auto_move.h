@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_REPLICA_AUTO_MOVE_H
 #define HOLDFAST_TOOLS_REPLICA_AUTO_MOVE_H
 
-#include "tools/run/node_addresses.h"
+#include "tools/common/procedure/node_addresses.h"
 
 /* The state between two calls. Zero it for each new connection to the server. The times are those
  * of clock_seconds. */

@@ -18,14 +18,14 @@
  *   of the member. */
 #include "tools/replica/procedures.h"
 
-#include "tools/db/channel_repair.h"
-#include "tools/db/gtid_difference.h"
-#include "tools/db/own_server_id.h"
-#include "tools/db/replication.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/channel_repair.h"
+#include "tools/common/mysqld/gtid_difference.h"
+#include "tools/common/mysqld/own_server_id.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/inspect/promotion.h"
-#include "tools/run/advice.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/advice.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
  * would permanently hide that the servers differ. */
 #include "tools/replica/procedures.h"
 
-#include "tools/db/errant.h"
+#include "tools/common/mysqld/errant.h"
 
 #include <inttypes.h>
 

@@ -22,16 +22,16 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/policy/checks.h"
-#include "tools/db/errant.h"
-#include "tools/db/missing_rows.h"
-#include "tools/db/own_server_id.h"
-#include "tools/db/replication.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/own_server_id.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/inspect/inspect.h"
-#include "tools/run/cluster_verdict.h"
-#include "tools/run/consent.h"
-#include "tools/run/known_servers.h"
-#include "tools/run/revert.h"
+#include "tools/common/procedure/cluster_verdict.h"
+#include "tools/common/procedure/consent.h"
+#include "tools/common/procedure/known_servers.h"
+#include "tools/common/procedure/revert.h"
 
 #include <inttypes.h>
 #include <stdio.h>

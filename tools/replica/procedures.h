@@ -1,9 +1,9 @@
 /* procedures.h: the commands that change where and what a replica replicates. The caller calls
- * run_begin before and run_end after a procedure (tools/run/run.h). */
+ * run_begin before and run_end after a procedure (tools/common/procedure/run.h). */
 #ifndef HOLDFAST_TOOLS_REPLICA_PROCEDURES_H
 #define HOLDFAST_TOOLS_REPLICA_PROCEDURES_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct move_options {
     struct server_list named;

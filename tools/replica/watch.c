@@ -14,12 +14,12 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
 #include "protocol/policy/flow.h"
-#include "tools/client/parent.h"
-#include "tools/db/crash_damage.h"
-#include "tools/db/missing_rows.h"
-#include "tools/db/read_only.h"
+#include "tools/common/client/parent.h"
+#include "tools/common/mysqld/crash_damage.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/read_only.h"
 #include "tools/replica/auto_move.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <inttypes.h>
 #include <signal.h>

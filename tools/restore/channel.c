@@ -20,10 +20,10 @@
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/progress.h"
-#include "tools/db/appliers.h"
-#include "tools/db/replication.h"
-#include "tools/run/node_addresses.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/mysqld/appliers.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/procedure/node_addresses.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #include "storage/seed.h"
 #include "storage/store.h"
 #include "tools/archive/archive.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -15,9 +15,9 @@
 
 #include "protocol/base/mem.h"
 #include "tools/backup/catalog.h"
-#include "tools/client/progress.h"
-#include "tools/db/scheduled_events.h"
-#include "tools/run/consent.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/mysqld/scheduled_events.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -18,10 +18,10 @@
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/db/missing_rows.h"
+#include "tools/common/mysqld/missing_rows.h"
 #include "tools/log/find.h"
 #include "tools/log/names.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
 #include "protocol/base/units.h"
 #include "tools/backup/catalog.h"
 #include "tools/backup/transfer.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 
 #include <strings.h>
 

@@ -14,8 +14,8 @@
  * cases a new run continues, because the server is then simply a newer backup. */
 #include "tools/restore/restore_impl.h"
 
-#include "tools/db/replication.h"
-#include "tools/run/consent.h"
+#include "tools/common/mysqld/replication.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_H
 
 #include "tools/archive/remote.h"
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 /* NULL, 0 and false: not given. */
 struct restore_options {

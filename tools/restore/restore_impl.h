@@ -6,7 +6,7 @@
 #include "tools/backup/unpack.h"
 #include "tools/log/reader.h"
 #include "tools/restore/restore.h"
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 #include <limits.h>
 #include <unistd.h>

@@ -6,9 +6,9 @@
  * for MySQL's filters, which only a channel shows. */
 #include "tools/restore/restore_impl.h"
 
-#include "tools/db/missing_rows.h"
-#include "tools/db/own_server_id.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/own_server_id.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -11,10 +11,10 @@
 #include "tools/restore/tables_impl.h"
 
 #include "protocol/binlog/pattern.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/compare/column_definitions.h"
 #include "tools/compare/time_zone_columns.h"
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <sys/stat.h>
 

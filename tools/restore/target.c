@@ -9,7 +9,7 @@
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/file.h"
+#include "tools/common/client/file.h"
 
 #include <dirent.h>
 #include <errno.h>

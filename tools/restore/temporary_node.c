@@ -9,8 +9,8 @@
 #include "tools/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/holdfastd.h"
-#include "tools/client/input.h"
+#include "tools/common/client/holdfastd.h"
+#include "tools/common/client/input.h"
 
 #include <errno.h>
 #include <netdb.h>

@@ -7,9 +7,9 @@
  * password there. So --yes does not accept the offer: an operator has to see the addresses. */
 #include "tools/source/direct_replicas.h"
 
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 #include "tools/replica/procedures.h"
-#include "tools/run/revert.h"
+#include "tools/common/procedure/revert.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_SOURCE_DIRECT_REPLICAS_H
 #define HOLDFAST_TOOLS_SOURCE_DIRECT_REPLICAS_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct direct_replicas {
     char addresses[SERVERS_MAX][SERVER_NAME_SIZE];

@@ -9,14 +9,14 @@
 #include "tools/source/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/account/failover_account.h"
-#include "tools/client/redeem.h"
-#include "tools/db/durability.h"
-#include "tools/db/read_only.h"
-#include "tools/db/semi_sync.h"
-#include "tools/db/strict_gtids.h"
+#include "tools/common/mysqld/failover_account.h"
+#include "tools/common/client/redeem.h"
+#include "tools/common/mysqld/durability.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/semi_sync.h"
+#include "tools/common/mysqld/strict_gtids.h"
 #include "tools/replica/procedures.h"
-#include "tools/run/revert.h"
+#include "tools/common/procedure/revert.h"
 #include "tools/source/preflight.h"
 
 #include <inttypes.h>

@@ -7,8 +7,8 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/db/privileges.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/privileges.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/inspect/promotion.h"
 
 #include <inttypes.h>

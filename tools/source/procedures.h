@@ -1,9 +1,9 @@
 /* procedures.h: the commands that change the mode of the cluster, and its candidates. The caller
- * calls run_begin before and run_end after a procedure (tools/run/run.h). */
+ * calls run_begin before and run_end after a procedure (tools/common/procedure/run.h). */
 #ifndef HOLDFAST_TOOLS_SOURCE_PROCEDURES_H
 #define HOLDFAST_TOOLS_SOURCE_PROCEDURES_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct protect_options {
     char *address;

@@ -13,13 +13,13 @@
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/source/procedures.h"
 
-#include "tools/account/failover_account.h"
-#include "tools/db/durability.h"
-#include "tools/db/read_only.h"
-#include "tools/db/semi_sync.h"
+#include "tools/common/mysqld/failover_account.h"
+#include "tools/common/mysqld/durability.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/semi_sync.h"
 #include "tools/inspect/release_mark.h"
-#include "tools/run/consent.h"
-#include "tools/run/known_servers.h"
+#include "tools/common/procedure/consent.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
  * there. If semi-sync is on, commits wait from then on, so the command asks first. */
 #include "tools/source/procedures.h"
 
-#include "tools/db/durability.h"
-#include "tools/run/consent.h"
+#include "tools/common/mysqld/durability.h"
+#include "tools/common/procedure/consent.h"
 
 void stop_following(struct run *r)
 {

@@ -16,7 +16,7 @@
 
 #include "protocol/wire/command.h"
 #include "protocol/wire/result.h"
-#include "tools/client/out.h"
+#include "tools/common/client/out.h"
 
 #include <string.h>
 #include <strings.h>

@@ -2,8 +2,8 @@
 #include "tools/tap/output.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/out.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/out.h"
 
 #include <pthread.h>
 #include <stdio.h>

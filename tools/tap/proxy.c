@@ -10,8 +10,8 @@
 
 #include "protocol/base/env.h"
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/report.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/report.h"
 #include "tools/tap/decode.h"
 #include "tools/tap/output.h"
 

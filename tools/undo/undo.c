@@ -13,7 +13,7 @@
  * repeats the transaction. */
 #include "tools/undo/undo_impl.h"
 
-#include "tools/run/consent.h"
+#include "tools/common/procedure/consent.h"
 
 #include <unistd.h>
 

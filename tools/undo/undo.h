@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_UNDO_UNDO_H
 #define HOLDFAST_TOOLS_UNDO_UNDO_H
 
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 struct undo_options {
     char *const *names; /* of the transactions; see tools/log/names.h */

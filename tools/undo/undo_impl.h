@@ -9,7 +9,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/value.h"
 #include "protocol/wire/packet.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/log/reader.h"
 #include "tools/log/schema.h"
 #include "tools/undo/undo.h"

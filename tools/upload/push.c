@@ -13,8 +13,8 @@
 
 #include "protocol/admin/status_variables.h"
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/parent.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/parent.h"
 
 #include <signal.h>
 #include <stdio.h>

@@ -6,9 +6,9 @@
 #include "tools/upload/push_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/parent.h"
-#include "tools/client/quote.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/parent.h"
+#include "tools/common/client/quote.h"
 
 #include <signal.h>
 #include <sys/wait.h>

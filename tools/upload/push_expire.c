@@ -10,7 +10,7 @@
 #include "tools/upload/push_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
+#include "tools/common/client/clock.h"
 
 #include <stdio.h>
 #include <stdlib.h>

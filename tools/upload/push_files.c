@@ -11,8 +11,8 @@
 #include "tools/upload/push_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/clock.h"
-#include "tools/client/quote.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/quote.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -11,8 +11,8 @@
 
 #include "protocol/admin/archiving.h"
 #include "protocol/admin/errors.h"
-#include "tools/client/clock.h"
-#include "tools/client/quote.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/quote.h"
 
 #include <inttypes.h>
 #include <stdio.h>

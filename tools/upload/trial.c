@@ -12,8 +12,8 @@
 
 #include "protocol/base/mem.h"
 #include "tools/archive/layout.h"
-#include "tools/client/clock.h"
-#include "tools/client/quote.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/quote.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_UPLOAD_UPLOAD_H
 
 #include "tools/archive/remote.h"
-#include "tools/client/node.h"
+#include "tools/common/client/node.h"
 
 struct set_options {
     bool dry_run;

@@ -8,10 +8,10 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/crc.h"
 #include "protocol/binlog/pattern.h"
-#include "tools/client/random.h"
-#include "tools/db/missing_rows.h"
-#include "tools/db/own_server_id.h"
-#include "tools/run/consent.h"
+#include "tools/common/client/random.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/own_server_id.h"
+#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

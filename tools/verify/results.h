@@ -5,7 +5,7 @@
 #define HOLDFAST_TOOLS_VERIFY_RESULTS_H
 
 #include "protocol/policy/verification.h"
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct recording {
     /* The caller sets these first. */

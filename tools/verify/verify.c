@@ -6,9 +6,9 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/client/progress.h"
+#include "tools/common/client/progress.h"
 #include "tools/compare/pass.h"
-#include "tools/db/missing_rows.h"
+#include "tools/common/mysqld/missing_rows.h"
 #include "tools/verify/results.h"
 
 #include <inttypes.h>

@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_VERIFY_VERIFY_H
 #define HOLDFAST_TOOLS_VERIFY_VERIFY_H
 
-#include "tools/run/server.h"
+#include "tools/common/procedure/server.h"
 
 struct verify_options {
     struct server_list named;     /* none: all known replicas */

@@ -20,7 +20,7 @@
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
-#include "tools/client/input.h"
+#include "tools/common/client/input.h"
 
 #include <errno.h>
 #include <fcntl.h>

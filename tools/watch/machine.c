@@ -9,8 +9,8 @@
 #include "tools/watch/watch.h"
 
 #include "protocol/base/mem.h"
-#include "tools/client/holdfastd.h"
-#include "tools/client/overview.h"
+#include "tools/common/client/holdfastd.h"
+#include "tools/common/client/overview.h"
 
 #include <errno.h>
 #include <fcntl.h>

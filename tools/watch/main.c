@@ -8,7 +8,7 @@
 #include "tools/watch/watch.h"
 
 #include "build.h"
-#include "tools/client/parent.h"
+#include "tools/common/client/parent.h"
 
 #include <getopt.h>
 #include <malloc.h>

@@ -9,14 +9,14 @@
  * Each HTTP connection has a thread, and so has each node, for its history and its hook. These
  * threads block. No lock of one node is needed for another, so a node that hangs delays only the
  * requests about itself. */
-#ifndef HOLDFAST_WATCH_WATCH_H
-#define HOLDFAST_WATCH_WATCH_H
+#ifndef HOLDFAST_TOOLS_WATCH_WATCH_H
+#define HOLDFAST_TOOLS_WATCH_WATCH_H
 
-#include "tools/client/clock.h"
-#include "tools/client/input.h"
-#include "tools/client/local_nodes.h"
-#include "tools/client/status.h"
-#include "tools/client/topology.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/input.h"
+#include "tools/common/client/local_nodes.h"
+#include "tools/common/client/status.h"
+#include "tools/common/client/topology.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
 /* sql_nodes.c: SHOW CLUSTER NODES: the addresses at which replicas reach the nodes. Procedures
- * choose a node for a replica from it (tools/run/node_addresses.h).
+ * choose a node for a replica from it (tools/common/procedure/node_addresses.h).
  *
  * Each member includes its address in its reports. The leader also stores it as a record, so that a
  * replica of a dead, removed or moved node is recognized after all nodes were restarted. */

@@ -17,15 +17,15 @@ FURTHER_NAME = re.compile(r", (?:GLOBAL |PERSIST |@@GLOBAL\.)?([\w%]+) = ")
 ONLY_ADVICE = {"protocol/policy/setting_checks.c", "tools/cli/cmd_check.c", "tools/log/find.c"}
 
 # These files have statements whose variable is just "%s". For each: how many, and where the names come from.
-SEMI_SYNC_ENDINGS = ("tools/db/semi_sync.c", r"endings\[\w+\] = \{(.*?)\}", "rpl_semi_sync_*_{}")
-ACKNOWLEDGES = ("tools/run/server.c", r"replica_sides\[\] = \{(.*?)\}", "{}")
+SEMI_SYNC_ENDINGS = ("tools/common/mysqld/semi_sync.c", r"endings\[\w+\] = \{(.*?)\}", "rpl_semi_sync_*_{}")
+ACKNOWLEDGES = ("tools/common/procedure/server.c", r"replica_sides\[\] = \{(.*?)\}", "{}")
 STRICTEST = ("protocol/dialect/settings.def", r"TEXT\(strictest_read_only,(.*?)\)", "{}")
 INITIAL_GTIDS = ("protocol/dialect/replication.def", r"TEXT\(initial_gtids_variable,(.*?)\)", "{}")
 COMPUTED = {
     "tools/backup/unpack.c": (1, [INITIAL_GTIDS]),
     "tools/clone/copy.c": (1, [INITIAL_GTIDS]),
-    "tools/db/read_only.c": (1, [STRICTEST]),
-    "tools/db/semi_sync.c": (4, [SEMI_SYNC_ENDINGS, ACKNOWLEDGES,
+    "tools/common/mysqld/read_only.c": (1, [STRICTEST]),
+    "tools/common/mysqld/semi_sync.c": (4, [SEMI_SYNC_ENDINGS, ACKNOWLEDGES,
                                  ("protocol/dialect/replication.def", r"TEXT\(semi_sync_plugin,(.*?)\)", "{}")]),
     "tools/failover/change_runner.c": (1, [("tools/failover/change_runner.c", r"durability\[\] = \{(.*?)\}", "{}")]),
     "tools/gate/guard.c": (1, [STRICTEST]),

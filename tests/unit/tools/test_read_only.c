@@ -1,6 +1,6 @@
 /* test_read_only.c: the statements for the read_only levels of MariaDB 12, sent to a fake server.
  */
-#include "tools/db/read_only.h"
+#include "tools/common/mysqld/read_only.h"
 
 #include "protocol/base/mem.h"
 #include "tests/unit/tools/fake_node.h"

@@ -1,5 +1,5 @@
 /* test_run.c: the sticky errors of a procedure. */
-#include "tools/run/run.h"
+#include "tools/common/procedure/run.h"
 
 #include "tests/unit/unit.h"
 

@@ -1,0 +1,363 @@
+/* status_text.c: the text of `holdfast status`: a summary, and the details that --verbose adds.
+ *
+ * The summary of a healthy cluster with two replicas fits 24 lines of 80 columns. The verdict and
+ * commands are never wrapped: scripts read the first line, and operators paste the commands. */
+#include "tools/common/client/status_impl.h"
+
+#include "protocol/admin/states.h"
+#include "protocol/base/mem.h"
+#include "protocol/policy/durability.h"
+#include "tools/common/client/topology.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+enum {
+    SCREEN_WIDTH = 80,
+    PARAGRAPH_SIZE = 16384,
+    CELL_SIZE = 320,
+    RECENT_S = 24 * 3600 /* a finished source change is mentioned for this long */
+};
+
+/* Appends a paragraph. Its first line is indented by `indent`, and the others by `hanging`. */
+PRINTF_LIKE(5)
+static void put_wrapped(struct buf *b, size_t width, size_t indent, size_t hanging, const char *fmt,
+                        ...)
+{
+    char text[PARAGRAPH_SIZE];
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    for (const char *line = text; *line; indent = hanging) {
+        size_t n = 0;
+        while (line[n]) {
+            /* A command within the text counts as one word, up to the next punctuation mark. */
+            const char *word = line + n + (line[n] == ' ');
+            word += *word == '(';
+            word += strncmp(word, "holdfast ", strlen("holdfast ")) ? 0 : strcspn(word, ".,;)");
+            size_t end = (size_t)(word - line) + strcspn(word, " ");
+            if (n && indent + end > width) {
+                break;
+            }
+            n = end;
+        }
+        buf_printf(b, "%*s", (int)indent, "");
+        out_plain(b, line, n);
+        buf_str(b, "\n");
+        line += n + strspn(line + n, " ");
+    }
+}
+
+#define put_line(b, ...) put_wrapped(b, SCREEN_WIDTH, 0, 2, __VA_ARGS__)
+
+/* Prints the title of a part. False: the part has no rows, and the reason was printed too. */
+static bool status_begin_part(struct buf *b, const char *title, const struct part *part)
+{
+    buf_printf(b, "\n%s:\n", title);
+    if (part->em.text[0]) {
+        out_text(b, "  unknown: ", part->em.text, "\n");
+    } else if (part->rows.nrows == 0) {
+        buf_str(b, "  none\n");
+    }
+    return part->rows.nrows > 0;
+}
+
+void status_put_problems(struct buf *b, const struct result *problems, size_t width)
+{
+    for (size_t i = 0; i < problems->nrows; i++) {
+        const char *command = rows_cell(problems, i, "Command");
+        put_wrapped(b, width, 2, 4, "%s: %s (%s) since %s", rows_cell(problems, i, "Severity"),
+                    rows_cell(problems, i, "Kind"), rows_cell(problems, i, "Subject"),
+                    rows_cell(problems, i, "Since"));
+        put_wrapped(b, width, 4, 4, "%s", rows_cell(problems, i, "Text"));
+        put_wrapped(b, width, 4, 4, "%s%s", rows_cell(problems, i, "Action"),
+                    command[0] ? ":" : ".");
+        if (command[0]) {
+            out_text(b, "      ", command, "\n");
+        }
+    }
+}
+
+/* ---- the lines below the verdict ---- */
+
+#define VALUE(name) status_shown(status, STATUS_##name)
+
+static void put_durability_line(struct buf *b, const struct result *status)
+{
+    const char *reason = VALUE(durability_reason);
+    int state = state_name_find(SYNC_STATE_NAMES, SYNC_STATES, VALUE(source_durability));
+    if (state == SYNC_LOST) {
+        put_line(b, "durability: the source has lost its unsynced writes");
+    } else if (state == SYNC_RELAXED) {
+        put_line(b, "durability: only the nodes sync%s%s", reason[0] ? ", although " : "", reason);
+    } else if (!strcmp(VALUE(durability), "cluster")) {
+        put_line(b, "durability: the source still syncs%s%s", reason[0] ? ", because " : "",
+                 reason);
+    }
+}
+
+static void put_mode_and_failover(struct buf *b, const struct result *status)
+{
+    const char *mode = rows_find(status, "Holdfast_", "mode"),
+               *waivers = rows_find(status, "Holdfast_", "waivers");
+    const char *failover = VALUE(failover), *reason = VALUE(failover_reason);
+    bool is_off = !strcmp(failover, FAILOVER_STATE_NAMES[FAILOVER_OFF]);
+    if (VALUE(proof_age_seconds)[0]) {
+        put_line(b, "proof: a commit waited for the cluster %s s ago", VALUE(proof_age_seconds));
+    } else if (value_is_yes(VALUE(probe))) {
+        put_line(b, "proof: none yet");
+    }
+    if (mode) {
+        put_line(b, "mode: %s", mode);
+    }
+    if (mode && (!strcmp(mode, "protected") || (is_off && !strcmp(mode, "managed")))) {
+        buf_str(b, "failover: manual (holdfast failover HOST --db-user USER)\n");
+    } else if (failover[0]) {
+        put_line(b, "failover: %s%s%s", failover, reason[0] ? ": " : "", reason);
+    }
+    if (VALUE(flow_control_rate)[0] && strcmp(VALUE(flow_control_rate), "0") != 0) {
+        put_line(b, "flow control: limiting the source to %s commits/s (max_candidate_lag)",
+                 VALUE(flow_control_rate));
+    }
+    put_durability_line(b, status);
+    if (waivers && waivers[0]) {
+        put_line(b, "waived checks: %s", waivers);
+    }
+}
+
+static void put_recent_change(struct buf *b, const struct result *status)
+{
+    static const char *const kinds[SOURCE_CHANGE_KINDS] = {
+        [SOURCE_CHANGE_SWITCHOVER] = "switchover",
+        [SOURCE_CHANGE_FAILOVER] = "failover",
+        [SOURCE_CHANGE_AUTO] = "automatic failover"};
+    int kind = state_name_find(SOURCE_CHANGE_KIND_NAMES, SOURCE_CHANGE_KINDS, VALUE(change_kind));
+    int step = state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, VALUE(change_step));
+    bool has_ended = step == SOURCE_CHANGE_DONE || step == SOURCE_CHANGE_UNDONE;
+    char oldest[TIME_SIZE];
+    time_t limit = time(NULL) - RECENT_S;
+    struct tm tm;
+    strftime(oldest, sizeof oldest, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&limit, &tm));
+    if (VALUE(change_number)[0] && (!has_ended || strcmp(VALUE(change_since), oldest) >= 0)) {
+        put_line(b, "source change: %s at %s from %s to %s%s",
+                 kind < 0 ? VALUE(change_kind) : kinds[kind], VALUE(change_since),
+                 VALUE(change_from), VALUE(change_to),
+                 !has_ended                     ? " (not finished)"
+                 : step == SOURCE_CHANGE_UNDONE ? " (undone)"
+                                                : "");
+    }
+}
+
+static void put_survival_and_archive(struct buf *b, const struct result *status)
+{
+    char first[TIME_SIZE], last[TIME_SIZE];
+    if (VALUE(survives)[0]) {
+        put_line(b, "survives: %s", VALUE(survives));
+    }
+    if (!VALUE(archive)[0]) {
+        return;
+    }
+    if (status_time(status, STATUS_restorable_from, first) &&
+        status_time(status, STATUS_restorable_to, last)) {
+        put_line(b, "archive: restores from %s to %s", first, last);
+        put_line(b, "last backup: %s, last rehearsal: %s",
+                 status_time(status, STATUS_backup_last, first) ? first : "unknown",
+                 status_time(status, STATUS_backup_rehearsed, last) ? last : "never");
+    } else if (status_time(status, STATUS_archive_first, first) &&
+               status_time(status, STATUS_archive_last, last)) {
+        put_line(b, "archive: restores from %s to %s", first, last);
+    } else {
+        put_line(b, "archive: no transactions yet");
+    }
+}
+
+/* ---- the topology ---- */
+
+enum { ROLE, ADDRESS, STATE, LAG, VERIFIED, CELLS };
+
+struct table_line {
+    char cell[CELLS][CELL_SIZE];
+};
+
+#define SET(column, ...) snprintf(line->cell[column], CELL_SIZE, __VA_ARGS__)
+#define ITEM(column) rows_cell(&r->topology.rows, row, column)
+
+/* Returns `column` of the row whose `key` is `id`; "": there is none. */
+static const char *look_up(const struct part *part, const char *key, const char *id,
+                           const char *column)
+{
+    for (size_t i = 0; i < part->rows.nrows; i++) {
+        if (!strcmp(rows_cell(&part->rows, i, key), id)) {
+            return rows_cell(&part->rows, i, column);
+        }
+    }
+    return "";
+}
+
+/* The state that the cluster has stored for a server. Without a leader, only
+ * its role is known. */
+static const char *stored_state(const struct report *r, size_t row)
+{
+    const char *state = look_up(&r->servers, "Server_id", ITEM("Id"), "State");
+    return state[0] ? state : ITEM("Role");
+}
+
+static void describe_source(const struct report *r, size_t row, struct table_line *line)
+{
+    const struct result *status = r->status;
+    const char *state = stored_state(r, row);
+    bool is_from_leader = !strcmp(VALUE(node_id), VALUE(leader_id));
+    SET(ROLE, "source");
+    SET(STATE, "%s",
+        strcmp(state, "source") ? state
+        : is_from_leader        ? VALUE(source_phase)
+                                : "unknown");
+}
+
+static void describe_node(const struct report *r, size_t row, struct table_line *line)
+{
+    bool votes = !strcmp(ITEM("Role"), "voter");
+    SET(ROLE, "node %s", ITEM("Id"));
+    SET(STATE, "%s%s%s", ITEM("State"), votes ? "" : ", ", votes ? "" : ITEM("Role"));
+    if (!ITEM("Address")[0]) { /* the node does not listen for replicas, or has never answered */
+        SET(ADDRESS, "%s", look_up(&r->members, "Id", ITEM("Id"), "Address"));
+    }
+}
+
+/* False: the row is only a client that has disconnected. */
+static bool describe_replica(const struct report *r, size_t row, struct table_line *line)
+{
+    const char *state = stored_state(r, row);
+    bool is_known = value_is_yes(ITEM("Known"));
+    if (!strcmp(state, "replica")) {
+        bool is_observed = strcmp(ITEM("Replication"),
+                                  REPLICATION_STATE_NAMES[REPLICATION_UNKNOWN]);
+        state = is_observed || !ITEM("State")[0] ? ITEM("Replication") : ITEM("State");
+    }
+    SET(ROLE, "%s", value_is_yes(ITEM("Candidate")) ? "candidate" : "replica");
+    SET(STATE, "%s", state);
+    if (!is_known) {
+        SET(ADDRESS, "%s (id %s)", ITEM("Address"), ITEM("Id"));
+    }
+    if (ITEM("Lag_seconds")[0]) {
+        SET(LAG, "%s%s s%s", value_is_yes(ITEM("Lag_exact")) ? "" : ">= ", ITEM("Lag_seconds"),
+            strcmp(ITEM("Delay_seconds"), "0") ? " (delayed)" : "");
+    } else {
+        SET(LAG, "unknown");
+    }
+    if (is_known) {
+        topology_describe_verification(&r->topology.rows, row, line->cell[VERIFIED], CELL_SIZE);
+    }
+    return is_known || strcmp(ITEM("State"), REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0;
+}
+
+static void put_table(struct buf *b, const struct table_line *lines, size_t n)
+{
+    size_t width[CELLS] = {0}, total = 0;
+    bool has_verified = false;
+    for (size_t i = 0; i < n; i++) {
+        for (size_t c = 0; c < CELLS; c++) {
+            size_t length = strlen(lines[i].cell[c]);
+            width[c] = length > width[c] ? length : width[c];
+        }
+        has_verified |= i && lines[i].cell[VERIFIED][0];
+    }
+    for (size_t c = 0; c < CELLS; c++) {
+        total += width[c] + (c ? 2 : 0);
+    }
+    has_verified &= total <= SCREEN_WIDTH; /* `server list` shows it too */
+    for (size_t i = 0; i < n; i++) {
+        size_t last = has_verified && lines[i].cell[VERIFIED][0] ? VERIFIED
+                      : lines[i].cell[LAG][0]                    ? LAG
+                                                                 : STATE;
+        for (size_t c = 0; c < last; c++) {
+            out_text(b, "", lines[i].cell[c], "  ");
+            buf_printf(b, "%*s", (int)(width[c] - strlen(lines[i].cell[c])), "");
+        }
+        out_text(b, "", lines[i].cell[last], "\n");
+    }
+}
+
+static void put_topology(struct buf *b, const struct report *r)
+{
+    struct table_line *lines = mem_array(r->topology.rows.nrows + 1, sizeof *lines), *line = lines;
+    *line++ = (struct table_line){{"ROLE", "ADDRESS", "STATE", "LAG", "VERIFIED"}};
+    for (size_t row = 0; row < r->topology.rows.nrows; row++) {
+        *line = (struct table_line){{""}};
+        SET(ADDRESS, "%s", ITEM("Address"));
+        switch (state_name_find(TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS, ITEM("Kind"))) {
+        case TOPOLOGY_SOURCE: describe_source(r, row, line++); break;
+        case TOPOLOGY_NODE: describe_node(r, row, line++); break;
+        case TOPOLOGY_REPLICA: line += describe_replica(r, row, line); break;
+        default: break;
+        }
+    }
+    put_table(b, lines, (size_t)(line - lines));
+    mem_free(lines);
+}
+
+void status_print_summary(struct buf *b, const struct report *r)
+{
+    status_verdict(b, r->status);
+    put_mode_and_failover(b, r->status);
+    put_recent_change(b, r->status);
+    put_survival_and_archive(b, r->status);
+    if (status_begin_part(b, "Problems", &r->problems)) {
+        status_put_problems(b, &r->problems.rows, SCREEN_WIDTH);
+    }
+    buf_str(b, "\n");
+    if (r->topology.em.text[0]) {
+        put_line(b, "The topology is unknown: %s", r->topology.em.text);
+    } else {
+        put_topology(b, r);
+    }
+}
+
+/* ---- --verbose ---- */
+
+static void status_put_node(struct buf *b, const struct result *status)
+{
+    const char *leader = status_shown(status, STATUS_leader_id);
+    const unsigned width = STATUS_TITLE_WIDTH;
+    out_pair(b, 0, width, "node", status_shown(status, STATUS_node_id));
+    out_pair(b, 0, width, "version", status_shown(status, STATUS_version));
+    out_pair(b, 0, width, "leader", strcmp(leader, "0") == 0 ? "none" : leader);
+    out_pair(b, 0, width, "term", status_shown(status, STATUS_term));
+    out_pair(b, 0, width, "applied index", status_shown(status, STATUS_applied_index));
+    out_pair(b, 0, width, "GTIDs", status_shown(status, STATUS_gtid_executed));
+}
+
+static void status_put_archive(struct buf *b, const struct result *status)
+{
+    char first[TIME_SIZE], last[TIME_SIZE];
+    const unsigned width = STATUS_TITLE_WIDTH;
+    buf_str(b, "\nArchive:\n");
+    out_pair(b, 2, width, "URL", status_shown(status, STATUS_archive));
+    out_pair(b, 2, width, "restores from", status_time(status, STATUS_archive_first, first));
+    out_pair(b, 2, width, "restores to", status_time(status, STATUS_archive_last, last));
+    out_pair(b, 2, width, "lag (s)", status_shown(status, STATUS_archive_lag_seconds));
+}
+
+void status_print_details(struct buf *b, const struct report *r)
+{
+    buf_str(b, "\n");
+    status_put_node(b, &r->own);
+    if (status_begin_part(b, "Members", &r->members)) {
+        out_table(b, &r->members.rows, TITLES_HUMAN, 2);
+    }
+    buf_str(b, "\nSource:\n");
+    if (status_shown(r->status, STATUS_source)[0]) {
+        status_source_text(b, 2, r->status, NULL);
+    } else {
+        buf_str(b, "  none is set\n");
+    }
+    if (status_shown(r->status, STATUS_archive)[0]) {
+        status_put_archive(b, r->status);
+    }
+    if (status_begin_part(b, "Replica connections", &r->replicas)) {
+        out_table(b, &r->replicas.rows, TITLES_HUMAN, 2);
+    }
+}

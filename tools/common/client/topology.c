@@ -1,0 +1,175 @@
+/* topology.c: parses the answer to SHOW TOPOLOGY, and prints it as JSON.
+ *
+ * Failure mode: the node runs a different version, and is missing a column or sends an unknown
+ * state. That is an error, because a load balancer relies on these values. */
+#include "tools/common/client/topology.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/base/units.h"
+#include "protocol/policy/server_state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static uint64_t topology_number(const struct row_reader *in, const char *column)
+{
+    return strtoull(rows_cell(in->rows, in->row, column), NULL, 10);
+}
+
+static void topology_parse(struct row_reader *in, struct topology_item *item)
+{
+    const struct result *rows = in->rows;
+    *item = (struct topology_item){
+        .kind = (enum topology_kind)row_state(in, "Kind", TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS),
+        .id = topology_number(in, "Id"),
+        .address = rows_cell(rows, in->row, "Address"),
+        .role = rows_cell(rows, in->row, "Role"),
+        .state = rows_cell(rows, in->row, "State"),
+        .version = rows_cell(rows, in->row, "Version"),
+        .node = topology_number(in, "Node"),
+        .upstream = rows_cell(rows, in->row, "Upstream"),
+        .unsent_bytes = rows_cell(rows, in->row, "Unsent_bytes"),
+        .error = rows_cell(rows, in->row, "Error"),
+        .verification = rows_cell(rows, in->row, "Verification"),
+        .verified_ago = rows_cell(rows, in->row, "Verified_seconds_ago"),
+        .verify_percent = rows_cell(rows, in->row, "Verify_percent"),
+        .has_lag = rows_cell(rows, in->row, "Lag_seconds")[0],
+        .lag_is_exact = value_is_yes(rows_cell(rows, in->row, "Lag_exact")),
+        .lag = topology_number(in, "Lag_seconds"),
+        .delay = topology_number(in, "Delay_seconds")};
+    if (item->kind == TOPOLOGY_REPLICA) {
+        item->known = row_is_yes(in, "Known");
+        item->candidate = row_is_yes(in, "Candidate");
+        item->replication = (enum replication_state)row_state(
+            in, "Replication", REPLICATION_STATE_NAMES, REPLICATION_STATES);
+    }
+}
+
+int topology_read(struct node *node, struct topology *t)
+{
+    topology_free(t);
+    t->rows = rows_new();
+    struct row_reader in = {.rows = &t->rows};
+    int rv = node_query(node, "SHOW TOPOLOGY", &t->rows);
+    t->items = mem_array(t->rows.nrows + 1, sizeof *t->items);
+    for (; in.row < t->rows.nrows; in.row++) {
+        topology_parse(&in, &t->items[in.row]);
+    }
+    if (in.bad) {
+        return report_error(
+            ERROR_invalid_answer,
+            "cannot understand the node: %s is missing, or has an unknown value. Do holdfast and holdfastd have the same version?",
+            in.bad);
+    }
+    t->n = t->rows.nrows;
+    return rv;
+}
+
+void topology_free(struct topology *t)
+{
+    if (t->items) {
+        result_free(&t->rows);
+        mem_free(t->items);
+    }
+    *t = (struct topology){.n = 0};
+}
+
+bool topology_is_awaited(const struct topology_item *item)
+{
+    return item->kind == TOPOLOGY_REPLICA && !item->delay &&
+           strcmp(item->role, SERVER_ROLE_NAMES[SERVER_REPLACED]) != 0 &&
+           (item->known || strcmp(item->state, REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0);
+}
+
+void topology_describe_verification(const struct result *rows, size_t row, char *text, size_t size)
+{
+    const char *match = rows_cell(rows, row, "Verification"),
+               *ago = rows_cell(rows, row, "Verified_seconds_ago"),
+               *percent = rows_cell(rows, row, "Verify_percent");
+    switch (state_name_find(SERVER_MATCH_NAMES, SERVER_MATCHES, match)) {
+    case MATCH_UNVERIFIED:
+        snprintf(text, size, percent[0] ? "%s%% so far" : "no%s", percent);
+        break;
+    case MATCH_VERIFIED:
+        snprintf(text, size, "%s ago", units_duration_text(strtoull(ago, NULL, 10)).text);
+        break;
+    case MATCH_SOURCE_ODD: snprintf(text, size, "source differs"); break;
+    case MATCH_WAIVED: snprintf(text, size, "differs (waived)"); break;
+    default: snprintf(text, size, "%s", match);
+    }
+}
+
+/* ---- JSON ---- */
+
+static void topology_json_text(struct json *j, const char *key, const char *text)
+{
+    json_str(j, key, text[0] ? text : NULL);
+}
+
+void topology_json_number(struct json *j, const char *key, bool known, uint64_t number)
+{
+    if (known) {
+        json_u64(j, key, number);
+    } else {
+        json_str(j, key, NULL);
+    }
+}
+
+void topology_json_replication(struct json *j, const struct topology_item *item)
+{
+    json_str(j, "replication", REPLICATION_STATE_NAMES[item->replication]);
+    topology_json_text(j, "upstream", item->upstream);
+    topology_json_number(j, "lag_seconds", item->has_lag, item->lag);
+    json_bool(j, "lag_exact", item->lag_is_exact);
+    topology_json_number(j, "delay_seconds", item->has_lag, item->delay);
+    topology_json_text(j, "error", item->error);
+    json_number(j, "verify_percent", item->verify_percent);
+}
+
+static void topology_json_item(struct json *j, const char *key, const struct topology_item *item)
+{
+    json_open(j, key, '{');
+    json_u64(j, item->kind == TOPOLOGY_NODE ? "id" : "server_id", item->id);
+    topology_json_text(j, "address", item->address);
+    topology_json_text(j, "version", item->version);
+    topology_json_text(j, "role", item->role);
+    if (item->kind != TOPOLOGY_SOURCE) {
+        topology_json_text(j, "state", item->state);
+    }
+    if (item->kind == TOPOLOGY_REPLICA) {
+        topology_json_number(j, "node_id", item->node, item->node);
+        json_bool(j, "known", item->known);
+        json_bool(j, "candidate", item->candidate);
+        topology_json_replication(j, item);
+        json_number(j, "unsent_bytes", item->unsent_bytes);
+        topology_json_text(j, "verification", item->verification);
+        json_number(j, "verified_seconds_ago", item->verified_ago);
+    }
+    json_close(j, '}');
+}
+
+static void topology_json_list(struct json *j, const char *key, const struct topology *t,
+                               enum topology_kind kind)
+{
+    json_open(j, key, '[');
+    for (size_t i = 0; i < t->n; i++) {
+        if (t->items[i].kind == kind) {
+            topology_json_item(j, NULL, &t->items[i]);
+        }
+    }
+    json_close(j, ']');
+}
+
+void topology_put_json(const struct topology *t, struct buf *out)
+{
+    struct json j = json_begin(out, '{');
+    if (t->n && t->items[0].kind == TOPOLOGY_SOURCE) {
+        topology_json_item(&j, "source", &t->items[0]);
+    } else {
+        json_str(&j, "source", NULL);
+    }
+    topology_json_list(&j, "nodes", t, TOPOLOGY_NODE);
+    topology_json_list(&j, "replicas", t, TOPOLOGY_REPLICA);
+    json_end(&j, '}');
+}

@@ -1,0 +1,69 @@
+/* privileges.c: reports the privileges that an account is missing. */
+#include "tools/common/mysqld/privileges.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/policy/grants.h"
+
+#include <string.h>
+
+bool privileges_have(const struct result *grants, const char *name)
+{
+    return grants_allow(grants, name, ALL_OBJECTS);
+}
+
+bool privileges_need(struct run *r, struct server *s, const char *const *names)
+{
+    server_ask(r, s, "SHOW GRANTS"); /* it includes the roles that are active, and no others */
+    for (; *names; names++) {
+        if (!privileges_have(&r->rows, *names)) {
+            return run_fail(r, ERROR_missing_privilege,
+                            "the account of --db-user is missing the privilege %s on %s", *names,
+                            s->name);
+        }
+        if (grants_withhold(&r->rows, *names, "")) {
+            return run_fail(
+                r, ERROR_missing_privilege,
+                "the account of --db-user is missing the privilege %s for a database on %s: SHOW GRANTS has a REVOKE or a DENY",
+                *names, s->name);
+        }
+    }
+    return run_ok(r);
+}
+
+bool privileges_need_to_see(struct run *r, struct server *s, bool definitions)
+{
+    static const char *const for_tables[] = {"SELECT", NULL}, *const for_all[] = {
+                                                                  "SELECT", "SHOW VIEW", "TRIGGER",
+                                                                  "EVENT", NULL};
+    if (run_ok(r) && !privileges_need(r, s, definitions ? for_all : for_tables)) {
+        run_explain(r, "To see all %s, it needs %s ON *.*",
+                    definitions ? "tables and definitions" : "tables",
+                    definitions ? "SELECT, SHOW VIEW, TRIGGER, EVENT" : "SELECT");
+    }
+    return run_ok(r);
+}
+
+static bool privilege_is_granted(const struct result *grants, const struct privilege *p)
+{
+    return privileges_have(grants, p->name) ||
+           (strcmp(p->object, ALL_OBJECTS) != 0 && (grants_allow(grants, p->name, "`mysql`.*") ||
+                                                    grants_allow(grants, p->name, p->object)));
+}
+
+void privileges_put_missing(const struct server *s, const struct result *grants,
+                            enum privilege_need need, struct buf *lines)
+{
+    const struct privilege *p;
+    bool line_is_open = false;
+    for (size_t i = 0; (p = dialect_privilege(&s->dialect, i)); i++) {
+        const struct privilege *next = dialect_privilege(&s->dialect, i + 1);
+        if (p->need <= need && !privilege_is_granted(grants, p)) {
+            buf_printf(lines, "%s%s", line_is_open ? ", " : "", p->name);
+            line_is_open = true;
+        }
+        if (line_is_open && (!next || strcmp(next->object, p->object) != 0)) {
+            buf_printf(lines, " ON %s\n", p->object);
+            line_is_open = false;
+        }
+    }
+}

@@ -1,0 +1,98 @@
+/* node_addresses.c: lists the nodes' addresses for replicas, and chooses a node for a replica.
+ *
+ * The n-th known server gets the n-th node that serves. That needs no count of connections, so two
+ * procedures that run at the same time cannot both choose the emptiest node.
+ *
+ * Failure mode: the chosen node does not keep up, for example because its disk hangs. Then the next
+ * one is taken. */
+#include "tools/common/procedure/node_addresses.h"
+
+#include "tools/common/procedure/known_servers.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { KEEP_UP_MS = 500 /* for a node to apply the newest entries */, POLL_US = 10000 };
+
+static bool nodes_ask(struct run *r, const struct server *s, const char *how, struct nodes *nodes)
+{
+    *nodes = (struct nodes){.n = 0};
+    run_sql(r, "SHOW CLUSTER NODES%s", how);
+    for (struct row_reader in = {.rows = &r->rows};
+         run_ok(r) && in.row < r->rows.nrows && nodes->n < NODES_MAX; in.row++) {
+        struct node_place *node = &nodes->all[nodes->n];
+        snprintf(node->name, sizeof node->name, "%s", row_text(&in, "Address"));
+        node->status = (enum member_status)row_state(&in, "State", MEMBER_STATUS_NAMES,
+                                                     MEMBER_STATUSES);
+        node->id = row_number(&in, "Id");
+        node->serves = row_is_yes(&in, "Serves");
+        node->disk_hangs = row_is_yes(&in, "Disk_hangs");
+        node->applied = row_number(&in, "Applied");
+        nodes->self_leads |= row_is_yes(&in, "Self") && node->status == MEMBER_IS_LEADER;
+        if (node->applied > nodes->newest_applied) {
+            nodes->newest_applied = node->applied;
+        }
+        nodes->n += node->name[0] && !env_addr_parse(node->name, PORT_CLIENTS, &node->addr, NULL) &&
+                    !node->addr.is_path &&
+                    (!env_host_is_loopback(node->addr.host) || env_host_is_loopback(s->addr.host));
+        if (in.bad) {
+            run_fail_version(r, in.bad);
+        }
+    }
+    return run_ok(r);
+}
+
+bool nodes_read(struct run *r, const struct server *s, struct nodes *nodes)
+{
+    return nodes_ask(r, s, "", nodes);
+}
+
+/* SHOW REPLICA STATUS has an IPv6 address without brackets, so both spellings count. */
+const struct node_place *nodes_find(const struct nodes *nodes, const char *host_and_port)
+{
+    for (const struct node_place *node = nodes->all; node < nodes->all + nodes->n; node++) {
+        char plain[SERVER_NAME_SIZE];
+        snprintf(plain, sizeof plain, "%.255s:%u", node->addr.host, (unsigned)node->addr.port);
+        if (!strcmp(host_and_port, plain) || !strcmp(host_and_port, node->name)) {
+            return node;
+        }
+    }
+    return NULL;
+}
+
+/* Returns the node for the n-th server, among those that have applied the log up to `index`. */
+static const struct node_place *nodes_nth(const struct nodes *nodes, size_t nth, uint64_t index)
+{
+    const struct node_place *usable[NODES_MAX];
+    size_t n = 0;
+    for (size_t i = 0; i < nodes->n; i++) {
+        if (nodes->all[i].serves && nodes->all[i].applied >= index) {
+            usable[n++] = &nodes->all[i];
+        }
+    }
+    return n ? usable[nth % n] : NULL;
+}
+
+bool nodes_choose(struct run *r, const struct server *s, struct nodes *nodes,
+                  struct env_addr *chosen)
+{
+    size_t nth = 0;
+    while (nth < r->n_servers && r->servers[nth].server_id != s->server_id) {
+        nth++;
+    }
+    nth += s->nodes_missed;
+    /* The node of this run has applied what the run has changed, so its index is high enough. */
+    nodes_read(r, s, nodes);
+    uint64_t index = nodes->newest_applied;
+    double end = clock_seconds() + KEEP_UP_MS / 1000.0;
+    const struct node_place *wanted;
+    while ((wanted = nodes_nth(nodes, nth, 0)) && wanted->applied < index &&
+           clock_seconds() < end && run_check_interrupt(r) && nodes_ask(r, s, " FRESH", nodes)) {
+        usleep(POLL_US);
+    }
+    wanted = wanted && wanted->applied >= index ? wanted : nodes_nth(nodes, nth, index);
+    if (wanted && run_ok(r)) {
+        *chosen = wanted->addr;
+    }
+    return wanted && run_ok(r);
+}

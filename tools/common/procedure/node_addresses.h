@@ -1,0 +1,37 @@
+/* node_addresses.h: the addresses at which replicas reach the nodes, and the choice of a node for a
+ * replica.
+ */
+#ifndef HOLDFAST_TOOLS_COMMON_PROCEDURE_NODE_ADDRESSES_H
+#define HOLDFAST_TOOLS_COMMON_PROCEDURE_NODE_ADDRESSES_H
+
+#include "tools/common/procedure/server.h"
+
+enum { NODES_MAX = 48 }; /* members, and former addresses */
+
+struct node_place {
+    char name[SERVER_NAME_SIZE]; /* host:port */
+    struct env_addr addr;
+    uint64_t id;
+    enum member_status status;
+    bool serves;     /* it is reachable, has the binlog files, and is not being removed */
+    bool disk_hangs; /* it answers, but has nothing new for its replicas */
+    uint64_t applied;
+};
+
+struct nodes {
+    struct node_place all[NODES_MAX]; /* only those that the server can reach; members first */
+    size_t n;
+    bool self_leads;         /* the node of this run is the leader */
+    uint64_t newest_applied; /* the highest log index that any node reports */
+};
+
+bool nodes_read(struct run *r, const struct server *s, struct nodes *nodes);
+const struct node_place *nodes_find(const struct nodes *nodes, const char *host_and_port);
+
+/* Reads the nodes, and chooses one for this server. That node has applied all that this run has
+ * changed, such as the server's new account. False: there is none, and *chosen is unchanged; the
+ * run does not fail for that. Needs r->servers. */
+bool nodes_choose(struct run *r, const struct server *s, struct nodes *nodes,
+                  struct env_addr *chosen);
+
+#endif

@@ -1,0 +1,40 @@
+/* previous.c: speaks to nodes of version 0.3; see previous.h. */
+#include "tools/common/procedure/previous.h"
+
+#include "protocol/admin/previous.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+bool previous_check_level(struct run *r)
+{
+    const char *level = rows_find(&r->status, "", STATUS_NAMES[STATUS_feature_level]);
+    if (level && !strcmp(level, "1")) {
+        run_fail(
+            r, ERROR_not_upgraded,
+            "the cluster is still at the feature level of Holdfast 0.2. Upgrade all nodes to 0.3 first, and use the holdfast command of 0.3 until then");
+    }
+    return run_ok(r);
+}
+
+bool previous_read_marks(struct row_reader *in, struct known_server *k)
+{
+    struct row_reader probe = {.rows = in->rows, .row = in->row};
+    (void)row_number(&probe, "Unfinished_work");
+    if (probe.bad) {
+        previous_unpack((uint32_t)row_number(in, "Unfinished"), &k->unfinished, &k->channel,
+                        &k->demotion_pending);
+    }
+    return probe.bad;
+}
+
+/* The node that has answered SHOW SERVERS need not be the leader, so only trying tells. */
+bool previous_store_marks(struct run *r, struct attempt attempt, const struct known_server *k)
+{
+    enum { ER_PARSE_ERROR = 1064 };
+    if (r->failure.number == ER_PARSE_ERROR && run_recover(r, attempt, NULL)) {
+        known_server_alter(r, k->server_id, "SET unfinished = %" PRIu32,
+                           previous_pack(k->unfinished, k->channel, k->demotion_pending));
+    }
+    return run_ok(r);
+}
