@@ -92,7 +92,7 @@ struct record_check {
     char text[400]; /* what was found; "": the check has passed since */
 };
 
-/* A part of the rows that a rewind has cut from a server: see tools/compare/cut.h. */
+/* A part of the rows that a rewind has cut from a server: see tools/rows/verify/cut.h. */
 struct record_cut_rows {
     uint32_t server_id, part, length;
     uint8_t bytes[CUT_PART_BYTES];

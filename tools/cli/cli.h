@@ -25,16 +25,16 @@
 #include "tools/gate/gate.h"
 #include "tools/gate/rewind.h"
 #include "tools/inspect/procedures.h"
-#include "tools/log/find.h"
-#include "tools/log/show.h"
+#include "tools/rows/log/find.h"
+#include "tools/rows/log/show.h"
 #include "tools/machine/setup.h"
 #include "tools/replica/procedures.h"
 #include "tools/restore/restore.h"
 #include "tools/source/procedures.h"
 #include "tools/tap/tap.h"
-#include "tools/undo/undo.h"
+#include "tools/rows/undo/undo.h"
 #include "tools/upload/upload.h"
-#include "tools/verify/verify.h"
+#include "tools/rows/verify/verify.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
 

@@ -7,7 +7,7 @@
 #include "tools/cli/commands.h"
 
 #include "tools/gate/rebuild.h"
-#include "tools/verify/results.h"
+#include "tools/rows/verify/results.h"
 
 #include <stdio.h>
 #include <string.h>

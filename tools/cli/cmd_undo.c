@@ -1,4 +1,4 @@
-/* cmd_undo.c: `holdfast undo`. The work is in tools/undo. */
+/* cmd_undo.c: `holdfast undo`. The work is in tools/rows/undo. */
 #include "tools/cli/cli.h"
 
 static int undo_check_options(const struct cli *cli)

@@ -3,7 +3,7 @@
 
 #include "raft/state/settings.h"
 #include "tools/cli/shared_options.h"
-#include "tools/log/when.h"
+#include "tools/rows/log/when.h"
 
 #include <string.h>
 

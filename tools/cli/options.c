@@ -3,7 +3,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/log/when.h"
+#include "tools/rows/log/when.h"
 #include "tools/common/procedure/consent.h"
 
 #include <limits.h>

@@ -22,9 +22,9 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/progress.h"
-#include "tools/compare/column_definitions.h"
-#include "tools/compare/lossless_read.h"
-#include "tools/compare/time_zone_columns.h"
+#include "tools/rows/verify/column_definitions.h"
+#include "tools/rows/verify/lossless_read.h"
+#include "tools/rows/verify/time_zone_columns.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/read_only.h"
 

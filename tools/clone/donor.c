@@ -9,7 +9,7 @@
 #include "tools/clone/copy.h"
 
 #include "protocol/base/mem.h"
-#include "tools/compare/compare.h"
+#include "tools/rows/verify/compare.h"
 #include "tools/inspect/inspect.h"
 #include "tools/common/procedure/consent.h"
 

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_CLONE_INSERTS_H
 #define HOLDFAST_TOOLS_CLONE_INSERTS_H
 
-#include "tools/compare/lossless_read.h"
+#include "tools/rows/verify/lossless_read.h"
 
 /* A condition for information_schema.TABLES. The engines that are left out keep their rows in other
  * tables, or on other servers. */

@@ -12,7 +12,7 @@
 #include "tools/failover/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/compare/compare.h"
+#include "tools/rows/verify/compare.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"

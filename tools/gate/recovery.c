@@ -11,7 +11,7 @@
 #include "tools/common/client/input.h"
 #include "tools/common/mysqld/appliers.h"
 #include "tools/common/mysqld/durability.h"
-#include "tools/log/reader.h"
+#include "tools/rows/log/reader.h"
 
 #include <inttypes.h>
 #include <stdio.h>

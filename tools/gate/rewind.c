@@ -18,7 +18,7 @@
 #include "protocol/binlog/tail.h"
 #include "protocol/policy/checks.h"
 #include "tools/common/client/input.h"
-#include "tools/compare/cut.h"
+#include "tools/rows/verify/cut.h"
 #include "tools/common/mysqld/server_config.h"
 #include "tools/inspect/release_mark.h"
 #include "tools/local/local_server.h"

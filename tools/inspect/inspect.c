@@ -13,7 +13,7 @@
 #include "protocol/policy/durability.h"
 #include "protocol/policy/setting_checks.h"
 #include "tools/common/mysqld/failover_account.h"
-#include "tools/compare/compare.h"
+#include "tools/rows/verify/compare.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/durability.h"

@@ -12,7 +12,7 @@
  * with the proof if the copy was complete. A copy that differs from the source is made again. */
 #include "tools/provision/add.h"
 #include "tools/backup/scratch.h"
-#include "tools/compare/compare.h"
+#include "tools/rows/verify/compare.h"
 #include "tools/common/mysqld/errant.h"
 #include "tools/provision/from_backup.h"
 #include "tools/replica/procedures.h"

@@ -17,8 +17,8 @@
 #include "tools/replica/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/compare/compare.h"
-#include "tools/compare/cut.h"
+#include "tools/rows/verify/compare.h"
+#include "tools/rows/verify/cut.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/demotion.h"
@@ -32,7 +32,7 @@
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/verify/results.h"
+#include "tools/rows/verify/results.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -19,8 +19,8 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/missing_rows.h"
-#include "tools/log/find.h"
-#include "tools/log/names.h"
+#include "tools/rows/log/find.h"
+#include "tools/rows/log/names.h"
 #include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>

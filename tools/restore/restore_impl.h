@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_RESTORE_RESTORE_IMPL_H
 
 #include "tools/backup/unpack.h"
-#include "tools/log/reader.h"
+#include "tools/rows/log/reader.h"
 #include "tools/restore/restore.h"
 #include "tools/common/procedure/server.h"
 

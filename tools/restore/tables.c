@@ -12,8 +12,8 @@
 
 #include "protocol/binlog/pattern.h"
 #include "tools/common/client/progress.h"
-#include "tools/compare/column_definitions.h"
-#include "tools/compare/time_zone_columns.h"
+#include "tools/rows/verify/column_definitions.h"
+#include "tools/rows/verify/time_zone_columns.h"
 #include "tools/common/procedure/consent.h"
 
 #include <sys/stat.h>

@@ -14,7 +14,7 @@ STRINGS = re.compile(r'''/\*.*?\*/|'(?:\\.|[^'\\])'|((?:"(?:\\.|[^"\\])*"[\s\\]*
 STATEMENT = re.compile(r"(?:^|\\n)(?:SET (?:GLOBAL |PERSIST |PERSIST_ONLY |@@GLOBAL\.|%s (?=[\w%]))|RESET PERSIST (?:IF EXISTS )?|INSTALL PLUGIN )"
                        r"([\w%]*)((?:(?!\\n).)*)")
 FURTHER_NAME = re.compile(r", (?:GLOBAL |PERSIST |@@GLOBAL\.)?([\w%]+) = ")
-ONLY_ADVICE = {"protocol/policy/setting_checks.c", "tools/cli/cmd_check.c", "tools/log/find.c"}
+ONLY_ADVICE = {"protocol/policy/setting_checks.c", "tools/cli/cmd_check.c", "tools/rows/log/find.c"}
 
 # These files have statements whose variable is just "%s". For each: how many, and where the names come from.
 SEMI_SYNC_ENDINGS = ("tools/common/mysqld/semi_sync.c", r"endings\[\w+\] = \{(.*?)\}", "rpl_semi_sync_*_{}")

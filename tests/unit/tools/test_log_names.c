@@ -1,12 +1,12 @@
 /* test_log_names.c: what users give to `holdfast log` and `holdfast undo`: names of transactions,
  * patterns of tables, and times. */
-#include "tools/log/names.h"
+#include "tools/rows/log/names.h"
 
 #include "protocol/base/mem.h"
 #include "tests/unit/unit.h"
 #include "protocol/binlog/pattern.h"
-#include "tools/log/summary.h"
-#include "tools/log/when.h"
+#include "tools/rows/log/summary.h"
+#include "tools/rows/log/when.h"
 
 #include <stdio.h>
 #include <string.h>

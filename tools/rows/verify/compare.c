@@ -1,0 +1,313 @@
+/* compare.c: the comparison that a server must pass before it rejoins.
+ *
+ * A crash can leave a server with the right GTIDs but different data:
+ * - A table without transactions, such as MyISAM, loses its last writes or is corrupt.
+ * - A transaction that a rewind has cut had been committed after all.
+ * - MariaDB and MySQL 5.7 carry out DDL before they write it to the binlog. Example: db1 is cut
+ *   off, and two commits wait for their ACK. A TRUNCATE empties its table, and then waits for its
+ *   turn at the binlog. db1 dies. No event records that TRUNCATE, so all tables are suspect.
+ *
+ * Happy path: check the tables that are not crash-safe, and compare what the scope names, at full
+ * speed. Everything else is left to holdfast verify.
+ *
+ * Failure modes: see compare_with_source. */
+#include "tools/rows/verify/compare.h"
+
+#include "tools/common/client/progress.h"
+#include "tools/rows/verify/compare_impl.h"
+#include "tools/common/mysqld/privileges.h"
+#include "tools/common/mysqld/replication.h"
+
+#include <string.h>
+#include <strings.h>
+
+enum { SHOWN_MISMATCHES = 10 };
+
+#define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
+
+enum compare_scope compare_scope_after(const struct change *replaced)
+{
+    return replaced && replaced->kind != SOURCE_CHANGE_SWITCHOVER ? COMPARE_OLD_SOURCE
+                                                                  : COMPARE_AFTER_CRASH;
+}
+
+bool compare_has_unsafe_tables(struct run *r, struct server *s)
+{
+    return privileges_need_to_see(r, s, false) &&
+           server_value(r, s, "SELECT 1 " USER_TABLES " AND " IS_UNSAFE " LIMIT 1")[0];
+}
+
+bool compare_check_privileges(struct run *r, struct server *s, enum compare_scope scope)
+{
+    return scope == COMPARE_NOTHING ? run_ok(r)
+                                    : privileges_need_to_see(r, s, scope >= COMPARE_OLD_SOURCE);
+}
+
+const char *compare_find_blocking_tables(struct run *r, struct server *s)
+{
+    return server_value(
+        r, s,
+        "SELECT GROUP_CONCAT(TABLE_SCHEMA, '.', TABLE_NAME SEPARATOR ', ') " USER_TABLES
+        " AND " IS_UNSAFE
+        " AND (TABLE_ROWS > %d OR DATA_LENGTH > %d) AND (TABLE_SCHEMA, TABLE_NAME) NOT IN "
+        "(SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMNS WHERE COLUMN_KEY = 'PRI' AND TABLE_SCHEMA" IS_USER_SCHEMA
+        ")",
+        SMALL_ROWS, SMALL_BYTES);
+}
+
+/* ---- results ---- */
+
+struct proof {
+    struct run *r;
+    struct server *replica;
+    const struct compare_request *request;
+    struct pass pass;
+    struct comparison c;
+    struct lines omitted;
+    char *differing, *gap; /* the first of each; NULL: none */
+    unsigned n_mismatches;
+    bool is_corrupt;
+};
+
+/* The name of a table may be followed by that of a partition. */
+static bool proof_is_accepted(const struct proof *p, const char *object)
+{
+    const struct differing_objects *known = p->request->known;
+    for (const struct differing_object *o = known->all; o < known->all + known->n; o++) {
+        size_t n = strlen(o->name);
+        if (!strncmp(o->name, object, n) && (!object[n] || (o->is_table && object[n] == ' '))) {
+            return differing_match(o) != MATCH_DIFFERS;
+        }
+    }
+    return false;
+}
+
+static void proof_take_mismatch(void *arg, const struct mismatch *m)
+{
+    struct proof *p = arg;
+    bool is_accepted = proof_is_accepted(p, m->object);
+    if (p->n_mismatches++ < SHOWN_MISMATCHES ||
+        (!is_accepted && m->odd != ODD_SOURCE && !p->differing)) {
+        mismatch_say(p->r, m, p->c.source.name, p->replica->name);
+    }
+    /* Other scopes may see a row twice, and a higher count would end its waiver. */
+    if (!is_accepted || p->request->scope == COMPARE_ALL) {
+        mismatch_count(m, p->request->found);
+    }
+    /* A server that agrees with the log must not be refused for a fault of the source. */
+    if (!is_accepted && m->odd != ODD_SOURCE && !p->differing) {
+        p->differing = mem_str(m->object);
+    }
+    p->c.is_stopped = p->differing && p->n_mismatches >= SHOWN_MISMATCHES;
+}
+
+static void proof_take_omission(void *arg, const struct omission *omission)
+{
+    struct proof *p = arg;
+    run_say(p->r, "  not compared: %s (%s)", omission->what, omission->why);
+    lines_add(&p->omitted, omission->what);
+    if (omission->is_gap && !p->gap && !proof_is_accepted(p, omission->what)) {
+        p->gap = mem_printf("%s could not be compared: %s", omission->what, omission->why);
+    }
+}
+
+static bool proof_show_progress(void *arg, const struct pass *pass)
+{
+    const struct proof *p = arg;
+    progress_show(pass->bytes_done, pass->bytes_total, "comparing %s", pass->table);
+    return !p->differing;
+}
+
+static void proof_say_equal(struct comparison *c, const struct table *t, const char *which_rows)
+{
+    struct run *r = c->r;
+    run_say(r, "  %s is equal in %s", t->label, which_rows);
+    json_open(&r->json, NULL, '{');
+    json_str(&r->json, "database", t->database);
+    json_str(&r->json, "table", t->name);
+    json_close(&r->json, '}');
+}
+
+/* ---- the steps ---- */
+
+/* Calls `visit` for each row of a statement on the replica that lists tables or partitions. */
+static void proof_each_table(struct proof *p, const char *sql,
+                             void (*visit)(struct proof *p, struct table *t))
+{
+    LOCAL_RESULT(list);
+    server_query(p->r, p->replica, sql, &list);
+    for (size_t i = 0; i < list.nrows && run_ok(p->r) && !p->differing; i++) {
+        LOCAL_TABLE(t);
+        table_init(&t, rows_cell(&list, i, "TABLE_SCHEMA"), rows_cell(&list, i, "TABLE_NAME"),
+                   result_get(&list, i, "part"));
+        visit(p, &t);
+    }
+}
+
+/* A checksum reads only the rows. So it does not notice an index that misses some of them. */
+static void proof_check_table(struct proof *p, struct table *t)
+{
+    const struct result *rows = &p->r->rows;
+    const char *name = p->replica->name;
+    if (!server_ask(p->r, p->replica, "CHECK TABLE %s", t->quoted)) {
+        return;
+    }
+    const char *type = rows_cell(rows, rows->nrows - 1, "Msg_type"),
+               *last = rows_cell(rows, rows->nrows - 1, "Msg_text"),
+               *first = rows_cell(rows, 0, "Msg_text");
+    p->is_corrupt = !strcasecmp(last, "Corrupt");
+    if (p->is_corrupt) {
+        run_fail(
+            p->r, ERROR_table_corrupt,
+            "%s is corrupt on %s: %s.\nKeep clients away from %s, and rebuild it: holdfast replica add %s --replace",
+            t->quoted, name, first, name, name);
+    } else if (!strcasecmp(type, "error") || !strcasecmp(last, "Operation failed")) {
+        run_fail(p->r, ERROR_table_corrupt, "%s: CHECK TABLE %s failed: %s", name, t->quoted,
+                 first);
+    }
+}
+
+static void proof_compare_table(struct proof *p, struct table *t)
+{
+    pass_compare_table(&p->c, t);
+}
+
+static bool proof_first_rows_step(struct comparison *c, struct table *t, void *arg)
+{
+    (void)arg;
+    if (t->n_key) {
+        ranges_compare_first_rows(c, t);
+    } else if (!keyless_first_rows_agree(c, t)) {
+        keyless_compare(c, t);
+    }
+    return true;
+}
+
+static void proof_compare_first_rows(struct proof *p, struct table *t)
+{
+    pass_run_steps(&p->c, t, proof_first_rows_step, NULL);
+}
+
+/* `tables`: see struct change. */
+static void proof_compare_old_source(struct proof *p, uint64_t change, char *tables)
+{
+    if (tables[0] && !cut_compare(&p->c, change)) {
+        if (!strcmp(tables, "*")) {
+            proof_each_table(p,
+                             "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND NOT " IS_UNSAFE,
+                             proof_compare_table);
+        }
+        for (char *line; (line = strsep(&tables, "\n")) && strchr(line, '\t');) {
+            LOCAL_TABLE(t);
+            const char *database = strsep(&line, "\t");
+            table_init(&t, database, line, NULL);
+            pass_compare_table(&p->c, &t);
+        }
+    }
+    if (!p->replica->dialect.has_atomic_ddl) {
+        definitions_compare(&p->c, false);
+        proof_each_table(
+            p,
+            "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(SUBPARTITION_NAME, PARTITION_NAME) AS part FROM information_schema.PARTITIONS JOIN (SELECT DISTINCT TABLE_SCHEMA AS s, TABLE_NAME AS t " USER_TABLES
+            " AND NOT " IS_UNSAFE
+            ") u ON s = TABLE_SCHEMA AND t = TABLE_NAME WHERE TABLE_SCHEMA" IS_USER_SCHEMA,
+            proof_compare_first_rows);
+    }
+}
+
+static void proof_run(struct proof *p, enum compare_scope scope, const struct change *replaced)
+{
+    static const char list_unsafe[] = "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES
+                                      " AND " IS_UNSAFE;
+    struct run *r = p->r;
+    struct server *s = p->replica;
+    uint64_t change = replaced ? replaced->number : 0;
+    LOCAL_STR(tables) = mem_str(replaced ? replaced->tables : "");
+
+    server_ask(r, s, "SET SESSION sql_log_bin = OFF"); /* see pair_open */
+    compare_check_privileges(r, s, scope);
+    proof_each_table(p, list_unsafe, proof_check_table);
+    /* A replica with a delay or with filters is meant to differ from the source. */
+    if (!run_ok(r) || (scope == COMPARE_AFTER_CRASH &&
+                       (s->delay || s->filters || !compare_has_unsafe_tables(r, s)))) {
+        return;
+    }
+    run_say(r, "Compare %s with the source:", s->name);
+    if (!pair_open(&p->c, r, s, &p->pass) && s->delay) {
+        run_explain(r, "Remove the delay, or give --no-checksum");
+    }
+    p->c.may_ask = true;
+    p->c.on_equal = proof_say_equal;
+    compare_check_privileges(r, &p->c.source, scope);
+    if (run_ok(r) && scope >= COMPARE_OLD_SOURCE) {
+        definitions_compare_prepared_xa(&p->c);
+    }
+    if (run_ok(r) && scope == COMPARE_OLD_SOURCE) {
+        proof_compare_old_source(p, change, tables);
+    }
+    if (run_ok(r) && scope == COMPARE_ALL) {
+        pass_compare_all(&p->c);
+    } else {
+        proof_each_table(p, list_unsafe, proof_compare_table);
+    }
+    progress_clear();
+    pair_close(&p->c);
+}
+
+/* Returns whether a failure is final. */
+static bool proof_conclude(struct proof *p)
+{
+    struct run *r = p->r;
+    const char *name = p->replica->name;
+    bool differs = p->is_corrupt || (p->differing && run_ok(r));
+    if (p->differing) {
+        run_fail(
+            r, ERROR_data_differs,
+            "%s differs between %s and the source.\n"
+            "Either server may have the right version. Keep clients away from %s, repair or waive the difference, and run: holdfast replica rejoin %s\n"
+            "Only if it has nothing that you need, rebuild it instead: holdfast replica add %s --replace",
+            p->differing, name, name, name, name);
+    } else if (p->gap) {
+        run_fail(r, ERROR_comparison_incomplete, "%s", p->gap);
+    } else if (p->n_mismatches && run_ok(r)) {
+        report_warn(
+            "the differences are waived, or the source is known to be wrong; holdfast verify %s lists them",
+            name);
+    }
+    if (differs) { /* replication could overwrite the only good version */
+        struct cleanup cleanup = run_cleanup_begin(r);
+        replica_stop(r, p->replica);
+        run_cleanup_end(r, &cleanup);
+    }
+    return differs || p->c.needs_operator;
+}
+
+bool compare_with_source(struct run *r, struct server *s, const struct compare_request *request,
+                         bool *is_final)
+{
+    struct proof *p = MEM_NEW(struct proof, .r = r, .replica = s, .request = request);
+    p->pass = (struct pass){.rate = 100,
+                            .max_rows = VERIFY_COUNT_MAX,
+                            .arg = p,
+                            .on_mismatch = proof_take_mismatch,
+                            .on_omission = proof_take_omission,
+                            .on_progress = proof_show_progress};
+    json_open(&r->json, "equal_tables", '[');
+    if (run_ok(r) && request->scope != COMPARE_NOTHING) {
+        s->extra_time += COMPARE_SCAN_S;
+        proof_run(p, request->scope, request->replaced);
+        s->extra_time -= COMPARE_SCAN_S;
+    }
+    json_close(&r->json, ']');
+    json_open(&r->json, "not_compared", '[');
+    for (size_t i = 0; i < p->omitted.n; i++) {
+        json_str(&r->json, NULL, p->omitted.all[i]);
+    }
+    json_close(&r->json, ']');
+    *is_final = proof_conclude(p);
+    lines_free(&p->omitted);
+    mem_free(p->differing);
+    mem_free(p->gap);
+    mem_free(p);
+    return run_ok(r);
+}

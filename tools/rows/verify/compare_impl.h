@@ -1,0 +1,273 @@
+/* compare_impl.h: what the files of a comparison share.
+ *
+ *     pass.c, compare.c -+-> definitions.c ----------------------+-> window.c
+ *                        +-> ranges.c, keyless.c -> rows.c ------+-> blame.c
+ *
+ * Both servers keep changing, so unequal answers prove nothing at first. ranges.c and keyless.c
+ * narrow them down to single rows, which are then in doubt. rows.c settles each doubt. */
+#ifndef HOLDFAST_TOOLS_ROWS_VERIFY_COMPARE_IMPL_H
+#define HOLDFAST_TOOLS_ROWS_VERIFY_COMPARE_IMPL_H
+
+#include "protocol/base/mem.h"
+#include "tools/rows/verify/lines.h"
+#include "tools/rows/verify/lossless_read.h"
+#include "tools/rows/verify/pass.h"
+#include "tools/rows/log/reader.h"
+#include "tools/rows/log/schema.h"
+
+enum {
+    COMPARE_SCAN_S = 86400,     /* timeout for reading a whole table, or the catalog */
+    COMPARE_SQL_MAX = 16 << 20, /* bytes of a statement */
+    FIRST_ROWS = 100,           /* that show a TRUNCATE, also after later inserts */
+    SMALL_ROWS = 100000,        /* a table up to these sizes is read in about 100 ms */
+    SMALL_BYTES = 16 << 20,
+    KEY_PARTS_MAX = 32
+};
+
+/* These engines keep no rows of their own, or lose them at each start. */
+#define IS_COMPARED \
+    "TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND IFNULL(ENGINE, '') NOT IN ('MEMORY', 'BLACKHOLE', 'FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'S3')"
+#define USER_TABLES "FROM information_schema.TABLES WHERE " IS_USER_TABLE " AND " IS_COMPARED
+
+enum side { SOURCE, REPLICA, SIDES };
+enum { ON_SOURCE = 1 << SOURCE, ON_REPLICA = 1 << REPLICA, ON_BOTH = ON_SOURCE | ON_REPLICA };
+
+struct table;
+
+struct comparison {
+    struct run *r;
+    struct pass *pass;
+    struct server *servers[SIDES];
+    struct result answers[SIDES]; /* of pair_read */
+    unsigned damaged_sides;       /* pair_read adds those on which the table is damaged */
+    bool is_stopped;              /* the caller wants no more results */
+    bool may_ask, needs_operator; /* for consent to a read that blocks writers */
+    /* Called for each table in which nothing differs or is omitted; may be NULL. */
+    void (*on_equal)(struct comparison *c, const struct table *t, const char *which_rows);
+
+    /* pair.c */
+    struct server source, locker, guards[SIDES];
+    unsigned long sessions[SIDES], locker_session;
+    bool in_snapshot, is_locked;
+    double worked_s; /* since the last rest */
+    double lag_s;    /* the duration of the last pair_await */
+    double checked_at, locked_at;
+
+    /* blame.c */
+    struct server witnesses[SERVERS_MAX];
+    bool has_opened_witnesses;
+    uint64_t searched_bytes;
+};
+
+/* ---- table.c ---- */
+
+/* A key is a text: the exact forms (protocol/binlog/value.h) of its parts, in hexadecimal and with
+ * commas between them. In a table without a usable index, the checksum of a row serves as its key.
+ */
+struct table {
+    const char *database, *name;
+    const char *partition; /* NULL: the whole table */
+    char *quoted;          /* `database`.`name` */
+    char *label;           /* the same, with the partition */
+    unsigned n_mismatches;
+    bool is_incomplete, may_block_writers;
+
+    /* set by table_describe, as the source says */
+    struct exact_table exact; /* without columns: the table does not exist */
+    struct key_part {
+        const struct exact_column *column;
+        bool descends;
+    } key[KEY_PARTS_MAX];
+    size_t n_key;      /* 0: there is no usable index */
+    uint32_t key_hash; /* changes with the definition of the key */
+    bool is_innodb, is_small;
+    uint64_t estimated_rows;
+    struct buf from, row_sum, row_key, order; /* parts of statements */
+
+    /* set by table_read_relations */
+    struct table_schema schema;
+    struct lines parents; /* tables from which a change may cascade to this one, quoted */
+};
+
+void table_init(struct table *t, const char *database, const char *name, const char *partition);
+void table_release(struct table *t);
+#define LOCAL_TABLE(name) __attribute__((cleanup(table_release))) struct table name = {.n_key = 0}
+bool table_describe(struct comparison *c, struct table *t); /* false also if it does not exist */
+bool table_read_relations(struct comparison *c, struct table *t);
+
+/* Appends an expression whose bytes differ whenever the column's values do. */
+void table_put_value(const struct comparison *c, const struct exact_column *column,
+                     struct buf *sql);
+/* Appends an expression for the exact form of a value, except for FLOAT and DOUBLE. */
+void table_put_exact(const struct exact_column *column, struct buf *sql);
+enum key_test { KEY_IS, KEY_AFTER, KEY_UP_TO };
+/* Appends a condition. An invalid key sets sql->err. */
+void table_put_key_test(const struct table *t, enum key_test test, const char *key,
+                        struct buf *sql);
+/* Returns the position of a column in a described map, or map->n. */
+size_t table_find_logged(const struct table_map *map, const struct exact_column *column);
+/* Replaces `key` with that of a logged row. Cells that `image` lacks come from `before`. False: the
+ * event does not tell. */
+bool table_logged_key(const struct table *t, const struct table_map *map, const struct cell *image,
+                      const struct cell *before, struct buf *key);
+
+/* ---- pair.c ---- */
+
+bool pair_open(struct comparison *c, struct run *r, struct server *replica, struct pass *pass);
+void pair_close(struct comparison *c); /* also after a failed pair_open */
+bool pair_set_up_session(struct run *r, struct server *s);
+static inline bool pair_continues(const struct comparison *c)
+{
+    return run_ok(c->r) && !c->is_stopped;
+}
+bool pair_check_source(struct comparison *c); /* fails if the source is being replaced */
+
+/* Runs a SELECT on one server, or on both at once, for c->answers. Cancels it if other users of the
+ * table have to wait for it. `t` may be NULL. */
+bool pair_read(struct comparison *c, const struct table *t, unsigned sides, const char *fmt, ...)
+    PRINTF_LIKE(4);
+const char *pair_value(const struct comparison *c, enum side side, size_t row, size_t column);
+bool pair_sums_agree(const struct comparison *c); /* the first two values of both answers */
+/* The transactions that a read on the source may have seen so far. The caller frees them. */
+struct gtid_set *pair_source_gtids(struct comparison *c);
+/* Waits until the replica has applied them. */
+bool pair_await(struct comparison *c);
+/* The same for any replica. A timeout returns false without failing the run. */
+bool pair_await_within(struct comparison *c, struct server *s, double seconds);
+void pair_rest(struct comparison *c); /* sleeps for as long as the rate requires */
+
+void pair_begin_snapshot(struct comparison *c, enum side side);
+/* Until pair_release, pair_read sees the row with this key on both servers after the same
+ * transactions. `key` NULL: the whole table. *at is that place in the source's binlog. False: that
+ * would make the source's clients wait for too long. */
+bool pair_align(struct comparison *c, struct table *t, const char *key, struct log_place *at);
+void pair_release(struct comparison *c); /* ends snapshots and locks, also after a failure */
+
+void pair_omit(struct comparison *c, const char *what, const char *why, bool is_gap);
+void pair_omit_rows(struct comparison *c, struct table *t, const char *why); /* a gap */
+
+/* ---- window.c ---- */
+
+/* The end of the source's binlog. The places of this file have no era. */
+struct log_place window_end(struct comparison *c);
+/* A place before which every transaction is visible on the source. */
+struct log_place window_begin(struct comparison *c);
+/* Waits briefly until the node has the log up to this place, and gives the place its era. */
+bool window_await_log(struct run *r, struct log_place *end);
+/* Calls `visit` for each item from `begin` to the present end of the source's binlog. False, with
+ * the run still intact: the cluster's log cannot supply them. */
+typedef void window_visit(void *arg, struct log_item *item);
+bool window_read(struct comparison *c, const struct log_place *begin, window_visit *visit,
+                 void *arg);
+
+/* Calls `visit` for each key that a log item has written, with the new row, or NULL if the key is
+ * gone. Returns false if the item may have changed other rows of the table. */
+typedef void window_visit_row(void *arg, const char *key, const struct table_map *map,
+                              const struct cell *row);
+bool window_each_row(struct table *t, struct log_item *item, window_visit_row *visit, void *arg);
+bool window_is_of_table(const struct table *t, const struct log_item *item);
+
+/* ---- rows.c ---- */
+
+enum { ROWS_BATCH = 200, VERSION_SIZE = 24 };
+
+enum doubt_state {
+    DOUBT_OPEN,
+    DOUBT_EQUAL,
+    DOUBT_CERTAIN, /* the row differs, but its values have not been read yet */
+    DOUBT_DIFFERS
+};
+
+/* A row that may differ. */
+struct doubt {
+    const char *key;
+    enum doubt_state state;
+    /* As last read: the row's checksum, or without an index its number of copies. "": no such row.
+     */
+    char versions[SIDES][VERSION_SIZE];
+    bool is_steady; /* the last two reads agree, and the log has no write to the row */
+
+    /* for DOUBT_DIFFERS */
+    struct log_place at; /* the source had this version there */
+    char *shown_key, *shown[SIDES];
+    struct doubt_column {
+        bool differs;
+        int64_t exact_crc[SIDES]; /* -1: NULL */
+    } * columns;
+    enum odd_server odd;
+    const char *evidence;
+};
+
+struct doubts {
+    struct table *table;
+    struct doubt all[ROWS_BATCH]; /* sorted by key */
+    size_t n;
+};
+
+struct doubt *rows_find_doubt(struct doubts *doubts, const char *key);
+/* Appends a statement that returns the key, the version and `more` columns of each row that meets a
+ * condition, or of the doubts in a state. */
+void rows_put_select(struct table *t, const char *more, const char *condition, struct buf *sql);
+void rows_put_select_doubts(struct table *t, const char *more, const struct doubt *doubts, size_t n,
+                            enum doubt_state state, struct buf *sql);
+const char *rows_version(const struct result *answer, const char *key); /* of such a statement */
+/* Adds the keys for which c->answers to such a statement disagree. */
+void rows_add_doubts(struct comparison *c, struct lines *keys);
+/* Reports those of the rows that really differ, and empties the list. */
+void rows_settle(struct comparison *c, struct table *t, struct lines *keys);
+bool rows_are_wanted(const struct comparison *c, const struct table *t); /* below max_rows */
+
+/* ---- mismatch.c ---- */
+
+/* Reads the values of the rows with DOUBT_CERTAIN. A row that has changed meanwhile is open again.
+ */
+void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doubts, size_t n,
+                       const struct log_place *at);
+
+/* ---- blame.c ---- */
+
+void blame_rows(struct comparison *c, struct doubts *doubts); /* sets `odd` and `evidence` */
+enum odd_server blame_weigh(const struct comparison *c, const struct server *witness,
+                            bool agrees_with_source, bool agrees_with_replica);
+/* Returns the next witness that has caught up, or NULL. *at begins as 0. */
+struct server *blame_next_witness(struct comparison *c, size_t *at);
+
+/* ---- ranges.c, keyless.c ---- */
+
+/* How far the ranges of a table have been compared. */
+struct walk {
+    char *after; /* a key; NULL: the beginning */
+    uint32_t key_hash;
+    uint64_t rows;
+    uint64_t size; /* rows in the next range; 0: not measured yet */
+    bool is_done;
+};
+
+void ranges_compare_next(struct comparison *c, struct table *t, struct walk *walk);
+void ranges_compare_first_rows(struct comparison *c, struct table *t);
+uint64_t keyless_compare(struct comparison *c, struct table *t); /* returns the number of rows */
+bool keyless_first_rows_agree(struct comparison *c, struct table *t);
+
+/* ---- definitions.c ---- */
+
+void definitions_compare_prepared_xa(struct comparison *c);
+/* `thoroughly`: also what the catalog does not show (column_definitions.h). That needs temporary
+ * tables, which the failover account may not make. */
+void definitions_compare(struct comparison *c, bool thoroughly);
+
+/* ---- cut.c ---- */
+
+/* Compares the rows that were cut after this source change. False: the cluster has no list of them.
+ */
+bool cut_compare(struct comparison *c, uint64_t change);
+
+/* ---- pass.c ---- */
+
+/* Does a short part of the work on a described table. Returns true after the last part. */
+typedef bool table_step(struct comparison *c, struct table *t, void *arg);
+/* Runs the steps. Describes the table again after DDL, and omits it if statements keep failing. */
+void pass_run_steps(struct comparison *c, struct table *t, table_step *step, void *arg);
+void pass_compare_table(struct comparison *c, struct table *t); /* all rows */
+void pass_compare_all(struct comparison *c);
+
+#endif

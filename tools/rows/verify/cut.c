@@ -1,0 +1,142 @@
+/* cut.c: stores the rows that a rewind has cut, and compares them with the new source.
+ *
+ * The stored bytes begin with the number of the source change and a checksum, so that a stale or
+ * incomplete list is not used. */
+#include "tools/rows/verify/cut.h"
+
+#include "protocol/base/crc.h"
+#include "protocol/binlog/cut_rows.h"
+#include "tools/rows/verify/compare_impl.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum { STORED_MAX = CUT_PARTS * CUT_PART_BYTES };
+
+static void cut_store_part(struct run *r, uint32_t server_id, size_t part, const char *hex)
+{
+    run_sql(r, "ALTER CUT ROWS %" PRIu32 " PART %zu '%s'", server_id, part, hex);
+}
+
+void cut_store(struct run *r, const struct change *change, const struct buf *list)
+{
+    LOCAL_BUF(stored, STORED_MAX);
+    char hex[2 * CUT_PART_BYTES + 1];
+    if (list->err) {
+        return;
+    }
+    buf_u64(&stored, change->number);
+    buf_u32(&stored, crc32c_of(0, list->data, list->len));
+    buf_lenenc_bytes(&stored, list->data, list->len);
+    struct attempt attempt = run_attempt(r);
+    for (size_t at = 0; at < stored.len; at += CUT_PART_BYTES) {
+        hex_write(hex, stored.data + at,
+                  stored.len - at < CUT_PART_BYTES ? stored.len - at : CUT_PART_BYTES);
+        cut_store_part(r, change->server_id, at / CUT_PART_BYTES, hex);
+    }
+    run_recover(r, attempt, "the rejoin will compare whole tables");
+}
+
+void cut_erase(struct run *r, uint32_t server_id)
+{
+    struct attempt attempt = run_attempt(r);
+    for (size_t n = run_sql(r, "SHOW CUT ROWS %" PRIu32, server_id) ? r->rows.nrows : 0; n; n--) {
+        cut_store_part(r, server_id, n - 1, "");
+    }
+    run_recover(r, attempt, NULL);
+}
+
+/* *list points into `stored`. */
+static bool cut_load(struct run *r, uint32_t server_id, uint64_t change, struct buf *stored,
+                     struct span *list)
+{
+    if (!run_sql(r, "SHOW CUT ROWS %" PRIu32, server_id)) {
+        return false;
+    }
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        const char *hex = rows_cell(&r->rows, i, "Part");
+        uint8_t *bytes = buf_extend(stored, strlen(hex) / 2);
+        if (!bytes || !hex_read(hex, bytes, strlen(hex) / 2)) {
+            return false;
+        }
+    }
+    struct cur c = cur_of(stored->data, stored->len);
+    uint64_t number = cur_u64(&c);
+    uint32_t crc = cur_u32(&c);
+    list->data = cur_lenenc_bytes(&c, &list->len);
+    return cur_ok(&c) && number == change && crc == crc32c_of(0, list->data, list->len);
+}
+
+/* Adds "database<TAB>table" for each table of the list. False: the list is invalid. */
+static bool cut_list_tables(enum flavour flavour, struct span list, struct lines *tables)
+{
+    struct cur c = cur_of(list.data, list.len);
+    for (struct span body = {0}, row; cut_rows_next(&c, &body, &row);) {
+        struct table_map map;
+        if (table_map_read_body(flavour, body, &map, NULL)) {
+            return false;
+        }
+        LOCAL_STR(line) = mem_printf("%s\t%s", map.db, map.table);
+        lines_add(tables, line);
+        table_map_free(&map);
+    }
+    lines_sort(tables);
+    return cur_done(&c);
+}
+
+struct cut_table_work {
+    struct span list;
+    bool has_keys; /* false: the table has no usable index, or was altered since */
+};
+
+static bool cut_step(struct comparison *c, struct table *t, void *arg)
+{
+    struct cut_table_work *work = arg;
+    struct cur list = cur_of(work->list.data, work->list.len);
+    struct table_map map;
+    LOCAL_LINES(keys);
+    LOCAL_BUF(key, RUN_TEXT_MAX);
+    work->has_keys = table_read_relations(c, t);
+    for (struct span body = {0}, row;
+         work->has_keys && cut_rows_next(&list, &body, &row) &&
+         !table_map_read_body(c->source.dialect.flavour, body, &map, NULL);
+         table_map_free(&map)) {
+        if (!strcmp(map.db, t->database) && !strcmp(map.table, t->name)) {
+            struct cell *cells = mem_array(map.n + 1, sizeof *cells);
+            work->has_keys = !schema_describe(&t->schema, &map, NULL) &&
+                             cut_rows_read(row, &map, cells) &&
+                             table_logged_key(t, &map, cells, cells, &key);
+            lines_add(&keys, buf_cstr(&key));
+            mem_free(cells);
+        }
+    }
+    if (work->has_keys) {
+        rows_settle(c, t, &keys);
+    }
+    return true;
+}
+
+bool cut_compare(struct comparison *c, uint64_t change)
+{
+    LOCAL_BUF(stored, STORED_MAX);
+    LOCAL_LINES(tables);
+    struct span list;
+    if (!cut_load(c->r, c->servers[REPLICA]->server_id, change, &stored, &list) ||
+        !cut_list_tables(c->source.dialect.flavour, list, &tables)) {
+        return false;
+    }
+    for (size_t i = 0; i < tables.n; i++) {
+        LOCAL_TABLE(t);
+        struct cut_table_work work = {.list = list};
+        char *name = tables.all[i];
+        const char *database = strsep(&name, "\t");
+        table_init(&t, database, name, NULL);
+        pass_run_steps(c, &t, cut_step, &work);
+        if (!work.has_keys) {
+            pass_compare_table(c, &t);
+        } else if (pair_continues(c) && !t.n_mismatches && !t.is_incomplete) {
+            c->on_equal(c, &t, "the cut rows");
+        }
+    }
+    return true;
+}

@@ -1,0 +1,528 @@
+/* definitions.c: compares the catalog, the accounts and the prepared XA transactions. Each is a
+ * list of lines with a name and its facts.
+ *
+ * Happy path: both servers return the same list. Nothing is locked.
+ *
+ * Otherwise a client may have changed the list between the two reads, so it is read in rounds. A
+ * line differs if only the same server has it in each round, and either two rounds pass without any
+ * DDL, or ROUNDS pass without DDL that mentions the object. */
+#include "tools/rows/verify/compare_impl.h"
+
+#include "protocol/base/crc.h"
+#include "protocol/binlog/pattern.h"
+#include "tools/rows/verify/column_definitions.h"
+#include "tools/rows/verify/time_zone_columns.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ROUNDS = 12, QUIET_ROUNDS = 2, ROUND_PAUSE_US = 17000 /* times the number of the round */ };
+
+#define IS_REMOTE_GRANTEE \
+    "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%' AND GRANTEE <> '''" CLONE_USER \
+    "''@''%'''"
+
+#define IS_SALTED "plugin IN ('caching_sha2_password', 'sha256_password', 'parsec')"
+
+/* The same password gets another hash each time that it is set, so these prove no difference. */
+static const struct catalog_list SALTED_PASSWORDS = {
+    "the password of", "User, Host", "''", "authentication_string",
+    "mysql.user WHERE " IS_SALTED " AND " IS_REMOTE_ACCOUNT("User", "Host")};
+
+static const struct catalog_list CATALOG[] = {
+    {"the schema", "SCHEMA_NAME", "''", "DEFAULT_COLLATION_NAME",
+     "information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#mysql50#%' AND SCHEMA_NAME" IS_USER_SCHEMA},
+    {"the table", "TABLE_SCHEMA, TABLE_NAME", "TABLE_TYPE, ENGINE", "TABLE_COLLATION",
+     "information_schema.TABLES WHERE TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE},
+    {"the column", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
+     "ORDINAL_POSITION, DATA_TYPE, IS_NULLABLE, CHARACTER_MAXIMUM_LENGTH, NUMERIC_SCALE, COLUMN_TYPE LIKE '%unsigned%'",
+     "COLUMN_TYPE, COLUMN_DEFAULT, COLLATION_NAME, EXTRA, GENERATION_EXPRESSION",
+     "information_schema.COLUMNS WHERE " IS_COLUMN_OF_USER_TABLE},
+    {"the index", "TABLE_SCHEMA, TABLE_NAME, INDEX_NAME", "SEQ_IN_INDEX, COLUMN_NAME, NON_UNIQUE",
+     "SUB_PART", "information_schema.STATISTICS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the foreign key of", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
+     "REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, REFERENCED_COLUMN_NAME", "''",
+     "information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_TABLE_NAME IS NOT NULL AND TABLE_SCHEMA" IS_USER_SCHEMA},
+    /* RESTRICT and NO ACTION mean the same, and a dump may turn one into the other. */
+    {"a foreign key of", "CONSTRAINT_SCHEMA, TABLE_NAME",
+     "REFERENCED_TABLE_NAME, REPLACE(UPDATE_RULE, 'NO ACTION', 'RESTRICT'), REPLACE(DELETE_RULE, 'NO ACTION', 'RESTRICT')",
+     "CONSTRAINT_NAME",
+     "information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA" IS_USER_SCHEMA},
+    {"the partition", "TABLE_SCHEMA, TABLE_NAME, PARTITION_NAME, SUBPARTITION_NAME",
+     "PARTITION_METHOD", "PARTITION_EXPRESSION, PARTITION_DESCRIPTION",
+     "information_schema.PARTITIONS WHERE PARTITION_NAME IS NOT NULL AND TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the view", "TABLE_SCHEMA, TABLE_NAME", "SECURITY_TYPE, CHECK_OPTION",
+     "VIEW_DEFINITION, DEFINER", "information_schema.VIEWS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
+    {"the routine", "ROUTINE_SCHEMA, ROUTINE_NAME", "ROUTINE_TYPE, SECURITY_TYPE",
+     "DEFINER, ROUTINE_DEFINITION",
+     "information_schema.ROUTINES WHERE ROUTINE_SCHEMA" IS_USER_SCHEMA},
+    {"a parameter of", "SPECIFIC_SCHEMA, SPECIFIC_NAME",
+     "ORDINAL_POSITION, PARAMETER_MODE, DATA_TYPE", "PARAMETER_NAME, DTD_IDENTIFIER",
+     "information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA" IS_USER_SCHEMA},
+    {"the trigger", "TRIGGER_SCHEMA, TRIGGER_NAME",
+     "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING",
+     "ACTION_ORDER, DEFINER, ACTION_STATEMENT",
+     "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA},
+    /* definitions_compare_schedules has the times, and the events that end. */
+    {"the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
+     "information_schema.EVENTS WHERE EVENT_TYPE = 'RECURRING' AND ENDS IS NULL"},
+    /* Each server has its own accounts for its own machine. MariaDB's installer may also grant to
+     * PUBLIC, and make root and an anonymous account for the machine's own name and addresses. */
+    {"the account", "User, Host", "Grant_priv, ssl_type",
+     "plugin, IF(" IS_SALTED
+     ", '', authentication_string), password_expired, ssl_cipher, x509_issuer, x509_subject, max_questions, max_updates, max_connections, max_user_connections",
+     "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
+    /* A new version has more global privileges, and gives them to its administrators. */
+    {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
+     "information_schema.USER_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
+     "information_schema.SCHEMA_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
+     "information_schema.TABLE_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME", "''",
+     "PRIVILEGE_TYPE, IS_GRANTABLE",
+     "information_schema.COLUMN_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+    /* With automatic_sp_privileges, the applier may grant a routine to its definer although the
+       source did not. */
+    {"a privilege of", "User, Host, Db, LOWER(Routine_name)", "''", "Proc_priv",
+     "mysql.procs_priv WHERE CAST(CONCAT_WS('@', CAST(Db AS BINARY), LOWER(Routine_name), User, Host) AS BINARY) NOT IN "
+     "(SELECT CAST(CONCAT_WS('@', CAST(ROUTINE_SCHEMA AS BINARY), LOWER(ROUTINE_NAME), DEFINER) AS BINARY) FROM information_schema.ROUTINES) AND " IS_REMOTE_ACCOUNT(
+         "User", "Host")},
+    {"a PROXY privilege of", "User, Host", "Proxied_user, Proxied_host, With_grant", "''",
+     "mysql.proxies_priv WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
+};
+
+struct listing {
+    struct comparison *c;
+    const char *what, *sql;
+    size_t name_column;
+    bool is_in_schema; /* a name begins with that of a schema */
+    bool has_body;     /* the facts end with the text of a stored program */
+    bool is_salted;
+    bool has_parts;         /* it lists schemas or tables */
+    struct lines *reported; /* the schemas and tables that one server lacks */
+
+    struct lines only_on[SIDES];
+    struct buf statements; /* those of all rounds that may have changed a list */
+};
+
+static bool definitions_have_one_version(const struct comparison *c)
+{
+    return dialect_is_same_series(&c->servers[REPLICA]->dialect, &c->source.dialect);
+}
+
+/* ---- reading a list ---- */
+
+/* The parts of a missing table, such as its columns, are not reported again. */
+static bool definitions_is_wanted(const struct listing *l, const char *name)
+{
+    const char *tables = l->c->pass->tables;
+    if (!l->is_in_schema) {
+        return !tables;
+    }
+    LOCAL_STR(schema) = mem_str(name);
+    char *table = strchr(schema, '.');
+    if (table) {
+        *strchrnul(table + 1, '.') = 0;
+        if (lines_have(l->reported, schema)) {
+            return false;
+        }
+        *table++ = 0;
+    }
+    return !lines_have(l->reported, schema) &&
+           (!tables || (table && pattern_matches(tables, schema, table)));
+}
+
+/* Replaces each run of comments and white space by one blank. Clients strip the comments from a
+ * stored program when they load a dump. */
+static void definitions_put_body(const char *at, struct buf *out)
+{
+    bool needs_blank = false;
+    while (*at) {
+        const char *end = at + 1;
+        bool is_blank = true;
+        if (*at == '#' || (!strncmp(at, "--", 2) && isspace((uint8_t)at[2]))) {
+            end = strchrnul(at, '\n');
+        } else if (!strncmp(at, "/*", 2) && !strchr("!+", at[2]) && strstr(at + 2, "*/")) {
+            end = strstr(at + 2, "*/") + 2;
+        } else if (!isspace((uint8_t)*at)) {
+            is_blank = false;
+            /* The catalog drops the escape of a quote, so a quote may have no partner on its line.
+             */
+            const char *close = strchr("'\"`", *at) ? memchr(end, *at, strcspn(end, "\n")) : NULL;
+            end = close ? close + 1 : end;
+            buf_printf(out, "%s%.*s", needs_blank ? " " : "", (int)(end - at), at);
+        }
+        needs_blank = is_blank;
+        at = end;
+    }
+}
+
+/* A line has each column with a TAB after it, beginning with the name. */
+static void definitions_take_lines(const struct listing *l, const struct result *rows,
+                                   struct lines *lines)
+{
+    for (size_t row = 0; row < rows->nrows; row++) {
+        LOCAL_BUF(line, COMPARE_SQL_MAX);
+        bool is_wanted = true;
+        for (size_t i = 0; i < rows->ncols && is_wanted; i++) {
+            size_t size = 0;
+            const char *value = result_value(rows, row, (l->name_column + i) % rows->ncols, &size);
+            LOCAL_BUF(body, COMPARE_SQL_MAX);
+            if (i && value && l->has_body) {
+                definitions_put_body(value, &body);
+                value = buf_cstr(&body);
+                size = body.len;
+            }
+            out_plain(&line, value ? value : "", value ? size : 0);
+            is_wanted = i || definitions_is_wanted(l, buf_cstr(&line));
+            buf_str(&line, "\t");
+        }
+        if (is_wanted) {
+            lines_add(lines, buf_cstr(&line));
+        }
+    }
+    lines_sort(lines);
+}
+
+/* Returns false if the server has left out a table because it was locked. */
+static bool definitions_read(struct listing *l, enum side side, struct lines *lines)
+{
+    enum { LOCK_WAIT_TIMEOUT = 1205, DEADLOCK = 1213, SKIPPED_FOR_DDL = 1684 };
+    struct comparison *c = l->c;
+    const struct result *warnings = &c->r->rows;
+    pair_read(c, NULL, 1u << side, "%s", l->sql);
+    definitions_take_lines(l, &c->answers[side], lines);
+    bool is_complete = true;
+    if (c->answers[side].warnings && server_ask(c->r, c->servers[side], "SHOW WARNINGS")) {
+        for (size_t i = 0; i < warnings->nrows; i++) {
+            unsigned long code = strtoul(rows_cell(warnings, i, "Code"), NULL, 10);
+            is_complete = is_complete && code != LOCK_WAIT_TIMEOUT && code != DEADLOCK &&
+                          code != SKIPPED_FOR_DDL;
+        }
+    }
+    return is_complete;
+}
+
+/* ---- concurrent DDL ---- */
+
+static void definitions_visit_window(void *arg, struct log_item *item)
+{
+    struct listing *l = arg;
+    const struct event_query *q = &item->query;
+    if (item->kind == LOG_QUERY &&
+        (l->name_column ? event_query_begins(q, "XA ") : query_kind(q) == QUERY_DDL)) {
+        buf_printf(&l->statements, "%.*s\n", (int)q->text_len, q->text);
+    }
+}
+
+/* Adds the statements of a round. Returns whether it certainly had none. DROP DATABASE, for
+ * example, is logged long after its first effects, so the running statements count too. */
+static bool definitions_round_was_quiet(struct listing *l, const struct log_place *begin)
+{
+    struct comparison *c = l->c;
+    size_t before = l->statements.len;
+    server_ask(
+        c->r, &c->source,
+        "SELECT LEFT(INFO, 2000) AS text FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND "
+        "LEFT(INFO, 2000) REGEXP '(^|[*]/|\\n)[[:space:]]*(ALTER|CREATE|DROP|RENAME|GRANT|REVOKE|SET PASSWORD|SET DEFAULT|XA)[[:space:]]'");
+    for (size_t i = 0; i < c->r->rows.nrows; i++) {
+        buf_printf(&l->statements, "%s\n", rows_cell(&c->r->rows, i, "text"));
+    }
+    return window_read(c, begin, definitions_visit_window, l) && l->statements.len == before &&
+           !l->statements.err;
+}
+
+static bool definitions_has_word(const char *text, const char *word)
+{
+    size_t n = strlen(word);
+    for (const char *at = text; n && (at = strcasestr(at, word)); at++) {
+        if ((at == text || !isalnum((uint8_t)at[-1])) && !isalnum((uint8_t)at[n])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool definitions_is_mentioned(struct listing *l, const char *name)
+{
+    const char *text = buf_cstr(&l->statements);
+    LOCAL_STR(parts) = mem_str(name);
+    char *rest = parts + (parts[0] == '\'');
+    bool has_first = definitions_has_word(text, strsep(&rest, ".'"));
+    if (!l->is_in_schema || l->statements.err) {
+        return has_first || l->statements.err;
+    }
+    return (has_first &&
+            (definitions_has_word(text, "DATABASE") || definitions_has_word(text, "SCHEMA"))) ||
+           (rest && definitions_has_word(text, strsep(&rest, ".")));
+}
+
+/* ---- reporting ---- */
+
+/* Joins the facts of the lines that begin with `prefix`, which is a name and a TAB. NULL: there are
+ * none. */
+static char *definitions_version(const struct lines *lines, const char *prefix)
+{
+    LOCAL_BUF(text, COMPARE_SQL_MAX);
+    size_t n = strlen(prefix);
+    bool exists = false;
+    for (size_t i = 0; i < lines->n; i++) {
+        if (!strncmp(lines->all[i], prefix, n)) {
+            const char *facts = lines->all[i] + n;
+            facts += strspn(facts, ", ");
+            size_t length = strlen(facts);
+            while (length && strchr(", \t", facts[length - 1])) {
+                length--;
+            }
+            buf_printf(&text, "%s%.*s", exists ? "; " : "", (int)length, facts);
+            exists = true;
+        }
+    }
+    return exists ? mem_str(text.len ? buf_cstr(&text) : "exists") : NULL;
+}
+
+static bool definitions_agree(const char *a, const char *b)
+{
+    return a && b ? !strcmp(a, b) : a == b;
+}
+
+/* Reads the list on the first witness that would print it in the same words. */
+static const struct server *definitions_ask_witness(struct listing *l, struct lines *lines)
+{
+    struct comparison *c = l->c;
+    struct server *s;
+    for (size_t at = 0; (s = blame_next_witness(c, &at));) {
+        struct attempt attempt = run_attempt(c->r);
+        if (dialect_is_same_series(&s->dialect, &c->source.dialect) &&
+            server_ask(c->r, s, "%s", l->sql)) {
+            definitions_take_lines(l, &c->r->rows, lines);
+            return s;
+        }
+        run_recover(c->r, attempt, NULL);
+    }
+    return NULL;
+}
+
+static void definitions_report(struct listing *l, const struct lines lists[SIDES], bool is_certain)
+{
+    struct comparison *c = l->c;
+    LOCAL_LINES(names);
+    LOCAL_LINES(witnessed);
+    const struct server *witness = definitions_ask_witness(l, &witnessed);
+    for (enum side side = SOURCE; side < SIDES; side++) {
+        for (size_t i = 0; i < l->only_on[side].n; i++) {
+            lines_add(&names, l->only_on[side].all[i]);
+            *strchrnul(names.all[names.n - 1], '\t') = 0;
+        }
+    }
+    lines_sort(&names);
+    for (size_t i = 0; i < names.n && pair_continues(c); i++) {
+        LOCAL_STR(object) = mem_printf("%s %s", l->what, names.all[i]);
+        LOCAL_STR(prefix) = mem_printf("%s\t", names.all[i]);
+        if (i == c->pass->max_rows) {
+            pair_omit(c, object, "the limit for differences was reached, so there may be more",
+                      true);
+            break;
+        }
+        if (!is_certain && definitions_is_mentioned(l, names.all[i])) {
+            pair_omit(c, object, "it is being changed", true);
+            continue;
+        }
+        LOCAL_STR(on_source) = definitions_version(&lists[SOURCE], prefix);
+        LOCAL_STR(on_replica) = definitions_version(&lists[REPLICA], prefix);
+        LOCAL_STR(on_witness) = definitions_version(&witnessed, prefix);
+        if (l->is_salted) {
+            if (on_source && on_replica) {
+                pair_omit(c, object,
+                          "it was set separately on each server, so its salted hashes differ",
+                          false);
+            }
+            continue;
+        }
+        struct mismatch m = {.object = object,
+                             .on_source = on_source,
+                             .on_replica = on_replica,
+                             .is_harmless = !l->is_in_schema && !l->name_column && !on_source};
+        if (witness) {
+            m.odd = blame_weigh(c, witness, definitions_agree(on_witness, on_source),
+                                definitions_agree(on_witness, on_replica));
+            m.evidence = m.odd == ODD_UNKNOWN ? NULL : witness->name;
+        }
+        c->pass->on_mismatch(c->pass->arg, &m);
+        if (l->has_parts && (!on_source || !on_replica)) {
+            lines_add(l->reported, names.all[i]);
+            lines_sort(l->reported);
+        }
+    }
+}
+
+/* ---- the comparison ---- */
+
+static void definitions_compare_lines(struct listing *l)
+{
+    struct comparison *c = l->c;
+    struct lines lists[SIDES] = {{.n = 0}};
+    unsigned quiet = 0, complete = 0;
+    bool disagree = true;
+    l->statements.max = COMPARE_SQL_MAX;
+    for (unsigned round = 0;
+         round < ROUNDS && quiet < QUIET_ROUNDS && disagree && pair_continues(c); round++) {
+        usleep(round * ROUND_PAUSE_US);
+        lines_free(&lists[SOURCE]);
+        lines_free(&lists[REPLICA]);
+        struct log_place begin = round ? window_begin(c) : (struct log_place){.era = 0};
+        if (!definitions_read(l, SOURCE, &lists[SOURCE]) || (round && !pair_await(c)) ||
+            !definitions_read(l, REPLICA, &lists[REPLICA])) {
+            continue;
+        }
+        for (enum side side = SOURCE; side < SIDES; side++) {
+            (complete ? lines_keep : lines_add_only_in)(&l->only_on[side], &lists[side],
+                                                        &lists[side == SOURCE ? REPLICA : SOURCE]);
+        }
+        complete++;
+        disagree = l->only_on[SOURCE].n || l->only_on[REPLICA].n;
+        quiet += disagree && round && definitions_round_was_quiet(l, &begin);
+    }
+    if (disagree && pair_continues(c)) {
+        if (quiet == QUIET_ROUNDS || complete == ROUNDS) {
+            definitions_report(l, lists, quiet == QUIET_ROUNDS);
+        } else {
+            run_fail(
+                c->r, ERROR_lock_timeout,
+                "the definitions cannot be read while a table is locked; SHOW PROCESSLIST on %s and %s shows by whom",
+                c->source.name, c->servers[REPLICA]->name);
+        }
+    }
+    for (enum side side = SOURCE; side < SIDES; side++) {
+        lines_free(&lists[side]);
+        lines_free(&l->only_on[side]);
+    }
+    buf_free(&l->statements);
+    pair_rest(c);
+}
+
+static void definitions_compare_list(struct comparison *c, const struct catalog_list *list,
+                                     struct lines *reported)
+{
+    bool is_in_schema = memmem(list->name, strcspn(list->name, ","), "SCHEMA", strlen("SCHEMA"));
+    /* The facts of an account include its password, which must not be printed. */
+    LOCAL_STR(sql) = mem_printf(
+        "SELECT CONCAT_WS('.', %s), CONCAT(%s(CONCAT_WS(', ', CAST(NULL AS BINARY), %s, %s))) FROM %s",
+        list->name, is_in_schema ? "" : "'checksum ', CRC32", list->facts,
+        definitions_have_one_version(c) ? list->version_facts : "''", list->from);
+    struct listing l = {.c = c,
+                        .what = list->what,
+                        .sql = sql,
+                        .reported = reported,
+                        .is_in_schema = is_in_schema,
+                        .has_body = strstr(list->version_facts, "_DEFINITION") ||
+                                    strstr(list->version_facts, "_STATEMENT"),
+                        .is_salted = list == &SALTED_PASSWORDS,
+                        .has_parts = list == &CATALOG[0] || list == &CATALOG[1]};
+    if (l.is_in_schema || !c->pass->tables) {
+        definitions_compare_lines(&l);
+    }
+}
+
+#define IN_UTC(column) "CONVERT_TZ(" column ", TIME_ZONE, '+00:00')"
+
+/* An event that is over may be dropped only by the server that has run it. So only those count that
+ * end some time after this comparison, by the clock of the source. */
+static void definitions_compare_schedules(struct comparison *c, struct lines *reported)
+{
+    LOCAL_STR(from) =
+        mem_printf("information_schema.EVENTS WHERE IFNULL(" IN_UTC(
+                       "IFNULL(EXECUTE_AT, ENDS)") " > CAST(%llu AS DATETIME), 1)",
+                   strtoull(server_value(c->r, &c->source,
+                                         "SELECT (UTC_TIMESTAMP() + INTERVAL 10 MINUTE) + 0"),
+                            NULL, 10));
+    struct catalog_list list = {
+        "the event", "EVENT_SCHEMA, EVENT_NAME",
+        "EVENT_TYPE, INTERVAL_VALUE, INTERVAL_FIELD, TO_SECONDS(" IN_UTC(
+            "IFNULL(EXECUTE_AT, STARTS)") "), TO_SECONDS(" IN_UTC("ENDS") ")",
+        "EVENT_DEFINITION", from};
+    definitions_compare_list(c, &list, reported);
+}
+
+void definitions_compare_prepared_xa(struct comparison *c)
+{
+    enum { NEEDS_PRIVILEGE = 1401, DATA_COLUMN = 3 };
+    struct attempt attempt = run_attempt(c->r);
+    /* MySQL 8.0 shows them only with XA_RECOVER_ADMIN. From 8.0.30 on, it keeps them in step with
+     * the binlog through a crash, so that a missing privilege is no reason to refuse the server. */
+    definitions_compare_lines(&(struct listing){.c = c,
+                                                .what = "the prepared XA transaction",
+                                                .sql = "XA RECOVER",
+                                                .name_column = DATA_COLUMN});
+    if (!run_ok(c->r) && c->r->failure.number == NEEDS_PRIVILEGE) {
+        if (!c->servers[REPLICA]->dialect.needs_xa_comparison) {
+            run_recover(c->r, attempt, NULL);
+        }
+        run_explain(c->r, "The account of --db-user needs XA_RECOVER_ADMIN.");
+    }
+}
+
+static void definitions_compare_unprinted(struct comparison *c, const struct result *columns,
+                                          size_t i)
+{
+    const char *what = rows_cell(columns, i, "what");
+    LOCAL_BUF(wanted, RUN_TEXT_MAX);
+    LOCAL_BUF(found, RUN_TEXT_MAX);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        buf_reset(&wanted);
+        buf_reset(&found);
+        if (!column_definitions_read(c->r, &c->source, columns, i, &wanted) ||
+            (round && !pair_await(c)) ||
+            !column_definitions_read(c->r, c->servers[REPLICA], columns, i, &found)) {
+            pair_omit(c, what, "known only as SHOW CREATE TABLE prints it", false);
+            return;
+        }
+        if (wanted.len == found.len && !memcmp(wanted.data, found.data, found.len)) {
+            return;
+        }
+    }
+    c->pass->on_mismatch(c->pass->arg, &(struct mismatch){.object = what,
+                                                          .needs_operator = true,
+                                                          .on_source = buf_cstr(&wanted),
+                                                          .on_replica = buf_cstr(&found)});
+}
+
+void definitions_compare(struct comparison *c, bool thoroughly)
+{
+    LOCAL_RESULT(columns);
+    LOCAL_LINES(reported);
+    for (size_t i = 0; i < sizeof CATALOG / sizeof *CATALOG; i++) {
+        definitions_compare_list(c, &CATALOG[i], &reported);
+    }
+    definitions_compare_list(c, &SALTED_PASSWORDS, &reported);
+    /* A list is compared only if both servers have it. */
+    const struct dialect *source = &c->source.dialect, *replica = &c->servers[REPLICA]->dialect;
+    const struct dialect *older = dialect_is_older(source, replica) ? source : replica;
+    const struct catalog_list *list;
+    for (size_t i = 0; (list = dialect_catalog_list(older, i)); i++) {
+        definitions_compare_list(c, list, &reported);
+    }
+    if (time_zone_systems_agree(c->r, &c->source, c->servers[REPLICA])) {
+        definitions_compare_schedules(c, &reported);
+    } else if (server_value(c->r, &c->source, "SELECT 1 FROM information_schema.EVENTS")[0]) {
+        pair_omit(c, "the times of events, and events that run only once",
+                  "the machines have different time zones", false);
+    }
+    if (!definitions_have_one_version(c)) {
+        pair_omit(
+            c,
+            "defaults, the bodies of views, routines and triggers, passwords and single privileges",
+            "the servers have different versions", false);
+    } else if (thoroughly) {
+        column_definitions_list(c->r, &c->source, &columns);
+    }
+    for (size_t i = 0; i < columns.nrows && pair_continues(c); i++) {
+        if (pattern_matches(c->pass->tables, rows_cell(&columns, i, "TABLE_SCHEMA"),
+                            rows_cell(&columns, i, "TABLE_NAME"))) {
+            definitions_compare_unprinted(c, &columns, i);
+        }
+    }
+}

@@ -1,0 +1,198 @@
+/* mismatch.c: reads the values of rows that differ, and prints a mismatch. If both servers have the
+ * row, only its key and the differing columns are shown. */
+#include "tools/rows/verify/compare_impl.h"
+
+#include "protocol/base/crc.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    SHOWN_CHARS = 80, /* of a long value */
+    FIRST_VALUE = 2   /* the column of the answer that follows the key and the version */
+};
+
+/* Appends an expression for "checksum,checksum of the exact form,text", or NULL. */
+static void mismatch_put_column(const struct comparison *c, const struct exact_column *column,
+                                struct buf *sql)
+{
+    /* String functions refuse a VECTOR. */
+    LOCAL_STR(name) = mem_printf(strcmp(column->type, "vector") != 0 ? "%s" : "CAST(%s AS BINARY)",
+                                 column->name);
+    buf_str(sql, "CAST(CONCAT(CRC32(");
+    table_put_value(c, column, sql);
+    buf_str(sql, "), ',', CRC32(");
+    table_put_exact(column, sql);
+    buf_str(sql, "), ',', ");
+    if (column->kind == EXACT_REAL) {
+        buf_printf(sql, "%s * 1e0", name);
+    } else if (column->kind == EXACT_NUMBER && !column->charset[0]) {
+        buf_printf(sql, "CAST(%s AS UNSIGNED)", name);
+    } else if (column->kind == EXACT_TEXT || column->kind == EXACT_ROW_END) {
+        buf_printf(sql, "CAST(%s AS CHAR)", name);
+    } else {
+        bool is_text = column->charset[0] || column->kind == EXACT_JSON;
+        int shown = is_text ? SHOWN_CHARS : SHOWN_CHARS / 2;
+        buf_printf(
+            sql,
+            "%s(LEFT(%s, %d)%s), IF(CHAR_LENGTH(%s) > %d, CONCAT('... (', LENGTH(%s), ' bytes)'), '')",
+            is_text ? "QUOTE(CONVERT" : "'0x', HEX", name, shown, is_text ? " USING utf8mb4)" : "",
+            name, shown, name);
+    }
+    buf_str(sql, ") AS BINARY)");
+}
+
+struct shown_value {
+    int64_t crc, exact_crc; /* -1: NULL */
+    const char *text;
+};
+
+static struct shown_value mismatch_read_value(const struct exact_column *column, const char *cell)
+{
+    const char *second = strchr(cell, ','), *third = second ? strchr(second + 1, ',') : NULL;
+    if (!third) {
+        return (struct shown_value){-1, -1, "NULL"};
+    }
+    struct shown_value value = {strtoll(cell, NULL, 10), strtoll(second + 1, NULL, 10), third + 1};
+    if (column->kind == EXACT_REAL) {
+        LOCAL_STR(exact) = mem_printf("%.17g", strtod(value.text, NULL));
+        value.exact_crc = crc32_of(0, exact, strlen(exact));
+    }
+    return value;
+}
+
+static bool mismatch_is_key(const struct table *t, const struct exact_column *column)
+{
+    size_t i = 0;
+    while (i < t->n_key && t->key[i].column != column) {
+        i++;
+    }
+    return i < t->n_key;
+}
+
+/* Describes one server's version. `rows` are those of c->answers; they may be beyond the end. */
+static void mismatch_take_side(struct comparison *c, const struct table *t,
+                               const size_t rows[SIDES], enum side side, struct doubt *d)
+{
+    LOCAL_BUF(key, COMPARE_SQL_MAX);
+    LOCAL_BUF(text, COMPARE_SQL_MAX);
+    enum side other = side == SOURCE ? REPLICA : SOURCE;
+    bool has_counterpart = t->n_key && d->versions[other][0];
+    for (size_t i = 0; i < t->exact.n; i++) {
+        const struct exact_column *column = &t->exact.columns[i];
+        struct shown_value own = mismatch_read_value(
+                               column, pair_value(c, side, rows[side], FIRST_VALUE + i)),
+                           theirs = mismatch_read_value(
+                               column, pair_value(c, other, rows[other], FIRST_VALUE + i));
+        d->columns[i].differs = !has_counterpart || own.crc != theirs.crc;
+        d->columns[i].exact_crc[side] = own.exact_crc;
+        if (mismatch_is_key(t, column)) {
+            buf_printf(&key, "%s%s = %s", key.len ? ", " : "", column->plain_name, own.text);
+        }
+        if (d->columns[i].differs) {
+            buf_printf(&text, "%s%s = %s", text.len ? ", " : "", column->plain_name, own.text);
+        }
+        if (has_counterpart && own.crc != theirs.crc && !strcmp(own.text, theirs.text)) {
+            buf_printf(&text, " (checksum %08x)", (unsigned)own.crc);
+        }
+    }
+    if (!t->n_key && strcmp(d->versions[side], "1") != 0) {
+        buf_printf(&text, " (%s times)", d->versions[side]);
+    }
+    d->shown[side] = mem_str(buf_cstr(&text));
+    if (t->n_key && !d->shown_key) {
+        d->shown_key = mem_str(buf_cstr(&key));
+    }
+}
+
+static bool mismatch_take(struct comparison *c, const struct table *t, struct doubt *d)
+{
+    size_t rows[SIDES] = {0};
+    for (enum side side = SOURCE; side < SIDES; side++) {
+        while (rows[side] < c->answers[side].nrows &&
+               strcmp(pair_value(c, side, rows[side], 0), d->key) != 0) {
+            rows[side]++;
+        }
+        if (strcmp(pair_value(c, side, rows[side], 1), d->versions[side]) != 0) {
+            return false;
+        }
+    }
+    d->columns = mem_array(t->exact.n, sizeof *d->columns);
+    for (enum side side = SOURCE; side < SIDES; side++) {
+        if (d->versions[side][0]) {
+            mismatch_take_side(c, t, rows, side, d);
+        }
+    }
+    return true;
+}
+
+void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doubts, size_t n,
+                       const struct log_place *at)
+{
+    bool is_read = false;
+    for (struct doubt *d = doubts; d < doubts + n; d++) {
+        if (d->state != DOUBT_CERTAIN) {
+            continue;
+        }
+        if (!is_read) {
+            LOCAL_BUF(values, COMPARE_SQL_MAX);
+            LOCAL_BUF(sql, COMPARE_SQL_MAX);
+            for (size_t i = 0; i < t->exact.n; i++) {
+                buf_str(&values, ", ");
+                mismatch_put_column(c, &t->exact.columns[i], &values);
+            }
+            rows_put_select_doubts(t, buf_cstr(&values), doubts, n, DOUBT_CERTAIN, &sql);
+            is_read = pair_read(c, t, ON_BOTH, "%s", buf_cstr(&sql));
+        }
+        d->state = is_read && mismatch_take(c, t, d) ? DOUBT_DIFFERS : DOUBT_OPEN;
+        d->at = *at;
+    }
+}
+
+/* ---- output ---- */
+
+void mismatch_count(const struct mismatch *m, struct differing_objects *list)
+{
+    static const uint8_t blames[] = {
+        [ODD_UNKNOWN] = BLAME_UNKNOWN, [ODD_REPLICA] = BLAME_REPLICA, [ODD_SOURCE] = BLAME_SOURCE};
+    differing_add(list, m->object, m->is_row,
+                  (struct tally){1, blames[m->odd], m->needs_operator, m->is_harmless});
+}
+
+static void mismatch_put_version(struct buf *text, const char *server, const char *role,
+                                 const char *version)
+{
+    buf_printf(text, "    %-7s %s: ", role, server);
+    out_text(text, "", version ? version : "missing", "\n");
+}
+
+void mismatch_say(const struct run *r, const struct mismatch *m, const char *source,
+                  const char *replica)
+{
+    LOCAL_BUF(text, COMPARE_SQL_MAX);
+    out_text(&text, "  ", m->object, " differs");
+    out_text(&text, m->key ? " at " : "", m->key ? m->key : "", "\n");
+    mismatch_put_version(&text, source, "source", m->on_source);
+    mismatch_put_version(&text, replica, "replica", m->on_replica);
+    if (m->odd != ODD_UNKNOWN) {
+        buf_printf(&text, "    %s agrees with the %s\n", m->evidence,
+                   m->odd == ODD_SOURCE ? "replica" : "source");
+    }
+    buf_str(&text, m->is_harmless ? "    this does not prevent a promotion\n" : "");
+    run_print(r, &text);
+}
+
+void mismatch_put_json(struct json *j, const struct mismatch *m)
+{
+    static const char *const odd_names[] = {"unknown", "replica", "source"};
+    json_open(j, NULL, '{');
+    json_str(j, "object", m->object);
+    json_bool(j, "is_row", m->is_row);
+    json_str(j, "key", m->key);
+    json_str(j, "source", m->on_source);
+    json_str(j, "replica", m->on_replica);
+    json_str(j, "odd", odd_names[m->odd]);
+    json_str(j, "evidence", m->evidence);
+    json_close(j, '}');
+}
