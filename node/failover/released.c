@@ -1,5 +1,5 @@
 /* released.c: a node remembers a `holdfast source release` that ran without a majority, until the
- * cluster has stored it. tools/inspect/release_mark.h describes the whole mechanism.
+ * cluster has stored it. tools/server/checks/release_mark.h describes the whole mechanism.
  *
  * Happy path: the node writes the source's server_id to a file, and sends it with its reports. The
  * next leader stores the check `released` for that server. The node then removes the file.

@@ -4,8 +4,9 @@
  * The column `asked` says how a check is made:
  * - SETTING: with a query in setting_checks.c. That needs only the cluster's replication account,
  * so the leader checks the source continuously.
- * - ADMIN: by the function ask_NAME in tools/inspect/inspect.c, with an administrator's account.
- * The cluster stores the result (raft/state/servers.h), so it is known when the server is dead.
+ * - ADMIN: by the function ask_NAME in tools/server/checks/inspect.c, with an administrator's
+ * account. The cluster stores the result (raft/state/servers.h), so it is known when the server is
+ * dead.
  *
  * docs/internals/recipes.md says how to add a check. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_CHECKS_H

@@ -5,8 +5,8 @@
  * long as setting_checks_query returns a statement, send it and give its answer to
  * setting_checks_answer.
  *
- * The monitor checks the source with it, and tools/inspect/inspect.c the candidates. Nothing has to
- * be freed. */
+ * The monitor checks the source with it, and tools/server/checks/inspect.c the candidates. Nothing
+ * has to be freed. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_SETTING_CHECKS_H
 #define HOLDFAST_PROTOCOL_POLICY_SETTING_CHECKS_H
 

@@ -5,7 +5,7 @@
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/scratch_dir.h"
-#include "tools/local/node_list.h"
+#include "tools/server/host/node_list.h"
 #include "tools/gate/start.h"
 
 static const char *const NAMES[] = {GATE_LAST_FILE, GATE_MARKER_FILE,  GATE_NEWS_FILE,

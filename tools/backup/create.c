@@ -15,7 +15,7 @@
 #include "protocol/base/units.h"
 #include "tools/common/client/progress.h"
 #include "tools/common/mysqld/backup_sessions.h"
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 
 #include <inttypes.h>
 #include <pwd.h>

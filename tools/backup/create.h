@@ -3,7 +3,7 @@
 #define HOLDFAST_TOOLS_BACKUP_CREATE_H
 
 #include "tools/archive/remote.h"
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 /* NULL: not given. */
 struct create_options {

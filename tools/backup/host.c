@@ -5,8 +5,8 @@
 #include "tools/common/client/file.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/local_clusters.h"
-#include "tools/local/enrol.h"
-#include "tools/local/node_list.h"
+#include "tools/server/host/enrol.h"
+#include "tools/server/host/node_list.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* host.h: the backup configuration of this host, in the directory backup.d of /etc/holdfast or
  * of --dir. Only the user who ran `holdfast backup install`, normally root, can read it.
  *
- *     account, nodes.pem                     the account on the nodes (tools/local/enrol.h)
+ *     account, nodes.pem                     the account on the nodes (tools/server/host/enrol.h)
  *     credentials, key, ca, db-password      copies of the files that were given
  *     options                                the other options, as lines of "name = value" */
 #ifndef HOLDFAST_TOOLS_BACKUP_HOST_H

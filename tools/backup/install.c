@@ -11,8 +11,8 @@
 #include "tools/backup/catalog.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/local_clusters.h"
-#include "tools/local/enrol.h"
-#include "tools/local/systemctl.h"
+#include "tools/server/host/enrol.h"
+#include "tools/server/host/systemctl.h"
 
 #include <errno.h>
 

@@ -24,7 +24,7 @@
 #include "tools/failover/procedures.h"
 #include "tools/gate/gate.h"
 #include "tools/gate/rewind.h"
-#include "tools/inspect/procedures.h"
+#include "tools/server/checks/procedures.h"
 #include "tools/rows/log/find.h"
 #include "tools/rows/log/show.h"
 #include "tools/machine/setup.h"

@@ -10,7 +10,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/rows/verify/compare.h"
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 #include "tools/common/procedure/consent.h"
 
 #define MEMORY_TABLES \

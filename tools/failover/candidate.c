@@ -10,7 +10,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/replication.h"
-#include "tools/inspect/promotion.h"
+#include "tools/server/checks/promotion.h"
 #include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>

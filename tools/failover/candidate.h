@@ -4,7 +4,7 @@
 #define HOLDFAST_TOOLS_FAILOVER_CANDIDATE_H
 
 #include "tools/failover/procedures.h"
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 
 struct candidate {
     struct server server;

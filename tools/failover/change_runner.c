@@ -24,7 +24,7 @@
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"
-#include "tools/inspect/release_mark.h"
+#include "tools/server/checks/release_mark.h"
 #include "tools/common/procedure/cluster_verdict.h"
 #include "tools/common/procedure/known_servers.h"
 

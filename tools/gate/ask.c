@@ -3,7 +3,7 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
-#include "tools/local/node_list.h"
+#include "tools/server/host/node_list.h"
 #include "tools/gate/start.h"
 
 #include <inttypes.h>

@@ -10,7 +10,7 @@
 #define HOLDFAST_TOOLS_GATE_ASK_H
 
 #include "protocol/policy/durability.h"
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 /* The answer of a majority about the server: its row of SHOW SERVERS. */
 struct standing {

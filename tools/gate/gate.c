@@ -28,7 +28,7 @@
 #include "tools/gate/relax.h"
 #include "tools/gate/rewind.h"
 #include "tools/gate/start.h"
-#include "tools/local/swap.h"
+#include "tools/server/host/swap.h"
 
 #include <inttypes.h>
 #include <stdio.h>

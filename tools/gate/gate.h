@@ -19,7 +19,7 @@
 #define HOLDFAST_TOOLS_GATE_GATE_H
 
 #include "protocol/admin/token.h"
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 /* Returns when the server may start, or fails. */
 void gate_pass(struct run *r, struct local_server *s);

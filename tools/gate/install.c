@@ -17,7 +17,7 @@
 #include "tools/common/client/file.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/gate/ask.h"
-#include "tools/local/enrol.h"
+#include "tools/server/host/enrol.h"
 #include "tools/gate/start.h"
 #include "tools/gate/systemd.h"
 

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_LOCAL_WRITES_H
 #define HOLDFAST_TOOLS_GATE_LOCAL_WRITES_H
 
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 /* A place in the binlog. It is a plain value. */
 struct binlog_cursor {

@@ -11,7 +11,7 @@
 #include "tools/gate/ask.h"
 #include "tools/gate/relax.h"
 #include "tools/gate/start.h"
-#include "tools/local/unsynced.h"
+#include "tools/server/host/unsynced.h"
 #include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>

@@ -11,7 +11,7 @@
 #include "tools/backup/host.h"
 #include "tools/common/client/input.h"
 #include "tools/gate/rewind.h"
-#include "tools/local/unsynced.h"
+#include "tools/server/host/unsynced.h"
 #include "tools/restore/replacement.h"
 
 #include <errno.h>

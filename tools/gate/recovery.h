@@ -13,7 +13,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_RECOVERY_H
 #define HOLDFAST_TOOLS_GATE_RECOVERY_H
 
-#include "tools/local/unsynced.h"
+#include "tools/server/host/unsynced.h"
 
 #include <time.h>
 

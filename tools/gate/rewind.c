@@ -20,8 +20,8 @@
 #include "tools/common/client/input.h"
 #include "tools/rows/verify/cut.h"
 #include "tools/common/mysqld/server_config.h"
-#include "tools/inspect/release_mark.h"
-#include "tools/local/local_server.h"
+#include "tools/server/checks/release_mark.h"
+#include "tools/server/host/local_server.h"
 #include "tools/common/procedure/known_servers.h"
 
 #include <errno.h>

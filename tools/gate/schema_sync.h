@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_SCHEMA_SYNC_H
 #define HOLDFAST_TOOLS_GATE_SCHEMA_SYNC_H
 
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 /* The syncs run in a child of the guard, because they may hang. Begins zeroed. */
 struct schema_sync {

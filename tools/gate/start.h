@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_START_H
 #define HOLDFAST_TOOLS_GATE_START_H
 
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 extern const char *const START_MODE_NAMES[START_MODES];
 

@@ -9,7 +9,7 @@
 #include "tools/common/client/input.h"
 #include "tools/gate/rebuild.h"
 #include "tools/gate/start.h"
-#include "tools/local/systemctl.h"
+#include "tools/server/host/systemctl.h"
 
 #include <errno.h>
 #include <glob.h>

@@ -13,7 +13,7 @@
 #ifndef HOLDFAST_TOOLS_GATE_SYSTEMD_H
 #define HOLDFAST_TOOLS_GATE_SYSTEMD_H
 
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 #define SYSTEMD_DIR "/etc/systemd/system"
 #define SYSTEMD_DROP_IN GATE_NAME ".conf"

@@ -27,7 +27,7 @@
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 #include "tools/restore/replacement.h"
 #include "tools/common/procedure/consent.h"
 

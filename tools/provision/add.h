@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_PROVISION_ADD_H
 #define HOLDFAST_TOOLS_PROVISION_ADD_H
 
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 struct add_options {
     char *address;

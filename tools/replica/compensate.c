@@ -23,7 +23,7 @@
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/inspect/promotion.h"
+#include "tools/server/checks/promotion.h"
 #include "tools/common/procedure/advice.h"
 #include "tools/common/procedure/consent.h"
 

@@ -27,7 +27,7 @@
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 #include "tools/common/procedure/cluster_verdict.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"

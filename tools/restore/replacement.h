@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_RESTORE_REPLACEMENT_H
 #define HOLDFAST_TOOLS_RESTORE_REPLACEMENT_H
 
-#include "tools/local/swap.h"
+#include "tools/server/host/swap.h"
 
 /* Restores the newest backup, and all of the binlog after it, into SWAP_NEW. The server may be
  * running. Uses this host's backup configuration; `host_dir` is the value of --dir, or NULL.

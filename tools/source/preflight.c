@@ -9,7 +9,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/inspect/promotion.h"
+#include "tools/server/checks/promotion.h"
 
 #include <inttypes.h>
 #include <string.h>

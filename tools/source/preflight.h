@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_SOURCE_PREFLIGHT_H
 #define HOLDFAST_TOOLS_SOURCE_PREFLIGHT_H
 
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 
 struct preflight {
     /* The caller sets these. */

@@ -17,7 +17,7 @@
 #include "tools/common/mysqld/durability.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/inspect/release_mark.h"
+#include "tools/server/checks/release_mark.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
 

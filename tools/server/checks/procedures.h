@@ -1,7 +1,7 @@
 /* procedures.h: the commands that report on database servers. The caller calls run_begin before and
  * run_end after a procedure (tools/common/procedure/run.h). */
-#ifndef HOLDFAST_TOOLS_INSPECT_PROCEDURES_H
-#define HOLDFAST_TOOLS_INSPECT_PROCEDURES_H
+#ifndef HOLDFAST_TOOLS_SERVER_CHECKS_PROCEDURES_H
+#define HOLDFAST_TOOLS_SERVER_CHECKS_PROCEDURES_H
 
 #include "tools/common/procedure/server.h"
 

@@ -1,5 +1,5 @@
 /* swap.c: moves a server's files aside, and restored ones into their place. */
-#include "tools/local/swap.h"
+#include "tools/server/host/swap.h"
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/file.h"

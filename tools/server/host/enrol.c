@@ -7,14 +7,14 @@
  * Failure modes: the files of a working gate are replaced only after that login. Until then the
  * password is in a file beside them. So an interrupted command sends the same password again, which
  * costs no second use. A token never changes an existing account. */
-#include "tools/local/enrol.h"
+#include "tools/server/host/enrol.h"
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/redeem.h"
-#include "tools/local/node_list.h"
+#include "tools/server/host/node_list.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* node_list.c: reads and writes the gate's file of node addresses and certificates. */
-#include "tools/local/node_list.h"
+#include "tools/server/host/node_list.h"
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"

@@ -2,7 +2,7 @@
  *
  * The server keeps its address and its role, so a replaced source stays replaced. The next check
  * stores again whatever it still finds. */
-#include "tools/inspect/procedures.h"
+#include "tools/server/checks/procedures.h"
 
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"

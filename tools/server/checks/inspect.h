@@ -1,11 +1,11 @@
 /* inspect.h: observes one server with an administrator's account, for the checks of
  * protocol/policy/checks.h. An observation changes neither the server nor the cluster. It needs
  * run_read_cluster. */
-#ifndef HOLDFAST_TOOLS_INSPECT_INSPECT_H
-#define HOLDFAST_TOOLS_INSPECT_INSPECT_H
+#ifndef HOLDFAST_TOOLS_SERVER_CHECKS_INSPECT_H
+#define HOLDFAST_TOOLS_SERVER_CHECKS_INSPECT_H
 
 #include "tools/common/mysqld/missing_rows.h"
-#include "tools/inspect/findings.h"
+#include "tools/server/checks/findings.h"
 #include "tools/common/procedure/known_servers.h"
 
 struct inspection {

@@ -1,5 +1,5 @@
 /* findings.c: turns findings into sentences, and stores those in the cluster. */
-#include "tools/inspect/findings.h"
+#include "tools/server/checks/findings.h"
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"

@@ -1,11 +1,11 @@
 /* local_server.c: examines the configuration, binlog and process of the local database server. */
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/input.h"
-#include "tools/local/swap.h"
+#include "tools/server/host/swap.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 /* findings.h: why a server has failed a check, as a code with up to two values. Programs decide by
  * the set of failed checks; a sentence is made only for printing and for the cluster's record. */
-#ifndef HOLDFAST_TOOLS_INSPECT_FINDINGS_H
-#define HOLDFAST_TOOLS_INSPECT_FINDINGS_H
+#ifndef HOLDFAST_TOOLS_SERVER_CHECKS_FINDINGS_H
+#define HOLDFAST_TOOLS_SERVER_CHECKS_FINDINGS_H
 
 #include "tools/common/procedure/run.h"
 

@@ -11,8 +11,8 @@
  *     holdfast-gate.unsynced exists while the disk may lack commits (unsynced.h)
  *
  * Errors are recorded in the run. The caller owns the struct, which needs no freeing. */
-#ifndef HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
-#define HOLDFAST_TOOLS_LOCAL_LOCAL_SERVER_H
+#ifndef HOLDFAST_TOOLS_SERVER_HOST_LOCAL_SERVER_H
+#define HOLDFAST_TOOLS_SERVER_HOST_LOCAL_SERVER_H
 
 #include "protocol/admin/token.h"
 #include "tools/common/mysqld/server_config.h"

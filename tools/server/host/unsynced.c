@@ -1,5 +1,5 @@
 /* unsynced.c: stores the mark of a relaxed server, and identifies and syncs its file systems. */
-#include "tools/local/unsynced.h"
+#include "tools/server/host/unsynced.h"
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/input.h"

@@ -1,5 +1,5 @@
 /* promotion.c: says why a server may not become the source. */
-#include "tools/inspect/promotion.h"
+#include "tools/server/checks/promotion.h"
 
 #include <stdio.h>
 

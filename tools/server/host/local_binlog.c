@@ -3,12 +3,12 @@
  * Failure modes: the binlog may be missing, encrypted or torn. None of these is an error, because
  * the server may well be able to start. Such a binlog cannot be rewound, so waiting for the cluster
  * would gain nothing. */
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "tools/common/client/input.h"
-#include "tools/inspect/release_mark.h"
+#include "tools/server/checks/release_mark.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* systemctl.h: runs systemctl as a step of a procedure. */
-#ifndef HOLDFAST_TOOLS_LOCAL_SYSTEMCTL_H
-#define HOLDFAST_TOOLS_LOCAL_SYSTEMCTL_H
+#ifndef HOLDFAST_TOOLS_SERVER_HOST_SYSTEMCTL_H
+#define HOLDFAST_TOOLS_SERVER_HOST_SYSTEMCTL_H
 
 #include "tools/common/procedure/run.h"
 

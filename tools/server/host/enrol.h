@@ -1,10 +1,10 @@
 /* enrol.h: gets a host's account on the nodes with a token, for `holdfast gate install` and
  * `holdfast backup install`. */
-#ifndef HOLDFAST_TOOLS_LOCAL_ENROL_H
-#define HOLDFAST_TOOLS_LOCAL_ENROL_H
+#ifndef HOLDFAST_TOOLS_SERVER_HOST_ENROL_H
+#define HOLDFAST_TOOLS_SERVER_HOST_ENROL_H
 
 #include "protocol/admin/token.h"
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 struct enrolment {
     /* The caller sets these. The paths are absolute. */

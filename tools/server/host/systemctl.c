@@ -1,5 +1,5 @@
 /* systemctl.c: runs systemctl as a step of a procedure. */
-#include "tools/local/systemctl.h"
+#include "tools/server/host/systemctl.h"
 
 #include "protocol/base/mem.h"
 

@@ -1,10 +1,10 @@
 /* release_mark.c: the marks that `holdfast source release` leaves if no majority can be told. */
-#include "tools/inspect/release_mark.h"
+#include "tools/server/checks/release_mark.h"
 
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/read_only.h"
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 
 #include <string.h>
 

@@ -10,8 +10,8 @@
  *     -----BEGIN CERTIFICATE-----
  *
  * A file that does not begin with that heading is the operator's, and is never written. */
-#ifndef HOLDFAST_TOOLS_LOCAL_NODE_LIST_H
-#define HOLDFAST_TOOLS_LOCAL_NODE_LIST_H
+#ifndef HOLDFAST_TOOLS_SERVER_HOST_NODE_LIST_H
+#define HOLDFAST_TOOLS_SERVER_HOST_NODE_LIST_H
 
 #include "tools/common/client/node.h"
 

@@ -10,10 +10,10 @@
  * Each step is a rename, so a later process can finish the work from any point. Keys, certificates,
  * persisted variables and the gate's files stay in place. All functions act as the server's user.
  */
-#ifndef HOLDFAST_TOOLS_LOCAL_SWAP_H
-#define HOLDFAST_TOOLS_LOCAL_SWAP_H
+#ifndef HOLDFAST_TOOLS_SERVER_HOST_SWAP_H
+#define HOLDFAST_TOOLS_SERVER_HOST_SWAP_H
 
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 /* MariaDB would take a directory at the top level for a database, and MySQL looks for tablespaces
  * in all that are not hidden. */

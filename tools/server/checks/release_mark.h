@@ -20,8 +20,8 @@
  * notices the other.
  *
  * Failure mode: a mark cannot be made. That is a warning, because commits have to continue. */
-#ifndef HOLDFAST_TOOLS_INSPECT_RELEASE_MARK_H
-#define HOLDFAST_TOOLS_INSPECT_RELEASE_MARK_H
+#ifndef HOLDFAST_TOOLS_SERVER_CHECKS_RELEASE_MARK_H
+#define HOLDFAST_TOOLS_SERVER_CHECKS_RELEASE_MARK_H
 
 #include "tools/common/procedure/server.h"
 

@@ -5,7 +5,7 @@
  * Failure mode: a query is refused or not answered. The whole inspection fails then, because an
  * unknown answer must not count as a good one. Only a check that blocks nothing may stay
  * unknown. */
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
@@ -27,7 +27,7 @@
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"
-#include "tools/inspect/release_mark.h"
+#include "tools/server/checks/release_mark.h"
 
 #include <inttypes.h>
 #include <stdio.h>

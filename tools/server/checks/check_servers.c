@@ -7,7 +7,7 @@
  *
  * Failure modes: a server that does not answer keeps those of its last answers that block
  * something. Nothing is stored while the source is being changed. */
-#include "tools/inspect/procedures.h"
+#include "tools/server/checks/procedures.h"
 
 #include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/demotion.h"
@@ -15,7 +15,7 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/strict_gtids.h"
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,14 +7,14 @@
  *
  * Failure mode: the server refuses the dump, because the account is missing the privilege or the
  * files are purged. Then the events in its last files are listed, and the reason is printed. */
-#include "tools/inspect/procedures.h"
+#include "tools/server/checks/procedures.h"
 
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/errant.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/inspect/promotion.h"
+#include "tools/server/checks/promotion.h"
 #include "tools/common/procedure/advice.h"
 #include "tools/common/procedure/node_addresses.h"
 

@@ -1,9 +1,9 @@
 /* promotion.h: applies the promotion rule (decide_promotion) to an inspected server, and explains
  * the result. */
-#ifndef HOLDFAST_TOOLS_INSPECT_PROMOTION_H
-#define HOLDFAST_TOOLS_INSPECT_PROMOTION_H
+#ifndef HOLDFAST_TOOLS_SERVER_CHECKS_PROMOTION_H
+#define HOLDFAST_TOOLS_SERVER_CHECKS_PROMOTION_H
 
-#include "tools/inspect/inspect.h"
+#include "tools/server/checks/inspect.h"
 
 struct promotion promotion_of(const struct run *r, const struct server *s,
                               const struct inspection *in);

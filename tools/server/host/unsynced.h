@@ -3,10 +3,10 @@
  * The mark is the file GATE_UNSYNCED_FILE. It is on disk before the server stops syncing, and stays
  * until everything is synced. It identifies the boot and the mounts, so a later process can tell
  * whether the page cache has survived. */
-#ifndef HOLDFAST_TOOLS_LOCAL_UNSYNCED_H
-#define HOLDFAST_TOOLS_LOCAL_UNSYNCED_H
+#ifndef HOLDFAST_TOOLS_SERVER_HOST_UNSYNCED_H
+#define HOLDFAST_TOOLS_SERVER_HOST_UNSYNCED_H
 
-#include "tools/local/local_server.h"
+#include "tools/server/host/local_server.h"
 
 enum unsynced_stage {
     UNSYNCED_NONE,
