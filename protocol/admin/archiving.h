@@ -1,4 +1,5 @@
-/* archiving.h: the archive vocabulary shared by the nodes and the commands in tools/upload. */
+/* archiving.h: the archive vocabulary shared by the nodes and the commands in tools/backup/archive.
+ */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_ARCHIVING_H
 #define HOLDFAST_PROTOCOL_ADMIN_ARCHIVING_H
 

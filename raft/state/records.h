@@ -147,7 +147,7 @@ struct record_archive {
     char expired[2048];
 };
 
-/* A place that all members try before it becomes the archive: see tools/upload/trial.c. */
+/* A place that all members try before it becomes the archive: see tools/backup/archive/trial.c. */
 struct record_trial {
     uint64_t id; /* 0: nothing is being tried */
     enum trial_step step;

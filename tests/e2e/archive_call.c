@@ -1,4 +1,4 @@
-/* archive_call.c: makes one call of tools/archive for the cluster "made", with the files of
+/* archive_call.c: makes one call of tools/backup/archive for the cluster "made", with the files of
  * made_archive.h. It prints "OK", or the name of the error and its message.
  *
  *     archive_call URL files FIRST LAST SIZE     writes the files FIRST to LAST, of SIZE bytes each
@@ -12,7 +12,7 @@
  * The environment may have CREDENTIALS_FILE, CA_FILE, KEY_FILE and RATE. */
 #include "protocol/base/mem.h"
 #include "tests/unit/tools/made_archive.h"
-#include "tools/archive/backup.h"
+#include "tools/backup/archive/backup.h"
 
 #include <stdio.h>
 #include <stdlib.h>

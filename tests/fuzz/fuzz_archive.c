@@ -2,11 +2,11 @@
  * whole encrypted archive with forged objects; also its URL. The first byte chooses one. */
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"
-#include "tools/archive/archive_impl.h"
-#include "tools/archive/backup.h"
-#include "tools/archive/description.h"
-#include "tools/archive/remote_impl.h"
-#include "tools/archive/s3_url.h"
+#include "tools/backup/archive/archive_impl.h"
+#include "tools/backup/archive/backup.h"
+#include "tools/backup/archive/description.h"
+#include "tools/backup/archive/remote_impl.h"
+#include "tools/backup/archive/s3_url.h"
 
 enum { CONTENT_MAX = 4 << 20 }; /* bytes */
 

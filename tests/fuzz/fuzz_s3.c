@@ -7,7 +7,7 @@
  * header and a body. Properties: a successful get returns the requested number of bytes, a listing
  * stays within its folder, and an error message is printable and does not quote the secret. */
 #include "tests/fuzz/fuzz.h"
-#include "tools/archive/remote_impl.h"
+#include "tools/backup/archive/remote_impl.h"
 
 #define CURL_DISABLE_TYPECHECK
 #include <curl/curl.h>

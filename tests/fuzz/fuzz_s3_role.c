@@ -3,7 +3,7 @@
  * Input: an answer, which is parsed both as XML and as JSON. Property: accepted credentials are
  * terminated, not empty, and cannot break out of an HTTP header. */
 #include "tests/fuzz/fuzz.h"
-#include "tools/archive/s3_role.h"
+#include "tools/backup/archive/s3_role.h"
 
 static void check_value(const char *value, size_t size)
 {

@@ -11,9 +11,9 @@
 #define HOLDFAST_TOOLS_CLI_CLI_H
 
 #include "tools/common/mysqld/failover_account.h"
-#include "tools/archive/remote.h"
-#include "tools/backup/create.h"
-#include "tools/backup/host.h"
+#include "tools/backup/archive/remote.h"
+#include "tools/backup/create/create.h"
+#include "tools/backup/create/host.h"
 #include "tools/common/client/clock.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/local_clusters.h"
@@ -29,11 +29,11 @@
 #include "tools/rows/log/show.h"
 #include "tools/machine/setup.h"
 #include "tools/replica/procedures.h"
-#include "tools/restore/restore.h"
+#include "tools/backup/restore/restore.h"
 #include "tools/source/procedures.h"
 #include "tools/tap/tap.h"
 #include "tools/rows/undo/undo.h"
-#include "tools/upload/upload.h"
+#include "tools/backup/archive/upload.h"
 #include "tools/rows/verify/verify.h"
 
 enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };

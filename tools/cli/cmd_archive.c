@@ -1,11 +1,11 @@
 /* cmd_archive.c: `holdfast archive list`, `verify` and `fetch`. They need no node. The work is in
- * tools/archive/survey.h; this file prints its result. */
+ * tools/backup/archive/survey.h; this file prints its result. */
 #include "tools/cli/cli.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/archive/description.h"
-#include "tools/archive/survey.h"
+#include "tools/backup/archive/description.h"
+#include "tools/backup/archive/survey.h"
 
 #include <inttypes.h>
 #include <string.h>

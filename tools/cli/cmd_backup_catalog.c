@@ -5,8 +5,8 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "protocol/policy/backups.h"
-#include "tools/archive/backup.h"
-#include "tools/archive/description.h"
+#include "tools/backup/archive/backup.h"
+#include "tools/backup/archive/description.h"
 #include "tools/common/procedure/consent.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/base/units.h"
-#include "tools/archive/pull.h"
+#include "tools/backup/archive/pull.h"
 #include "tools/common/client/parent.h"
 
 #include <signal.h>

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-enum { TITLE_WIDTH = 20, MEMBER_COLUMNS = 3 /* the others are for tools/upload/set.c */ };
+enum { TITLE_WIDTH = 20, MEMBER_COLUMNS = 3 /* the others are for tools/backup/archive/set.c */ };
 
 int cmd_archive_set(struct cli *cli)
 {

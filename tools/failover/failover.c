@@ -9,7 +9,7 @@
  */
 #include "tools/failover/procedures.h"
 
-#include "tools/clone/copy.h"
+#include "tools/backup/copy/copy.h"
 #include "tools/common/mysqld/backup_sessions.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"

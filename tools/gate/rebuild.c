@@ -8,11 +8,11 @@
 #include "tools/gate/rebuild.h"
 
 #include "protocol/base/mem.h"
-#include "tools/backup/host.h"
+#include "tools/backup/create/host.h"
 #include "tools/common/client/input.h"
 #include "tools/gate/rewind.h"
 #include "tools/server/host/unsynced.h"
-#include "tools/restore/replacement.h"
+#include "tools/backup/restore/replacement.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,8 +3,8 @@
 
 #include "build.h"
 #include "protocol/base/mem.h"
-#include "tools/backup/host.h"
-#include "tools/backup/program.h"
+#include "tools/backup/create/host.h"
+#include "tools/backup/create/program.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/input.h"
 #include "tools/gate/rebuild.h"

@@ -3,7 +3,8 @@
  * Happy path:
  * - Check the recipient, choose the donor (donor.c), and ask before any data is destroyed.
  * - Quiesce the recipient: read-only, without replication, scheduled events and semi-sync.
- * - Copy the donor (tools/clone), or restart the recipient with a restored backup (from_backup.c).
+ * - Copy the donor (tools/backup/copy), or restart the recipient with a restored backup
+ * (from_backup.c).
  * - Remove what belongs only to the donor: its replication, its errant GTIDs, its running events.
  * - Continue as `replica rejoin` does, and compare all tables with the source's.
  *
@@ -11,14 +12,14 @@
  * is neither a candidate nor a donor. The next run copies again without --replace, or continues
  * with the proof if the copy was complete. A copy that differs from the source is made again. */
 #include "tools/provision/add.h"
-#include "tools/backup/scratch.h"
+#include "tools/backup/create/scratch.h"
 #include "tools/rows/verify/compare.h"
 #include "tools/common/mysqld/errant.h"
 #include "tools/provision/from_backup.h"
 #include "tools/replica/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/clone/copy.h"
+#include "tools/backup/copy/copy.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/own_server_id.h"
@@ -28,7 +29,7 @@
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/server/checks/inspect.h"
-#include "tools/restore/replacement.h"
+#include "tools/backup/restore/replacement.h"
 #include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>

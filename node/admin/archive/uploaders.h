@@ -23,7 +23,7 @@ struct uploader {
     uint64_t failed_at;
     bool differs;
     char error[400];
-    /* the last step of a trial that it has done; see tools/upload/trial.c */
+    /* the last step of a trial that it has done; see tools/backup/archive/trial.c */
     struct trial_result {
         uint64_t id, step;
         char error[400], key_id[64];

@@ -1,4 +1,4 @@
-"""tools/archive against a real S3 service, through a proxy that makes trouble. The files are made up."""
+"""tools/backup/archive against a real S3 service, through a proxy that makes trouble. The files are made up."""
 import json
 import re
 import ssl
@@ -18,7 +18,7 @@ def s3(world):
 
 
 def call(s3, *words, url=None, **env):
-    """Returns the outcome of one call of tools/archive, such as "OK" or "NOTFOUND". s3.said has the message."""
+    """Returns the outcome of one call of tools/backup/archive, such as "OK" or "NOTFOUND". s3.said has the message."""
     s3.proxy.requests.clear()
     env = {"CREDENTIALS_FILE": str(s3.credentials), **{name: str(value) for name, value in env.items()}}
     result = s3.world.run(built("tests/e2e/archive_call"), url or s3.url, *words, env=env)

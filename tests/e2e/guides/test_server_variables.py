@@ -22,8 +22,8 @@ ACKNOWLEDGES = ("tools/common/procedure/server.c", r"replica_sides\[\] = \{(.*?)
 STRICTEST = ("protocol/dialect/settings.def", r"TEXT\(strictest_read_only,(.*?)\)", "{}")
 INITIAL_GTIDS = ("protocol/dialect/replication.def", r"TEXT\(initial_gtids_variable,(.*?)\)", "{}")
 COMPUTED = {
-    "tools/backup/unpack.c": (1, [INITIAL_GTIDS]),
-    "tools/clone/copy.c": (1, [INITIAL_GTIDS]),
+    "tools/backup/create/unpack.c": (1, [INITIAL_GTIDS]),
+    "tools/backup/copy/copy.c": (1, [INITIAL_GTIDS]),
     "tools/common/mysqld/read_only.c": (1, [STRICTEST]),
     "tools/common/mysqld/semi_sync.c": (4, [SEMI_SYNC_ENDINGS, ACKNOWLEDGES,
                                  ("protocol/dialect/replication.def", r"TEXT\(semi_sync_plugin,(.*?)\)", "{}")]),
@@ -32,7 +32,7 @@ COMPUTED = {
     "tools/gate/leave.c": (1, [STRICTEST]),
     "tools/gate/start.c": (1, [("tools/gate/start.c", r'start_put_switch\(&?sql, ("\w+")', "{}")]),
     "tools/replica/move.c": (1, [ACKNOWLEDGES]),
-    "tools/restore/tuning.c": (3, [("tools/restore/tuning.c", r'\{\{(".*?)\}', "{}")]),
+    "tools/backup/restore/tuning.c": (3, [("tools/backup/restore/tuning.c", r'\{\{(".*?)\}', "{}")]),
     "tools/source/protect.c": (5, [SEMI_SYNC_ENDINGS, ("tools/source/protect.c", r"DURABILITY\[\] = \{(.*?)\}", "{}")]),
 }
 

@@ -4,7 +4,7 @@
 #ifndef TESTS_UNIT_TOOLS_MADE_ARCHIVE_H
 #define TESTS_UNIT_TOOLS_MADE_ARCHIVE_H
 
-#include "tools/archive/archive.h"
+#include "tools/backup/archive/archive.h"
 
 enum { MADE_TIME = 1700000000 };
 

@@ -3,13 +3,13 @@
 #include "protocol/base/mem.h"
 #include "tests/unit/tools/made_archive.h"
 #include "tests/unit/unit.h"
-#include "tools/archive/description.h"
-#include "tools/archive/layout.h"
-#include "tools/archive/object.h"
-#include "tools/archive/s3_sign.h"
-#include "tools/archive/s3_url.h"
-#include "tools/archive/s3_xml.h"
-#include "tools/archive/survey.h"
+#include "tools/backup/archive/description.h"
+#include "tools/backup/archive/layout.h"
+#include "tools/backup/archive/object.h"
+#include "tools/backup/archive/s3_sign.h"
+#include "tools/backup/archive/s3_url.h"
+#include "tools/backup/archive/s3_xml.h"
+#include "tools/backup/archive/survey.h"
 
 #include <stdio.h>
 #include <string.h>

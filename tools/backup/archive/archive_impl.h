@@ -1,0 +1,55 @@
+/* archive_impl.h: a struct archive, and its objects, for the files of this folder. */
+#ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_ARCHIVE_IMPL_H
+#define HOLDFAST_TOOLS_BACKUP_ARCHIVE_ARCHIVE_IMPL_H
+
+#include "tools/backup/archive/layout.h"
+#include "tools/backup/archive/object.h"
+
+struct archive {
+    struct remote *remote;
+    char *cluster;
+    struct cipher cipher;
+    struct buf stored; /* the object that was last read or written; its memory is reused */
+};
+
+#define LOCAL_ARCHIVE_FILE(name) \
+    __attribute__((cleanup(archive_file_free))) struct archive_file name = {0}
+
+/* Reads and verifies a whole object, and appends its content. `file` gets the description that a
+ * piece or a description has. Both may be NULL. */
+int archive_get_object(struct archive *a, const struct layout_object *object, struct buf *content,
+                       struct archive_file *file, struct errmsg *em);
+
+/* The same for any key. `size` is that of the content; 0: any. */
+int archive_get_key(struct archive *a, const char *key, uint64_t size, struct buf *content,
+                    struct buf *record, struct errmsg *em);
+/* Writes any object. It is read back only if it exists already. `stored` may be NULL. */
+int archive_put_key(struct archive *a, const char *key, struct span content, struct span record,
+                    uint64_t *stored, struct errmsg *em);
+
+/* Does this error of archive_get_object concern the object, rather than the way to the storage? */
+static inline bool archive_is_bad_object(int error)
+{
+    return error == E_NOTFOUND || error == E_CORRUPT || error == E_DENIED || error == E_VERSION;
+}
+
+/* ---- archive_list.c ---- */
+
+struct object_list {
+    struct layout_object *items; /* sorted by file, then by `from` */
+    size_t n, room;
+};
+
+void object_list_free(struct object_list *list);
+#define LOCAL_OBJECTS(name) __attribute__((cleanup(object_list_free))) struct object_list name = {0}
+
+/* Adds the objects of layout_folder(kind, name) to the list. */
+int archive_list_objects(struct archive *a, enum layout_kind kind, const struct archive_name *name,
+                         struct object_list *list, struct errmsg *em);
+/* Adds the pieces, the segments and the index of one file. */
+int archive_list_parts(struct archive *a, const struct archive_name *name, struct object_list *list,
+                       struct errmsg *em);
+/* The piece that reaches furthest into a file whose parts these are, with no hole before it. */
+const struct layout_object *archive_last_piece(const struct object_list *parts);
+
+#endif

@@ -1,0 +1,28 @@
+/* cipher.h: the key of an encrypted archive, and the encryption of one frame with AES-256-GCM.
+ *
+ * Each object has its own two keys, derived from the archive's key and the object's name. One
+ * encrypts. With the other, the nonce is computed from the bytes that are encrypted. So two members
+ * make the same object from the same bytes, and a nonce never repeats for different bytes. */
+#ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_CIPHER_H
+#define HOLDFAST_TOOLS_BACKUP_ARCHIVE_CIPHER_H
+
+#include "protocol/base/err.h"
+#include "tools/backup/archive/digest.h"
+
+enum { CIPHER_ID_SIZE = 17 /* bytes, with the NUL */ };
+
+struct cipher {
+    uint8_t key[32];
+    char id[CIPHER_ID_SIZE]; /* "": no encryption; the functions below then copy the bytes */
+};
+
+/* Reads a key file. E_INVALID: it cannot be read, is not a key, or the key is weak. */
+int cipher_load(const char *path, struct cipher *cipher, struct errmsg *em);
+/* Appends nonce:12, the encrypted bytes, tag:16. */
+void cipher_seal(const struct cipher *cipher, const char *object, struct span plain,
+                 struct buf *out);
+/* Appends the bytes that were sealed. False: they were changed, or belong to another object. */
+bool cipher_open(const struct cipher *cipher, const char *object, struct span sealed,
+                 struct buf *out);
+
+#endif

@@ -1,0 +1,12 @@
+/* pull.h: holdfast archive pull: downloads the blocks that the readers of a node ask for into its
+ * cache (storage/cache.h). The node runs it as a child process. */
+#ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_PULL_H
+#define HOLDFAST_TOOLS_BACKUP_ARCHIVE_PULL_H
+
+#include "tools/backup/archive/remote.h"
+
+/* Runs until a signal ends the process. Returns only if the cache cannot be used. */
+int archive_pull(const struct archive_access *access, const char *cluster, const char *data_dir,
+                 uint64_t cache_size, struct errmsg *em);
+
+#endif

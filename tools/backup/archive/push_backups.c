@@ -1,0 +1,89 @@
+/* push_backups.c: the uploading node checks and deletes base backups.
+ *
+ * A backup can have a million objects, so each task runs in a child process with its own
+ * connections. Neither its duration nor its failure affects the upload of the binlog. The leader
+ * names a task until its result is recorded, so a child may be killed at any time. */
+#include "tools/backup/archive/push_impl.h"
+
+#include "protocol/base/mem.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/parent.h"
+#include "tools/common/client/quote.h"
+
+#include <signal.h>
+#include <sys/wait.h>
+
+enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */ };
+
+static int push_backup_step(struct push *p, const char *id, const char *step)
+{
+    LOCAL_STR(sql) = mem_printf("ALTER BACKUP '%s' %s EPOCH %" PRIu64 " TIME %lld", id, step,
+                                p->orders.epoch, (long long)time(NULL));
+    return push_query(p, sql, NULL);
+}
+
+static int push_check_backup(struct push *p, const char *id)
+{
+    LOCAL_MANIFEST(m);
+    LOCAL_BUF(step, STEP_MAX);
+    int rv = backup_get_manifest(p->archive, id, &m, &p->em);
+    rv = rv ? rv : backup_check_parts(p->archive, &m, &p->em);
+    if (rv == E_NOTFOUND || rv == E_CORRUPT || rv == E_DENIED) {
+        sql_literal(&step, "MISSING ", p->em.text);
+        rv = place_check(p); /* the fault may be this node's */
+    } else if (!rv) {
+        buf_str(&step, "FOUND '");
+        gtid_set_print(m.gtids, &step);
+        buf_printf(&step, "' SERVER %" PRIu32 " METHOD %d SIZE %" PRIu64 " STORED %" PRIu64,
+                   m.server_id, (int)m.method, m.stream.size, m.stream.stored);
+    }
+    return rv ? rv : push_backup_step(p, id, buf_cstr(&step));
+}
+
+static int push_delete_backup(struct push *p, const char *id)
+{
+    int rv = push_backup_step(p, id, "EXPIRE");
+    rv = rv ? rv : backup_delete(p->archive, id, &p->em);
+    return rv ? rv : push_backup_step(p, id, "DELETED");
+}
+
+static void push_tend_child(struct push *p, struct backup_child *child, const struct backup_id *id,
+                            int (*task)(struct push *p, const char *id))
+{
+    int status = 0;
+    /* A child may finish after another member has taken over. On a full storage the members fail
+     * in turn, and only a deletion makes room. */
+    if (child->pid && child->epoch != p->orders.epoch) {
+        kill(child->pid, SIGKILL);
+    }
+    if (child->pid && waitpid(child->pid, &status, WNOHANG) != 0) {
+        child->pid = 0;
+        child->repeat_at = clock_seconds() + (status ? RETRY_S : REPEAT_S);
+    }
+    if (child->pid || !p->orders.running || !p->orders.chosen || !backup_id_is_valid(id->text) ||
+        (!strcmp(id->text, child->id.text) && clock_seconds() < child->repeat_at)) {
+        return;
+    }
+    pid_t parent = getpid(), pid = fork();
+    if (pid) {
+        *child =
+            (struct backup_child){.pid = pid > 0 ? pid : 0, .epoch = p->orders.epoch, .id = *id};
+        return;
+    }
+    end_with_parent(parent, SIGKILL);
+    closefrom(STDERR_FILENO + 1); /* an open binlog file could not be freed by a purge */
+    p->node->conn = NULL;
+    int rv = place_open(&p->orders.place, &p->archive, &p->em);
+    rv = rv ? rv : task(p, id->text);
+    if (rv && rv != E_AGAIN) {
+        report_warn("backup %s: %s", id->text, p->em.text);
+    }
+    node_close(p->node);
+    _exit(rv && rv != E_AGAIN);
+}
+
+void push_tend_backups(struct push *p)
+{
+    push_tend_child(p, &p->checker, &p->orders.to_check, push_check_backup);
+    push_tend_child(p, &p->deleter, &p->orders.to_delete, push_delete_backup);
+}

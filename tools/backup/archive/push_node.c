@@ -1,0 +1,101 @@
+/* push_node.c: the statements with which `holdfast archive push` talks to its node. The node's side
+ * is node/admin/archive/sql_archive.c. */
+#include "tools/backup/archive/push_impl.h"
+
+#include "protocol/admin/errors.h"
+#include "tools/common/client/clock.h"
+#include "tools/common/client/quote.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { STATEMENT_MAX = 4096 };
+
+#define READ_TEXT(in, column, to) snprintf(to, sizeof to, "%s", row_text(in, column))
+
+int push_query(struct push *p, const char *sql, struct result *rows)
+{
+    LOCAL_RESULT(unused);
+    int outcome = node_try(p->node, sql, rows ? rows : &unused);
+    if (!outcome) {
+        return 0;
+    }
+    /* A node that is behind has to leave the work to another member. */
+    unsigned number = p->node->error_number;
+    bool passes = outcome == OUTCOME_UNREACHABLE || number == ERROR_step_refused ||
+                  (error_passes(number) && number != ERROR_no_majority);
+    return err_set(&p->em, passes ? E_AGAIN : E_PEER, "%.900s", p->node->error);
+}
+
+struct archive_name row_file(struct row_reader *in, const char *era, const char *file)
+{
+    struct archive_name name = {.era = row_number(in, era)};
+    READ_TEXT(in, file, name.file);
+    return name;
+}
+
+int push_report(struct push *p)
+{
+    LOCAL_RESULT(rows);
+    LOCAL_BUF(sql, STATEMENT_MAX);
+    buf_printf(&sql, "REPORT ARCHIVE %" PRIu64 " %" PRIu64 " '%s'", p->epoch, p->node_id,
+               UPLOADER_STATE_NAMES[p->state]);
+    sql_literal(&sql, " ", p->error);
+    int rv = push_query(p, buf_cstr(&sql), &rows);
+    p->reported_at = clock_seconds();
+    if (rv) {
+        return E_AGAIN;
+    }
+    struct row_reader in = {.rows = &rows};
+    struct orders o = {.epoch = row_number(&in, "Epoch"),
+                       .running = row_is_yes(&in, "Running"),
+                       .chosen = row_is_yes(&in, "Chosen"),
+                       .has_work = row_is_yes(&in, "Has_work"),
+                       .next = row_file(&in, "Next_era", "Next_file"),
+                       .untimed = row_file(&in, "Untimed_era", "Untimed_file"),
+                       .interval = row_number(&in, "Interval"),
+                       .rate = row_number(&in, "Rate"),
+                       .expire = row_number(&in, "Expire"),
+                       .trial = row_number(&in, "Trial"),
+                       .trial_step = (enum trial_step)row_number(&in, "Trial_step")};
+    READ_TEXT(&in, "Expired", o.expired);
+    READ_TEXT(&in, "Url", o.place.url);
+    READ_TEXT(&in, "Cluster", o.place.cluster);
+    READ_TEXT(&in, "Credentials_file", o.place.credentials_file);
+    READ_TEXT(&in, "Ca_file", o.place.ca_file);
+    READ_TEXT(&in, "Key_file", o.place.key_file);
+    READ_TEXT(&in, "Trial_url", o.trial_place.url);
+    READ_TEXT(&in, "Trial_cluster", o.trial_place.cluster);
+    READ_TEXT(&in, "Trial_credentials_file", o.trial_place.credentials_file);
+    READ_TEXT(&in, "Trial_ca_file", o.trial_place.ca_file);
+    READ_TEXT(&in, "Trial_key_file", o.trial_place.key_file);
+    READ_TEXT(&in, "Backup_to_check", o.to_check.text);
+    READ_TEXT(&in, "Backup_to_delete", o.to_delete.text);
+    if (in.bad) {
+        return err_set(&p->em, E_VERSION, "the leader did not report %s", in.bad);
+    }
+    p->orders = o;
+    return 0;
+}
+
+int push_record(struct push *p, const char *verb, const struct archive_name *name, uint64_t offset,
+                uint32_t time)
+{
+    LOCAL_BUF(sql, STATEMENT_MAX);
+    buf_printf(&sql, "ALTER ARCHIVE %" PRIu64 " %s %" PRIu64, p->epoch, verb, name->era);
+    sql_literal(&sql, " ", name->file);
+    buf_printf(&sql, " OFFSET %" PRIu64 " TIME %" PRIu32, offset, time);
+    return push_query(p, buf_cstr(&sql), NULL);
+}
+
+int push_list_files(struct push *p, const char *which, const struct archive_name *from,
+                    struct result *rows)
+{
+    LOCAL_BUF(sql, STATEMENT_MAX);
+    buf_printf(&sql, "SHOW ARCHIVE FILES %s", from ? "FROM" : which);
+    if (from) {
+        buf_printf(&sql, " %" PRIu64, from->era);
+        sql_literal(&sql, " ", from->file);
+    }
+    return push_query(p, buf_cstr(&sql), rows);
+}

@@ -1,0 +1,317 @@
+/* catalog.c: sends the statements with which a host records, leases and reports base backups.
+ *
+ * Failure mode: a renewal that reaches no leader is ignored. A new leader grants a full lease, and
+ * a backup that the cluster has abandoned meanwhile is refused at the next contact. */
+#include "tools/backup/create/catalog.h"
+
+#include "protocol/admin/errors.h"
+#include "protocol/base/mem.h"
+#include "protocol/policy/backups.h"
+
+#include <sys/random.h>
+
+enum { CONFIRM_S = 300, ERROR_MAX = 399 /* bytes that the cluster stores */ };
+
+/* the lease of this process */
+static struct {
+    char id[BACKUP_ID_SIZE]; /* "": none */
+    char renewal[48];        /* the step that renews it */
+    uint64_t reader;
+    double renewed_at;
+} lease;
+
+static uint32_t catalog_random(void)
+{
+    uint32_t n;
+    return getrandom(&n, sizeof n, 0) == sizeof n ? n : (uint32_t)getpid();
+}
+
+/* Like run_sql, with the answer in `rows`. */
+static bool catalog_query(struct run *r, const char *sql, struct result *rows)
+{
+    struct result callers = r->rows;
+    r->rows = *rows;
+    run_sql(r, "%s", sql);
+    *rows = r->rows;
+    r->rows = callers;
+    return run_ok(r);
+}
+
+static bool catalog_alter(struct run *r, const char *id, const char *step, const char *text,
+                          const char *options)
+{
+    LOCAL_RESULT(rows);
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    sql_literal(&sql, "ALTER BACKUP ", id);
+    buf_printf(&sql, " %s", step);
+    sql_literal(&sql, " ", text);
+    buf_printf(&sql, " %s%s", options, r->options.dry_run ? " DRY RUN" : "");
+    return catalog_query(r, buf_cstr(&sql), &rows);
+}
+
+/* ---- the place ---- */
+
+static void catalog_default_file(const char **file, const char *of_nodes, char storage[512])
+{
+    if ((!*file || !**file) && !access(of_nodes, R_OK)) {
+        snprintf(storage, 512, "%s", of_nodes);
+        *file = storage;
+    }
+}
+
+bool catalog_find_place(struct run *r, const struct archive_access *given, const char *cluster,
+                        struct backup_place *place)
+{
+    LOCAL_RESULT(rows);
+    struct archive *archive;
+    struct errmsg em;
+    *place = (struct backup_place){.access = *given, .cluster = cluster};
+    if (given->url || !catalog_query(r, "SHOW ARCHIVE", &rows)) {
+        return run_ok(r);
+    }
+    snprintf(place->url, sizeof place->url, "%s", rows_cell(&rows, 0, "Url"));
+    snprintf(place->folder, sizeof place->folder, "%s", rows_cell(&rows, 0, "Cluster"));
+    if (!place->url[0]) {
+        return run_fail(r, ERROR_no_archive,
+                        "the cluster has no archive; run holdfast archive set first");
+    }
+    place->access.url = place->url;
+    place->cluster = place->folder;
+    catalog_default_file(&place->access.credentials_file, rows_cell(&rows, 0, "Credentials_file"),
+                         place->credentials_file);
+    catalog_default_file(&place->access.ca_file, rows_cell(&rows, 0, "Ca_file"), place->ca_file);
+    catalog_default_file(&place->access.key_file, rows_cell(&rows, 0, "Key_file"), place->key_file);
+    if (archive_open(&place->access, place->cluster, &archive, &em)) {
+        return run_fail(r, ERROR_archive_error, "%s", em.text);
+    }
+    const char *key = rows_cell(&rows, 0, "Key_id");
+    if (strcmp(key, archive_key_id(archive)) != 0) {
+        run_fail(r, ERROR_key_mismatch, "key mismatch: %s",
+                 key[0] ? "the archive is encrypted; name a copy of the nodes' key with --key-file"
+                        : "the archive is not encrypted; omit --key-file");
+    }
+    archive_close(archive);
+    return run_ok(r);
+}
+
+/* ---- making a backup ---- */
+
+/* Ids order the backups when no cluster is left, so they do not depend on the hosts' clocks. */
+static bool catalog_new_id(struct run *r, char id[BACKUP_ID_SIZE])
+{
+    LOCAL_RESULT(rows);
+    if (!catalog_query(r, "SHOW NEW BACKUP ID", &rows) && r->failure.number == 1064) {
+        run_explain(r, "Backups are possible only after all nodes have been upgraded.");
+    }
+    snprintf(id, BACKUP_ID_SIZE, "%s", rows_cell(&rows, 0, "Id"));
+    if (!backup_id_is_valid(id)) {
+        run_fail_version(r, "the id of the backup");
+    }
+    return run_ok(r);
+}
+
+static void catalog_supersede(struct run *r, uint32_t server_id)
+{
+    LOCAL_RESULT(rows);
+    catalog_query(r, "SHOW BACKUPS", &rows);
+    for (struct row_reader in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
+        if (row_number(&in, "Server_id") == server_id &&
+            !strcmp(row_text(&in, "State"), BACKUP_STATE_NAMES[BACKUP_RUNNING])) {
+            catalog_alter(r, row_text(&in, "Id"), "FAIL", "it was interrupted", "");
+        }
+    }
+}
+
+bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has, bool if_due,
+                   bool is_outdated, char id[BACKUP_ID_SIZE])
+{
+    LOCAL_BUF(gtids, RUN_TEXT_MAX);
+    LOCAL_STR(options) = mem_printf("SERVER %" PRIu32 "%s", server_id,
+                                    !if_due       ? ""
+                                    : is_outdated ? " IF DUE OUTDATED"
+                                                  : " IF DUE");
+    if (catalog_new_id(r, id)) {
+        gtid_set_print_position(has, &gtids);
+        catalog_supersede(r, server_id);
+    }
+    struct attempt attempt = run_attempt(r);
+    if (!catalog_alter(r, id, "START", buf_cstr(&gtids), options)) {
+        id[0] = '\0';
+        return if_due && r->failure.number == ERROR_step_refused && run_recover(r, attempt, NULL);
+    }
+    snprintf(lease.id, sizeof lease.id, "%s", id);
+    snprintf(lease.renewal, sizeof lease.renewal, "RENEW SERVER %" PRIu32, server_id);
+    return true;
+}
+
+bool catalog_renew(struct run *r, const char *id)
+{
+    struct node *node = r->node;
+    if (!run_ok(r) || r->options.dry_run || !id[0] || strcmp(id, lease.id) != 0 ||
+        clock_seconds() < lease.renewed_at + 1) {
+        return run_ok(r);
+    }
+    LOCAL_RESULT(rows);
+    LOCAL_STR(sql) = mem_printf("ALTER BACKUP '%s' %s", id, lease.renewal);
+    double deadline = node->deadline;
+    node->deadline = clock_seconds() + 0.5;
+    int rv = node_try(node, sql, &rows);
+    node->deadline = deadline;
+    lease.renewed_at = clock_seconds();
+    if (rv == OUTCOME_FAILED && !error_passes(node->error_number)) {
+        return run_fail_numbered(r, node_error_name(node, rv), node->error_number, "%s",
+                                 node->error);
+    }
+    if (rv && node->naddrs > 1) { /* a node that hangs would use up every deadline */
+        struct env_addr first = node->addrs[0];
+        node_close(node);
+        memmove(node->addrs, node->addrs + 1, (node->naddrs - 1) * sizeof first);
+        node->addrs[node->naddrs - 1] = first;
+    }
+    return true;
+}
+
+bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
+{
+    /* The last statement with the position from its answer; see sql_check_archived. */
+    static struct buf follow_up = {.max = RUN_TEXT_MAX};
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    LOCAL_RESULT(rows);
+    if (!run_ok(r)) {
+        return false;
+    }
+    buf_str(&sql, "CHECK ARCHIVED GTIDS '");
+    gtid_set_print_position(gtids, &sql);
+    buf_str(&sql, "'");
+    bool is_repeated = !strncmp(buf_cstr(&follow_up), buf_cstr(&sql), sql.len);
+    catalog_query(r, buf_cstr(is_repeated ? &follow_up : &sql), &rows);
+    buf_reset(&follow_up);
+    if (rows.nrows) {
+        buf_printf(&follow_up, "%s BEFORE %s", buf_cstr(&sql), rows_cell(&rows, 0, "Era"));
+        sql_literal(&follow_up, " ", rows_cell(&rows, 0, "File"));
+        buf_printf(&follow_up, " %s", rows_cell(&rows, 0, "Offset"));
+    }
+    return value_is_yes(rows_cell(&rows, 0, "Archived"));
+}
+
+static bool catalog_is_confirmed(struct run *r, const char *id)
+{
+    LOCAL_RESULT(rows);
+    size_t row = 0;
+    catalog_query(r, "SHOW BACKUPS", &rows);
+    while (row < rows.nrows && strcmp(rows_cell(&rows, row, "Id"), id) != 0) {
+        row++;
+    }
+    int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES, rows_cell(&rows, row, "State"));
+    if (state != BACKUP_GOOD && state != BACKUP_UPLOADED) {
+        run_fail(r, ERROR_backup_damaged, "the nodes do not accept backup %s: %s", id,
+                 state == BACKUP_DAMAGED ? rows_cell(&rows, row, "Error") : "it was deleted");
+    }
+    return state == BACKUP_GOOD;
+}
+
+bool catalog_finish(struct run *r, const struct backup_manifest *m)
+{
+    LOCAL_STR(options) = mem_printf("SERVER %" PRIu32, m->server_id);
+    struct waiting w = {.began = clock_seconds(), .timeout = CONFIRM_S};
+    lease.id[0] = '\0';
+    catalog_alter(r, m->id, "FINISH", "", options);
+    while (run_ok(r) && !catalog_is_confirmed(r, m->id)) {
+        clock_nap();
+        run_wait(r, &w, "the backup is uploaded, but no node has read its manifest yet");
+    }
+    return run_ok(r);
+}
+
+/* Sends a step whether or not the run has failed. id "": a new one. */
+static void catalog_report(struct run *r, const char *id, const char *step, const char *text,
+                           const char *options)
+{
+    char new_id[BACKUP_ID_SIZE];
+    LOCAL_STR(line) = mem_printf("%.*s", ERROR_MAX, text);
+    for (char *at = line; (at = strchr(at, '\n'));) {
+        *at = ' ';
+    }
+    struct cleanup cleanup = run_cleanup_begin(r);
+    struct attempt attempt = run_attempt(r);
+    if (id[0] || catalog_new_id(r, new_id)) {
+        catalog_alter(r, id[0] ? id : new_id, step, line, options);
+    }
+    run_recover(r, attempt, id[0] ? "cannot update the cluster's record of the backup" : NULL);
+    run_cleanup_end(r, &cleanup);
+}
+
+void catalog_fail(struct run *r, uint32_t server_id, const char *id)
+{
+    LOCAL_STR(options) = mem_printf("SERVER %" PRIu32, server_id);
+    lease.id[0] = '\0';
+    if (server_id) {
+        catalog_report(r, id, id[0] ? "FAIL" : "REFUSE", r->failure.text, options);
+    }
+}
+
+/* ---- reading a backup ---- */
+
+size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n)
+{
+    LOCAL_RESULT(rows);
+    size_t recorded = 0;
+    catalog_query(r, "SHOW BACKUPS", &rows);
+    for (size_t i = 0; i < n; i++) {
+        struct backup_id id = ids[i];
+        for (size_t row = 0; row < rows.nrows; row++) {
+            if (!strcmp(rows_cell(&rows, row, "Id"), id.text) &&
+                strcmp(rows_cell(&rows, row, "State"), BACKUP_EXTERNAL) != 0) {
+                memmove(ids + recorded + 1, ids + recorded, (i - recorded) * sizeof id);
+                ids[recorded++] = id;
+                break;
+            }
+        }
+    }
+    return recorded;
+}
+
+bool catalog_check_undamaged(struct run *r, const char *id)
+{
+    LOCAL_RESULT(rows);
+    catalog_query(r, "SHOW BACKUPS", &rows);
+    for (size_t i = 0; i < rows.nrows; i++) {
+        if (!strcmp(rows_cell(&rows, i, "Id"), id) &&
+            !strcmp(rows_cell(&rows, i, "State"), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
+            run_fail(r, ERROR_backup_damaged, "backup %s is recorded as damaged: %s", id,
+                     rows_cell(&rows, i, "Error"));
+        }
+    }
+    return run_ok(r);
+}
+
+bool catalog_use(struct run *r, const char *id)
+{
+    if (!lease.reader) {
+        lease.reader = (uint64_t)catalog_random() + BACKUP_SEVERAL_READERS + 1;
+    }
+    LOCAL_STR(options) = mem_printf("READER %" PRIu64, lease.reader);
+    if (catalog_alter(r, id, "USE", "", options)) {
+        snprintf(lease.id, sizeof lease.id, "%s", id);
+        snprintf(lease.renewal, sizeof lease.renewal, "USE %s", options);
+    }
+    return run_ok(r);
+}
+
+void catalog_release(struct run *r, const char *id)
+{
+    LOCAL_STR(options) = mem_printf("READER %" PRIu64, lease.reader);
+    if (id[0] && !strcmp(id, lease.id)) {
+        lease.id[0] = '\0';
+        catalog_report(r, id, "RELEASE", "", options);
+    }
+}
+
+void catalog_verified(struct run *r, const char *id, bool restored, const char *damage)
+{
+    catalog_report(r, id, restored ? "REHEARSED" : "VERIFIED",
+                   !damage     ? ""
+                   : damage[0] ? damage
+                               : "unknown damage",
+                   "");
+}

@@ -1,0 +1,53 @@
+/* catalog.h: the cluster's records of base backups, as the commands on a database host use them.
+ * The node's side is in node/admin/backups. No function here overwrites r->rows. */
+#ifndef HOLDFAST_TOOLS_BACKUP_CREATE_CATALOG_H
+#define HOLDFAST_TOOLS_BACKUP_CREATE_CATALOG_H
+
+#include "tools/backup/archive/backup.h"
+#include "tools/common/procedure/run.h"
+
+/* The pointers may point into the struct itself, so do not copy it. */
+struct backup_place {
+    struct archive_access access;
+    const char *cluster; /* see archive_open */
+    char url[512], folder[64], credentials_file[512], ca_file[512], key_file[512];
+};
+
+/* With given->url, no cluster is asked. Otherwise the URL and the folder are the cluster's, and the
+ * key must be the cluster's too. A file that is not given is the nodes', if it is readable here.
+ * The caller has already added this host's backup configuration to `given`. */
+bool catalog_find_place(struct run *r, const struct archive_access *given, const char *cluster,
+                        struct backup_place *place);
+
+/* ---- making a backup ---- */
+
+/* Takes a lease, and keeps the binlog after `has`. An earlier running backup of this server is
+ * given up. id "": with `if_due`, no backup is due, or it is another server's turn. A dry run only
+ * checks, and gives an id too. `is_outdated`: see struct backup_set. */
+bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has, bool if_due,
+                   bool is_outdated, char id[BACKUP_ID_SIZE]);
+/* Renews the lease of catalog_start or catalog_use; without one it does nothing. Call it at any
+ * frequency. It blocks for at most half a second, and tolerates a missing leader. Fails if the
+ * backup was given up, or its server may no longer be copied. */
+bool catalog_renew(struct run *r, const char *id);
+/* Does the archive hold all of these? Fails the run if it has a gap after them. */
+bool catalog_is_archived(struct run *r, const struct gtid_set *gtids);
+/* Call it after the manifest is written. Waits until a node has read the manifest. */
+bool catalog_finish(struct run *r, const struct backup_manifest *m);
+/* Reports r->failure. id "": the backup was refused before its start. */
+void catalog_fail(struct run *r, uint32_t server_id, const char *id);
+
+/* ---- reading a backup; only with a cluster ---- */
+
+/* Moves the backups of which the cluster has no record to the end, and keeps the order otherwise.
+ * Returns the number of the recorded ones. */
+size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n);
+bool catalog_check_undamaged(struct run *r, const char *id);
+/* Keeps the backup and the binlog after it. Fails if it is being deleted. A backup of which the
+ * cluster has no record needs no lease. A process uses one backup at a time. */
+bool catalog_use(struct run *r, const char *id);
+void catalog_release(struct run *r, const char *id); /* also after a failure */
+/* `damage` NULL: the backup is good. Also works after a failure; its own failure is a warning. */
+void catalog_verified(struct run *r, const char *id, bool restored, const char *damage);
+
+#endif

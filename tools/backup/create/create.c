@@ -1,0 +1,270 @@
+/* create.c: `holdfast backup create`.
+ *
+ * Happy path:
+ * - Get a lease from the cluster, which also keeps the binlog from the server's position on.
+ * - Check that the server is an exact copy of the source, and that it could be restored.
+ * - Let the vendor's tool copy it into the archive, and learn the position of that copy.
+ * - Repeat the checks, because the copy may have taken hours.
+ * - Wait until the archive holds that position, write the manifest, and tell the cluster.
+ *
+ * Failure modes: without a manifest there is no backup. A node deletes the parts when the command
+ * reports its failure, or when the lease expires. */
+#include "tools/backup/create/create_impl.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/base/units.h"
+#include "tools/common/client/progress.h"
+#include "tools/common/mysqld/backup_sessions.h"
+#include "tools/server/checks/inspect.h"
+
+#include <inttypes.h>
+#include <pwd.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    ARCHIVED_S = 3600, /* for the binlog archive to reach the position of the backup */
+    CATALOG_S = 600    /* for a query over all tables */
+};
+
+/* Without an account, MariaDB's default for the server's own user is tried first: the backup tool
+ * runs as that user, and so cannot authenticate as root through the socket. */
+static bool create_log_in(struct creation *c)
+{
+    static char own_name[64];
+    struct run *r = c->r;
+    if (r->options.user || r->options.password_file) {
+        server_prepare_login_without_node(r, (struct server_list){NULL, 0});
+    } else if (c->local.dialect.has_mariadb_backup) {
+        const struct passwd *user = getpwuid(c->local.user.uid);
+        struct attempt attempt = run_attempt(r);
+        snprintf(own_name, sizeof own_name, "%s", user ? user->pw_name : "mysql");
+        r->options.user = own_name;
+        AS_OWNER(c->local.user);
+        if (local_server_open(r, &c->local, &c->server)) {
+            return true;
+        }
+        run_recover(r, attempt, NULL);
+        r->options.user = NULL;
+    }
+    if (run_ok(r) && !local_server_open(r, &c->local, &c->server)) {
+        run_explain(
+            r,
+            "The command runs on the machine of the server. --server-config names its configuration, and --db-user an account.");
+    }
+    return run_ok(r);
+}
+
+static bool create_open_server(struct creation *c)
+{
+    struct run *r = c->r;
+    if (local_server_find(r, &c->options->server, &c->local)) {
+        AS_OWNER(c->local.user);
+        local_server_read(r, &c->local, true);
+    }
+    return run_ok(r) && create_log_in(c) &&
+           (local_server_is(r, &c->local, &c->server) ||
+            run_fail(r, ERROR_wrong_data_directory,
+                     "the server at %s does not use the data directory %s", c->server.name,
+                     c->local.dir));
+}
+
+/* Returns the transactions of the cluster that the server has now. */
+static struct gtid_set *create_present_position(struct creation *c)
+{
+    const struct server *s = &c->server;
+    struct gtid_set *has = gtid_set_copy(s->applied && !c->manifest.is_of_source ? s->applied
+                                                                                 : s->has);
+    if (s->dialect.has_gtid_sets) {
+        (void)gtid_set_intersect(has, c->r->held);
+    }
+    return has;
+}
+
+static bool create_check_server(struct creation *c, bool is_copied)
+{
+    struct run *r = c->r;
+    struct server *s = &c->server;
+    server_look(r, s);
+    run_read_cluster(r);
+    if (run_ok(r) && server_is_source(r, s) != c->manifest.is_of_source) {
+        return run_fail(r, ERROR_role_changed, "the server's role changed during the backup");
+    }
+    if (!is_copied) {
+        run_check_no_change(r);
+    }
+    if (run_ok(r) && !c->manifest.is_of_source) {
+        inspect_check_copyable(r, s, !is_copied);
+    }
+    s->extra_time += CATALOG_S;
+    restorable_check(c);
+    c->size =
+        strtoull(server_value(r, s, "SELECT SUM(Bytes) FROM (%s) t", s->dialect.tablespaces_query),
+                 NULL, 10);
+    s->extra_time -= CATALOG_S;
+    return run_ok(r);
+}
+
+static bool create_describe_server(struct creation *c)
+{
+    struct backup_manifest *m = &c->manifest;
+    snprintf(m->server_version, sizeof m->server_version, "%s",
+             server_value(c->r, &c->server, "SELECT VERSION()"));
+    m->server_id = c->server.server_id;
+    m->method = c->server.dialect.has_mariadb_backup ? BACKUP_MARIADB
+                : c->options->command                ? BACKUP_XTRABACKUP
+                                                     : BACKUP_CLONE;
+    return create_read_settings(c);
+}
+
+/* The checks have shown that errant GTIDs are harmless. The archive will never have them. */
+static void create_remove_errant(struct creation *c)
+{
+    if (c->server.dialect.has_gtid_sets) {
+        LOCAL_GTIDS(errant) = inspect_errant(c->r, &c->server);
+        (void)gtid_set_subtract(c->manifest.gtids, errant);
+    }
+}
+
+static bool create_publish(struct creation *c)
+{
+    struct run *r = c->r;
+    struct archive *archive = NULL;
+    struct errmsg em;
+    struct waiting w = {.began = clock_seconds(), .timeout = ARCHIVED_S};
+    while (
+        catalog_renew(r, c->manifest.id) && !catalog_is_archived(r, c->manifest.gtids) &&
+        run_wait(
+            r, &w,
+            "the archive does not have the binlog up to the backup yet; see holdfast archive show")) {
+    }
+    run_sql(r, "SHOW ARCHIVE");
+    c->manifest.era = strtoull(rows_cell(&r->rows, 0, "Next_file"), NULL, 10);
+    if (run_ok(r) && (archive_open(&c->place.access, c->place.cluster, &archive, &em) ||
+                      backup_put_manifest(archive, &c->manifest, &em))) {
+        run_fail(r, ERROR_archive_error, "%s", em.text);
+    }
+    archive_close(archive);
+    return run_ok(r) && catalog_finish(r, &c->manifest);
+}
+
+static bool create_backup(struct creation *c)
+{
+    struct run *r = c->r;
+    struct backup_manifest *m = &c->manifest;
+    if (!catalog_find_place(r, &c->options->access, NULL, &c->place) ||
+        !create_describe_server(c) || !create_check_server(c, false) ||
+        !private_server_check_settings(r, m) ||
+        !(m->method == BACKUP_CLONE ? create_check_clone(c) : create_check_tool(c))) {
+        return false;
+    }
+    if (!units_parse_size(run_setting(r, "backup_rate"), &c->rate)) {
+        return run_fail_version(r, "backup_rate");
+    }
+    run_say(r, "Back up server %" PRIu32 " (about %s) with %s.", m->server_id,
+            units_size_text(c->size).text, backup_method_name(m->method));
+    if (r->options.dry_run) {
+        return true;
+    }
+    m->started = (uint64_t)time(NULL);
+    m->gtids = gtid_set_new(c->server.dialect.flavour);
+    (void)(m->method == BACKUP_CLONE ? create_with_clone(c) : create_with_tool(c));
+    progress_clear();
+    m->restored_size = m->stream.size;
+    if (!run_ok(r) || !create_check_server(c, true)) {
+        return false;
+    }
+    create_remove_errant(c);
+    return create_publish(c);
+}
+
+static void create_report(struct creation *c)
+{
+    struct run *r = c->r;
+    const struct backup_manifest *m = &c->manifest;
+    LOCAL_BUF(gtids, RUN_TEXT_MAX);
+    if (m->gtids) {
+        gtid_set_print(m->gtids, &gtids);
+    }
+    json_str(&r->json, "id", m->gtids ? m->id : NULL);
+    json_str(&r->json, "method", m->id[0] ? backup_method_name(m->method) : NULL);
+    json_str(&r->json, "gtids", m->gtids ? buf_cstr(&gtids) : NULL);
+    json_u64(&r->json, "size", m->stream.size);
+    json_u64(&r->json, "stored", m->stream.stored);
+    if (m->gtids) {
+        run_done(r, "Backup %s is complete: %s, %s in the archive, at %.300s.", m->id,
+                 units_size_text(m->stream.size).text, units_size_text(m->stream.stored).text,
+                 buf_cstr(&gtids));
+    } else if (!m->id[0]) {
+        run_done(r, "No backup of this server is due.");
+    }
+}
+
+/* After an upgrade or a change of settings, the newest backup may not replay the new binlog
+ * correctly. Only its own server judges that, because servers need not be configured alike. */
+static bool create_is_outdated(struct creation *c)
+{
+    struct run *r = c->r;
+    struct attempt attempt = run_attempt(r);
+    struct archive *archive = NULL;
+    struct backup_id *ids = NULL;
+    struct errmsg em;
+    size_t n = 0;
+    LOCAL_MANIFEST(newest);
+    bool is_own = catalog_find_place(r, &c->options->access, NULL, &c->place) &&
+                  create_describe_server(c) &&
+                  !archive_open(&c->place.access, c->place.cluster, &archive, &em) &&
+                  !backup_list(archive, &ids, &n, &em) && n &&
+                  !backup_get_manifest(archive, ids[n - 1].text, &newest, &em) &&
+                  newest.server_id == c->server.server_id;
+    struct dialect then = dialect_of_greeting(newest.server_version);
+    archive_close(archive);
+    mem_free(ids);
+    run_recover(r, attempt, NULL); /* a backup that is due reports the same error */
+    return is_own && (!dialect_is_same_series(&then, &c->server.dialect) ||
+                      strcmp(newest.settings, c->manifest.settings) != 0);
+}
+
+/* Sets c->manifest.id, unless no backup is due. */
+static bool create_begin(struct creation *c)
+{
+    struct run *r = c->r;
+    struct server *s = &c->server;
+    if (!backup_sessions_claim(r, s)) {
+        if (!run_ok(r)) {
+            catalog_fail(r, s->server_id, "");
+        }
+        return c->options->if_due
+                   ? run_ok(r)
+                   : run_fail(r, ERROR_already_running, "another backup of this server is running");
+    }
+    backup_sessions_await_end(r, s); /* a CLONE that a killed command has left */
+    if (!run_read_status_and_gtids(r)) {
+        return false;
+    }
+    c->manifest.is_of_source = server_is_source(r, s);
+    LOCAL_GTIDS(has) = create_present_position(c);
+    run_hold_signals();
+    signal(SIGTSTP, SIG_IGN); /* Ctrl-Z would leave the locks of the tool unsupervised */
+    return catalog_start(r, s->server_id, has, c->options->if_due,
+                         c->options->if_due && create_is_outdated(c), c->manifest.id);
+}
+
+void backup_create(struct run *r, const struct create_options *options)
+{
+    struct creation *c = MEM_NEW(struct creation, .r = r, .options = options);
+    if (run_connect(r) && run_read_cluster(r) && !create_open_server(c) && options->if_due) {
+        catalog_fail(r, c->local.server_id, ""); /* nobody reads the output of a timer */
+    }
+    if (run_ok(r) && create_begin(c) && c->manifest.id[0] && !create_backup(c) &&
+        !r->options.dry_run) {
+        catalog_fail(r, c->server.server_id, c->manifest.id);
+    }
+    if (run_ok(r)) {
+        create_report(c);
+    }
+    server_close(&c->server);
+    backup_manifest_free(&c->manifest);
+    mem_free(c);
+}

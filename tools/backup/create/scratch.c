@@ -1,0 +1,218 @@
+/* scratch.c: creates and removes scratch directories.
+ *
+ * A directory may hold terabytes of decrypted data, so a second process removes it as soon as a
+ * pipe from this one is closed. If both are killed, the next run finds the directory unlocked. */
+#include "tools/backup/create/scratch.h"
+
+#include "protocol/base/mem.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/wait.h>
+
+enum { OPEN_FOLDERS = 16, TRIES = 20, PAUSE_US = 100000 };
+
+const char *scratch_default_parent(void)
+{
+    const char *parent = getenv("TMPDIR");
+    return parent && parent[0] == '/' ? parent : "/var/tmp";
+}
+
+uint64_t scratch_free_space(const char *path)
+{
+    struct statvfs fs;
+    return statvfs(path, &fs) ? 0 : (uint64_t)fs.f_bavail * fs.f_frsize;
+}
+
+/* ---- removal ---- */
+
+static int remove_inner_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+    (void)st, (void)type;
+    if (ftw->level) {
+        (void)remove(path);
+    }
+    return 0;
+}
+
+void scratch_empty_directory(const char *path, struct owner owner)
+{
+    AS_OWNER(owner);
+    (void)nftw(path, remove_inner_entry, OPEN_FOLDERS, FTW_DEPTH | FTW_PHYS);
+}
+
+bool scratch_remove_tree(const char *path, struct owner owner)
+{
+    scratch_empty_directory(path, owner);
+    AS_OWNER(owner);
+    return !remove(path) || errno == ENOENT;
+}
+
+/* `keeper` controls the parent directory, in which the owner may be unable to write. */
+static bool scratch_delete(const char *path, struct owner owner, struct owner keeper)
+{
+    if (scratch_remove_tree(path, owner)) {
+        return true;
+    }
+    AS_OWNER(keeper);
+    return !rmdir(path) || errno == ENOENT;
+}
+
+/* Returns -1 if the directory is in use, or is not the owner's. */
+static int scratch_lock(const char *path, struct owner owner)
+{
+    AS_OWNER(owner);
+    struct stat st;
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0 && (flock(fd, LOCK_EX | LOCK_NB) || lstat(path, &st) || st.st_uid != geteuid())) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+static void scratch_sweep(const char *parent, struct owner owner, struct owner keeper)
+{
+    DIR *dir = opendir(parent);
+    for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+        LOCAL_STR(path) = mem_printf("%s/%s", parent, entry->d_name);
+        int lock = scratch_is_name(entry->d_name) ? scratch_lock(path, owner) : -1;
+        if (lock >= 0) {
+            scratch_delete(path, owner, keeper);
+            close(lock);
+        }
+    }
+    if (dir) {
+        closedir(dir);
+    }
+}
+
+static _Noreturn void scratch_remove_when_unused(const struct scratch *s, struct owner keeper,
+                                                 int pipe_end)
+{
+    sigset_t all;
+    char byte;
+    sigfillset(&all);
+    (void)sigprocmask(SIG_BLOCK, &all, NULL);
+    (void)setsid();
+    (void)dup2(pipe_end, STDIN_FILENO);
+    closefrom(STDOUT_FILENO);
+    while (read(STDIN_FILENO, &byte, 1) > 0) {
+    }
+    /* A program that is being killed may still create files for a moment. */
+    for (int i = 0; i < TRIES && !scratch_delete(s->path, s->owner, keeper); i++) {
+        usleep(PAUSE_US);
+    }
+    _exit(EXIT_SUCCESS);
+}
+
+void scratch_remove(struct scratch *s)
+{
+    if (s->remover) {
+        close(s->in_use);
+        while (waitpid(s->remover, NULL, 0) < 0 && errno == EINTR) {
+        }
+        close(s->lock);
+        s->remover = 0;
+    }
+}
+
+/* ---- creation ---- */
+
+bool scratch_is_name(const char *name)
+{
+    return strlen(name) == strlen(SCRATCH_PREFIX "XXXXXX") &&
+           !strncmp(name, SCRATCH_PREFIX, strlen(SCRATCH_PREFIX));
+}
+
+static bool scratch_create_as(struct scratch *s, const char *parent, struct owner creator)
+{
+    AS_OWNER(creator);
+    errno = ENAMETOOLONG;
+    return snprintf(s->path, sizeof s->path, "%s/" SCRATCH_PREFIX "XXXXXX", parent) < PATH_MAX &&
+           mkdtemp(s->path);
+}
+
+static bool scratch_create(struct scratch *s, const char *parent, struct owner keeper)
+{
+    /* Another run may sweep the directory away before it is locked. */
+    for (int i = 0; i < TRIES; i++) {
+        if (!scratch_create_as(s, parent, s->owner) &&
+            (errno != EACCES || keeper.uid || !scratch_create_as(s, parent, keeper) ||
+             lchown(s->path, s->owner.uid, s->owner.gid))) {
+            return false;
+        }
+        if ((s->lock = scratch_lock(s->path, s->owner)) >= 0) {
+            return true;
+        }
+        int failure = errno;
+        scratch_delete(s->path, s->owner, keeper);
+        errno = failure;
+    }
+    return false;
+}
+
+bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct owner owner)
+{
+    const char *advice = parent ? "" : ". TMPDIR names another place";
+    char real[PATH_MAX];
+    struct owner keeper;
+    struct errmsg em;
+    int ends[2];
+    parent = parent ? parent : scratch_default_parent();
+    s->owner = owner;
+    if (!run_ok(r)) {
+        return false;
+    }
+    if (owner_find(parent, &keeper, &em)) {
+        return run_fail(r, ERROR_unsafe_owner, "%s%s", em.text, advice);
+    }
+    if (!geteuid() && keeper.uid && keeper.uid != owner.uid) {
+        return run_fail(r, ERROR_unsafe_owner, "another user controls %s%s", parent, advice);
+    }
+    if (!realpath(parent, real)) {
+        return run_fail(r, ERROR_file_error, "cannot use %s: %s%s", parent, strerror(errno),
+                        advice);
+    }
+    scratch_sweep(real, owner, keeper);
+    if (!scratch_create(s, real, keeper)) {
+        return run_fail(r, ERROR_file_error, "cannot create a directory for user %u in %s: %s%s",
+                        (unsigned)owner.uid, parent, strerror(errno), advice);
+    }
+    if (pipe2(ends, O_CLOEXEC) || (s->remover = fork()) < 0) {
+        s->remover = 0;
+        return run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
+    }
+    if (!s->remover) {
+        scratch_remove_when_unused(s, keeper, ends[0]);
+    }
+    close(ends[0]);
+    s->in_use = ends[1];
+    return true;
+}
+
+bool scratch_write(struct run *r, const struct scratch *s, const char *name,
+                   const struct buf *content)
+{
+    if (!run_ok(r)) {
+        return false;
+    }
+    LOCAL_STR(path) = mem_printf("%s/%s", s->path, name);
+    AS_OWNER(s->owner);
+    int fd = content->err ? -1 : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
+    bool written = file && (!content->len || fwrite(content->data, content->len, 1, file));
+    if ((file && fclose(file)) || !written) {
+        run_fail(r, ERROR_file_error, "cannot write %s: %s", path, strerror(errno));
+    }
+    return run_ok(r);
+}

@@ -1,0 +1,49 @@
+/* unpack.h: turns a backup in the archive into a data directory with a private server on it.
+ *
+ * The result has its own identity, exactly the manifest's GTID position, and no replication
+ * channel, gate files or persisted variables. */
+#ifndef HOLDFAST_TOOLS_BACKUP_CREATE_UNPACK_H
+#define HOLDFAST_TOOLS_BACKUP_CREATE_UNPACK_H
+
+#include "tools/backup/create/private_server.h"
+
+struct unpack_options {
+    const struct archive_access *access;
+    const char *cluster; /* see archive_open */
+    bool has_cluster;    /* take a lease through r->node, and report damage there */
+    struct private_server_options server;
+
+    const char *id;  /* NULL: the newest backup that is accepted and undamaged */
+    uint64_t before; /* a hint: backups that began after this time are tried last; 0: none */
+    /* Called before each download; may be NULL. To reject a backup, it fails the run with the
+     * reason. The next backup is then tried, unless that is a usage error. */
+    bool (*accept)(struct run *r, const struct backup_manifest *m, void *arg);
+    void *arg;
+    /* MySQL: are these transactions of r->held all empty in the binlog? May be NULL. */
+    bool (*are_empty)(struct run *r, const char *gtids);
+};
+
+/* Begins zeroed, and must not be moved. */
+struct unpacked {
+    struct backup_manifest manifest;
+    struct private_server private;
+    bool must_succeed; /* set by the caller: an unexplained error of a program counts as damage */
+    bool is_damaged; /* after a failure: the cause is the backup, not this machine or the storage */
+    bool has_bad_object; /* that damage can be found without a restore */
+    struct unpack_lease *lease;
+};
+
+/* `dir` is the absolute path of an empty directory of the owner, usually a scratch directory. On
+ * success u->private runs; call private_server_stop and unpack_sync to keep the data. A dry run
+ * only sets u->manifest and does the checks, and `dir` may be any path in the same file system. */
+bool unpack_backup(struct run *r, const struct unpack_options *options, const char *dir,
+                   struct unpacked *u);
+/* Lists all backups, oldest first, or only `id`. Fails if there is none. The caller frees *ids. */
+size_t unpack_list(struct run *r, struct archive *archive, const char *id, struct backup_id **ids);
+bool unpack_sync(struct run *r, const char *dir, struct owner owner); /* makes its files durable */
+/* Kills the server if it still runs, and releases the lease. Call it before run_end. */
+void unpack_free(struct unpacked *u);
+#define LOCAL_UNPACKED(name) \
+    __attribute__((cleanup(unpack_free))) struct unpacked name = {.lease = NULL}
+
+#endif

@@ -1,0 +1,154 @@
+/* temporary_node.c: a holdfastd that lives as long as this command, in a directory below TMPDIR.
+ *
+ * Happy path: the node listens on a free port of the address through which this machine reaches the
+ * server, or on that of --via. It has no account but the restore account. At the end it is killed,
+ * and its directory is removed.
+ *
+ * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The node has its own
+ * session, so that Ctrl-C reaches only the command. */
+#include "tools/backup/restore/restore_impl.h"
+
+#include "protocol/base/mem.h"
+#include "tools/common/client/holdfastd.h"
+#include "tools/common/client/input.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+
+enum { START_S = 600 /* the node reads its newest file first */, POLL_US = 10000 };
+
+/* ---- addresses ---- */
+
+/* Finds the address from which this machine reaches `host`, and a free port there. Connecting a
+ * datagram socket sends nothing. */
+static bool find_own_address(const char *host, struct env_addr *own)
+{
+    struct addrinfo *found;
+    struct sockaddr_storage addr;
+    socklen_t size = sizeof addr;
+    char port[8];
+    if (getaddrinfo(host, "9", &(struct addrinfo){.ai_socktype = SOCK_DGRAM}, &found)) {
+        return false;
+    }
+    int route = socket(found->ai_family, SOCK_DGRAM, 0),
+        probe = socket(found->ai_family, SOCK_STREAM, 0);
+    bool ok = !connect(route, found->ai_addr, found->ai_addrlen) &&
+              !getsockname(route, (struct sockaddr *)&addr, &size);
+    ((struct sockaddr_in *)&addr)->sin_port = 0; /* IPv6 has it at the same place */
+    ok = ok && !bind(probe, (struct sockaddr *)&addr, size) &&
+         !getsockname(probe, (struct sockaddr *)&addr, &size) &&
+         !getnameinfo((struct sockaddr *)&addr, size, own->host, sizeof own->host, port,
+                      sizeof port, NI_NUMERICHOST | NI_NUMERICSERV);
+    own->port = ok ? (uint16_t)strtoul(port, NULL, 10) : 0;
+    close(route);
+    close(probe);
+    freeaddrinfo(found);
+    return ok;
+}
+
+/* --via may name a router in front of this machine, so then the node listens on all addresses. */
+static bool write_config(struct run *r, struct temporary_node *t, const struct server *s)
+{
+    struct env_addr listen = {.port = 0}, raft = {.port = 0}, via;
+    char listen_text[SERVER_NAME_SIZE];
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    if (!find_own_address(s->addr.host, &listen) || !find_own_address("127.0.0.1", &raft)) {
+        return run_fail(r, ERROR_system_error, "cannot find an address of this machine for %s: %s",
+                        s->name, strerror(errno));
+    }
+    via = listen;
+    if (r->options.via && !env_addr_parse(r->options.via, listen.port, &via, NULL)) {
+        listen = via;
+        if (!env_host_is_loopback(via.host)) {
+            snprintf(listen.host, sizeof listen.host, "%s",
+                     strchr(via.host, ':') ? "::" : "0.0.0.0");
+        }
+    }
+    env_addr_format(&via, t->via, sizeof t->via);
+    env_addr_format(&listen, listen_text, sizeof listen_text);
+    buf_printf(
+        &text,
+        "[node]\nid = 1\ndata_dir = %s\n[mysql]\nlisten = %s\nsocket = %s/sock\n"
+        "[raft]\ninitial_cluster = 1@127.0.0.1:%u\nsecret_file = %s/secret\n[log]\nlevel = error\n",
+        t->dir.path, listen_text, t->dir.path, raft.port, t->dir.path);
+    LOCAL_SECRET(secret, RUN_TEXT_MAX);
+    char password[64];
+    if (password_make(password)) {
+        return run_fail(r, ERROR_system_error,
+                        "cannot generate a password: no random numbers are available");
+    }
+    buf_str(&secret, password);
+    return scratch_write(r, &t->dir, "holdfast.conf", &text) &&
+           scratch_write(r, &t->dir, "secret", &secret);
+}
+
+/* ---- the process ---- */
+
+/* Runs in the child. The node's errors go to our standard error. */
+static void become_node(const struct temporary_node *t, pid_t parent)
+{
+    LOCAL_STR(config) = mem_printf("%s/holdfast.conf", t->dir.path);
+    sigset_t none;
+    sigemptyset(&none);
+    (void)setsid();
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+    closefrom(STDERR_FILENO + 1);
+    unsetenv("NOTIFY_SOCKET");
+    if (!prctl(PR_SET_PDEATHSIG, SIGKILL) && getppid() == parent) {
+        (void)holdfastd_exec("restore",
+                             (char *[]){"holdfastd", "--seed", "--config", config, NULL});
+    }
+    _exit(EXIT_FAILURE);
+}
+
+bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s)
+{
+    LOCAL_STR(socket_path) = mem_printf("%s/sock", t->dir.path);
+    pid_t parent = getpid();
+    struct errmsg em;
+    *r->node = (struct node){.naddrs = 1, .timeout = r->node->timeout};
+    if (env_addr_parse(socket_path, 0, r->node->addrs, &em)) {
+        return run_fail(r, ERROR_system_error, "%s", em.text);
+    }
+    if (!write_config(r, t, s) || (t->pid = fork()) < 0) {
+        t->pid = 0;
+        return run_fail(r, ERROR_system_error, "cannot start a temporary node: %s",
+                        strerror(errno));
+    }
+    if (!t->pid) {
+        become_node(t, parent);
+    }
+    r->options.via = t->via;
+    for (double end = clock_seconds() + START_S;
+         run_check_interrupt(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
+        if (waitpid(t->pid, NULL, WNOHANG)) {
+            t->pid = 0;
+            run_fail(r, ERROR_node_exited, "the temporary node exited");
+        } else if (clock_seconds() > end) {
+            run_fail(r, ERROR_node_exited, "the temporary node does not answer: %s",
+                     r->node->error);
+        }
+        usleep(POLL_US);
+    }
+    return run_ok(r);
+}
+
+void temporary_node_end(struct run *r, struct temporary_node *t)
+{
+    if (t->pid) {
+        node_close(r->node);
+        r->options.via = NULL;
+        (void)kill(t->pid, SIGKILL);
+        (void)waitpid(t->pid, NULL, 0);
+    }
+    scratch_remove(&t->dir);
+}
