@@ -105,7 +105,7 @@ static bool gtids_off(const struct state *state)
            (filelist_count(state->files) > 1 || state->proof.last_end);
 }
 
-/* A server that has lost writes replays them with its gate's account (tools/gate/recovery.c). */
+/* A server that has lost writes replays them with its gate's account (tools/ha/gate/recovery.c). */
 static void let_lost_servers_read(const struct state *state, struct view *view)
 {
     const struct record_server *s;

@@ -6,7 +6,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/scratch_dir.h"
 #include "tools/server/host/node_list.h"
-#include "tools/gate/start.h"
+#include "tools/ha/gate/start.h"
 
 static const char *const NAMES[] = {GATE_LAST_FILE, GATE_MARKER_FILE,  GATE_NEWS_FILE,
                                     "nodes.pem",    "mysqld-auto.cnf", "own.sql",

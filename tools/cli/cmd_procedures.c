@@ -6,7 +6,7 @@
  * message. So it never has to search the output for that. */
 #include "tools/cli/commands.h"
 
-#include "tools/gate/rebuild.h"
+#include "tools/ha/gate/rebuild.h"
 #include "tools/rows/verify/results.h"
 
 #include <stdio.h>

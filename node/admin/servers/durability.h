@@ -1,4 +1,4 @@
-/* durability.h: the cluster's side of durability=cluster. The gate's is tools/gate/relax.h. */
+/* durability.h: the cluster's side of durability=cluster. The gate's is tools/ha/gate/relax.h. */
 #ifndef HOLDFAST_NODE_ADMIN_SERVERS_DURABILITY_H
 #define HOLDFAST_NODE_ADMIN_SERVERS_DURABILITY_H
 

@@ -27,13 +27,13 @@ COMPUTED = {
     "tools/common/mysqld/read_only.c": (1, [STRICTEST]),
     "tools/common/mysqld/semi_sync.c": (4, [SEMI_SYNC_ENDINGS, ACKNOWLEDGES,
                                  ("protocol/dialect/replication.def", r"TEXT\(semi_sync_plugin,(.*?)\)", "{}")]),
-    "tools/failover/change_runner.c": (1, [("tools/failover/change_runner.c", r"durability\[\] = \{(.*?)\}", "{}")]),
-    "tools/gate/guard.c": (1, [STRICTEST]),
-    "tools/gate/leave.c": (1, [STRICTEST]),
-    "tools/gate/start.c": (1, [("tools/gate/start.c", r'start_put_switch\(&?sql, ("\w+")', "{}")]),
-    "tools/replica/move.c": (1, [ACKNOWLEDGES]),
+    "tools/ha/failover/change_runner.c": (1, [("tools/ha/failover/change_runner.c", r"durability\[\] = \{(.*?)\}", "{}")]),
+    "tools/ha/gate/guard.c": (1, [STRICTEST]),
+    "tools/ha/gate/leave.c": (1, [STRICTEST]),
+    "tools/ha/gate/start.c": (1, [("tools/ha/gate/start.c", r'start_put_switch\(&?sql, ("\w+")', "{}")]),
+    "tools/ha/replica/move.c": (1, [ACKNOWLEDGES]),
     "tools/backup/restore/tuning.c": (3, [("tools/backup/restore/tuning.c", r'\{\{(".*?)\}', "{}")]),
-    "tools/source/protect.c": (5, [SEMI_SYNC_ENDINGS, ("tools/source/protect.c", r"DURABILITY\[\] = \{(.*?)\}", "{}")]),
+    "tools/ha/source/protect.c": (5, [SEMI_SYNC_ENDINGS, ("tools/ha/source/protect.c", r"DURABILITY\[\] = \{(.*?)\}", "{}")]),
 }
 
 
@@ -56,7 +56,7 @@ def names_from(file, pattern, form):
 
 def start_options():
     text = "".join(re.search(pattern, (SOURCES / file).read_text(), re.S)[0] for file, pattern in [
-        ("tools/gate/start.c", r"void start_put_options.*?\n\}"), ("protocol/dialect/settings.def", r"TEXT\(closed_start_options.*?\)\n")])
+        ("tools/ha/gate/start.c", r"void start_put_options.*?\n\}"), ("protocol/dialect/settings.def", r"TEXT\(closed_start_options.*?\)\n")])
     return [name.replace("-", "_") for string in strings_in(text) for name in re.findall(r"(?:^|\\n)([\w-]+)=", string)]
 
 

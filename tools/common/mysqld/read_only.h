@@ -24,7 +24,8 @@ bool read_only_stop_all_writes(struct run *r, struct server *s);
 bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds);
 /* Kills all client sessions. No commit may be waiting for an ACK: it would take effect. */
 bool read_only_end_clients(struct run *r, struct server *s);
-/* Keeps a guard from acting on an outdated answer: see guard_answer_write in tools/gate/guard.c. */
+/* Keeps a guard from acting on an outdated answer: see guard_answer_write in tools/ha/gate/guard.c.
+ */
 bool read_only_end_gate_sessions(struct run *r, struct server *s);
 bool read_only_unlock(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);

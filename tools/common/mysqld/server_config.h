@@ -8,7 +8,7 @@
 
 #include <limits.h>
 
-/* The name of each file that belongs to the gate (tools/gate) contains this. */
+/* The name of each file that belongs to the gate (tools/ha/gate) contains this. */
 #define GATE_NAME "holdfast-gate"
 
 enum { SERVER_VALUE_SIZE = 24 }; /* bytes of a number or a switch, with its NUL */

@@ -11,7 +11,7 @@
 enum unsynced_stage {
     UNSYNCED_NONE,
     UNSYNCED_RELAXED,
-    UNSYNCED_RECOVERING, /* its binlog has been replaced: see tools/gate/recovery.h */
+    UNSYNCED_RECOVERING, /* its binlog has been replaced: see tools/ha/gate/recovery.h */
     UNSYNCED_FAILED,     /* it cannot be recovered, but may be rebuilt */
     UNSYNCED_DIVERGED    /* it may have the only copy of a commit, so an operator has to decide */
 };

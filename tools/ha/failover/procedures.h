@@ -1,0 +1,26 @@
+/* procedures.h: the commands that change the source, or reopen it after a restart. The caller calls
+ * run_begin before and run_end after a procedure (tools/common/procedure/run.h). */
+#ifndef HOLDFAST_TOOLS_HA_FAILOVER_PROCEDURES_H
+#define HOLDFAST_TOOLS_HA_FAILOVER_PROCEDURES_H
+
+#include "tools/common/procedure/server.h"
+
+/* Which server is to become the source. */
+struct candidate_options {
+    struct server_list named; /* without `best`, exactly one */
+    bool best;                /* the best of the named ones, or else of the known candidates */
+    bool allow_errant;        /* accept transactions that only that server has */
+};
+
+struct failover_options {
+    struct candidate_options candidate;
+    bool force; /* promote although the source answers */
+};
+
+void switchover_run(struct run *r, const struct candidate_options *options);
+void failover_run(struct run *r, const struct failover_options *options);
+void resume_change(struct run *r);
+void reopen_source(struct run *r);
+void drill_failover(struct run *r);
+
+#endif

@@ -1,0 +1,191 @@
+/* ask.c: asks the cluster about the server on this machine, without ever waiting long. */
+#include "tools/ha/gate/ask.h"
+
+#include "protocol/admin/errors.h"
+#include "protocol/base/mem.h"
+#include "tools/server/host/node_list.h"
+#include "tools/ha/gate/start.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { ATTEMPT_S = 2 }; /* timeout of a connect, and of an answer */
+
+/* The timeout of a connect does not cover the lookup of a host name. By default that takes ten
+ * seconds for each silent name server. */
+#define QUICK_LOOKUP "timeout:1 attempts:1"
+
+/* Takes the addresses of a list of nodes. False: it has none. */
+static bool ask_use_list(struct asker *a, const char *list)
+{
+    size_t n = node_list_addresses(list, a->addrs);
+    if (n) {
+        a->n = n;
+        a->at = 0;
+        a->r->node->addrs[0] = a->addrs[0];
+    }
+    return n;
+}
+
+struct asker ask_begin(struct run *r, uint32_t server_id)
+{
+    struct node *node = r->node;
+    struct asker a = {.r = r, .server_id = server_id, .n = node->naddrs, .timeout = node->timeout};
+    memcpy(a.addrs, node->addrs, sizeof a.addrs);
+    LOCAL_BUF(list, NODE_LIST_MAX);
+    if (node_list_read(node, &list)) {
+        ask_use_list(&a, buf_cstr(&list));
+    }
+    node_close(node);
+    node->naddrs = 1;
+    node->timeout = ATTEMPT_S;
+    setenv("RES_OPTIONS", QUICK_LOOKUP, 0);
+    return a;
+}
+
+void ask_end(struct asker *a)
+{
+    struct node *node = a->r->node;
+    const char *lookup = getenv("RES_OPTIONS");
+    node_close(node);
+    memcpy(node->addrs, a->addrs, sizeof a->addrs);
+    node->naddrs = a->n;
+    node->timeout = a->timeout;
+    if (lookup && !strcmp(lookup, QUICK_LOOKUP)) { /* the server must not inherit it */
+        unsetenv("RES_OPTIONS");
+    }
+}
+
+static bool ask_failed(struct asker *a, bool denied, const char *error)
+{
+    snprintf(a->error, sizeof a->error, "%.*s", (int)strcspn(error, "\n"), error);
+    a->denied = denied;
+    if (a->n) {
+        node_close(a->r->node);
+        a->at = (a->at + 1) % a->n;
+        a->r->node->addrs[0] = a->addrs[a->at];
+    }
+    return false;
+}
+
+static bool ask_send(struct asker *a, const char *sql, struct result *answer)
+{
+    struct node *node = a->r->node;
+    if (!a->n) {
+        return ask_failed(a, true, "the addresses and the account for the nodes cannot be read");
+    }
+    int rv = node_try(node, sql, answer);
+    a->denied = false;
+    return !rv || ask_failed(a, rv != OUTCOME_UNREACHABLE && !error_passes(node->error_number),
+                             node->error);
+}
+
+bool ask_alter(struct asker *a, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    LOCAL_RESULT(answer);
+    buf_printf(&sql, "ALTER SERVER %" PRIu32 " ", a->server_id);
+    BUF_FORMAT(&sql, fmt);
+    return ask_send(a, buf_cstr(&sql), &answer);
+}
+
+bool ask_is_other_server(struct asker *a, const char *lock)
+{
+    LOCAL_RESULT(answer);
+    LOCAL_STR(sql) = mem_printf("CHECK SERVER %" PRIu32 " HAS LOCK '%s'", a->server_id, lock);
+    bool is_other = !ask_send(a, sql, &answer) && a->r->node->error_number == ERROR_other_server;
+    a->denied = false; /* an error of this check says nothing about other statements */
+    return is_other;
+}
+
+bool ask_state(struct asker *a, struct standing *state)
+{
+    LOCAL_RESULT(answer);
+    char sql[64];
+    snprintf(sql, sizeof sql, "SHOW SERVERS %" PRIu32, a->server_id);
+    if (!ask_send(a, sql, &answer)) {
+        return false;
+    }
+    int role = state_name_find(SERVER_ROLE_NAMES, SERVER_ROLES, rows_cell(&answer, 0, "Role"));
+    int leaving = state_name_find(LEAVE_STATE_NAMES, LEAVE_STATES,
+                                  rows_cell(&answer, 0, "Leaving"));
+    if (role < 0 || leaving < 0) {
+        return ask_failed(a, true, "cannot understand the node; does it have the same version?");
+    }
+    *state =
+        (struct standing){.role = (enum server_role)role,
+                          .leaving = (enum leave_state)leaving,
+                          .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
+                          .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
+                          .strict_gtids = value_is_yes(rows_cell(&answer, 0, "Strict_gtids")),
+                          .stays_offline = value_is_yes(rows_cell(&answer, 0, "Stays_offline")),
+                          .is_guarded = value_is_yes(rows_cell(&answer, 0, "Guarded")),
+                          .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
+    int rebuild = state_name_find(REBUILD_VERDICT_NAMES, REBUILD_VERDICTS,
+                                  rows_cell(&answer, 0, "Rebuild"));
+    state->rebuild = rebuild < 0 ? REBUILD_OFF : (enum rebuild_verdict)rebuild;
+    int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
+                                     rows_cell(&answer, 0, "Durability"));
+    state->durability = durability < 0 ? SYNC_DURABLE : (enum sync_state)durability;
+    state->may_relax = value_is_yes(rows_cell(&answer, 0, "May_relax"));
+    snprintf(state->note, sizeof state->note, "%s", rows_cell(&answer, 0, "Durability_note"));
+    snprintf(state->doubt, sizeof state->doubt, "%s", rows_cell(&answer, 0, "Doubt"));
+    state->replaced_by = strtoull(rows_cell(&answer, 0, "Replaced_by"), NULL, 10);
+    snprintf(state->acked_file, sizeof state->acked_file, "%s",
+             rows_cell(&answer, 0, "Acked_file"));
+    state->acked_position = strtoull(rows_cell(&answer, 0, "Acked_position"), NULL, 10);
+    return true;
+}
+
+bool ask_state_of_any(struct asker *a, struct standing *state)
+{
+    size_t tried = 0;
+    while (!ask_state(a, state)) {
+        if (++tried >= a->n) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool ask_tell_start(struct asker *a, const char *verb, const struct local_server *s,
+                    struct start_news news)
+{
+    LOCAL_BUF(words, RUN_TEXT_MAX);
+    local_news_put(news, &words);
+    if (!s->dialect.has_offline_mode && start_user_limit(s)) {
+        buf_printf(&words, " MAX_USER_CONNECTIONS %lu", start_user_limit(s));
+    }
+    return ask_alter(a, "%s%s", verb, buf_cstr(&words));
+}
+
+bool ask_tell_durability(struct asker *a, const struct standing *known, enum sync_state state,
+                         const char *note)
+{
+    LOCAL_BUF(literal, RUN_TEXT_MAX);
+    char line[sizeof known->note];
+    snprintf(line, sizeof line, "%.*s", (int)strcspn(note, "\n"), note);
+    sql_literal(&literal, "", line);
+    return (known && known->durability == state && !strcmp(known->note, line)) ||
+           ask_alter(a, "DURABILITY %s %s", SYNC_STATE_NAMES[state], buf_cstr(&literal));
+}
+
+void ask_renew_nodes(struct asker *a, const struct local_server *s)
+{
+    struct node *node = a->r->node;
+    LOCAL_BUF(list, NODE_LIST_MAX);
+    LOCAL_BUF(next, NODE_LIST_MAX);
+    if (!node_list_read(node, &list)) {
+        return;
+    }
+    node->extra_time = ATTEMPT_S; /* the node waits that long for a silent member */
+    bool fetched = node_list_fetch(node, buf_cstr(&list), &next);
+    node->extra_time = 0;
+    if (fetched && strcmp(buf_cstr(&list), buf_cstr(&next)) != 0 &&
+        ask_use_list(a, buf_cstr(&next))) {
+        local_file_write(a->r, node->tls.ca, &next, s->user.uid, s->user.gid, 0600);
+        run_say(a->r, "The nodes have changed. The gate now knows %zu of them.", a->n);
+    }
+}

@@ -1,0 +1,234 @@
+/* guard.c: `holdfast gate guard` runs alongside a running server, and kills it if a majority says
+ * that it was replaced as the source.
+ *
+ * Such a server never reaches the gate without intervention. It is writable, its commits wait for
+ * an ACK that never comes, and so it cannot be made read-only. SIGTERM would answer these commits
+ * with OK.
+ *
+ * Happy path: take the server's process, and then ask twice a second. The order matters: an answer
+ * from before the process started could be about its predecessor.
+ *
+ * On any other server that is not the source, the guard responds to a local data change
+ * (local_writes.h): it reports the transaction, takes the server offline, and ends its client
+ * sessions.
+ *
+ * The guard also keeps the gate's list of nodes current (node_list.h), and carries out
+ * durability=cluster (relax.h, schema_sync.h).
+ *
+ * Failure mode: no majority answers. The guard then only restores the syncs. */
+#include "tools/ha/gate/gate.h"
+
+#include "protocol/admin/errors.h"
+#include "protocol/base/mem.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/semi_sync.h"
+#include "tools/ha/gate/ask.h"
+#include "tools/ha/gate/local_writes.h"
+#include "tools/ha/gate/recovery.h"
+#include "tools/ha/gate/relax.h"
+#include "tools/ha/gate/schema_sync.h"
+
+#include <poll.h>
+
+enum {
+    ASK_MS = 500,     /* between two questions */
+    DENIED_MS = 5000, /* the same after a refused login, which the node logs */
+    REPORTS_MAX = 20, /* of one write, while the server cannot be closed */
+    SILENCE_S = 2,    /* without a majority, before the syncs are restored */
+    EXPIRE_S = 60,    /* between two looks for expired files */
+    NODES_S = 10,     /* between two renewals of the list of nodes */
+    LOOK_MS = 100     /* between two looks for a server, or at its binlog */
+};
+
+static bool guard_sleep(int until, int ms)
+{
+    return poll(&(struct pollfd){.fd = until, .events = POLLIN}, 1, ms) <= 0;
+}
+
+static void guard_obey(struct asker *a, const struct local_server *s, const struct local_process *p,
+                       const struct standing *state)
+{
+    if (state->must_end) {
+        run_say(a->r, "The cluster has replaced this source. Sending SIGKILL to process %d.",
+                (int)p->pid);
+        local_process_kill(a->r, p);
+        return;
+    }
+    struct start_news news = local_news_read(s);
+    if (news.untold && ask_tell_start(a, "STARTED", s, news)) {
+        local_news_keep(a->r, s, NULL);
+    }
+    local_strict_set(a->r, s, state->strict_gtids);
+    if (!state->gate) {
+        ask_alter(a, "GATE ON");
+    }
+    if ((state->role == SERVER_SOURCE || state->role == SERVER_REPLICA) &&
+        local_marker_read(s) != MARKER_NONE) {
+        run_say(a->r,
+                "A majority is reachable again, so holdfast gate override no longer applies.");
+        local_marker_set(a->r, s, MARKER_NONE);
+    }
+}
+
+/* ---- local writes ---- */
+
+struct write_watch {
+    struct binlog_cursor cursor;
+    struct gtid_set *seen;      /* see local_writes_ask */
+    struct local_write pending; /* found, and not answered yet */
+    unsigned reports;           /* of that write */
+    bool cannot_ask;            /* local_writes_ask has failed, which is logged once */
+};
+
+/* Returns false if it has to be tried again.
+ *
+ * This never closes a source. The leader refuses the report if the server is or is becoming the
+ * source, or has written the transaction as the source. A promotion that begins after the report
+ * kills our session, which is therefore opened before the report, and never again after it. */
+static bool guard_answer_write(struct asker *a, const struct local_server *s, struct write_watch *w)
+{
+    struct run *r = a->r;
+    const struct local_write *write = &w->pending;
+    LOCAL_SERVER(session);
+    LOCAL_BUF(report, RUN_TEXT_MAX);
+    LOCAL_BUF(refusal, RUN_TEXT_MAX);
+    LOCAL_STR(reason) = mem_printf("a client has changed data there (transaction %s)", write->gtid);
+    struct attempt attempt = run_attempt(r);
+    local_server_log_in(r, s, &session);
+    server_identify(r, &session);
+    server_limit_lock_waits(r, &session, 1);
+    if (server_find_plugin(r, &session) && semi_sync_count(r, &session).waiting) {
+        return false; /* such a commit has not returned, and KILL would complete it */
+    }
+    bool has_session = !run_recover(r, attempt, "the guard cannot log in to its server");
+    sql_literal(&report, "WROTE ", write->gtid);
+    sql_literal(&report, " ", write->text);
+    sql_literal(&refusal, "REFUSED ", reason);
+    if (!ask_alter(a, "%s", buf_cstr(&report)) || !ask_alter(a, "%s", buf_cstr(&refusal))) {
+        a->denied = false;
+        return r->node->error_number == ERROR_step_refused;
+    }
+    w->reports++;
+    if (!has_session) {
+        return false;
+    }
+    run_say(
+        r,
+        "This server is not the source, but has logged the transaction %s (%s). Taking it offline:",
+        write->gtid, write->text);
+    bool is_closed = read_only_close(r, &session) && read_only_end_clients(r, &session);
+    /* Administrators can still log in. */
+    server_change(r, &session, "SET GLOBAL %s = %s", session.dialect.strictest_read_only,
+                  session.dialect.has_read_only_levels ? "NO_LOCK_NO_ADMIN" : "ON");
+    buf_reset(&r->statements);
+    return is_closed;
+}
+
+static void guard_check_writes(struct asker *a, const struct local_server *s, struct write_watch *w)
+{
+    local_writes_read(s, &w->cursor, &w->pending);
+    if (w->cursor.is_encrypted) {
+        struct attempt attempt = run_attempt(a->r);
+        local_writes_ask(a->r, s, &w->seen, &w->pending);
+        w->cannot_ask =
+            run_recover(a->r, attempt,
+                        w->cannot_ask ? NULL : "the guard cannot watch the encrypted binlog yet");
+    }
+    if (w->pending.text[0] && (guard_answer_write(a, s, w) || w->reports >= REPORTS_MAX)) {
+        w->reports = 0;
+        w->pending.text[0] = 0;
+    }
+}
+
+/* Waits until the next question is due, or a local write is found. `w` NULL: writes are
+ * not watched. Returns false if the process has ended. */
+static bool guard_pause(const struct local_server *s, const struct local_process *p,
+                        struct write_watch *w, int ms)
+{
+    for (; ms > 0; ms -= LOOK_MS) {
+        if (local_process_has_ended(p, LOOK_MS)) {
+            return false;
+        }
+        if (w && local_writes_read(s, &w->cursor, &w->pending)) {
+            break;
+        }
+    }
+    return true;
+}
+
+/* ---- the loop ---- */
+
+/* Returns when the process has ended. */
+static void guard_watch(struct asker *a, const struct local_server *s,
+                        const struct local_process *p)
+{
+    size_t failures = 0; /* in a row */
+    double renew_at = 0, heard_at = clock_seconds(), expire_at = heard_at + EXPIRE_S;
+    struct relax_worker worker = {0};
+    struct schema_sync schemas = {0};
+    struct write_watch writes = {.cursor = local_writes_end(s)};
+    struct standing state = {.is_guarded = false};
+    struct leftovers leftovers = {.has_crashed = false};
+    clock_gettime(CLOCK_REALTIME, &leftovers.started);
+    do {
+        bool was_guarded = state.is_guarded;
+        struct binlog_cursor end = local_writes_end(s); /* the answer covers all before it */
+        struct attempt attempt = run_attempt(a->r);
+        if (ask_state(a, &state)) {
+            if (failures > a->n) {
+                run_say(a->r, "The guard can reach a majority of the nodes again.");
+            }
+            if (state.is_guarded) {
+                guard_check_writes(a, s, &writes);
+                run_recover(a->r, attempt, "the guard continues");
+            } else if (state.role != SERVER_CHANGING) {
+                gtid_set_free(writes.seen);
+                writes = (struct write_watch){.cursor = end};
+            }
+            if (state.is_guarded != was_guarded) {
+                run_say(a->r, "Local data changes %s take this server offline.",
+                        state.is_guarded ? "now" : "no longer");
+            }
+            guard_obey(a, s, p, &state);
+            leftovers.has_crashed |= state.crashed;
+            if (state.is_guarded && !state.must_end) {
+                recovery_remove_leftovers(a->r, s, &leftovers);
+            }
+            if (failures || clock_seconds() >= renew_at) {
+                ask_renew_nodes(a, s);
+                renew_at = clock_seconds() + NODES_S;
+            }
+            failures = 0;
+            heard_at = clock_seconds();
+        } else if (failures++ == a->n) {
+            report_warn("the guard cannot reach a majority of the nodes: %s", a->error);
+        }
+        run_recover(a->r, attempt, "the guard continues");
+        if (!failures || (failures > 1 && clock_seconds() >= heard_at + SILENCE_S)) {
+            relax_follow(&worker, a, s, p, failures ? NULL : &state);
+        }
+        schema_sync_follow(&schemas, s);
+        if (clock_seconds() >= expire_at) {
+            recovery_expire_files(a->r, s);
+            run_recover(a->r, attempt, NULL);
+            expire_at = clock_seconds() + EXPIRE_S;
+        }
+    } while (guard_pause(s, p, state.is_guarded && !failures ? &writes : NULL,
+                         a->denied ? DENIED_MS : ASK_MS));
+    gtid_set_free(writes.seen);
+    schema_sync_stop(&schemas);
+    relax_stop_worker(&worker);
+    relax_end_after_exit(a->r, s, p->pid);
+}
+
+void gate_guard(struct run *r, const struct local_server *s, int until)
+{
+    LOCAL_ASKER(asker, r, s->server_id);
+    do {
+        LOCAL_PROCESS(p) = local_server_process(r, s);
+        struct local_server current = *s; /* each start has a new password */
+        if (p.fd >= 0 && local_server_read(r, &current, true)) {
+            guard_watch(&asker, &current, &p);
+        }
+    } while (run_ok(r) && guard_sleep(until, LOOK_MS));
+}

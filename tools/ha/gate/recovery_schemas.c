@@ -1,0 +1,181 @@
+/* recovery_schemas.c: makes MySQL's schema directories match its data dictionary.
+ *
+ * The server neither syncs these directories nor rolls them back. A missing one makes DROP DATABASE
+ * fail, and a leftover one CREATE DATABASE.
+ *
+ * In the name of a directory, only ASCII letters, digits and the underscore stand for themselves.
+ * Letters of some alphabets become "@" and two characters, by a table that only the server has. Any
+ * other character becomes "@" and four hexadecimal digits. */
+#include "tools/ha/gate/recovery.h"
+
+#include "protocol/base/mem.h"
+#include "tools/common/mysqld/channel_repair.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
+#define RESERVED_SUFFIX "@@@" /* follows a name that Windows reserves */
+
+enum { DIGITS = 4 }; /* of a character in `codes`, which is a schema's name as hexadecimal UCS-2 */
+
+/* Writes the usual form of the first character. Returns true if it may have the short form instead.
+ */
+static bool schema_encode_first(const char *codes, char text[DIGITS + 2])
+{
+    snprintf(text, DIGITS + 2, "@%.*s", DIGITS, codes);
+    long c = strtol(text + 1, NULL, 16);
+    if (c > 0 && c < 0x80 && strchr(PLAIN, (int)c)) {
+        snprintf(text, DIGITS + 2, "%c", (char)c);
+    }
+    return (c >= 0xc0 && c <= 0x5ff) || (c >= 0x1e00 && c <= 0x1fff) ||
+           (c >= 0x2160 && c <= 0x217f) || (c >= 0x24b0 && c <= 0x24ef) ||
+           (c >= 0xff20 && c <= 0xff5f);
+}
+
+static bool schema_may_own(const char *codes, const char *directory)
+{
+    for (char text[DIGITS + 2]; strlen(codes) >= DIGITS; codes += DIGITS) {
+        bool may_be_short = schema_encode_first(codes, text);
+        if (!strncmp(directory, text, strlen(text))) {
+            directory += strlen(text);
+        } else if (may_be_short && directory[0] == '@' && strlen(directory) >= 3) {
+            directory += 3;
+        } else {
+            return false;
+        }
+    }
+    return !directory[0] || !strcmp(directory, RESERVED_SUFFIX);
+}
+
+static void schema_make_directory(struct run *r, const struct local_server *s, const char *name,
+                                  const char *codes)
+{
+    LOCAL_BUF(path, RUN_TEXT_MAX);
+    buf_printf(&path, "%s/", s->dir);
+    for (char text[DIGITS + 2]; strlen(codes) >= DIGITS; codes += DIGITS) {
+        if (schema_encode_first(codes, text)) {
+            report_warn("the schema %s has no directory; creating a table in it restores that",
+                        name);
+            return;
+        }
+        buf_str(&path, text);
+    }
+    if (mkdir(buf_cstr(&path), 0750)) {
+        run_fail(r, ERROR_file_error, "cannot create %s: %s", buf_cstr(&path), strerror(errno));
+    }
+    run_say(r, "Created the missing directory of the schema %s.", name);
+}
+
+/* The server may use an empty directory for something else, such as temporary files. */
+static bool schema_is_configured(const struct local_server *s, const struct result *variables,
+                                 const char *directory)
+{
+    LOCAL_STR(path) = server_config_path(s->dir, directory, "");
+    for (size_t i = 0; i < variables->nrows; i++) {
+        LOCAL_STR(value) = mem_str(rows_cell(variables, i, "Value"));
+        for (char *rest = value, *part, real[PATH_MAX]; (part = strsep(&rest, ":;"));) {
+            LOCAL_STR(named) = server_config_path(s->dir, part, "");
+            if (access(named, F_OK)) { /* a file that does not exist yet */
+                *strrchr(named, '/') = 0;
+            }
+            if (realpath(named, real) && !strcmp(real, path)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static bool schema_is_older(DIR *dir, const char *name, const struct timespec *limit)
+{
+    struct stat st;
+    return !fstatat(dirfd(dir), name, &st, AT_SYMLINK_NOFOLLOW) &&
+           (st.st_mtim.tv_sec < limit->tv_sec ||
+            (st.st_mtim.tv_sec == limit->tv_sec && st.st_mtim.tv_nsec < limit->tv_nsec));
+}
+
+/* With `started`, DDL may be running, so only directories from before that time are removed, and
+ * none is created. Returns whether one was removed. */
+static bool schema_repair_all(struct run *r, const struct local_server *s, struct server *session,
+                              const struct timespec *started)
+{
+    LOCAL_RESULT(schemas);
+    LOCAL_RESULT(variables);
+    server_query(r, session, "SHOW GLOBAL VARIABLES", &variables);
+    server_query(
+        r, session,
+        "SELECT SCHEMA_NAME AS name, LOWER(HEX(CONVERT(SCHEMA_NAME USING utf16))) AS codes "
+        "FROM information_schema.SCHEMATA WHERE SCHEMA_NAME <> 'information_schema'",
+        &schemas);
+    if (run_ok(r) && !rows_find(&schemas, "", "mysql")) {
+        return run_fail(r, ERROR_missing_privilege, "the gate's account cannot see all schemas");
+    }
+    bool has_removed = false;
+    DIR *dir = run_ok(r) ? opendir(s->dir) : NULL;
+    if (!dir) {
+        return run_fail(r, ERROR_file_error, "cannot read %s: %s", s->dir, strerror(errno));
+    }
+    bool *has_directory = mem_array(schemas.nrows + 1, sizeof *has_directory);
+    for (const struct dirent *entry; (entry = readdir(dir));) {
+        const char *name = entry->d_name;
+        bool is_leftover = !name[strspn(name, PLAIN "@")];
+        for (size_t i = 0; i < schemas.nrows; i++) {
+            if (schema_may_own(rows_cell(&schemas, i, "codes"), name)) {
+                has_directory[i] = true;
+                is_leftover = false;
+            }
+        }
+        if (is_leftover && (!started || schema_is_older(dir, name, started)) &&
+            !schema_is_configured(s, &variables, name) &&
+            !unlinkat(dirfd(dir), name, AT_REMOVEDIR)) {
+            run_say(r, "Removed the empty directory %s, which belongs to no schema.", name);
+            has_removed = true;
+        }
+    }
+    closedir(dir);
+    for (size_t i = 0; i < schemas.nrows; i++) {
+        if (!has_directory[i] && !started) {
+            schema_make_directory(r, s, rows_cell(&schemas, i, "name"),
+                                  rows_cell(&schemas, i, "codes"));
+        }
+    }
+    mem_free(has_directory);
+    return has_removed;
+}
+
+bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct server *session)
+{
+    schema_repair_all(r, s, session, NULL);
+    return run_ok(r);
+}
+
+void recovery_remove_leftovers(struct run *r, const struct local_server *s, struct leftovers *l)
+{
+    enum { APPLIER_S = 10 }; /* for an applier that has just met a leftover to stop */
+    LOCAL_SERVER(session);
+    if (!l->has_crashed || !s->dialect.has_atomic_ddl ||
+        (l->is_done && clock_seconds() > l->watch_until) ||
+        unsynced_read(s).stage != UNSYNCED_NONE) {
+        return;
+    }
+    struct attempt attempt = run_attempt(r);
+    local_server_log_in(r, s, &session);
+    server_identify(r, &session);
+    if (run_recover(r, attempt, NULL)) {
+        return; /* it is still starting */
+    }
+    if (!l->is_done && schema_repair_all(r, s, &session, &l->started)) {
+        l->watch_until = clock_seconds() + APPLIER_S;
+    }
+    l->is_done = true;
+    if (server_look(r, &session) && channel_has_met_leftover(&session)) {
+        server_change(r, &session, "START %s SQL_THREAD", session.dialect.replica);
+    }
+    run_recover(r, attempt, "cannot check the schema directories");
+}

@@ -1,0 +1,93 @@
+/* schema_sync.c: finds the database directories that have changed, and syncs their definitions. */
+#include "tools/ha/gate/schema_sync.h"
+
+#include "protocol/base/mem.h"
+#include "tools/common/client/parent.h"
+
+#include <fcntl.h>
+#include <glob.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+
+enum {
+    WRITEBACK_S = 60, /* the kernel has written older changes */
+    LOOK_PAUSES = 50  /* with many databases, looking takes at most 2% of the time */
+};
+
+static bool schema_has_changed(const char *path, time_t since)
+{
+    struct stat st;
+    return !stat(path, &st) && st.st_ctime >= since;
+}
+
+static void schema_sync_directory(const char *dir, time_t since)
+{
+    LOCAL_STR(pattern) = mem_printf("%s/{db.opt,*.par,.,..}", dir);
+    glob_t files = {0};
+    (void)glob(pattern, GLOB_BRACE | GLOB_NOSORT, NULL, &files);
+    for (size_t i = 0; i < files.gl_pathc; i++) {
+        const char *path = files.gl_pathv[i];
+        int fd = schema_has_changed(path, since) ? open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+                                                 : -1;
+        if (fd >= 0) {
+            (void)fsync(fd);
+            close(fd);
+        }
+    }
+    globfree(&files);
+}
+
+/* Returns true if a database has changed. */
+static bool schema_scan(const struct local_server *s, time_t since, bool syncs)
+{
+    LOCAL_STR(pattern) = mem_printf("%s/*/db.opt", s->dir);
+    bool found = false;
+    glob_t files = {0};
+    (void)glob(pattern, GLOB_NOSORT, NULL, &files);
+    for (size_t i = 0; i < files.gl_pathc; i++) {
+        char *path = files.gl_pathv[i];
+        bool has_new_options = schema_has_changed(path, since);
+        *strrchr(path, '/') = 0;
+        if (has_new_options || schema_has_changed(path, since)) {
+            found = true;
+            if (syncs) {
+                schema_sync_directory(path, since);
+            }
+        }
+    }
+    globfree(&files);
+    return found;
+}
+
+void schema_sync_follow(struct schema_sync *w, const struct local_server *s)
+{
+    double began = clock_seconds();
+    if (s->dialect.has_atomic_ddl || began < w->look_at ||
+        (w->pid > 0 && !waitpid(w->pid, NULL, WNOHANG))) {
+        return;
+    }
+    time_t since = w->since ? w->since : time(NULL) - WRITEBACK_S;
+    pid_t guard = getpid();
+    w->since = time(NULL) - 1; /* a file is written shortly after it is created */
+    w->pid = 0;
+    clock_t used = clock();
+    bool has_changed = schema_scan(s, since, false);
+    w->look_at = began + (double)(clock() - used) / CLOCKS_PER_SEC * LOOK_PAUSES;
+    if (has_changed && !(w->pid = fork())) {
+        end_with_parent(guard, SIGKILL);
+        schema_scan(s, since, true);
+        _exit(0);
+    }
+}
+
+void schema_sync_stop(struct schema_sync *w)
+{
+    if (w->pid > 0) {
+        kill(w->pid, SIGKILL);
+        waitpid(w->pid, NULL, 0);
+    }
+    w->pid = 0;
+}

@@ -1,0 +1,333 @@
+/* watch.c: `holdfast replica watch` tells its node what each known replica has applied.
+ * With a failover account, every node runs it. On the leader it also moves replicas
+ * (auto_move.h).
+ *
+ * Happy path: this process keeps one child for each known server but the source, so that a hung
+ * server does not delay the others. Once a second, the child asks the leader what the cluster
+ * holds, looks at its server, and reports (node/admin/replicas/roster.h).
+ *
+ * Failure modes: without a leader nothing is reported, because this node may not know the newest
+ * transactions. A child that cannot log in reports that and ends. The next one reads the password
+ * file again. */
+#include "tools/ha/replica/procedures.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/binlog/applied_lag.h"
+#include "protocol/policy/flow.h"
+#include "tools/common/client/parent.h"
+#include "tools/common/mysqld/crash_damage.h"
+#include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/ha/replica/auto_move.h"
+#include "tools/common/procedure/known_servers.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/wait.h>
+
+enum {
+    LOOK_MS = 1000,
+    HURRIED_LOOK_MS = 250, /* while a replica has no node */
+    SERVERS_S = 2,         /* between two looks at the list of known servers */
+    ANSWER_S = 4,          /* a node may wait 3 s for a leader before it answers */
+    RECONNECT_S = 10,      /* for so long a replica counts as reconnecting */
+    COMPLETE_S = 10,       /* for so long the lag counts after the cluster has lost the source */
+    MOVE_S = 3,            /* wait so long for the end of a move by another node */
+    MOVE_RETRY_S = 3,      /* pause after a move has failed: it may have stopped the receiver */
+    EXAMINE_S = 10,        /* between two looks for crash damage, while the applier runs */
+    MOVE_POLL_US = 50000,
+    WATCHED_MAX = 256
+};
+
+/* ---- one server ---- */
+
+struct watched {
+    struct run *r;
+    const struct known_server *known;
+    struct server server;
+    struct applied_lag lag;
+    double connected_at;  /* when it was last seen connected (clock_seconds); 0: never */
+    double complete_at;   /* when the cluster last had all commits of the source */
+    bool had_threads;     /* both ran at the last look */
+    uint32_t upstream_id; /* server_id of its source at the last missed_check */
+    bool had_filters;     /* at that time */
+    double missed_checked_at, examine_at;
+    double source_lost_at; /* 0: the source answers */
+    bool reports_progress; /* the node has asked for that, for flow control */
+    struct auto_move move;
+    double next_move_at;
+    char last_error[512]; /* of a move; it is logged once */
+};
+
+static bool watched_open(struct watched *w)
+{
+    struct server *s = &w->server;
+    w->move = (struct auto_move){0};
+    if (server_open(w->r, s, w->known->address) && s->server_id != w->known->server_id) {
+        run_fail(w->r, ERROR_other_server,
+                 "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
+                 s->server_id, w->known->server_id);
+    }
+    return run_ok(w->r);
+}
+
+/* The leader stops the threads for a moment when it moves a replica. Readers must not be sent away
+ * for that. */
+static void watched_await_move(struct watched *w)
+{
+    struct server *s = &w->server;
+    if (w->had_threads && !(s->receives && s->applies)) {
+        for (double end = clock_seconds() + MOVE_S;
+             server_is_claimed(w->r, s) && clock_seconds() < end;) {
+            usleep(MOVE_POLL_US);
+        }
+        server_look(w->r, s);
+    }
+    w->had_threads = s->receives && s->applies;
+}
+
+static enum replication_state watched_look(struct watched *w)
+{
+    struct run *r = w->r;
+    struct server *s = &w->server;
+    struct attempt attempt = run_attempt(r);
+    /* Somebody may have killed the connection, while the server is well. */
+    if (!s->conn || !server_look(r, s)) {
+        run_recover(r, attempt, NULL);
+        watched_open(w);
+    }
+    watched_await_move(w);
+    bool closed = read_only_is_closed(r, s);
+    if (!run_ok(r)) {
+        return REPLICATION_UNREACHABLE;
+    }
+    w->connected_at = s->running ? clock_seconds() : w->connected_at;
+    bool reconnects = w->connected_at > 0 && clock_seconds() - w->connected_at < RECONNECT_S;
+    return !s->channels && !w->move.repair_error[0] ? REPLICATION_NONE
+           : !s->applies                            ? REPLICATION_APPLIER_STOPPED
+           : !s->receives                           ? REPLICATION_RECEIVER_STOPPED
+           : closed                                 ? REPLICATION_CLOSED
+           : s->running                             ? REPLICATION_RUNS
+           : reconnects                             ? REPLICATION_RECONNECTING
+                                                    : REPLICATION_DISCONNECTED;
+}
+
+/* The lag is measured against the cluster. That says nothing once the source commits without it, as
+ * after `source release`. A protected source that does not answer commits nothing. */
+static bool cluster_has_all_commits(struct run *r)
+{
+    enum source_phase phase = run_source_phase(r);
+    if (phase == SOURCE_STREAMING) {
+        return !strcmp(run_status(r, STATUS_source_lag), "0");
+    }
+    return phase != SOURCE_REFUSED && run_read_settings(r) && run_mode(r) != MODE_COPY;
+}
+
+static void watched_report(struct watched *w, struct attempt attempt, enum replication_state state)
+{
+    struct run *r = w->r;
+    const struct server *s = &w->server;
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    buf_printf(&sql, "REPORT REPLICA %" PRIu32 " '%s'", w->known->server_id,
+               REPLICATION_STATE_NAMES[state]);
+    if (state == REPLICATION_UNREACHABLE) {
+        sql_literal(&sql, " ERROR ", r->failure.text);
+    } else if (state != REPLICATION_NONE) {
+        struct lag_reading lag = applied_lag_read(&w->lag, s->has, s->applied, clock_seconds());
+        lag.is_exact &= w->complete_at > 0 && clock_seconds() - w->complete_at < COMPLETE_S;
+        buf_printf(&sql, " LAG %s%" PRIu64 " DELAY %lu VERSION %u", lag.is_exact ? "" : "AT LEAST ",
+                   !lag.is_exact && s->behind > lag.seconds ? (uint64_t)s->behind : lag.seconds,
+                   s->delay, s->dialect.version);
+        sql_literal(&sql, " FROM ", s->source);
+        sql_literal(&sql, " ERROR ",
+                    state == REPLICATION_DISCONNECTED        ? s->io_error
+                    : !s->applies && w->move.repair_error[0] ? w->move.repair_error
+                                                             : s->stop_error);
+    }
+    run_recover(r, attempt, NULL);
+    w->reports_progress = run_try(r, buf_cstr(&sql)) && r->rows.nrows;
+}
+
+/* Replaces the pause between two looks. */
+static void watched_report_progress(struct watched *w)
+{
+    struct run *r = w->r;
+    struct server *s = &w->server;
+    struct attempt attempt = run_attempt(r);
+    for (double end = clock_seconds() + LOOK_MS / 1000.0; clock_seconds() < end;) {
+        usleep(1000 * FLOW_SAMPLE_MS);
+        if (s->conn && server_look_at_gtids(r, s)) {
+            LOCAL_BUF(sql, RUN_TEXT_MAX);
+            buf_printf(&sql, "REPORT PROGRESS %" PRIu32 " '", w->known->server_id);
+            gtid_set_print(s->applied ? s->applied : s->has, &sql);
+            buf_str(&sql, "'");
+            run_try(r, buf_cstr(&sql));
+        }
+    }
+    run_recover(r, attempt, NULL);
+    w->reports_progress = false;
+}
+
+static void watched_move(struct watched *w)
+{
+    struct run *r = w->r;
+    struct nodes nodes;
+    if (clock_seconds() < w->next_move_at) {
+        return;
+    }
+    if (nodes_read(r, &w->server, &nodes)) {
+        auto_move_if_needed(r, &w->server, &nodes, &w->move);
+    }
+    if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
+        report_warn("cannot keep %s attached to a node: %s", w->known->address, r->failure.text);
+    }
+    w->next_move_at = run_ok(r) ? 0 : clock_seconds() + MOVE_RETRY_S;
+    snprintf(w->last_error, sizeof w->last_error, "%.511s", run_ok(r) ? "" : r->failure.text);
+}
+
+/* It may miss changes. That has to be stored while the cause can still be seen. */
+static void watched_check_missed(struct watched *w)
+{
+    enum { CHECK_S = 10 };
+    struct server *s = &w->server;
+    if (s->source_id != w->upstream_id || s->filters != w->had_filters ||
+        clock_seconds() > w->missed_checked_at + CHECK_S) {
+        if (known_servers_read(w->r)) {
+            (void)missing_rows_check(w->r, s);
+        }
+        w->upstream_id = s->source_id;
+        w->had_filters = s->filters;
+        w->missed_checked_at = clock_seconds();
+    }
+}
+
+/* Clients that have lost the source often fill the replicas' connections. The failover could then
+ * not log in, but this session is open already. */
+static void watched_make_room(struct watched *w)
+{
+    enum { LOST_S = 3 }; /* longer than an election */
+    struct run *r = w->r;
+    struct known_server k;
+    enum source_phase phase = run_source_phase(r);
+    bool is_lost = phase != SOURCE_STREAMING && phase != SOURCE_OFF && phase != SOURCE_REFUSED;
+    w->source_lost_at = !is_lost ? 0 : w->source_lost_at > 0 ? w->source_lost_at : clock_seconds();
+    if (is_lost && r->options.unattended && clock_seconds() >= w->source_lost_at + LOST_S &&
+        run_read_settings(r) && !strcmp(run_setting(r, "failover"), "auto") &&
+        known_server_read(r, w->known->server_id, &k) && k.candidate) {
+        read_only_free_connections(r, &w->server);
+    }
+}
+
+static void watch_one_server(struct run *r, const struct known_server *known)
+{
+    struct watched w = {.r = r, .known = known};
+    enum replication_state state = REPLICATION_UNKNOWN;
+    while (state != REPLICATION_UNREACHABLE) {
+        struct attempt attempt = run_attempt(r);
+        if (run_read_status_and_gtids(r)) {
+            if (known_server_is_source(r, known)) {
+                break;
+            }
+            applied_lag_note(&w.lag, r->held, clock_seconds());
+            w.complete_at = cluster_has_all_commits(r) ? clock_seconds() : w.complete_at;
+            run_recover(r, attempt, NULL);
+            state = watched_look(&w);
+            watched_report(&w, attempt, state);
+        }
+        if (run_ok(r) && state != REPLICATION_UNREACHABLE) {
+            watched_make_room(&w);
+            run_recover(r, attempt, NULL);
+            watched_move(&w);
+            run_recover(r, attempt, NULL);
+            watched_check_missed(&w);
+            run_recover(r, attempt, NULL);
+            if (r->options.unattended && w.server.conn &&
+                (!w.server.applies || clock_seconds() >= w.examine_at)) {
+                w.examine_at = clock_seconds() + EXAMINE_S;
+                crash_damage_contain(r, &w.server);
+            }
+        }
+        run_recover(r, attempt, NULL);
+        buf_reset(&r->statements);
+        if (w.reports_progress) {
+            watched_report_progress(&w);
+        } else {
+            usleep(1000 * (state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
+        }
+    }
+    applied_lag_free(&w.lag);
+    server_close(&w.server);
+}
+
+/* ---- all servers ---- */
+
+struct watcher {
+    pid_t pid; /* 0: this slot is free */
+    uint32_t server_id;
+    char address[SERVER_NAME_SIZE];
+};
+
+static void watcher_start(struct run *r, const struct known_server *k, struct watcher *slot)
+{
+    pid_t parent = getpid();
+    node_close(r->node); /* two processes cannot share a connection */
+    pid_t pid = fork();
+    if (!pid) {
+        struct known_server known = *k; /* the child reads r->servers again */
+        end_with_parent(parent, SIGTERM);
+        watch_one_server(r, &known);
+        node_close(r->node);
+        _exit(OUTCOME_OK);
+    }
+    *slot = (struct watcher){.pid = pid > 0 ? pid : 0, .server_id = k->server_id};
+    memcpy(slot->address, k->address, sizeof slot->address);
+}
+
+static void watchers_renew(struct run *r, struct watcher *watchers)
+{
+    for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {
+        if (w->pid && waitpid(w->pid, NULL, WNOHANG) == w->pid) {
+            w->pid = 0;
+        }
+        if (w->pid && strcmp(known_server_find(r, w->server_id).address, w->address) != 0) {
+            (void)kill(w->pid, SIGTERM);
+        }
+    }
+    for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
+        struct watcher *free_slot = NULL;
+        bool needed = k->address[0] && !known_server_is_source(r, k);
+        for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {
+            needed = needed && !(w->pid && w->server_id == k->server_id);
+            free_slot = w->pid ? free_slot : w;
+        }
+        if (needed && free_slot) {
+            watcher_start(r, k, free_slot);
+        }
+    }
+}
+
+void watch_replicas(struct run *r)
+{
+    static struct watcher watchers[WATCHED_MAX];
+    if (r->options.json) {
+        run_fail_usage(r, "replica watch has no JSON output; see holdfast server list");
+    }
+    if (!server_prepare_login(r, (struct server_list){.n = 0})) {
+        return;
+    }
+    if (r->options.unattended) {
+        end_with_node(SIGTERM);
+    }
+    r->connect_quickly = true;
+    r->node->timeout = ANSWER_S;
+    while (run_connect(r)) {
+        struct attempt attempt = run_attempt(r);
+        if (known_servers_read(r) && run_read_status(r)) {
+            watchers_renew(r, watchers);
+        }
+        run_recover(r, attempt, NULL);
+        sleep(SERVERS_S);
+    }
+}
