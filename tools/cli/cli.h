@@ -27,7 +27,7 @@
 #include "tools/server/checks/procedures.h"
 #include "tools/rows/log/find.h"
 #include "tools/rows/log/show.h"
-#include "tools/machine/setup.h"
+#include "tools/setup/setup.h"
 #include "tools/ha/replica/procedures.h"
 #include "tools/backup/restore/restore.h"
 #include "tools/ha/source/procedures.h"

@@ -1,8 +1,8 @@
-/* cmd_maintenance.c: `holdfast drain`, `undrain`, `restart` and `balance`. tools/machine does the
+/* cmd_maintenance.c: `holdfast drain`, `undrain`, `restart` and `balance`. tools/setup does the
  * work. */
 #include "tools/cli/cli.h"
 
-#include "tools/machine/maintenance.h"
+#include "tools/setup/maintenance.h"
 
 typedef int maintenance_work(const struct maintenance *m, const struct local_clusters *list);
 

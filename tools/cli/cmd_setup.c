@@ -1,4 +1,4 @@
-/* cmd_setup.c: `holdfast init` and `holdfast join`. tools/machine does the work; this file tells
+/* cmd_setup.c: `holdfast init` and `holdfast join`. tools/setup does the work; this file tells
  * the user the result, and what to do next. */
 #include "tools/cli/cli.h"
 

@@ -1,6 +1,6 @@
 /* test_readiness.c: when a restarted node counts as caught up, judged from a fake node's answers.
  */
-#include "tools/machine/readiness.h"
+#include "tools/setup/readiness.h"
 
 #include "protocol/base/mem.h"
 #include "tests/unit/tools/fake_node.h"

@@ -6,15 +6,15 @@
  *
  * Failure modes: a cluster needs its node, or the node does not answer. The command then fails, and
  * the machine stays drained. It can be repeated. */
-#include "tools/machine/maintenance.h"
+#include "tools/setup/maintenance.h"
 
 #include "protocol/admin/drain.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/clock.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/progress.h"
-#include "tools/machine/readiness.h"
-#include "tools/machine/service.h"
+#include "tools/setup/readiness.h"
+#include "tools/setup/service.h"
 
 #include <errno.h>
 #include <stdio.h>

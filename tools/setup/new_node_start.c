@@ -6,7 +6,7 @@
  *
  * Failure modes: the node ends, or makes no progress: an error, and the command can be repeated. A
  * holdfast-watch that does not start is only a warning. */
-#include "tools/machine/new_node.h"
+#include "tools/setup/new_node.h"
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
@@ -14,7 +14,7 @@
 #include "tools/common/client/file.h"
 #include "tools/common/client/progress.h"
 #include "tools/common/client/status.h"
-#include "tools/machine/free_ports.h"
+#include "tools/setup/free_ports.h"
 
 #include <errno.h>
 #include <stdio.h>

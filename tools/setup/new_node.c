@@ -1,5 +1,5 @@
 /* new_node.c: the files of a new node; see new_node.h. new_node_start.c starts the node. */
-#include "tools/machine/new_node.h"
+#include "tools/setup/new_node.h"
 
 #include "build.h"
 #include "protocol/admin/first_start.h"
@@ -10,7 +10,7 @@
 #include "tools/common/client/input.h"
 #include "tools/common/client/progress.h"
 #include "tools/common/client/random.h"
-#include "tools/machine/free_ports.h"
+#include "tools/setup/free_ports.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -2,8 +2,8 @@
  *
  * The caller owns the struct, which must be zero-initialized, and polls repeatedly. To rely on the
  * answer, drain the node before polling: see node/admin/members/sql_drain.c. */
-#ifndef HOLDFAST_TOOLS_MACHINE_READINESS_H
-#define HOLDFAST_TOOLS_MACHINE_READINESS_H
+#ifndef HOLDFAST_TOOLS_SETUP_READINESS_H
+#define HOLDFAST_TOOLS_SETUP_READINESS_H
 
 #include "tools/common/client/local_nodes.h"
 

@@ -6,7 +6,7 @@
  *
  * Failure modes: whatever can be refused here is refused before the token is used. The claim is on
  * disk by then, so a command that is repeated after a lost answer costs no second use. */
-#include "tools/machine/new_node.h"
+#include "tools/setup/new_node.h"
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"

@@ -9,15 +9,15 @@
  *
  * Failure modes: the first node that cannot be restarted, or does not come back, ends the command.
  * If the command is killed, the drain ends automatically. */
-#include "tools/machine/maintenance.h"
+#include "tools/setup/maintenance.h"
 
 #include "node/os/owner.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/clock.h"
 #include "tools/common/client/holdfastd.h"
 #include "tools/common/client/progress.h"
-#include "tools/machine/readiness.h"
-#include "tools/machine/service.h"
+#include "tools/setup/readiness.h"
+#include "tools/setup/service.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

@@ -3,8 +3,8 @@
  *
  * They reach the nodes of this machine through their sockets, and no other machine. They print each
  * step immediately, and return an enum outcome. */
-#ifndef HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
-#define HOLDFAST_TOOLS_MACHINE_MAINTENANCE_H
+#ifndef HOLDFAST_TOOLS_SETUP_MAINTENANCE_H
+#define HOLDFAST_TOOLS_SETUP_MAINTENANCE_H
 
 #include "tools/common/client/local_nodes.h"
 #include "tools/common/client/out.h"

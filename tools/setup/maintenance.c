@@ -1,5 +1,5 @@
 /* maintenance.c: what the commands of maintenance.h share: a lock, and their output. */
-#include "tools/machine/maintenance.h"
+#include "tools/setup/maintenance.h"
 
 #include "tools/common/client/progress.h"
 

@@ -13,7 +13,7 @@
  * Only a cluster's leader decides whether its leadership may move (raft/cluster_succession.c).
  *
  * Failure mode: a move fails. The command continues with other clusters, and fails at its end. */
-#include "tools/machine/maintenance.h"
+#include "tools/setup/maintenance.h"
 
 #include "protocol/admin/states.h"
 #include "protocol/base/mem.h"

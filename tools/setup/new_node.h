@@ -7,11 +7,11 @@
  * 2. NAME.secret; for init also NEW_CLUSTER_FILE in the data directory.
  * 3. NAME.conf. From now on the machine has this cluster.
  * NAME.pending is removed when the node is a member. */
-#ifndef HOLDFAST_TOOLS_MACHINE_NEW_NODE_H
-#define HOLDFAST_TOOLS_MACHINE_NEW_NODE_H
+#ifndef HOLDFAST_TOOLS_SETUP_NEW_NODE_H
+#define HOLDFAST_TOOLS_SETUP_NEW_NODE_H
 
 #include "protocol/admin/token.h"
-#include "tools/machine/setup.h"
+#include "tools/setup/setup.h"
 
 #include <sys/types.h>
 

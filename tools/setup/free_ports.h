@@ -3,8 +3,8 @@
  * A port is free if no process listens there, no file in the directory of configurations names it,
  * no other `holdfast` has just chosen it, and the kernel does not give it to outgoing connections.
  * The functions return an enum outcome, and have reported a failure. */
-#ifndef HOLDFAST_TOOLS_MACHINE_FREE_PORTS_H
-#define HOLDFAST_TOOLS_MACHINE_FREE_PORTS_H
+#ifndef HOLDFAST_TOOLS_SETUP_FREE_PORTS_H
+#define HOLDFAST_TOOLS_SETUP_FREE_PORTS_H
 
 #include "protocol/base/env.h"
 

@@ -5,7 +5,7 @@
  *
  * Failure modes: the name belongs to another cluster, or the files of an earlier node still exist:
  * nothing is changed. */
-#include "tools/machine/new_node.h"
+#include "tools/setup/new_node.h"
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"

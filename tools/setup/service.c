@@ -7,7 +7,7 @@
  *
  * Failure modes: a program that exits during startup is reported with the end of its log. One that
  * ignores SIGTERM is reported too, and is not killed: it may be waiting for its disk. */
-#include "tools/machine/service.h"
+#include "tools/setup/service.h"
 
 #include "node/os/owner.h"
 #include "protocol/admin/ports.h"

@@ -3,7 +3,7 @@
  * A voter counts if it has answered just now, is not drained, has a working disk and has caught up.
  * The node may go down if the voters that count are a majority of all voters without it, and
  * one of them could lead: it reaches the others and the source. */
-#include "tools/machine/readiness.h"
+#include "tools/setup/readiness.h"
 
 #include "protocol/admin/states.h"
 #include "tools/common/client/status.h"

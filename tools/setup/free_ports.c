@@ -1,10 +1,10 @@
 /* free_ports.c: chooses ports for a new node and for holdfast-watch. */
-#include "tools/machine/free_ports.h"
+#include "tools/setup/free_ports.h"
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/input.h"
-#include "tools/machine/new_node.h"
+#include "tools/setup/new_node.h"
 
 #include <dirent.h>
 #include <errno.h>

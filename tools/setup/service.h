@@ -5,8 +5,8 @@
  * detached process, whose files `pid` and `log` are in DIR/NAME.
  *
  * The functions that return an int return an enum outcome, and have reported a failure. */
-#ifndef HOLDFAST_TOOLS_MACHINE_SERVICE_H
-#define HOLDFAST_TOOLS_MACHINE_SERVICE_H
+#ifndef HOLDFAST_TOOLS_SETUP_SERVICE_H
+#define HOLDFAST_TOOLS_SETUP_SERVICE_H
 
 #include "tools/common/client/local_clusters.h"
 #include "tools/common/client/report.h"

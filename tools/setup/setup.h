@@ -3,11 +3,11 @@
  * Both can be repeated after an interruption at any point. They never replace a setting that an
  * operator has written, and never delete data. They print their steps, unless `json` is set. They
  * return an enum outcome, and have reported a failure. */
-#ifndef HOLDFAST_TOOLS_MACHINE_SETUP_H
-#define HOLDFAST_TOOLS_MACHINE_SETUP_H
+#ifndef HOLDFAST_TOOLS_SETUP_SETUP_H
+#define HOLDFAST_TOOLS_SETUP_SETUP_H
 
 #include "tools/common/client/node.h"
-#include "tools/machine/service.h"
+#include "tools/setup/service.h"
 
 /* NULL, 0 and false: not given. */
 struct setup_options {
