@@ -30,8 +30,6 @@ nav:
       - how-it-works.md
       - modes.md
       - source-changes.md
-      - fencing.md
-      - probe.md
       - sites.md
       - limits.md
       - project-status.md
@@ -44,11 +42,8 @@ nav:
           - protect-a-source.md
           - security.md
       - Failover:
-          - automatic-failover.md
-          - routing.md
-          - switchover.md
           - failover.md
-          - failover-by-hand.md
+          - routing.md
           - gate.md
       - Backup and recovery:
           - undo.md

@@ -1,4 +1,4 @@
-"""The source is lost for good, and an operator fails over by hand, as docs/failover-by-hand.md describes it.
+"""The source is lost for good, and an operator fails over by hand, as docs/failover.md#fail-over-with-your-own-tools describes it.
 
 No commit that returned is lost. The old source comes back with errant transactions, and they are found.
 """
@@ -207,9 +207,9 @@ def test_the_steps_of_the_page_make_a_protected_source(world):
     elsewhere = SimpleNamespace(world=world, command=lambda: [BUILD / "holdfast", "-h", node.address, "-u", "admin", "-p"])
     reader = Reader(elsewhere, {"db1:3306": old, "db2": heir, "db2:3306": heir, "db3:3306": site.second})
     lose_the_source(site, heir, rotate=False)
-    advice = reader.follow(printed("failover-by-hand.md", "## 1. Stop all writes", "## 2. Choose a replica",
-                                   "## 3. Bring it up to date"))
-    steps = printed("failover-by-hand.md", "## 4. Promote and protect it", "## 5. Admit clients")
+    advice = reader.follow(printed("failover.md", "### 1. Stop all writes", "### 2. Choose a replica",
+                                   "### 3. Bring it up to date"))
+    steps = printed("failover.md", "### 4. Promote and protect it", "### 5. Admit clients")
     steps = [step for step in steps if not (heir.is_mariadb and "super_read_only" in step.line)]
     for _, line in steps:  # `compensate` prints the same steps
         assert heir.translate(substitute(line, reader.values)).removesuffix(" --yes") in advice
@@ -222,7 +222,7 @@ def test_the_steps_of_the_page_make_a_protected_source(world):
     site.commit_some(200)
     check_all_hold_all(site)
     old.start()
-    assert "is missing" in reader.follow(printed("failover-by-hand.md", "## 6. Check the old source"))
+    assert "is missing" in reader.follow(printed("failover.md", "### 6. Check the old source"))
     old.kill()
     old_source_is_refused(site, old)
 

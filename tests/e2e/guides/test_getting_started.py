@@ -152,9 +152,9 @@ def maintain(person):
 
 def switch_and_switch_back(person):
     person.wait_status("failover: +ready")
-    person.follow(printed("switchover.md", "# Switch over to a replica"))
+    person.follow(printed("failover.md", "## Switch over to a replica"))
     person.wait_status("failover: +ready")
-    person.follow(printed("automatic-failover.md", "## Rehearse"))
+    person.follow(printed("failover.md", "### Rehearse"))
 
 
 def fail_over_without_the_gate(person, db1, db2):
@@ -164,7 +164,7 @@ def fail_over_without_the_gate(person, db1, db2):
     person.follow(printed("gate.md", "## Remove the gate"), "db2")
     person.follow(printed("gate.md", "## Reinstall the gate"), values=names)
     person.follow(printed("getting-started.md", "## Alternative: nothing on the database hosts"), values=names)
-    promote, rejoin = printed("failover.md", "# Fail over manually")
+    promote, rejoin = printed("failover.md", "## Fail over manually")
     person.type("db2", "systemctl mask mariadb; systemctl kill --signal KILL mariadb")
     person.wait_status("source_unreachable")
     person.follow([promote], values=names)

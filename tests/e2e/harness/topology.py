@@ -10,7 +10,7 @@ from .network import LOOPBACK
 from .pages import printed
 from .timing import wait_for, wait_until
 
-# What docs/automatic-failover.md advises, as `config` for any flavour.
+# What docs/failover.md#parallel-appliers advises, as `config` for any flavour.
 PARALLEL_APPLIERS = ("loose-slave_parallel_threads = 16\nloose-slave_parallel_mode = conservative\n"
                      "loose-replica_parallel_workers = 16")
 

@@ -58,7 +58,7 @@ class Site:
                               input=script, **options)
 
     def change_source(self):
-        """The replica and the source change places, as in docs/failover-by-hand.md."""
+        """The replica and the source change places, as in docs/failover.md#fail-over-with-your-own-tools."""
         old, new = self.source, self.replica
         new.catch_up(old)
         new.sql("STOP REPLICA; RESET REPLICA ALL")
