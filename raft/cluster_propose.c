@@ -162,7 +162,7 @@ static void proposal_begin(struct cluster *c, struct proposal *p)
 
 void cluster_propose_noop(struct cluster *c)
 {
-    /* `leading` is set only after the NOOP is applied (guard 14 in docs/internals/raft.md) */
+    /* `leading` is set only after the NOOP is applied (workaround 14 in docs/internals/raft.md) */
     CHECK(core_leads(c->core) && !c->leading);
     struct proposal *p = MEM_NEW(struct proposal, .entry.max = ENTRY_MAX);
     c->noop_term = core_term(c->core);

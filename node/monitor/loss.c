@@ -13,10 +13,10 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
     if (!n->known) {
         return LOSS_NONE; /* no answer, or no semi-sync (the check "semi_sync" reports that) */
     }
-    /* s->unguarded (a transaction came while semi-sync was off) counts only while we stream with
+    /* s->unprotected (a transaction came while semi-sync was off) counts only while we stream with
      * semi-sync. While the link catches up, it does not ask whether the source's semi-sync is
      * on. */
-    bool unguarded = s->unguarded && s->streaming && loss->protected_once;
+    bool unprotected = s->unprotected && s->streaming && loss->protected_once;
     if (!loss->protected_once) {
         loss->protected_once = s->streaming && (n->on || s->expected);
         loss->no_tx = n->no_tx;
@@ -35,7 +35,7 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
     bool off = s->streaming && !n->on && !s->read_only && s->streaming_s >= LOSS_GRACE_S;
     if (!s->open) {
         loss->lost = more;
-        return more || off || unguarded ? LOSS_BEGIN : LOSS_NONE;
+        return more || off || unprotected ? LOSS_BEGIN : LOSS_NONE;
     }
     loss->lost += more;
     return !more && n->on && s->streaming && s->caught_up ? LOSS_END : LOSS_NONE;

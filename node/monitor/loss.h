@@ -32,7 +32,7 @@ struct loss {
 struct loss_sample {
     struct source_counters counters;
     /* We received a transaction that the source committed while its semi-sync was off. */
-    bool unguarded;
+    bool unprotected;
     bool streaming;       /* we stream with semi-sync */
     uint64_t streaming_s; /* for how many seconds we have been streaming */
     bool expected;        /* the source was protected by a procedure, so semi-sync should be on */

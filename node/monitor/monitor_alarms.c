@@ -211,12 +211,12 @@ static void note_all_protected(struct monitor *m)
 }
 
 /* Have we received a transaction that the source committed while its semi-sync was off? */
-static bool received_unguarded(const struct monitor *m)
+static bool received_unprotected(const struct monitor *m)
 {
     const struct gtid_set *now = cluster_state(m->cluster)->executed, *held;
-    bool unguarded = source_maybe_unprotected(m->source, &held);
+    bool unprotected = source_maybe_unprotected(m->source, &held);
     held = gtids_before_window(m);
-    return unguarded && now && held && !gtid_set_subset(now, held);
+    return unprotected && now && held && !gtid_set_subset(now, held);
 }
 
 void monitor_take_sample(struct monitor *m, bool caught_up)
@@ -226,7 +226,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     struct source_status link = monitor_link(m);
     uint64_t now = env_wall(m->loop);
     struct loss_sample s = {.counters = m->counters,
-                            .unguarded = received_unguarded(m),
+                            .unprotected = received_unprotected(m),
                             .streaming = link.phase == SOURCE_STREAMING && !link.catching_up,
                             .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000
                                                                  : 0,
@@ -246,7 +246,8 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     }
     uint64_t lost = m->loss.lost;
     enum loss_step step = loss_take(&m->loss, &s);
-    bool guarded = m->counters.known && m->counters.on && s.streaming && (caught_up || s.unguarded);
+    bool is_protected = m->counters.known && m->counters.on && s.streaming &&
+                        (caught_up || s.unprotected);
     if (!m->counters.on || m->loss.lost != lost || monitor_returns_early(m)) {
         /* the source may have committed more without our ACK: ask for its GTIDs again */
         monitor_forget_window_target(m);
@@ -258,7 +259,8 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
         note_all_protected(m);
         break;
     case LOSS_NONE:
-        if (!open && (guarded || (m->counters.on && !source_maybe_unprotected(m->source, &held)))) {
+        if (!open &&
+            (is_protected || (m->counters.on && !source_maybe_unprotected(m->source, &held)))) {
             note_all_protected(m);
         }
         break;

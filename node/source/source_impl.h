@@ -202,10 +202,10 @@ struct source {
     struct result result;
     uint64_t read_at; /* when the last bytes arrived */
     struct latency latency[STAGES];
-    /* unguarded: see source_maybe_unprotected. found_off: the source said itself that its semi-sync
-     * was off. */
-    bool unguarded, found_off;
-    struct gtid_set *unguarded_held;
+    /* unprotected: see source_maybe_unprotected. found_off: the source said itself that its
+     * semi-sync was off. */
+    bool unprotected, found_off;
+    struct gtid_set *unprotected_held;
     uint32_t caps;
     size_t step; /* the query under way, as a row in the table of source_ask.c */
     enum source_short_dump short_dump; /* changed only by source_set_short_dump */

@@ -497,27 +497,27 @@ static void take_stream_event(struct source *s, const uint8_t *event, size_t n, 
 
 bool source_maybe_unprotected(const struct source *s, const struct gtid_set **held)
 {
-    *held = s->unguarded_held;
-    return s->unguarded;
+    *held = s->unprotected_held;
+    return s->unprotected;
 }
 
 void source_set_protected(struct source *s)
 {
-    gtid_set_free(s->unguarded_held);
-    s->unguarded_held = NULL;
-    s->unguarded = s->found_off = false;
+    gtid_set_free(s->unprotected_held);
+    s->unprotected_held = NULL;
+    s->unprotected = s->found_off = false;
 }
 
 /* Remembers whether the source may have committed without us, and what we held then. While we are
  * far behind, the source's semi-sync setting is not asked; the next connection will know. */
-static void note_unguarded(struct source *s)
+static void note_unprotected(struct source *s)
 {
     const struct gtid_set *held = cluster_state(s->cluster)->executed;
     if (s->status.semi_sync && !s->found_off) {
         source_set_protected(s);
     } else if (!s->status.semi_sync && !s->peer.read_only) {
-        s->unguarded_held = s->unguarded || !held ? s->unguarded_held : gtid_set_copy(held);
-        s->unguarded = true;
+        s->unprotected_held = s->unprotected || !held ? s->unprotected_held : gtid_set_copy(held);
+        s->unprotected = true;
         s->found_off = s->found_off || !s->status.catching_up;
     }
 }
@@ -536,7 +536,7 @@ void source_stream_begin(struct source *s)
                             source_file_may_be_torn(s, s->file);
     s->peer.was_fenced = s->holds_all_commits && s->holds_all_commits(s->fence_arg);
     s->status.behind = s->peer.behind;
-    note_unguarded(s);
+    note_unprotected(s);
     env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
     if (s->status.semi_sync && s->peer.origin.flavour == FLAVOUR_MYSQL &&
         cluster_voters(s->cluster) == 1) {

@@ -1,5 +1,5 @@
 /* mutation.h: rules that can be switched off, one by one, to show that the tests notice it. Many of
- * them are guards against bugs in libraft (docs/internals/raft.md).
+ * them are workarounds for bugs in libraft (docs/internals/raft.md).
  *
  * Only test programs that are built with -DHOLDFAST_MUTATIONS can do this. In all others MUTATED()
  * is false at compile time. */

@@ -136,7 +136,7 @@ uint64_t core_leader(const struct core *core)
 void core_commit_change(struct core *core)
 {
     struct raft *raft = &core->raft;
-    CHECK(core_uncommitted_change(core)); /* see guard 19 in docs/internals/raft.md */
+    CHECK(core_uncommitted_change(core)); /* see workaround 19 in docs/internals/raft.md */
     raft_configuration_close(&raft->configuration_committed);
     configuration_copy(&raft->configuration_committed, &raft->configuration);
     raft->configuration_committed_index = raft->configuration_uncommitted_index;
@@ -155,7 +155,8 @@ int core_transfer(struct core *core, uint64_t to)
 
 int core_add(struct core *core, uint64_t id, const char *address)
 {
-    /* a replaced member's removal must be committed first (docs/internals/raft.md, guard 15) */
+    /* a replaced member's removal must be committed first (docs/internals/raft.md, workaround 15)
+     */
     CHECK(!core_uncommitted_change(core));
     return raft_add(&core->raft, &core->change, id, address, NULL);
 }
@@ -163,14 +164,14 @@ int core_add(struct core *core, uint64_t id, const char *address)
 int core_assign(struct core *core, uint64_t id, int role)
 {
     CHECK(id !=
-          core_id(core)); /* a leader never demotes itself (docs/internals/raft.md, guard 3) */
+          core_id(core)); /* a leader never demotes itself (docs/internals/raft.md, workaround 3) */
     return raft_assign(&core->raft, &core->change, id, role, NULL);
 }
 
 int core_remove(struct core *core, uint64_t id)
 {
     CHECK(id !=
-          core_id(core)); /* a leader never removes itself (docs/internals/raft.md, guard 3) */
+          core_id(core)); /* a leader never removes itself (docs/internals/raft.md, workaround 3) */
     return raft_remove(&core->raft, &core->change, id, NULL);
 }
 

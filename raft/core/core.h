@@ -100,7 +100,8 @@ void core_snapshot_after(struct core *core, unsigned entries);
 void core_set_trailing(struct core *core, unsigned entries);
 
 /* True if the configuration has this node's id with another data directory. That happens while a
- * replaced member reads the log from before its replacement (guard 24 in docs/internals/raft.md).
+ * replaced member reads the log from before its replacement (workaround 24 in
+ * docs/internals/raft.md).
  */
 bool core_is_predecessor_in(const struct core *core, const struct raft_configuration *members);
 

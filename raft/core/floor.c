@@ -22,8 +22,8 @@ enum floor_verdict floor_judge(const struct floor *floor, uint64_t self, struct 
     if (!log_position_before(candidate.end, floor->end) || MUTATED(FLOOR)) {
         return FLOOR_SAFE;
     }
-    /* A leader commits only what is on its own disk (guard 9). If that disk is damaged too, the
-     * candidate has a floor, and refuses to vote for itself. */
+    /* A leader commits only what is on its own disk (workaround 9). If that disk is damaged too,
+     * the candidate has a floor, and refuses to vote for itself. */
     if (candidate.id == floor->leader && candidate.id != self && !MUTATED(FLOOR_LEADER)) {
         return FLOOR_SAFE;
     }

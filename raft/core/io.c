@@ -2,7 +2,7 @@
  *
  * Happy path: libraft's calls go to the parts that do the work: appends and truncations to
  * io_write.c, term and vote to io_vote.c, snapshots to io_snapshot.c.
- * Messages from and to other members pass the guard. A TimeoutNow, the last message of a
+ * Messages from and to other members pass the workarounds. A TimeoutNow, the last message of a
  * leader transfer, waits until this node has stored all entries.
  *
  * Failures: any disk error terminates the process, on the env where it happened. When raft_io
@@ -66,7 +66,7 @@ static bool is_same_directory(const char *a, const char *b)
 
 static struct rio_matched *rio_find_matched(const struct rio *rio, uint64_t id, const char *address)
 {
-    for (size_t i = 0; i < GUARD_PEERS; i++) {
+    for (size_t i = 0; i < WORKAROUND_PEERS; i++) {
         if (rio->matched[i].id == id && is_same_directory(rio->matched[i].address, address)) {
             return (struct rio_matched *)(uintptr_t)&rio->matched[i];
         }
@@ -96,7 +96,7 @@ void rio_tell_commit(struct rio *rio)
         rio_term_at(rio, core_commit(core)) != core_term(core)) {
         return;
     }
-    for (size_t i = 0; i < GUARD_PEERS && rio->matched_term == core_term(core); i++) {
+    for (size_t i = 0; i < WORKAROUND_PEERS && rio->matched_term == core_term(core); i++) {
         struct rio_matched *to = &rio->matched[i];
         if (to->id && to->index >= core_commit(core) && to->told < core_commit(core) &&
             configuration_find(core_members(core), to->id)) {
@@ -112,7 +112,7 @@ void rio_tell_commit(struct rio *rio)
 }
 
 /* libraft sends TimeoutNow when it hears that the successor has the last entry. It does not hear
- * that while this node's own disk lacks the entry (guard_hold_result).
+ * that while this node's own disk lacks the entry (workaround_hold_result).
  *
  * Example: n1's disk hangs while it writes entry 20, which n2 and n3 have. n1 transfers the
  * leadership to n2. Without this message, n2 is never asked to take over. */
@@ -138,7 +138,7 @@ static int io_send(struct raft_io *io, struct raft_io_send *req, const struct ra
     struct rio *rio = rio_of(io);
     struct finished_send *sent = MEM_NEW(struct finished_send, .rio = rio, .req = req, .cb = cb);
     struct raft_message copy = *message;
-    guard_send(&rio->guard, &copy);
+    workaround_send(&rio->workaround, &copy);
     if (rio->handler->send && !rio->closing && !rio_hold_for_ballot(rio, &copy)) {
         rio_send_to_member(rio, &copy);
     }
@@ -154,7 +154,7 @@ static struct rio_matched *rio_matched_place(struct rio *rio, const struct raft_
 {
     const struct core *core = core_of(&rio->io);
     struct rio_matched *place = NULL;
-    for (size_t i = 0; i < GUARD_PEERS && (!place || place->id != m->server_id); i++) {
+    for (size_t i = 0; i < WORKAROUND_PEERS && (!place || place->id != m->server_id); i++) {
         uint64_t id = rio->matched[i].id;
         if (id == m->server_id || (!place && !configuration_find(core_members(core), id))) {
             place = &rio->matched[i];
@@ -175,7 +175,7 @@ static void rio_note_matched(struct rio *rio, const struct raft_message *m)
         m->append_entries_result.rejected) {
         return;
     }
-    for (size_t i = 0; i < GUARD_PEERS && rio->matched_term != core_term(core); i++) {
+    for (size_t i = 0; i < WORKAROUND_PEERS && rio->matched_term != core_term(core); i++) {
         rio->matched[i].index = rio->matched[i].told = 0;
     }
     rio->matched_term = core_term(core);
@@ -203,8 +203,8 @@ static void rio_note_leader(struct rio *rio, const struct raft_message *m)
 static void rio_note_held(struct rio *rio)
 {
     const struct core *core = core_of(&rio->io);
-    for (size_t i = 0; i < GUARD_PEERS && core_leads(core) && rio->matched_term == core_term(core);
-         i++) {
+    for (size_t i = 0;
+         i < WORKAROUND_PEERS && core_leads(core) && rio->matched_term == core_term(core); i++) {
         struct rio_matched *m = &rio->matched[i];
         uint64_t both = m->index < core_commit(core) ? m->index : core_commit(core);
         m->held = both > m->held ? both : m->held;
@@ -226,7 +226,7 @@ uint64_t rio_held(const struct rio *rio, uint64_t id, const char *address)
 
 void rio_limit_held(struct rio *rio)
 {
-    for (size_t i = 0; i < GUARD_PEERS; i++) {
+    for (size_t i = 0; i < WORKAROUND_PEERS; i++) {
         uint64_t *held = &rio->matched[i].held;
         *held = *held < rio_last_index(rio) ? *held : rio_last_index(rio);
     }
@@ -247,7 +247,7 @@ static void rio_deliver(struct rio *rio, struct raft_message *m)
     if (m->type == RAFT_TIMEOUT_NOW) {
         rio->handed_term = m->timeout_now.term + 1;
     }
-    guard_receive(&rio->guard, m);
+    workaround_receive(&rio->workaround, m);
     if (m->type == RAFT_APPEND_ENTRIES) {
         rio_check_contradiction(rio, &m->append_entries);
     }
@@ -296,7 +296,7 @@ static void rio_release_timeout_now(struct rio *rio)
 void rio_written(struct rio *rio)
 {
     struct raft_message held;
-    while (guard_release(&rio->guard, &held)) {
+    while (workaround_release(&rio->workaround, &held)) {
         /* give libraft the members' answers that were held back until our own write was done */
         rio->recv(&rio->io, &held);
     }
@@ -371,8 +371,8 @@ void rio_receive(struct rio *rio, struct raft_message *m)
 
 void rio_fetching(struct rio *rio, uint64_t leader, uint64_t term)
 {
-    rio->guard.fetch_leader = leader;
-    rio->guard.fetch_term = term;
+    rio->workaround.fetch_leader = leader;
+    rio->workaround.fetch_term = term;
 }
 
 /* libraft can store only one snapshot at a time.
@@ -389,7 +389,8 @@ bool rio_may_install(const struct rio *rio)
 
 bool rio_install(struct rio *rio, struct raft_message *m, const struct install *install)
 {
-    CHECK(rio_may_install(rio)); /* one snapshot at a time (docs/internals/raft.md, guard 17) */
+    CHECK(
+        rio_may_install(rio)); /* one snapshot at a time (docs/internals/raft.md, workaround 17) */
     rio->put.install = install;
     rio->heard = env_now(rio->loop);
     rio_deliver(rio, m);
@@ -512,9 +513,9 @@ static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, ra
     struct rio *rio = rio_of(io);
     rio->tick = tick;
     rio->recv = recv;
-    rio->guard.core = core_of(io);
-    rio->guard.log = rio;
-    rio->guard.term_at = rio_term_at;
+    rio->workaround.core = core_of(io);
+    rio->workaround.log = rio;
+    rio->workaround.term_at = rio_term_at;
     rio->tick_ns = msecs * ENV_MS;
     /* ticks come often at first, because there may be an election */
     rio->stored_at = rio->speed.written_at = env_now(rio->loop);

@@ -65,8 +65,8 @@ uint64_t rio_term(const struct rio *rio); /* the term that is stored on disk */
 const struct wal_found *rio_found(const struct rio *rio);
 void rio_extend(struct rio *rio, struct wal_record *records, size_t n);
 
-/* Gives a member's message to libraft, through the guards (raft/core/guard.h), or drops it. Takes
- * its entries. */
+/* Gives a member's message to libraft, through the workarounds (raft/core/workaround.h), or drops
+ * it. Takes its entries. */
 void rio_receive(struct rio *rio, struct raft_message *m);
 
 /* The newest snapshot; NULL: none. Valid until the loop continues. */
@@ -97,8 +97,8 @@ bool rio_scrub_next(struct rio *rio);
 /* ---- installing a leader's snapshot (raft/fetch/fetch.h) ---- */
 
 /* Says that this node is fetching the files of this leader's snapshot. Meanwhile most refusals of
- * that leader's appends are turned into mere signs of life (guard_refuse_seldom). Call this with
- * leader 0 when the fetch is over. */
+ * that leader's appends are turned into mere signs of life (workaround_refuse_seldom). Call this
+ * with leader 0 when the fetch is over. */
 void rio_fetching(struct rio *rio, uint64_t leader, uint64_t term);
 /* A leader's snapshot can be installed now: this node is a follower, writes nothing to the log, and
  * has no other snapshot in progress. */

@@ -30,7 +30,7 @@ static uint64_t rio_committed_term(const struct rio *rio)
 static struct voter_log *rio_candidate(struct rio *rio, uint64_t id)
 {
     size_t i = 0;
-    while (i < GUARD_PEERS - 1 && rio->candidates[i].id && rio->candidates[i].id != id) {
+    while (i < WORKAROUND_PEERS - 1 && rio->candidates[i].id && rio->candidates[i].id != id) {
         i++;
     }
     if (rio->candidates[i].id != id) {
@@ -43,14 +43,14 @@ static bool rio_may_elect(struct rio *rio, uint64_t id, struct log_position end)
 {
     const struct core *core = core_of(&rio->io);
     const struct raft_configuration *members = core_members(core);
-    struct voter_log voters[GUARD_PEERS];
+    struct voter_log voters[WORKAROUND_PEERS];
     size_t n = 0;
     if (!rio->ballot.floor.term) {
         return true;
     }
     rio_candidate(rio, core_id(core))->end = rio_stored_end(rio);
     rio_candidate(rio, id)->end = end;
-    for (unsigned i = 0; i < members->n && n < GUARD_PEERS; i++) {
+    for (unsigned i = 0; i < members->n && n < WORKAROUND_PEERS; i++) {
         if (members->servers[i].role == RAFT_VOTER) {
             voters[n++] = *rio_candidate(rio, members->servers[i].id);
         }
@@ -84,7 +84,7 @@ static void rio_begin_next_term(struct rio *rio)
     core_act_as(core, role);
 }
 
-/* Within its term, a leader never forgets how much a member has stored (guard 25).
+/* Within its term, a leader never forgets how much a member has stored (workaround 25).
  *
  * Example: n2 has acknowledged entry 100 to n1, and restarts with 90. n1 takes each refusal of n2
  * for a stale one, and never sends entries 91 to 100 again. */
@@ -157,7 +157,8 @@ void rio_accept_loss(struct rio *rio)
     rio_set_floor(rio, (struct floor){0});
     rio->loss_is_settled = true;
     rio->overruled = LOG_LOSS_ACCEPTED;
-    rio_begin_next_term(rio); /* the only voter would otherwise lead in its old term (guard 2) */
+    rio_begin_next_term(
+        rio); /* the only voter would otherwise lead in its old term (workaround 2) */
     rio_start_batch(rio);
 }
 

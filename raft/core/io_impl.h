@@ -4,7 +4,7 @@
 
 #include "protocol/base/recent.h"
 #include "raft/core/end_marker.h"
-#include "raft/core/guard.h"
+#include "raft/core/workaround.h"
 #include "raft/core/io.h"
 #include "raft/core/known_logs.h"
 #include "raft/core/snapshot.h"
@@ -16,11 +16,11 @@ struct ballot { /* a term, and the node that got our vote in it; id 0: none did 
     struct floor floor;
 };
 
-enum { UNSENT_MAX = 3 * GUARD_PEERS };
+enum { UNSENT_MAX = 3 * WORKAROUND_PEERS };
 
 struct unsent { /* a message that waits until term and vote are stored */
     struct raft_message message;
-    char address[GUARD_ADDRESS];
+    char address[WORKAROUND_ADDRESS];
 };
 
 enum item_kind { ITEM_APPEND, ITEM_TRUNCATE, ITEM_BALLOT };
@@ -104,7 +104,7 @@ struct rio_matched { /* what is known of a member's log */
     uint64_t index;
     uint64_t held; /* the member has all committed entries up to this index; valid in any term */
     uint64_t told; /* the commit index that we last told the member in rio.matched_term */
-    char address[GUARD_ADDRESS];
+    char address[WORKAROUND_ADDRESS];
 };
 
 struct rio {
@@ -136,7 +136,7 @@ struct rio {
     struct term_leader last_leader;
     uint64_t start_term; /* this node's term at its start */
     /* the logs of the voters that have asked for votes since a leader was last heard */
-    struct voter_log candidates[GUARD_PEERS];
+    struct voter_log candidates[WORKAROUND_PEERS];
     enum log_health overruled; /* how the floor was set aside in this election, or LOG_INTACT */
     bool loss_is_settled;      /* since the start, a loss of entries was repaired or accepted */
     struct log_scrub scrub;
@@ -156,7 +156,7 @@ struct rio {
     raft_io_close_cb closed;
     struct env_msg closed_msg, wal_close_msg;
     bool closing, finished;
-    struct guard guard;
+    struct workaround workaround;
     /* libraft's clock is ahead of the loop's by this many ms. We advance it to make libraft begin
      * an election early. The value only grows. */
     uint64_t hastened_ms;
@@ -176,7 +176,7 @@ struct rio {
     uint64_t first_index; /* index of the first entry of the log */
     size_t n_terms, n_changes;
     uint64_t matched_term;
-    struct rio_matched matched[GUARD_PEERS];
+    struct rio_matched matched[WORKAROUND_PEERS];
 };
 
 static inline struct rio *rio_of(const struct raft_io *io)

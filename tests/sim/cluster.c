@@ -11,7 +11,7 @@
  *     cluster ... --members [--old]    members come and go, see cluster_members.c; the old
  *                                      machines stay alive, see cluster_old.c
  *     mutant  ... [--mutations] [--mutate NAME]
- *                                      guards can be switched off, see protocol/base/mutation.h
+ *                                      safeguards can be switched off, see protocol/base/mutation.h
  *
  * Happy path of a run:
  * - The nodes form their cluster. The operator sets the source and creates an account. Clients
@@ -351,7 +351,7 @@ static void cluster_list_mutations(void)
 #else
 static void cluster_add_mutation(const char *name)
 {
-    fprintf(stderr, "cluster: %s: no guard can be switched off in this program\n", name);
+    fprintf(stderr, "cluster: %s: no safeguard can be switched off in this program\n", name);
     exit(2);
 }
 

@@ -309,7 +309,7 @@ static void change_wall_clock(struct world *w)
                                       (int64_t)100 * 86400 * 1000000);
 }
 
-/* ---- sequences of events that certain guards were made for ---- */
+/* ---- sequences of events that certain safeguards were made for ---- */
 
 static bool nodes_are_level(struct world *w)
 {

@@ -213,7 +213,8 @@ static CU_pTest add_test(CU_pSuite suite, const struct unit_test *test)
 #ifdef HOLDFAST_MUTATIONS
 uint64_t mutations;
 
-/* A test program NAME-mutant leaves out the guard that the environment variable MUTATE names. */
+/* A test program NAME-mutant leaves out the safeguard that the environment variable MUTATE names.
+ */
 __attribute__((constructor)) static void unit_mutate(void)
 {
     const char *name = getenv("MUTATE");

@@ -46,7 +46,7 @@ struct comparison {
     void (*on_equal)(struct comparison *c, const struct table *t, const char *which_rows);
 
     /* pair.c */
-    struct server source, locker, guards[SIDES];
+    struct server source, locker, watchers[SIDES];
     unsigned long sessions[SIDES], locker_session;
     bool in_snapshot, is_locked;
     double worked_s; /* since the last rest */

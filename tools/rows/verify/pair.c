@@ -16,7 +16,7 @@
 
 enum {
     CATCH_UP_S = 3600,
-    GUARD_MS = 500,       /* between two checks whether a read holds up other sessions */
+    WATCH_MS = 500,       /* between two checks whether a read holds up other sessions */
     LOCK_MS = 200,        /* to get a lock; clients may queue up behind the request */
     HOLD_MS = 500,        /* for the replica to catch up while a lock is held */
     LOCK_IDLE_S = 2,      /* wait_timeout of a session with a lock */
@@ -77,7 +77,7 @@ void pair_close(struct comparison *c)
     server_close(&c->source);
     server_close(&c->locker);
     for (enum side side = SOURCE; side < SIDES; side++) {
-        server_close(&c->guards[side]);
+        server_close(&c->watchers[side]);
         result_free(&c->answers[side]);
     }
     for (size_t i = 0; i < SERVERS_MAX; i++) {
@@ -116,13 +116,13 @@ static bool pair_tick(struct comparison *c, unsigned busy)
 /* ---- reading ---- */
 
 /* A second session on a server, which watches and cancels the statements of the first. */
-static struct server *pair_guard(struct comparison *c, enum side side)
+static struct server *pair_watcher(struct comparison *c, enum side side)
 {
-    struct server *guard = &c->guards[side];
-    if (!guard->conn && server_connect(c->r, guard, c->servers[side]->name)) {
-        server_limit_lock_waits(c->r, guard, 1);
+    struct server *watcher = &c->watchers[side];
+    if (!watcher->conn && server_connect(c->r, watcher, c->servers[side]->name)) {
+        server_limit_lock_waits(c->r, watcher, 1);
     }
-    return guard;
+    return watcher;
 }
 
 /* Ends a statement that is still running. The server would continue it for a closed connection. */
@@ -130,7 +130,7 @@ static void pair_cancel(struct comparison *c, enum side side, struct server *s)
 {
     struct run *r = c->r;
     struct cleanup cleanup = run_cleanup_begin(r);
-    server_ask(r, pair_guard(c, side), "KILL QUERY %lu",
+    server_ask(r, pair_watcher(c, side), "KILL QUERY %lu",
                s == &c->locker ? c->locker_session : c->sessions[side]);
     struct attempt attempt = run_attempt(r);
     if (!server_poll(r, s, run_ok(r) ? r->node->timeout * 1000 : 0, &c->answers[side])) {
@@ -151,13 +151,13 @@ static void pair_end_snapshot(struct comparison *c, enum side side)
     }
 }
 
-/* DDL waits for our read, and all other users of the table queue up behind the DDL. The guard's
+/* DDL waits for our read, and all other users of the table queue up behind the DDL. The watcher's
  * statement joins that queue, and then fails. It also notices a server that no longer answers. */
 static void pair_check_others(struct comparison *c, const struct table *t, unsigned sides)
 {
     for (enum side side = SOURCE; side < SIDES; side++) {
         if (sides & 1u << side) {
-            server_ask(c->r, pair_guard(c, side), "SELECT NOW() FROM %s LIMIT 0",
+            server_ask(c->r, pair_watcher(c, side), "SELECT NOW() FROM %s LIMIT 0",
                        t && !t->may_block_writers ? t->quoted : "DUAL");
         }
     }
@@ -193,7 +193,7 @@ bool pair_read(struct comparison *c, const struct table *t, unsigned sides, cons
     while (busy && run_ok(r)) {
         for (enum side side = SOURCE; side < SIDES; side++) {
             if (busy & 1u << side &&
-                server_poll(r, c->servers[side], GUARD_MS, &c->answers[side])) {
+                server_poll(r, c->servers[side], WATCH_MS, &c->answers[side])) {
                 busy &= ~(1u << side);
             }
         }
@@ -335,7 +335,7 @@ static bool pair_lock(struct comparison *c, struct table *t, const char *key)
             "SET SESSION autocommit = 0, innodb_table_locks = 1, innodb_lock_wait_timeout = 1");
         c->locker_session = pair_session_id(r, locker);
     }
-    pair_guard(c, SOURCE);
+    pair_watcher(c, SOURCE);
     c->is_locked = true;
     c->locked_at = clock_seconds();
     server_ask(r, locker, "SET SESSION wait_timeout = %d",

@@ -470,7 +470,7 @@ static void status_off_is_a_window_too(void)
 
 /* A MariaDB source starts with semi-sync off, and it is switched on again before the next sample.
  * Its counters do not include the commits in between. So the node must notice them itself
- * (`unguarded`). */
+ * (`unprotected`). */
 /* A new source may lose its semi-sync before the first sample. A read-only one commits nothing. */
 static void a_source_that_should_be_protected_is_watched_at_once(void)
 {
@@ -488,7 +488,7 @@ static void what_came_while_semi_sync_was_off_is_a_window(void)
 {
     struct loss l = {0};
     struct loss_sample s = {
-        .counters = {.known = true, .on = true}, .unguarded = true, .streaming = true};
+        .counters = {.known = true, .on = true}, .unprotected = true, .streaming = true};
     UNIT_INT(loss_take(&l, &s), LOSS_NONE); /* no protection has begun yet */
     s.streaming = false;
     /* while we catch up, we do not know whether commits wait for ACKs */

@@ -591,14 +591,14 @@ static void hear_leader(struct node *n, uint64_t id, char *address, uint64_t com
  * member must keep its place. */
 static void hear_many_and_a_member(struct node *n)
 {
-    for (uint64_t i = 0; i < 2 * GUARD_PEERS; i++) {
-        if (i == GUARD_PEERS) {
+    for (uint64_t i = 0; i < 2 * WORKAROUND_PEERS; i++) {
+        if (i == WORKAROUND_PEERS) {
             hear_leader(n, 2, "b:1", 7);
         }
         hear_leader(n, 100 + i, "gone:1", 3);
     }
     UNIT_UINT(rio_held(n->rio, 2, "b:1"), 7);
-    UNIT_UINT(rio_held(n->rio, 100 + 2 * GUARD_PEERS - 1, "gone:1"), 3);
+    UNIT_UINT(rio_held(n->rio, 100 + 2 * WORKAROUND_PEERS - 1, "gone:1"), 3);
 }
 
 static void who_is_no_member_any_more_gives_place(void)

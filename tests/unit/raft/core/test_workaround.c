@@ -1,18 +1,18 @@
-/* test_guard: the rules that the guard applies to messages between libraft and the network, one by
- * one. For each rule there is a test that fails without it.
+/* test_workaround: the rules that the workaround applies to messages between libraft and the
+ * network, one by one. For each rule there is a test that fails without it.
  *
- * libraft itself does not run here. The guard reads a few fields of struct raft, which the tests
- * set. */
+ * libraft itself does not run here. The workaround reads a few fields of struct raft, which the
+ * tests set. */
 #include "tests/unit/unit.h"
 
 #include "raft/core/core_impl.h"
-#include "raft/core/guard.h"
+#include "raft/core/workaround.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 static struct core core;
-static struct guard guard;
+static struct workaround workaround;
 
 static uint64_t term_of(const void *log, uint64_t index)
 {
@@ -23,11 +23,11 @@ static uint64_t term_of(const void *log, uint64_t index)
 static void begin(unsigned short state, uint64_t term)
 {
     memset(&core, 0, sizeof core);
-    memset(&guard, 0, sizeof guard);
+    memset(&workaround, 0, sizeof workaround);
     core.raft.state = state;
     core.raft.current_term = term;
-    guard.core = &core;
-    guard.term_at = term_of;
+    workaround.core = &core;
+    workaround.term_at = term_of;
 }
 
 /* ---- pre-votes ---- */
@@ -38,7 +38,7 @@ static uint64_t term_said(uint64_t asked_in, unsigned char pre_vote, bool grante
         .type = RAFT_REQUEST_VOTE_RESULT, .server_id = 2, .server_address = "b:1"};
     m.request_vote_result = (struct raft_request_vote_result){
         .term = asked_in, .pre_vote = pre_vote, .vote_granted = granted};
-    guard_send(&guard, &m);
+    workaround_send(&workaround, &m);
     UNIT_INT(m.request_vote_result.vote_granted, granted);
     return m.request_vote_result.term;
 }
@@ -65,7 +65,7 @@ static unsigned entries_sent(struct raft_entry *entries, unsigned n, uint64_t st
     m.append_entries = (struct raft_append_entries){
         .term = 5, .prev_log_index = 10, .entries = entries, .n_entries = n};
     core.raft.last_stored = stored;
-    guard_send(&guard, &m);
+    workaround_send(&workaround, &m);
     UNIT_UINT(m.append_entries.prev_log_index, 10);
     return m.append_entries.n_entries;
 }
@@ -105,7 +105,7 @@ static uint64_t answer(uint64_t term, uint64_t last_log_index, uint64_t rejected
         .type = RAFT_APPEND_ENTRIES_RESULT, .server_id = 2, .server_address = "b:1"};
     m.append_entries_result = (struct raft_append_entries_result){
         .term = term, .last_log_index = last_log_index, .rejected = rejected};
-    guard_send(&guard, &m);
+    workaround_send(&workaround, &m);
     UNIT_UINT(m.append_entries_result.rejected, rejected);
     return m.append_entries_result.last_log_index;
 }
@@ -120,12 +120,12 @@ static void who_offers_a_snapshot_is_told_little(void)
         .type = RAFT_APPEND_ENTRIES_RESULT, .server_id = 2, .server_address = "b:1"};
     begin(RAFT_FOLLOWER, 5);
     core.raft.now = 10000;
-    guard.refused_at = 9501;
-    guard.fetch_leader = 2;
-    guard.fetch_term = 5;
+    workaround.refused_at = 9501;
+    workaround.fetch_leader = 2;
+    workaround.fetch_term = 5;
     m.append_entries_result =
         (struct raft_append_entries_result){.term = 5, .last_log_index = 20, .rejected = 17};
-    guard_send(&guard, &m);
+    workaround_send(&workaround, &m);
     UNIT_TRUE(m.append_entries_result.rejected == 0 && m.append_entries_result.last_log_index == 0);
     core.raft.now++;
     UNIT_UINT(answer(5, 20, 17), 20);
@@ -133,10 +133,10 @@ static void who_offers_a_snapshot_is_told_little(void)
     m.server_id = 3;
     m.append_entries_result =
         (struct raft_append_entries_result){.term = 5, .last_log_index = 20, .rejected = 17};
-    guard_send(&guard, &m);
+    workaround_send(&workaround, &m);
     UNIT_TRUE(m.append_entries_result.rejected == 17 &&
               m.append_entries_result.last_log_index == 20);
-    guard.fetch_leader = guard.fetch_term = 0;
+    workaround.fetch_leader = workaround.fetch_term = 0;
     UNIT_UINT(answer(5, 20, 17), 20);
 }
 
@@ -151,7 +151,7 @@ static struct raft_append_entries_result heard(uint64_t from, uint64_t term,
                              .server_address = from == 2 ? "b:1" : "c:1"};
     m.append_entries_result = (struct raft_append_entries_result){
         .term = term, .last_log_index = last_log_index, .rejected = rejected};
-    guard_receive(&guard, &m);
+    workaround_receive(&workaround, &m);
     return m.append_entries_result;
 }
 
@@ -167,20 +167,20 @@ static void results_wait_for_the_own_disk(void)
     UNIT_UINT(heard(2, 5, 11, 0).last_log_index, 10);
     UNIT_UINT(heard(2, 5, 12, 0).last_log_index, 10);
     UNIT_UINT(heard(3, 5, 11, 0).last_log_index, 10);
-    UNIT_TRUE(!guard_release(&guard, &m));
+    UNIT_TRUE(!workaround_release(&workaround, &m));
     core.raft.last_stored = 11;
-    UNIT_TRUE(guard_release(&guard, &m));
+    UNIT_TRUE(workaround_release(&workaround, &m));
     UNIT_INT(m.type, RAFT_APPEND_ENTRIES_RESULT);
     UNIT_UINT(m.server_id, 3);
     UNIT_STR(m.server_address, "c:1");
     UNIT_UINT(m.append_entries_result.last_log_index, 11);
     UNIT_UINT(m.append_entries_result.term, 5);
-    UNIT_TRUE(!guard_release(&guard, &m));
+    UNIT_TRUE(!workaround_release(&workaround, &m));
     core.raft.last_stored = 12;
     /* the member's latest answer */
-    UNIT_TRUE(guard_release(&guard, &m) && m.server_id == 2 &&
+    UNIT_TRUE(workaround_release(&workaround, &m) && m.server_id == 2 &&
               m.append_entries_result.last_log_index == 12);
-    UNIT_TRUE(!guard_release(&guard, &m));
+    UNIT_TRUE(!workaround_release(&workaround, &m));
 }
 
 static void refusals_do_not_wait(void)
@@ -191,7 +191,7 @@ static void refusals_do_not_wait(void)
     UNIT_UINT(r.last_log_index, 6);
     UNIT_UINT(r.rejected, 10);
     core.raft.last_stored = 11;
-    UNIT_TRUE(!guard_release(&guard, &m));
+    UNIT_TRUE(!workaround_release(&workaround, &m));
 }
 
 static void results_of_another_term_are_not_kept(void)
@@ -202,7 +202,7 @@ static void results_of_another_term_are_not_kept(void)
     UNIT_UINT(heard(3, 5, 9, 0).last_log_index, 0);
     core.raft.current_term = 6; /* this node has lost the lead, and has won it again */
     core.raft.last_stored = 12;
-    UNIT_TRUE(!guard_release(&guard, &m));
+    UNIT_TRUE(!workaround_release(&workaround, &m));
 }
 
 static void only_a_leader_holds(void)
@@ -212,7 +212,7 @@ static void only_a_leader_holds(void)
     UNIT_UINT(heard(2, 5, 9, 0).last_log_index, 0);
     core.raft.state = RAFT_FOLLOWER;
     core.raft.last_stored = 11;
-    UNIT_TRUE(!guard_release(&guard, &m));
+    UNIT_TRUE(!workaround_release(&workaround, &m));
     UNIT_UINT(heard(2, 5, 12, 0).last_log_index, 12);
 }
 
@@ -234,7 +234,7 @@ static void committed_entries_are_left_out(void)
     begin(RAFT_FOLLOWER, 50);
     core.raft.commit_index = 12;
     struct raft_message m = append_with(50, 10, 5); /* entries 11 to 15 */
-    guard_receive(&guard, &m);
+    workaround_receive(&workaround, &m);
     UNIT_UINT(m.append_entries.prev_log_index, 12);
     UNIT_UINT(m.append_entries.prev_log_term, 12);
     UNIT_UINT(m.append_entries.n_entries, 3);
@@ -246,7 +246,7 @@ static void committed_entries_are_left_out(void)
     begin(RAFT_FOLLOWER, 50);
     core.raft.commit_index = 12;
     m = append_with(50, 3, 5);
-    guard_receive(&guard, &m);
+    workaround_receive(&workaround, &m);
     UNIT_UINT(m.append_entries.prev_log_index, 12);
     UNIT_UINT(m.append_entries.prev_log_term, 12);
     UNIT_UINT(m.append_entries.n_entries, 0);
@@ -257,7 +257,7 @@ static uint64_t commit_heard(uint64_t prev, unsigned n, uint64_t leader_commit)
 {
     struct raft_message m = append_with(50, prev, n);
     m.append_entries.leader_commit = leader_commit;
-    guard_receive(&guard, &m);
+    workaround_receive(&workaround, &m);
     raft_free(m.append_entries.entries);
     return m.append_entries.leader_commit;
 }
@@ -275,7 +275,7 @@ static void what_is_committed_is_stored_and_stays_so(void)
      * index back. */
     struct raft_message m = append_with(49, 13, 1);
     m.append_entries.leader_commit = 14;
-    guard_receive(&guard, &m);
+    workaround_receive(&workaround, &m);
     UNIT_UINT(m.append_entries.leader_commit, 0);
     raft_free(m.append_entries.entries);
 }
@@ -285,18 +285,18 @@ static void what_is_new_is_left_alone(void)
     begin(RAFT_FOLLOWER, 50);
     core.raft.commit_index = 12;
     struct raft_message m = append_with(50, 12, 2);
-    guard_receive(&guard, &m);
+    workaround_receive(&workaround, &m);
     UNIT_UINT(m.append_entries.prev_log_index, 12);
     UNIT_UINT(m.append_entries.n_entries, 2);
     raft_free(m.append_entries.entries);
     m = append_with(49, 3, 2); /* from a former leader: libraft refuses it */
-    guard_receive(&guard, &m);
+    workaround_receive(&workaround, &m);
     UNIT_UINT(m.append_entries.prev_log_index, 3);
     UNIT_UINT(m.append_entries.n_entries, 2);
     raft_free(m.append_entries.entries);
 }
 
-/* The entries 40 and 44 are those of the example at guard_settle_change in guard.c. */
+/* The entries 40 and 44 are those of the example at workaround_settle_change in workaround.c. */
 static void a_change_proves_that_the_one_before_it_is_committed(void)
 {
     static const struct {
@@ -319,7 +319,7 @@ static void a_change_proves_that_the_one_before_it_is_committed(void)
         struct raft_message m = append_with(50, rows[i].prev, 2);
         m.append_entries.prev_log_term = rows[i].prev_term;
         m.append_entries.entries[0].type = rows[i].type;
-        guard_receive(&guard, &m);
+        workaround_receive(&workaround, &m);
         UNIT_UINT(m.append_entries.n_entries, 2);
         UNIT_UINT(core.raft.configuration_committed_index, rows[i].settled ? 40 : 0);
         UNIT_UINT(core.raft.configuration_uncommitted_index, rows[i].settled ? 0 : rows[i].open);
@@ -334,7 +334,7 @@ static void a_change_proves_that_the_one_before_it_is_committed(void)
 
 static void send_a_refusal(void *arg)
 {
-    guard_send(arg, &(struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT});
+    workaround_send(arg, &(struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT});
 }
 
 static void remove_itself(void *arg)
@@ -366,11 +366,11 @@ static void a_broken_precondition_ends_the_process(void)
     UNIT_CHECK_FAILS(commit_a_change, &core, "core_uncommitted_change(core)");
     core.raft.configuration_uncommitted_index = 40;
     UNIT_CHECK_FAILS(add_a_member, &core, "!core_uncommitted_change(core)");
-    guard.refused_at = core.raft.now + 1;
-    UNIT_CHECK_FAILS(send_a_refusal, &guard, "now >= g->refused_at");
+    workaround.refused_at = core.raft.now + 1;
+    UNIT_CHECK_FAILS(send_a_refusal, &workaround, "now >= g->refused_at");
 }
 
-UNIT_MAIN("guard", UNIT_TEST(who_is_refused_hears_of_the_newer_term),
+UNIT_MAIN("workaround", UNIT_TEST(who_is_refused_hears_of_the_newer_term),
           UNIT_TEST(a_change_leaves_alone_and_when_it_is_on_disk_here),
           UNIT_TEST(a_change_proves_that_the_one_before_it_is_committed),
           UNIT_TEST(who_offers_a_snapshot_is_told_little), UNIT_TEST(refusals_do_not_wait),

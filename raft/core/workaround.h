@@ -1,5 +1,5 @@
-/* guard.h: sits between libraft and the network, and changes or holds back messages where libraft
- * alone would do harm (docs/internals/raft.md has the reasons).
+/* workaround.h: sits between libraft and the network, and changes or holds back messages where
+ * libraft alone would do harm (docs/internals/raft.md has the reasons).
  *
  * - Own disk: nothing is applied before it is on this node's disk. A follower's libraft is not told
  *   of any commit beyond that. A leader's libraft hears what the other members have stored only as
@@ -15,28 +15,28 @@
  *   keepalives instead of most refusals. A refusal makes it offer another snapshot.
  *
  * Owner: raft/core/io.c; loop env. */
-#ifndef HOLDFAST_RAFT_GUARD_H
-#define HOLDFAST_RAFT_GUARD_H
+#ifndef HOLDFAST_RAFT_WORKAROUND_H
+#define HOLDFAST_RAFT_WORKAROUND_H
 
 #include "raft/core/core.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { GUARD_PEERS = 16, GUARD_ADDRESS = 320 };
+enum { WORKAROUND_PEERS = 16, WORKAROUND_ADDRESS = 320 };
 
-struct guard_held {
+struct workaround_held {
     uint64_t id; /* id of the member whose answer is held back; 0: this struct is unused */
-    char address[GUARD_ADDRESS];
+    char address[WORKAROUND_ADDRESS];
     struct raft_append_entries_result result;
 };
 
-struct guard {
+struct workaround {
     struct core *core;
     /* Returns the term of entry `index`. Pass the field `log` as the first argument. */
     uint64_t (*term_at)(const void *log, uint64_t index);
     const void *log;
-    struct guard_held held[GUARD_PEERS];
+    struct workaround_held held[WORKAROUND_PEERS];
     /* The leader whose snapshot this node is fetching, and the leader's term. 0: it fetches none.
      */
     uint64_t fetch_leader, fetch_term;
@@ -45,14 +45,14 @@ struct guard {
 };
 
 /* Changes a message from another member before libraft gets it. */
-void guard_receive(struct guard *g, struct raft_message *m);
+void workaround_receive(struct workaround *g, struct raft_message *m);
 /* Changes a message of libraft before it is sent: an answer may be changed, an append may be cut
  * short. */
-void guard_send(struct guard *g, struct raft_message *m);
+void workaround_send(struct workaround *g, struct raft_message *m);
 
 /* On the leader, another member's answer to an append is held while that member has more on its
  * disk than this node. Fills in a held answer that may be given to libraft now; false: there is
  * none. m->server_address is valid until the next call. */
-bool guard_release(struct guard *g, struct raft_message *m);
+bool workaround_release(struct workaround *g, struct raft_message *m);
 
 #endif

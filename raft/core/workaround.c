@@ -1,8 +1,8 @@
-/* guard.c: changes or holds back Raft messages that libraft would handle unsafely.
+/* workaround.c: changes or holds back Raft messages that libraft would handle unsafely.
  *
  * Each rule is a separate function, apart from sending and receiving, so that it can be tested and
  * disabled individually (protocol/base/mutation.h). */
-#include "raft/core/guard.h"
+#include "raft/core/workaround.h"
 
 #include "protocol/base/mutation.h"
 #include "raft/core/message.h"
@@ -24,7 +24,8 @@ enum {
  * Example: n1 has the longest log and is in term 6. n3 is in term 8, after failed elections. n1
  * asks for term 7 and hears "7". It asks for term 7 again, forever. n3 is not elected either,
  * because its log is shorter. */
-static void guard_tell_newer_term(const struct guard *g, struct raft_request_vote_result *result)
+static void workaround_tell_newer_term(const struct workaround *g,
+                                       struct raft_request_vote_result *result)
 {
     if (result->pre_vote && !result->vote_granted && result->term < core_term(g->core) &&
         !MUTATED(PRE_VOTE)) {
@@ -42,7 +43,7 @@ static void guard_tell_newer_term(const struct guard *g, struct raft_request_vot
  * 2. The change must be the first entry of its message. Example: entry 30 has events, entry 31 is a
  * change, and both come in one message. libraft notes the change as entry 30 and waits forever for
  * "its" commit. No other change is ever possible. */
-static void guard_cut_before_change(const struct guard *g, struct raft_append_entries *a)
+static void workaround_cut_before_change(const struct workaround *g, struct raft_append_entries *a)
 {
     for (unsigned i = 0; i < a->n_entries; i++) {
         bool unsafe = a->prev_log_index + 1 + i > core_stored(g->core) && !MUTATED(CHANGE_FIRST);
@@ -56,7 +57,7 @@ static void guard_cut_before_change(const struct guard *g, struct raft_append_en
  * leader offer the same snapshot again. So the leader gets an answer without the refusal, as a sign
  * of life. But if its offer has become useless, this node needs a new one, and the leader's libraft
  * makes one only after a refusal. So one refusal in REFUSE_MS is passed on. */
-static void guard_refuse_seldom(struct guard *g, struct raft_message *m)
+static void workaround_refuse_seldom(struct workaround *g, struct raft_message *m)
 {
     struct raft_append_entries_result *result = &m->append_entries_result;
     uint64_t now = core_now(g->core);
@@ -72,12 +73,12 @@ static void guard_refuse_seldom(struct guard *g, struct raft_message *m)
     }
 }
 
-void guard_send(struct guard *g, struct raft_message *m)
+void workaround_send(struct workaround *g, struct raft_message *m)
 {
     switch (m->type) {
-    case RAFT_REQUEST_VOTE_RESULT: guard_tell_newer_term(g, &m->request_vote_result); break;
-    case RAFT_APPEND_ENTRIES: guard_cut_before_change(g, &m->append_entries); break;
-    case RAFT_APPEND_ENTRIES_RESULT: guard_refuse_seldom(g, m); break;
+    case RAFT_REQUEST_VOTE_RESULT: workaround_tell_newer_term(g, &m->request_vote_result); break;
+    case RAFT_APPEND_ENTRIES: workaround_cut_before_change(g, &m->append_entries); break;
+    case RAFT_APPEND_ENTRIES_RESULT: workaround_refuse_seldom(g, m); break;
     default: break;
     }
 }
@@ -91,16 +92,16 @@ void guard_send(struct guard *g, struct raft_message *m)
  * Example: n2 and n3 have stored entry 20. n1 leads and is still writing it. libraft would apply
  * entry 20 on n1. If n1 then lost power, its binlog files would have an entry that is missing in
  * its log. */
-static void guard_hold_result(struct guard *g, struct raft_message *m)
+static void workaround_hold_result(struct workaround *g, struct raft_message *m)
 {
     struct raft_append_entries_result *result = &m->append_entries_result;
     uint64_t stored = core_stored(g->core);
-    struct guard_held *place = NULL;
+    struct workaround_held *place = NULL;
     if (!core_leads(g->core) || result->rejected || result->term != core_term(g->core) ||
         result->last_log_index <= stored || MUTATED(OWN_DISK)) {
         return;
     }
-    for (size_t i = 0; i < GUARD_PEERS && (!place || place->id != m->server_id); i++) {
+    for (size_t i = 0; i < WORKAROUND_PEERS && (!place || place->id != m->server_id); i++) {
         if (g->held[i].id == m->server_id || (!g->held[i].id && !place)) {
             place = &g->held[i];
         }
@@ -113,10 +114,10 @@ static void guard_hold_result(struct guard *g, struct raft_message *m)
     result->last_log_index = stored;
 }
 
-bool guard_release(struct guard *g, struct raft_message *m)
+bool workaround_release(struct workaround *g, struct raft_message *m)
 {
-    for (size_t i = 0; i < GUARD_PEERS; i++) {
-        struct guard_held *held = &g->held[i];
+    for (size_t i = 0; i < WORKAROUND_PEERS; i++) {
+        struct workaround_held *held = &g->held[i];
         bool stale = !core_leads(g->core) || held->result.term != core_term(g->core);
         if (held->id && stale) {
             held->id = 0;
@@ -139,7 +140,7 @@ bool guard_release(struct guard *g, struct raft_message *m)
  * Example: n2 has committed up to entry 120 and compacted its log up to 100. A new leader sends
  * entries from 90 on. libraft cannot compare them with the log and refuses. The leader goes back
  * step by step, and in the end offers a snapshot to a node that lacks nothing. */
-static void guard_skip_committed(struct guard *g, struct raft_message *m)
+static void workaround_skip_committed(struct workaround *g, struct raft_message *m)
 {
     struct raft_append_entries *a = &m->append_entries;
     uint64_t commit = core_commit(g->core);
@@ -170,10 +171,12 @@ static void guard_skip_committed(struct guard *g, struct raft_message *m)
  * Example: entry 40 makes n4 a standby and is committed. n4 has stored it, but has not heard of the
  * commit. Then entry 44 comes, which removes n2, and a new leader takes entry 44 back. libraft can
  * take back only one change. It would return to the members before entry 40. */
-static void guard_settle_change(const struct guard *g, const struct raft_append_entries *a)
+static void workaround_settle_change(const struct workaround *g,
+                                     const struct raft_append_entries *a)
 {
     uint64_t open = core_uncommitted_change(g->core);
-    /* a change of members is always the first entry of a message: see guard_cut_before_change */
+    /* a change of members is always the first entry of a message: see workaround_cut_before_change
+     */
     bool changes = a->n_entries && a->entries[0].type == RAFT_CHANGE;
     if (changes && open && open <= a->prev_log_index && a->term >= core_term(g->core) &&
         g->term_at(g->log, a->prev_log_index) == a->prev_log_term && !MUTATED(CHANGE_OPEN)) {
@@ -190,7 +193,7 @@ static void guard_settle_change(const struct guard *g, const struct raft_append_
  * entry 10, and a message comes that ends at entry 5. A snapshot taken now is labelled 5 and has
  * the state at 10. After a restart entries 6 to 10 are applied twice. So such a message tells
  * libraft of no commit. */
-static void guard_limit_commit(const struct guard *g, struct raft_append_entries *a)
+static void workaround_limit_commit(const struct workaround *g, struct raft_append_entries *a)
 {
     uint64_t end = a->prev_log_index + a->n_entries;
     if (a->leader_commit > core_stored(g->core) && !MUTATED(OWN_DISK)) {
@@ -204,13 +207,13 @@ static void guard_limit_commit(const struct guard *g, struct raft_append_entries
     }
 }
 
-void guard_receive(struct guard *g, struct raft_message *m)
+void workaround_receive(struct workaround *g, struct raft_message *m)
 {
     if (m->type == RAFT_APPEND_ENTRIES) {
-        guard_skip_committed(g, m);
-        guard_settle_change(g, &m->append_entries);
-        guard_limit_commit(g, &m->append_entries);
+        workaround_skip_committed(g, m);
+        workaround_settle_change(g, &m->append_entries);
+        workaround_limit_commit(g, &m->append_entries);
     } else if (m->type == RAFT_APPEND_ENTRIES_RESULT) {
-        guard_hold_result(g, m);
+        workaround_hold_result(g, m);
     }
 }
