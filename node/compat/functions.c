@@ -1,6 +1,7 @@
 /* functions.c: the SQL functions that clients and tools call. The table at the end has one row
  * for each. */
 #include "node/admin/handler.h"
+#include "protocol/wire/packet.h"
 
 #include "protocol/base/mem.h"
 #include "storage/reader.h"
@@ -176,7 +177,7 @@ static void function_binlog_gtid_pos(struct sql_call *call, struct sql_value *va
         return;
     }
     if (rv == READER_UNAVAILABLE) { /* NULL would say that there is no such position */
-        sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
+        sql_error(call, ER_UNKNOWN, "HY000", "%s", em.text);
     } else if (rv == READER_NOT_YET) {
         const char *end = sql_ask(call, SQL_LOG_END);
         LOCAL_STR(place) = mem_printf("%s:%llu ", call->args[0].text, (unsigned long long)position);

@@ -10,6 +10,7 @@
  * Failure modes: see schema_ask.c. */
 #include "node/compat/schema.h"
 #include "node/source/schema_query.h"
+#include "protocol/wire/packet.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -137,8 +138,8 @@ void sql_show_columns(struct sql_call *call)
     if (sql_take_word(call, "LIKE")) {
         list.like = sql_take_string(call);
         if (list.like && strlen(list.like) > SQL_PATTERN_MAX) {
-            sql_fail(call, ERROR_limit_exceeded,
-                     "the pattern is too long: it has more than %d bytes", SQL_PATTERN_MAX);
+            sql_error(call, ER_UNKNOWN, "HY000",
+                      "the pattern is too long: it has more than %d bytes", SQL_PATTERN_MAX);
         }
     }
     if (!sql_expect_end(call)) {

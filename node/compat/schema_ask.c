@@ -12,6 +12,7 @@
  *   (schema_from_binlog.c). */
 #include "node/compat/schema.h"
 #include "node/source/schema_query.h"
+#include "protocol/wire/packet.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -32,7 +33,7 @@ void schema_ask(struct sql_call *call, struct buf *sql, const struct schema_expe
     buf_u8(sql, 0);
     buf_str(sql, columns ? columns : "");
     if (call->failed ||
-        (sql->err && !sql_fail(call, ERROR_limit_exceeded, "the statement is too long"))) {
+        (sql->err && !sql_error(call, ER_UNKNOWN, "HY000", "the statement is too long"))) {
         return;
     }
     struct schema_question *q = mem_new(sizeof *q + sql->len + 1);
@@ -134,8 +135,8 @@ static void source_answered(void *arg, const struct source_answer *a)
     struct table *table = a->rows ? table_of_result(&q->expected, a->rows) : NULL;
     bool has_rows = a->rows && a->rows->nrows;
     if (!a->rows && !a->code) {
-        reply_fail(
-            reply, ERROR_server_unreachable,
+        reply_error(
+            reply, ER_UNKNOWN, "HY000",
             "a node has no tables, and the source cannot be asked: %.200s. Try again when holdfast status shows that the source answers",
             a->error);
         offer_binlog_search(q, reply);
@@ -148,7 +149,8 @@ static void source_answered(void *arg, const struct source_answer *a)
     } else if (!a->rows) {
         reply_error(reply, a->code, "", "the source says: %.400s", a->error);
     } else if (!table) {
-        reply_fail(reply, ERROR_server_error, "invalid answer from the source: it has no columns");
+        reply_error(reply, ER_UNKNOWN, "HY000",
+                    "invalid answer from the source: it has no columns");
     } else if (!has_rows && q->expected.must_exist[0]) {
         reply_error(reply, 1146, "42S02", "Table '%s' doesn't exist at the source",
                     q->expected.must_exist);

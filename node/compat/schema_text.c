@@ -353,7 +353,7 @@ void schema_put_where(struct sql_call *call, struct buf *sql, const struct schem
         wanted = put_condition(call, &condition, rows);
     }
     if (condition.err) {
-        sql_fail(call, ERROR_limit_exceeded, "the statement is too long");
+        sql_error(call, ER_UNKNOWN, "HY000", "the statement is too long");
     } else if (schema_is_limited(call->session)) {
         put_limited_where(call, sql, rows, buf_cstr(&condition), wanted);
     } else if (condition.len) {

@@ -149,9 +149,9 @@ static bool set_user_variable(struct sql_call *call)
         sql_error(call, ER_SERVER_SHUTDOWN, "08S01",
                   "this node has no binlog file yet; try again later");
     } else if (!call->dry && sql_vars_set(call->session->vars, name, value.text)) {
-        sql_fail(call, ERROR_limit_exceeded,
-                 "cannot set @%.64s: more than %d user variables, or values too long", name,
-                 SQL_VARS_MAX);
+        sql_error(call, ER_UNKNOWN, "HY000",
+                  "cannot set @%.64s: more than %d user variables, or values too long", name,
+                  SQL_VARS_MAX);
     }
     sql_value_free(&value);
     return !call->failed;

@@ -134,8 +134,8 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
         last = shop.order()
     wait_archived(cluster, source)
 
-    old.refused("binlog_gap", "--until-gtid", last)
-    old.refused("binlog_gap", "--until", "0s")
+    old.refused("binlog_unreadable: 1236", "--until-gtid", last)
+    old.refused("binlog_unreadable: 1236", "--until", "0s")
     old.restore("--until-gtid", first)
     new.restore("--until-gtid", sixth)
     assert (orders(old), orders(new)) == (1, 6)

@@ -207,7 +207,7 @@ def test_no_answer_is_silently_empty(site):
                 assert answer(session, statement) == answer(at_source, statement)
 
         source.kill()
-        assert errors(lists + others) == {50036}
+        assert errors(lists + others) == {1105}
 
 
 @flavours(full=MARIADB, soak=BOTH)
@@ -253,7 +253,7 @@ def test_the_source_never_runs_two_statements_of_a_node(world):
         asked = pool.submit(answer, first, slow)
         wait_for(running, 1)
         source.cable.disconnect()
-        assert asked.result() == 50036
+        assert asked.result() == 1105
         with pytest.raises(SqlError, match="still working"):
             second.sql(slow)
         assert running() == 1
@@ -310,7 +310,7 @@ def test_an_account_that_is_limited_to_tables_learns_only_about_those(site):
         large = "SELECT " + ", ".join([f"'{'x' * 250}' AS a"] * 60) + " FROM information_schema.COLUMNS"
         assert len(session.sql(large)) == 11
         with login(node) as unlimited:
-            assert answer(unlimited, large) == 50036
+            assert answer(unlimited, large) == 1105
 
         # Without the source, the columns come from the binlog.
         source.sql("SET GLOBAL binlog_row_metadata = FULL; INSERT INTO crm.people VALUES (1, NULL); "
@@ -318,5 +318,5 @@ def test_an_account_that_is_limited_to_tables_learns_only_about_those(site):
         node.wait_files_equal(source)
         source.kill()
         assert session.sql(columns + "'people'") == [("id",), ("notes",)]
-        assert answer(session, columns + "'salaries'") == 50036
+        assert answer(session, columns + "'salaries'") == 1105
         assert len(node.sql(columns + "'salaries'")) == 2

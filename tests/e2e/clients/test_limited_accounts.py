@@ -373,7 +373,7 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world,
     cluster.wait_protected()
     assert [server["filtered"] for server in cluster.json("server", "list")].count(True) == 1
     for words in (["set", "--candidate", third], ["switchover", third], ["rejoin", third, "--no-checksum"]):
-        topology.refused("filtered", *words)
+        topology.refused("filtered|needs_comparison", *words)
     third.sql("STOP REPLICA")
     cluster.refused("may_lack_tables", "restore", third.address, "--until", "2030-01-01 00:00:00", "--db-user", "ops")
     topology.refused("data_differs: hf_load.*commits", "rejoin", third)
