@@ -4,14 +4,14 @@
  * Exit status: 0: clean shutdown. 1: a failure while running. 2: an option, the configuration, the
  * data directory or an address cannot be used, or the cluster refuses this node. */
 #include "build.h"
-#include "node/admin/replicas/roster.h"
+#include "node/replicas/roster.h"
 #include "node/admin/config.h"
-#include "node/data_dir.h"
+#include "node/identity/data_dir.h"
 #include "node/free_memory.h"
-#include "node/jobs.h"
+#include "node/failover/jobs.h"
 #include "node/neighbours.h"
 #include "node/notify.h"
-#include "node/offline.h"
+#include "node/offline/offline.h"
 #include "node/source/pem.h"
 #include "node/uv/env_uv.h"
 #include "node/watcher.h"

@@ -7,7 +7,7 @@
  * count. The budget is then too large, which purges less. */
 #include "node/neighbours.h"
 
-#include "node/admin/retention/disk_budget.h"
+#include "node/retention/disk_budget.h"
 #include "protocol/base/mem.h"
 
 #include <dirent.h>

@@ -1,5 +1,5 @@
 /* neighbours.h: counts the other nodes that keep their data on this node's disk, for its budget
- * (node/admin/retention/disk_budget.h). They are those whose configuration is beside this node's.
+ * (node/retention/disk_budget.h). They are those whose configuration is beside this node's.
  */
 #ifndef HOLDFAST_NODE_NEIGHBOURS_H
 #define HOLDFAST_NODE_NEIGHBOURS_H

@@ -7,7 +7,7 @@
  * itself does not depend on it. */
 #include "node/watcher.h"
 
-#include "node/certificate.h"
+#include "node/identity/certificate.h"
 #include "node/sql/sql_session.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"

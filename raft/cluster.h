@@ -36,7 +36,7 @@ enum cluster_need_cause {
     NEED_JUST_STARTED /* the member does not know yet which replicas will come back */
 };
 
-/* The disk space that a member needs. The rules are in node/admin/retention/disk_budget.h. */
+/* The disk space that a member needs. The rules are in node/retention/disk_budget.h. */
 struct disk_need {
     /* bytes that have to be freed, so that the disk is no longer almost full, and so that it has at
      * least half of that room */
@@ -168,7 +168,7 @@ struct cluster_options {
     const char *join[CLUSTER_MEMBERS_MAX];
     size_t n_join;
     /* The state before the first entry, which the cluster takes over; NULL: an empty one. Only for
-     * a node that stays alone and is never started again (node/seed.c). */
+     * a node that stays alone and is never started again (node/offline/seed.c). */
     struct state *first_state;
     /* take a snapshot when the log has grown by this many bytes; 0: use the default */
     uint64_t snapshot_bytes;

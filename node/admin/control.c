@@ -1,7 +1,7 @@
 /* control.c: connects the parts of node/admin with the serving part and with other nodes: it
  * delivers the workers' requests to the loop, and the questions of other nodes to the part that
  * answers them. */
-#include "node/admin/replicas/errant.h"
+#include "node/replicas/errant.h"
 #include "node/admin/forward.h"
 #include "node/admin/handler.h"
 

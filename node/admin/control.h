@@ -6,12 +6,12 @@
 #ifndef HOLDFAST_NODE_ADMIN_CONTROL_H
 #define HOLDFAST_NODE_ADMIN_CONTROL_H
 
-#include "node/admin/archive/uploaders.h"
-#include "node/admin/backups/inventory.h"
+#include "node/retention/uploaders.h"
+#include "node/retention/inventory.h"
 #include "node/admin/config.h"
-#include "node/admin/replicas/roster.h"
-#include "node/admin/servers/durability.h"
-#include "node/admin/servers/verifier.h"
+#include "node/replicas/roster.h"
+#include "node/failover/durability.h"
+#include "node/failover/verifier.h"
 #include "node/admin/sql.h"
 #include "node/serve/serve.h"
 

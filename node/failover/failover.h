@@ -1,5 +1,5 @@
 /* failover.h: collects the facts by which the cluster acts on the database servers automatically;
- * the rules are in protocol/policy/decisions.h. It never changes a server itself: node/jobs.c
+ * the rules are in protocol/policy/decisions.h. It never changes a server itself: node/failover/jobs.c
  * starts the procedure that does the work.
  *
  * - silence.c: is the source gone?

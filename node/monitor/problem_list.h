@@ -4,7 +4,7 @@
  *                                     "following %s is stopped", address);
  *     problem_advise(p, "Protect the source again", "holdfast source protect %s", address);
  *
- * node/admin/status/problems.h makes the list of a node. The caller owns the list. No I/O. */
+ * node/status/problems.h makes the list of a node. The caller owns the list. No I/O. */
 #ifndef HOLDFAST_NODE_MONITOR_PROBLEM_LIST_H
 #define HOLDFAST_NODE_MONITOR_PROBLEM_LIST_H
 

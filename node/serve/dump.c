@@ -361,7 +361,7 @@ static void heartbeat_timer_fired(struct env_timer *timer)
 
 /* ---- life ---- */
 
-/* Called when the check for errant transactions (node/admin/replicas/errant.h) lets the replica go
+/* Called when the check for errant transactions (node/replicas/errant.h) lets the replica go
  * on, or is not needed. */
 static void dump_continue(struct dump *d)
 {

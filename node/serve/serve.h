@@ -41,7 +41,7 @@ struct serve_replica {
     uint64_t moved; /* time of the last report from the worker, by the loop's clock */
 };
 
-/* May a replica that asked with GTIDs be served? node/admin/replicas/errant.c decides. */
+/* May a replica that asked with GTIDs be served? node/replicas/errant.c decides. */
 enum serve_verdict {
     SERVE_LEVEL, /* this node holds everything that the replica has */
     SERVE_GO_ON, /* the replica has transactions that this node lacks; serve it all the same */

@@ -1,5 +1,5 @@
 /* sql_call.h: a small SQL language: reads tokens, computes expressions, filters rows. It knows none
- * of Holdfast's statements; those are in node/admin/statements.c.
+ * of Holdfast's statements; those are in node/statements.c.
  *
  * A struct sql_call is one run of one statement. It is on the stack. The memory that it points to
  * belongs to the session (on a worker) or to the struct sql_statement (on the loop). Errors are

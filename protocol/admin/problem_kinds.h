@@ -1,5 +1,5 @@
 /* problem_kinds.h: every kind of problem that a node can report. SHOW PROBLEMS lists the problems
- * that exist now (node/admin/status/problems.h). Status, JSON, the page, the alarm hook and the
+ * that exist now (node/status/problems.h). Status, JSON, the page, the alarm hook and the
  * metrics only show that list, so a new kind needs no code in any of them.
  *
  * docs/internals/recipes.md says how to add a kind. */

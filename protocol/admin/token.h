@@ -8,7 +8,7 @@
  * A token for gates or backups ends with @HOST:PORT, the members' port of a member. So it is all
  * that a database machine needs.
  *
- * Pure functions. The node's side is node/admin/accounts/redeem_token.c; the holder's is
+ * Pure functions. The node's side is node/accounts/redeem_token.c; the holder's is
  * tools/common/client/redeem.c. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
 #define HOLDFAST_PROTOCOL_ADMIN_TOKEN_H

@@ -194,7 +194,7 @@ enum failover_job {
     JOB_DRY_SWITCHOVER,
     JOB_CHECK, /* check all known servers, and store the results */
     JOB_REJOIN,
-    JOB_VERIFY,        /* never queued: see node/admin/servers/verifier.h */
+    JOB_VERIFY,        /* never queued: see node/failover/verifier.h */
     JOB_WATCH_REPLICAS /* never queued: it runs all the time, on every node */
 };
 

@@ -137,7 +137,7 @@ struct account_filter {
     bool unpack;                      /* compressed events are sent as plain ones */
 };
 
-/* Binlog files stay for the readers of an account: see node/admin/retention/holds.h. */
+/* Binlog files stay for the readers of an account: see node/retention/holds.h. */
 struct account_hold {
     uint64_t id;        /* its places refer to it, also after RENAME USER; 0: there is no hold */
     uint64_t seconds;   /* for so long a reader may be away */

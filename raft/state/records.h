@@ -154,7 +154,7 @@ struct record_trial {
     char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
 };
 
-/* An external backup: see node/admin/backups/inventory.h. No record can be removed, so the slot of
+/* An external backup: see node/retention/inventory.h. No record can be removed, so the slot of
  * a forgotten one is used again. */
 struct record_backup {
     uint32_t slot;
@@ -168,7 +168,7 @@ struct record_backup {
 
 enum place_state { PLACE_HELD, PLACE_GIVEN_UP, PLACE_RELEASED };
 
-/* The files that stay for one reader of an account with a hold: see node/admin/retention/holds.h.
+/* The files that stay for one reader of an account with a hold: see node/retention/holds.h.
  */
 struct record_place {
     uint32_t slot;
@@ -185,7 +185,7 @@ struct record_place {
     uint64_t next_at, seen_at; /* microseconds since 1970; seen_at: the last news of the reader */
 };
 
-/* A token (protocol/admin/token.h): see node/admin/accounts/sql_tokens.c. */
+/* A token (protocol/admin/token.h): see node/accounts/sql_tokens.c. */
 struct record_token {
     uint32_t slot;
     char id[TOKEN_ID_SIZE]; /* "": the slot is free */
@@ -199,7 +199,7 @@ struct record_token {
     uint64_t finished; /* bit i: the member or the account of used_by[i] was created */
 };
 
-/* The account with which the nodes check and change the database servers: see node/jobs.c. */
+/* The account with which the nodes check and change the database servers: see node/failover/jobs.c. */
 struct record_failover_account {
     char user[97];                       /* "": there is none */
     char password[SOURCE_PASSWORD_SIZE]; /* encrypted like that of the source */

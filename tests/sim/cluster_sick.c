@@ -6,7 +6,7 @@
  * trouble number N. */
 #include "tests/sim/cluster_world.h"
 
-#include "node/admin/status/problems.h"
+#include "node/status/problems.h"
 #include "node/daemon.h"
 
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* cmd_procedures.c: the commands that run a procedure. Each checks its
  * arguments, and gives the procedure its options.
  *
- * A node that starts such a command (node/jobs.c) learns from the exit status whether it has
+ * A node that starts such a command (node/failover/jobs.c) learns from the exit status whether it has
  * succeeded. With --result-fd it also gets one line to show in its status: the error, or the final
  * message. So it never has to search the output for that. */
 #include "tools/cli/commands.h"

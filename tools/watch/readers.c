@@ -1,7 +1,7 @@
 /* readers.c: /replica/NAME?lag=SECONDS tells a load balancer whether readers may use a server.
  * /replicas?lag=SECONDS tells a tool whether all replicas keep up with its writes.
  *
- * The node answers from its own sightings (node/admin/replicas/roster.h), so an election changes
+ * The node answers from its own sightings (node/replicas/roster.h), so an election changes
  * nothing. A replica that has just lost its node still counts while its lag allows it: it has
  * another node within seconds, and its readers should not notice.
  *

@@ -3,8 +3,8 @@
  * It keeps everything in its log, and gets a new list of members and a new cluster name. Whichever
  * call fails, and wherever the process ends, the data directory belongs either to the old cluster,
  * unchanged, or to the complete new one. */
-#include "node/data_dir.h"
-#include "node/offline.h"
+#include "node/identity/data_dir.h"
+#include "node/offline/offline.h"
 #include "raft/core/known_logs.h"
 #include "raft/new_cluster.h"
 

@@ -1,5 +1,5 @@
 /* push_node.c: the statements with which `holdfast archive push` talks to its node. The node's side
- * is node/admin/archive/sql_archive.c. */
+ * is node/retention/sql_archive.c. */
 #include "tools/backup/archive/push_impl.h"
 
 #include "protocol/admin/errors.h"

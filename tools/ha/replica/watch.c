@@ -4,7 +4,7 @@
  *
  * Happy path: this process keeps one child for each known server but the source, so that a hung
  * server does not delay the others. Once a second, the child asks the leader what the cluster
- * holds, looks at its server, and reports (node/admin/replicas/roster.h).
+ * holds, looks at its server, and reports (node/replicas/roster.h).
  *
  * Failure modes: without a leader nothing is reported, because this node may not know the newest
  * transactions. A child that cannot log in reports that and ends. The next one reads the password

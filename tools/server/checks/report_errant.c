@@ -172,7 +172,7 @@ static bool examine_has_source_uuid(struct run *r, const struct difference *d)
            gtid_set_keep_related(related, of_source) || !gtid_set_is_empty(related);
 }
 
-/* Would the nodes refuse this server as a replica? node/admin/replicas/errant.c decides in the same
+/* Would the nodes refuse this server as a replica? node/replicas/errant.c decides in the same
  * way. A MariaDB replica tells the nodes the position to which it has replicated. Transactions that
  * it logged itself do not count. But a server that is not a replica yet begins at its newest GTID.
  */

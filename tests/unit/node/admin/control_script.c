@@ -5,7 +5,7 @@
 #include "tests/unit/node/admin/control_script.h"
 
 #include "node/admin/forward.h"
-#include "node/admin/status/problems.h"
+#include "node/status/problems.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/failover/failover.h"

@@ -2,7 +2,7 @@
  * loss windows from the counters, semi-sync after a restart of the source, and the verdict. Also
  * the client that asks the source, against a server that answers, hangs, or closes the
  * connection. */
-#include "node/admin/replicas/errant.h"
+#include "node/replicas/errant.h"
 #include "protocol/policy/grants.h"
 #include "protocol/policy/setting_checks.h"
 #include "node/source/client.h"

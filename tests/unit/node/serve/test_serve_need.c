@@ -1,10 +1,10 @@
 /* test_serve_need.c: which binlog files must stay because replicas of this node need them
- * (node/admin/retention/retention.h): replicas that read, those that have left, and those whose
+ * (node/retention/retention.h): replicas that read, those that have left, and those whose
  * place is not known. The replicated state has three files. Each test puts some of them into the
  * store. */
 #include "tests/unit/node/serve/serve_fixture.h"
 
-#include "node/admin/retention/retention.h"
+#include "node/retention/retention.h"
 #include "raft/cluster_impl.h"
 #include "raft/state/settings.h"
 #include "storage/filelist.h"

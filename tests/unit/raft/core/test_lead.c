@@ -16,7 +16,7 @@
 #include "raft/core/io_impl.h"
 #include "tests/sim/cluster_world.h"
 #include "tests/sim/puppet_sim.h"
-#include "node/admin/status/problems.h"
+#include "node/status/problems.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,0 +1,140 @@
+/* child.c: starts and stops the node's child processes. */
+#include "node/child/child.h"
+
+#include "node/watcher.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { PIPE_BYTES_MAX = 1 << 20 }; /* the most that a pipe holds, with Linux's default limits */
+
+bool child_start(struct child *child, const char *const *argv, char **environment)
+{
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t attributes;
+    int ends[CHILD_STREAMS][2], opened = 0;
+    child->since = env_now(child->loop);
+    child->result[0] = '\0';
+    while (opened < CHILD_STREAMS && !pipe2(ends[opened], O_CLOEXEC)) {
+        opened++;
+    }
+    int rv = opened < CHILD_STREAMS ? errno : 0;
+    if (!rv) {
+        posix_spawn_file_actions_init(&files);
+        posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+        for (int i = 0; i < CHILD_STREAMS; i++) {
+            posix_spawn_file_actions_adddup2(&files, ends[i][1], STDOUT_FILENO + i);
+        }
+        posix_spawnattr_init(&attributes);
+        posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP);
+        rv = posix_spawn(&child->pid, argv[0], &files, &attributes, (char **)(uintptr_t)argv,
+                         environment);
+        posix_spawnattr_destroy(&attributes);
+        posix_spawn_file_actions_destroy(&files);
+    }
+    for (int i = 0; i < opened; i++) {
+        close(ends[i][1]);
+        if (rv) {
+            close(ends[i][0]);
+        } else {
+            child->streams[i].fd = ends[i][0];
+            (void)fcntl(ends[i][0], F_SETFL, O_NONBLOCK);
+        }
+    }
+    if (rv) {
+        child->pid = 0;
+        snprintf(child->result, sizeof child->result, "cannot start %s: %s", argv[0], strerror(rv));
+        env_log(child->loop, ENV_ERROR, "%s: %s", child->topic, child->result);
+    }
+    return !rv;
+}
+
+static void child_take_line(struct child *child, int which)
+{
+    struct child_stream *stream = &child->streams[which];
+    stream->line[stream->n] = 0;
+    if (stream->n && which == CHILD_RESULT) {
+        memcpy(child->result, stream->line, stream->n + 1);
+    } else if (stream->n && !child->quiet && strcmp(stream->line, child->last_error) != 0) {
+        env_log(child->loop, which == CHILD_ERRORS ? ENV_WARN : ENV_INFO, "%s: %s", child->topic,
+                stream->line);
+        snprintf(child->last_error, sizeof child->last_error, "%s",
+                 which == CHILD_ERRORS && !child->repeats ? stream->line : "");
+    }
+    stream->n = 0;
+}
+
+/* Empties a pipe. The limit keeps a process that never stops writing from blocking the loop. */
+static void child_read(struct child *child, int which)
+{
+    struct child_stream *stream = &child->streams[which];
+    char bytes[16384];
+    for (ssize_t n, total = 0;
+         total < PIPE_BYTES_MAX && (n = read(stream->fd, bytes, sizeof bytes)) > 0; total += n) {
+        for (ssize_t i = 0; i < n; i++) {
+            if (bytes[i] == '\n') {
+                child_take_line(child, which);
+            } else if (stream->n < sizeof stream->line - 1) {
+                stream->line[stream->n++] = bytes[i];
+            }
+        }
+    }
+}
+
+bool child_has_ended(struct child *child, bool *ok)
+{
+    int status = 0;
+    bool ended = waitpid(child->pid, &status, WNOHANG) == child->pid;
+    for (int i = 0; i < CHILD_STREAMS; i++) {
+        child_read(child, i);
+        if (ended) {
+            child_take_line(child, i);
+            close(child->streams[i].fd);
+        }
+    }
+    if (!ended) {
+        return false;
+    }
+    child->pid = 0;
+    *ok = status == 0;
+    if (WIFSIGNALED(status)) {
+        snprintf(child->result, sizeof child->result, "the program was terminated by signal %d",
+                 WTERMSIG(status));
+    } else if (!*ok && !child->result[0]) {
+        snprintf(child->result, sizeof child->result,
+                 "the program exited with status %d; see the leader's log", WEXITSTATUS(status));
+    }
+    return true;
+}
+
+void child_signal(const struct child *child, int signal)
+{
+    if (child->pid) {
+        (void)kill(-child->pid, signal);
+    }
+}
+
+void command_line_begin(struct command_line *line, const char *socket)
+{
+    *line = (struct command_line){.words = {line->program, "--unattended", "--socket", socket},
+                                  .n = 4,
+                                  .program = "holdfast"};
+    if (!watcher_find_program("holdfast", line->program, sizeof line->program) ||
+        access(line->program, X_OK)) {
+        (void)watcher_find_program("../bin/holdfast", line->program, sizeof line->program);
+    }
+}
+
+void command_line_add(struct command_line *line, const char *option, const char *value)
+{
+    if (value[0]) {
+        line->words[line->n++] = option;
+        line->words[line->n++] = value;
+    }
+}

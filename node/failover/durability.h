@@ -1,0 +1,37 @@
+/* durability.h: the cluster's side of durability=cluster. The gate's is tools/ha/gate/relax.h. */
+#ifndef HOLDFAST_NODE_FAILOVER_DURABILITY_H
+#define HOLDFAST_NODE_FAILOVER_DURABILITY_H
+
+#include "protocol/policy/durability.h"
+
+struct control;
+
+/* Part of struct control, and zero at first. Times are in ns of the loop's clock, and say when
+ * something was last true. */
+struct durability_watch {
+    enum sync_reason reason; /* at the last durability_tend */
+    uint64_t followed_at, disabled_at, ready_at, guarded_at;
+    uint64_t
+        disturbed_at;    /* 0: this leader has found the source relaxed, and has had no objection */
+    uint64_t obeyed_at;  /* the source was not relaxed against the decision */
+    uint64_t held_until; /* see ALTER DURABILITY HOLD */
+    uint32_t held_server;
+    uint64_t next_scan_at;
+};
+
+struct durability_report {
+    enum sync_state state; /* of the source */
+    const char *way_back;  /* "recovery" or "rebuild"; "" with durability=server */
+    char reason[700]; /* why the source has to sync despite durability=cluster, or is still relaxed
+                       */
+};
+
+void durability_tend(struct control *control); /* several times a second, on every node */
+/* May this server commit without its own syncs now? Its guard asks twice a second. */
+bool durability_may_relax(const struct control *control, uint32_t server_id);
+struct durability_report durability_get_report(const struct control *control);
+bool durability_recovers_from_log(const struct control *control);
+/* Returns why durability=cluster cannot be set, with the remedy; NULL: it can. */
+const char *durability_refusal(struct control *control);
+
+#endif

@@ -1,0 +1,172 @@
+/* verifier.c: chooses the replica that the leader verifies next, and finds the problems that follow
+ * from the results. */
+#include "node/failover/verifier.h"
+
+#include "node/admin/handler.h"
+#include "node/failover/failover.h"
+#include "node/source/source.h"
+#include "raft/core/message.h"
+#include "raft/state/settings.h"
+#include "raft/state/verifications.h"
+
+#include <stdio.h>
+
+enum {
+    SETTLE_S = 60,       /* a new source has a cold cache, so routine passes wait this long */
+    RETRY_DOUBLINGS = 8, /* of one second */
+    STALLED_FAILURES = 4,
+    GAP_S = 86400
+};
+
+static bool verifier_is_on(const struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
+    return servers_account(state) &&
+           verification_is_automatic(state_mode(state),
+                                     setting_number(state, SETTING_ID_verify_rate));
+}
+
+static bool verifier_may_run(const struct control *control)
+{
+    struct source_status link;
+    source_get_status(control->source, &link);
+    return cluster_leading(control->cluster) && verifier_is_on(control) && link.registered &&
+           !source_change_unfinished(cluster_state(control->cluster)) &&
+           !failover_is_imminent(control->failover);
+}
+
+/* A stopped replica has a problem of its own, and a delayed one cannot be compared. */
+static enum verify_need verifier_need(const struct control *control, const struct record_server *s)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct sighting *seen = roster_sighting(control, s->server_id);
+    if (seen->state != REPLICATION_RUNS || seen->delay || s->unfinished & UNFINISHED_BUILD) {
+        return VERIFY_NOTHING;
+    }
+    return decide_verification(
+        verifications_get(state, s->server_id),
+        &(struct verify_facts){.status = servers_status(state, s->server_id),
+                               .is_candidate = s->candidate,
+                               .now = env_wall(control->loop) / 1000000,
+                               .interval = setting_number(state, SETTING_ID_verify_interval)});
+}
+
+static size_t verifier_slot(const struct verifier *v, uint32_t server_id)
+{
+    size_t i = 0;
+    while (i + 1 < VERIFIER_REPLICAS_MAX && v->turns[i].server_id &&
+           v->turns[i].server_id != server_id) {
+        i++;
+    }
+    return i;
+}
+
+bool verifier_take(struct control *control, char address[MEMBER_ADDRESS_SIZE])
+{
+    struct verifier *v = &control->verifier;
+    const struct record_server *s;
+    uint64_t now = env_now(control->loop);
+    if (!verifier_may_run(control)) {
+        v->calm_since = 0;
+        return false;
+    }
+    v->calm_since = v->calm_since ? v->calm_since : now;
+    if (now < v->look_at) {
+        return false;
+    }
+    v->look_at = now + ENV_S;
+    uint64_t calm_s = (now - v->calm_since) / ENV_S;
+    bool is_settled = calm_s >= SETTLE_S ||
+                      calm_s >= setting_number(cluster_state(control->cluster),
+                                               SETTING_ID_verify_interval);
+    enum verify_need most = is_settled ? VERIFY_AGAIN : VERIFY_DIFFERENCES;
+    for (size_t at = 0; (s = roster_next_replica(control, &at));) {
+        struct verifier_turn *turn = &v->turns[verifier_slot(v, s->server_id)];
+        enum verify_need need = verifier_need(control, s);
+        turn->server_id = s->server_id;
+        if (!need) {
+            turn->failures = 0;
+            turn->retry_at = 0;
+        }
+        /* Routine passes alternate. Of first passes, one should finish as early as possible. */
+        if (need >= most && now >= turn->retry_at &&
+            (!v->running || need > most ||
+             (need == VERIFY_AGAIN && turn->ended_at < v->running->ended_at))) {
+            most = need;
+            v->running = turn;
+            memcpy(address, s->address, MEMBER_ADDRESS_SIZE);
+        }
+    }
+    return v->running;
+}
+
+bool verifier_must_stop(const struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
+    uint32_t server_id = control->verifier.running->server_id;
+    return !verifier_may_run(control) || !servers_get(state, server_id).address[0] ||
+           servers_status(state, server_id).state != STATE_REPLICA;
+}
+
+void verifier_ended(struct control *control, bool ok, const char *error)
+{
+    struct verifier_turn *turn = control->verifier.running;
+    unsigned doublings = turn->failures < RETRY_DOUBLINGS ? turn->failures : RETRY_DOUBLINGS;
+    turn->ended_at = env_now(control->loop);
+    turn->retry_at = ok ? 0 : turn->ended_at + (ENV_S << doublings);
+    turn->failures = ok ? 0 : turn->failures + 1;
+    snprintf(turn->error, sizeof turn->error, "%s", error);
+    control->verifier.running = NULL;
+}
+
+/* ---- problems ---- */
+
+static void verifier_find_stall(const struct control *control, const struct record_server *s,
+                                const struct verification *v, struct problem_list *list)
+{
+    const struct verifier_turn *turn =
+        &control->verifier.turns[verifier_slot(&control->verifier, s->server_id)];
+    /* One gap may be due to DDL, and another one to a difference, which has its own problem. */
+    bool gap_matters =
+        !v->objects.n && env_wall(control->loop) / 1000000 > v->covered_at + GAP_S &&
+        !state_policy(cluster_state(control->cluster)).waived.has[CHECK_large_non_innodb];
+    const char *why = turn->failures >= STALLED_FAILURES ? turn->error : gap_matters ? v->gap : "";
+    if (why[0] && verifier_is_on(control)) {
+        problem_advise(problem_add(list, PROBLEM_verification_stalled, s->address,
+                                   "%s cannot be fully verified: %s", s->address, why),
+                       "Remove the cause. To see the details", "holdfast verify %s --db-user USER",
+                       s->address);
+    }
+}
+
+void verifier_find_problems(const struct control *control, struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct record_server *s;
+    bool has_odd_source = false;
+    for (size_t at = 0; (s = roster_next_replica(control, &at));) {
+        const struct verification *v = verifications_get(state, s->server_id);
+        LOCAL_BUF(differing, 1024);
+        LOCAL_BUF(odd, 1024);
+        verification_put_objects(v, MATCH_DIFFERS, &differing);
+        verification_put_objects(v, MATCH_SOURCE_ODD, &odd);
+        if (differing.len) {
+            problem_advise(
+                problem_add(list, PROBLEM_replica_differs, s->address,
+                            "%s differs from the source in %s", s->address, buf_cstr(&differing)),
+                "Keep both servers until you know which is correct. To see both versions, and any evidence",
+                "holdfast verify %s --db-user USER", s->address);
+        }
+        if (odd.len && !has_odd_source) {
+            has_odd_source = true;
+            problem_advise(
+                problem_add(
+                    list, PROBLEM_source_differs, "source",
+                    "the source differs in %s from %s, with which the log or another replica agrees",
+                    buf_cstr(&odd), s->address),
+                "Keep both servers until you know which is correct. To see both versions",
+                "holdfast verify %s --db-user USER", s->address);
+        }
+        verifier_find_stall(control, s, v, list);
+    }
+}

@@ -1,0 +1,224 @@
+/* roster.c: keeps the connections and the last observed state of each replica.
+ *
+ * This file also has the statement with which `holdfast replica watch` reports.
+ *
+ * Failure mode: the reports stop, because that program has exited or finds no leader. The last one
+ * remains valid for SIGHTING_VALID_S. After that the server's state is unknown. */
+#include "node/replicas/roster.h"
+
+#include "node/admin/handler.h"
+#include "node/retention/holds.h"
+#include "protocol/admin/replica_user.h"
+#include "protocol/base/check.h"
+#include "protocol/base/mem.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    RENEW_S = 1,
+    SIGHTING_VALID_S = 10 /* longer than an election, during which nothing is reported */
+};
+
+/* ---- absences ---- */
+
+/* A stranded replica does not count, because its node is the cause. */
+static bool roster_is_absent(const struct control *control, uint32_t server_id)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct table *t = control->roster.connections;
+    char user[32];
+    for (size_t row = 0; row < roster_connections(control); row++) {
+        if (connection_number(t, row, CONNECTION_SERVER_ID) == server_id &&
+            !connection_is(t, row, REPLICA_IS_GONE)) {
+            return false;
+        }
+    }
+    snprintf(user, sizeof user, REPLICA_USER_FORMAT, server_id);
+    return servers_status(state, server_id).state == STATE_REPLICA && state_user(state, user, "%");
+}
+
+uint64_t roster_absent_for(const struct control *control, uint32_t server_id)
+{
+    for (size_t i = 0; i < control->roster.n_absences; i++) {
+        if (control->roster.absences[i].server_id == server_id) {
+            return env_now(control->loop) - control->roster.absences[i].since;
+        }
+    }
+    return 0;
+}
+
+static void roster_renew_absences(struct control *control)
+{
+    struct absence *list = NULL;
+    size_t n = 0;
+    const struct record_server *s;
+    for (size_t at = 0; (s = roster_next_replica(control, &at));) {
+        if (roster_is_absent(control, s->server_id)) {
+            list = mem_grow(list, n + 1, sizeof *list);
+            list[n++] = (struct absence){
+                s->server_id, env_now(control->loop) - roster_absent_for(control, s->server_id)};
+        }
+    }
+    mem_free(control->roster.absences);
+    control->roster.absences = list;
+    control->roster.n_absences = n;
+}
+
+/* ---- the timer ---- */
+
+static void roster_timer_fired(struct env_timer *timer)
+{
+    struct control *control = CONTAINER_OF(timer, struct control, roster.timer);
+    env_timer_start(timer, RENEW_S * ENV_S);
+    nodes_store_addresses(control);
+    holds_renew(control);
+    replicas_renew(control);
+    roster_renew_absences(control);
+}
+
+void roster_begin(struct control *control)
+{
+    control->roster.ticks = true;
+    env_timer_open(control->loop, &control->roster.timer, roster_timer_fired);
+    env_timer_start(&control->roster.timer, RENEW_S * ENV_S);
+}
+
+void roster_close(struct control *control)
+{
+    struct roster *roster = &control->roster;
+    if (roster->ticks) {
+        env_timer_close(&roster->timer);
+    }
+    table_free(roster->connections);
+    mem_free(roster->sightings);
+    mem_free(roster->absences);
+    roster->absences = NULL;
+    roster->n_absences = 0;
+    roster->ticks = false;
+    roster->connections = NULL;
+    roster->sightings = NULL;
+    roster->n_sightings = 0;
+}
+
+/* ---- connections ---- */
+
+size_t roster_connections(const struct control *control)
+{
+    return control->roster.connections ? table_rows(control->roster.connections) : 0;
+}
+
+uint64_t connection_number(const struct table *connections, size_t row, size_t column)
+{
+    return strtoull(table_cell_text(connections, row, column), NULL, 10);
+}
+
+bool connection_is(const struct table *connections, size_t row, enum replica_status status)
+{
+    return !strcmp(table_cell_text(connections, row, CONNECTION_STATE),
+                   REPLICA_STATUS_NAMES[status]);
+}
+
+void connection_host(const struct table *connections, size_t row, char host[MEMBER_ADDRESS_SIZE])
+{
+    const char *reported = table_cell_text(connections, row, CONNECTION_HOST),
+               *peer = table_cell_text(connections, row, CONNECTION_ADDRESS),
+               *port = strrchr(peer, ':');
+    if (reported[0] || !port) {
+        snprintf(host, MEMBER_ADDRESS_SIZE, "%s", reported[0] ? reported : peer);
+    } else {
+        snprintf(host, MEMBER_ADDRESS_SIZE, "%.*s", (int)(port - peer), peer);
+    }
+}
+
+/* ---- sightings ---- */
+
+const struct record_server *roster_next_replica(const struct control *control, size_t *at)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct record_server *s;
+    do {
+        s = servers_next(state, at);
+    } while (s && (!s->address[0] || s->server_id == servers_source_id(state)));
+    return s;
+}
+
+static size_t roster_sighting_at(const struct roster *roster, uint32_t server_id)
+{
+    size_t i = 0;
+    while (i < roster->n_sightings && roster->sightings[i].server_id != server_id) {
+        i++;
+    }
+    return i;
+}
+
+const struct sighting *roster_sighting(const struct control *control, uint32_t server_id)
+{
+    static const struct sighting unknown = {.state = REPLICATION_UNKNOWN};
+    const struct roster *roster = &control->roster;
+    size_t i = roster_sighting_at(roster, server_id);
+    return i < roster->n_sightings &&
+                   env_now(control->loop) - roster->sightings[i].at < SIGHTING_VALID_S * ENV_S
+               ? &roster->sightings[i]
+               : &unknown;
+}
+
+static void read_sighting(struct sql_call *call, struct sighting *s)
+{
+    const char *name = sql_take_string(call);
+    int state = state_name_find(REPLICATION_STATE_NAMES, REPLICATION_STATES, name);
+    if (name && state < 0) {
+        sql_fail(call, ERROR_invalid_argument, "unknown state '%.64s'", name);
+    }
+    s->state = state < 0 ? REPLICATION_UNKNOWN : (enum replication_state)state;
+    if (sql_take_word(call, "LAG")) {
+        s->lag_is_exact = !sql_match(call, "AT LEAST");
+        s->has_lag = sql_read_number(call, &s->lag);
+    }
+    if (sql_take_word(call, "DELAY")) {
+        sql_read_number(call, &s->delay);
+    }
+    if (sql_take_word(call, "VERSION")) {
+        sql_read_number(call, &s->version);
+    }
+    if (sql_take_word(call, "FROM")) {
+        sql_read_text(call, "FROM", s->upstream, sizeof s->upstream);
+    }
+    if (sql_take_word(call, "ERROR")) {
+        const char *error = sql_take_string(call); /* a long one is cut, and not lost */
+        snprintf(s->error, sizeof s->error, "%s", error ? error : "");
+    }
+}
+
+void sql_report_replica(struct sql_call *call)
+{
+    struct roster *roster = &call->control->roster;
+    struct sighting s = {.at = env_now(call->control->loop)};
+    uint64_t id = 0;
+    sql_read_number(call, &id);
+    read_sighting(call, &s);
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    s.server_id = (uint32_t)id;
+    if (id != s.server_id ||
+        !servers_get(cluster_state(call->control->cluster), s.server_id).address[0]) {
+        sql_fail(call, ERROR_unknown_server, "unknown server %llu; see holdfast server list",
+                 (unsigned long long)id);
+        return;
+    }
+    size_t i = roster_sighting_at(roster, s.server_id);
+    if (i == roster->n_sightings) {
+        roster->sightings = mem_grow(roster->sightings, ++roster->n_sightings, sizeof s);
+    } else {
+        s.flow = roster->sightings[i].flow;
+    }
+    roster->sightings[i] = s;
+    if (flow_control_note_sighting(call->control, &roster->sightings[i])) {
+        struct table *request = table_of("Wants_progress");
+        TABLE_ROW(request, "yes");
+        reply_rows(call->reply, request);
+    } else {
+        reply_ok(call->reply);
+    }
+}

@@ -1,0 +1,240 @@
+/* inventory.c: collects the facts for the decisions of protocol/policy/backups.h. */
+#include "node/retention/inventory.h"
+
+#include "node/admin/control.h"
+#include "protocol/base/mem.h"
+#include "protocol/base/units.h"
+#include "raft/state/settings.h"
+#include "raft/state/verifications.h"
+
+#include <stdlib.h>
+#include <time.h>
+
+enum { LEASE_S = 600, LEASE_MIN_S = 30 };
+
+void inventory_note_term(struct control *control)
+{
+    struct backup_leases *leases = &control->backup_leases;
+    if (cluster_leading(control->cluster) && leases->term != cluster_term(control->cluster)) {
+        leases->term = cluster_term(control->cluster);
+        for (size_t i = 0; i < BASE_BACKUPS_MAX; i++) {
+            leases->renewed_at[i] = env_now(control->loop);
+        }
+    }
+}
+
+void inventory_renew(struct control *control, uint32_t slot)
+{
+    inventory_note_term(control);
+    control->backup_leases.renewed_at[slot] = env_now(control->loop);
+}
+
+/* A dead writer should not block the schedule for more than one interval. */
+static bool inventory_has_lease(const struct control *control, const struct base_backup *b,
+                                uint64_t interval)
+{
+    const struct backup_leases *leases = &control->backup_leases;
+    uint64_t age = (env_now(control->loop) - leases->renewed_at[b->slot]) / ENV_S;
+    bool blocks = b->state == BACKUP_RUNNING && interval && age >= interval && age >= LEASE_MIN_S;
+    return leases->term != cluster_term(control->cluster) || (age < LEASE_S && !blocks);
+}
+
+bool inventory_is_copying(const struct control *control, uint32_t server_id)
+{
+    const struct state *state = cluster_state(control->cluster);
+    for (size_t i = 0; i < state->records.n; i++) {
+        const struct base_backup *b = &state->records.all[i].base_backup;
+        if (state->records.all[i].kind == RECORD_BASE_BACKUP && b->state == BACKUP_RUNNING &&
+            b->server_id == server_id &&
+            inventory_has_lease(control, b, setting_number(state, SETTING_ID_backup_interval))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int inventory_compare_file(uint64_t era, const char *file, const struct backup_facts *b)
+{
+    return era != b->record->era ? (era < b->record->era ? -1 : 1) : strcmp(file, b->record->file);
+}
+
+static int inventory_by_file(const void *a, const void *b)
+{
+    const struct backup_facts *x = a;
+    return inventory_compare_file(x->record->era, x->record->file, b);
+}
+
+static int inventory_by_number(const void *a, const void *b)
+{
+    const struct backup_facts *x = a, *y = b;
+    return (x->record->number > y->record->number) - (x->record->number < y->record->number);
+}
+
+/* Reads the list of files once, because both lists can be long. A backup whose file is not listed
+ * dates from before `source reset` or `archive off`, and keeps everything. */
+static void inventory_find_files(const struct state *state, struct inventory *inventory)
+{
+    struct backup_set *set = &inventory->set;
+    size_t first = state_archive_first(state), after_gap = filelist_after_gap(state->files),
+           missing = 0;
+    struct filelist_walk w;
+    qsort(set->all, set->n, sizeof *set->all, inventory_by_file);
+    for (size_t i = 0; i < set->n; i++) {
+        missing += backup_needs_binlog(set->all[i].record);
+    }
+    for (filelist_walk_begin(&w, state->files, 0); missing && filelist_walk_next(&w);) {
+        size_t i = 0;
+        for (size_t end = set->n; i < end;) {
+            size_t middle = (i + end) / 2;
+            if (inventory_compare_file(w.file.era, w.file.name, &set->all[middle]) > 0) {
+                i = middle + 1;
+            } else {
+                end = middle;
+            }
+        }
+        for (; i < set->n && !inventory_compare_file(w.file.era, w.file.name, &set->all[i]); i++) {
+            if (backup_needs_binlog(set->all[i].record)) {
+                set->all[i].has_binlog = state_archive(state)->url[0] && w.file.at >= first &&
+                                         w.file.at >= after_gap;
+                inventory->oldest_need = inventory->oldest_need < w.file.at ? inventory->oldest_need
+                                                                            : w.file.at;
+                missing--;
+            }
+        }
+    }
+    inventory->oldest_need = missing ? 0 : inventory->oldest_need;
+}
+
+const struct record_backup *inventory_next_external(const struct state *state, size_t *i)
+{
+    while (*i < state->records.n) {
+        const struct record *r = &state->records.all[(*i)++];
+        if (r->kind == RECORD_BACKUP) {
+            return &r->backup;
+        }
+    }
+    return NULL;
+}
+
+bool inventory_external_has_binlog(const struct state *state, const struct record_backup *b)
+{
+    size_t at;
+    return state_archive(state)->url[0] && filelist_find(state->files, b->era, b->file, &at) &&
+           at >= state_archive_first(state) && at >= filelist_after_gap(state->files);
+}
+
+/* Like any other backup, an external one whose file is not listed keeps everything. */
+static void inventory_hold_external(const struct state *state, struct inventory *inventory)
+{
+    const struct record_backup *b;
+    for (size_t i = 0, at; (b = inventory_next_external(state, &i));) {
+        if (b->name[0]) {
+            at = filelist_find(state->files, b->era, b->file, &at) ? at : 0;
+            inventory->oldest_need = inventory->oldest_need < at ? inventory->oldest_need : at;
+        }
+    }
+}
+
+struct inventory inventory_take(const struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct inventory inventory = {
+        .set = {.all = mem_array(state->records.n + 1, sizeof(struct backup_facts)),
+                .now = env_wall(control->loop) / 1000000,
+                .epoch = state_archive(state)->epoch,
+                .interval = setting_number(state, SETTING_ID_backup_interval),
+                .expire = setting_number(state, SETTING_ID_archive_expire)},
+        .oldest_need = SIZE_MAX};
+    struct backup_set *set = &inventory.set;
+    for (size_t i = 0; i < state->records.n; i++) {
+        const struct base_backup *b = &state->records.all[i].base_backup;
+        if (state->records.all[i].kind == RECORD_BASE_BACKUP && b->state != BACKUP_FREE) {
+            set->all[set->n++] = (struct backup_facts){
+                .record = b,
+                .has_lease = inventory_has_lease(control, b, set->interval),
+                .may_differ = verification_casts_doubt(verifications_get(state, b->server_id),
+                                                       b->ended)};
+        }
+    }
+    if (set->n) {
+        inventory_find_files(state, &inventory);
+        qsort(set->all, set->n, sizeof *set->all, inventory_by_number);
+        inventory.plans = mem_array(set->n, sizeof *inventory.plans);
+        decide_backup_retention(set, inventory.plans);
+    }
+    inventory_hold_external(state, &inventory);
+    return inventory;
+}
+
+void inventory_free(struct inventory *inventory)
+{
+    mem_free(inventory->set.all);
+    mem_free(inventory->plans);
+}
+
+const char *inventory_refusal(const struct control *control, uint32_t server_id)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct record_server server = servers_get(state, server_id);
+    struct server_status status = servers_status(state, server_id);
+    struct failed_check failed;
+    if (servers_durability(state, server_id).state == SYNC_LOST) {
+        return SERVER_IS_UNSYNCED;
+    }
+    if (status.match == MATCH_WAIVED &&
+        verification_is_harmless(verifications_get(state, server_id))) {
+        status.match = MATCH_UNVERIFIED;
+    }
+    const char *why = decide_backup_donor(
+        status, !strcmp(setting_text(state, SETTING_ID_backup_from_source), "on"));
+    if (why || status.state == STATE_SOURCE) {
+        return why;
+    }
+    if (server.unfinished & UNFINISHED_BUILD) {
+        return "holdfast replica add has not finished building it";
+    }
+    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
+        if (failed.server.server_id == server_id &&
+            (!strcmp(failed.row->name, "errant") || !strcmp(failed.row->name, "filtered"))) {
+            return failed.text;
+        }
+    }
+    return NULL;
+}
+
+uint32_t inventory_server_of(const char *user)
+{
+    size_t n = strlen(BACKUP_USER_PREFIX);
+    uint64_t id;
+    return !strncmp(user, BACKUP_USER_PREFIX, n) && units_parse_number(user + n, &id) &&
+                   id <= UINT32_MAX
+               ? (uint32_t)id
+               : 0;
+}
+
+/* The search starts at random, so that one backup whose work keeps failing blocks no other. */
+void inventory_put_work(const struct control *control, struct table *table)
+{
+    LOCAL_INVENTORY(inventory, control);
+    const char *to_check = "", *to_delete = "";
+    uint16_t start;
+    env_random(control->loop, &start, sizeof start);
+    for (size_t k = 0; k < inventory.set.n; k++) {
+        size_t i = (start + k) % inventory.set.n;
+        const struct base_backup *b = inventory.set.all[i].record;
+        to_check = inventory.plans[i].checks && (!to_check[0] || b->state == BACKUP_UPLOADED)
+                       ? b->id
+                       : to_check;
+        to_delete = inventory.plans[i].deletes ? b->id : to_delete;
+    }
+    table_text(table, to_check);
+    table_text(table, to_delete);
+}
+
+void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t random)
+{
+    struct tm tm = {.tm_mday = 1};
+    gmtime_r(&(time_t){(time_t)seconds}, &tm);
+    size_t n = strftime(id, BACKUP_ID_SIZE, "%Y%m%dT%H%M%SZ", &tm);
+    snprintf(id + n, BACKUP_ID_SIZE - n, "-%08" PRIx32, random);
+}

@@ -1,0 +1,87 @@
+/* problems.c: builds a node's list of problems, and remembers when each began.
+ *
+ * Most causes do not say when they began. So the list is also built every few seconds without a
+ * request, and a problem keeps the time at which it was first found. These times are in memory
+ * only: after a restart, or on a new leader, they start over. */
+#include "node/status/problems.h"
+
+#include "node/admin/handler.h"
+
+#include "protocol/base/check.h"
+#include "protocol/base/mem.h"
+
+enum { LOOK_S = 5 /* seconds between two looks while nobody asks */ };
+
+struct problems {
+    struct control *control;
+    struct env_timer timer;
+    struct problem_list known; /* kind, subject and time of the problems at the last look */
+};
+
+static uint64_t problems_first_found(const struct problem_list *known, const struct problem *p,
+                                     uint64_t now)
+{
+    for (const struct problem *k = known->first; k; k = k->next) {
+        if (k->kind == p->kind && !strcmp(k->subject, p->subject)) {
+            return k->since;
+        }
+    }
+    return now;
+}
+
+/* On a machine with several clusters, a command can be pasted only if it names its cluster. */
+static void name_cluster_in_command(const struct control *control, struct problem *p)
+{
+    static const char program[] = "holdfast ";
+    if (control->disk_neighbours && p->command && !strncmp(p->command, program, strlen(program))) {
+        problem_advise(p, p->action, "holdfast -C %s %s", control->config->name,
+                       p->command + strlen(program));
+    }
+}
+
+void problems_find(struct control *control, struct problem_list *list)
+{
+    struct problems *problems = control->problems;
+    struct problem_list known = {NULL};
+    uint64_t leader = cluster_leader(control->cluster), now = env_wall(control->loop);
+    (void)uploaders_current(control); /* an archive falls behind also if no member reports */
+    inventory_note_term(control);
+    if (!leader || leader == cluster_id(control->cluster)) {
+        problems_find_of_cluster(control, list);
+    }
+    problems_find_of_node(control, list);
+    problem_list_link_causes(list);
+    for (struct problem *p = list->first; p; p = p->next) {
+        name_cluster_in_command(control, p);
+        if (!p->since) {
+            p->since = problems_first_found(&problems->known, p, now);
+            problem_add(&known, p->kind, p->subject, "%s", "")->since = p->since;
+        }
+    }
+    problem_list_free(&problems->known);
+    problems->known = known;
+}
+
+static void problems_timer_fired(struct env_timer *timer)
+{
+    struct problems *problems = CONTAINER_OF(timer, struct problems, timer);
+    LOCAL_PROBLEMS(list);
+    env_timer_start(timer, LOOK_S * ENV_S);
+    problems_find(problems->control, &list);
+    replicas_forget_refused(problems->control);
+}
+
+struct problems *problems_new(struct control *control)
+{
+    struct problems *problems = MEM_NEW(struct problems, .control = control);
+    env_timer_open(control->loop, &problems->timer, problems_timer_fired);
+    env_timer_start(&problems->timer, LOOK_S * ENV_S);
+    return problems;
+}
+
+void problems_free(struct problems *problems)
+{
+    env_timer_close(&problems->timer);
+    problem_list_free(&problems->known);
+    mem_free(problems);
+}

@@ -1,0 +1,41 @@
+/* problems.h: the single list of everything that an operator should know about or act on.
+ *
+ * The list is not stored. It is computed from the node's state on each request, so a problem
+ * ends automatically when its cause is gone. Each node finds its own part, and SHOW PROBLEMS puts
+ * the parts together (sql_problems.c):
+ *
+ *     node/monitor/verdict.c   why commits are not protected      } on the leader; on every node
+ *     problems_cluster.c       members, failover, stored alarms   } while there is no leader
+ *     problems_replicas.c      stopped and stranded replicas        on the leader
+ *     problems_archive.c       an archive that falls behind         on the leader
+ *     problems_backups.c       overdue, failed and damaged backups  on the leader
+ *     problems_node.c          this node's disk, files, logins      on every node
+ *
+ * protocol/admin/problem_kinds.h has the kinds. The daemon owns struct problems, which remembers
+ * when each problem began. Everything runs on the loop. */
+#ifndef HOLDFAST_NODE_STATUS_PROBLEMS_H
+#define HOLDFAST_NODE_STATUS_PROBLEMS_H
+
+#include "node/admin/control.h"
+#include "node/monitor/problem_list.h"
+
+struct problems *problems_new(struct control *control);
+void problems_free(struct problems *problems);
+
+/* Adds the problems that this node is responsible for (enum problem_scope). Each has its `since`.
+ * A problem with a `cause` is not shown to the operator, but keeps its metric. */
+void problems_find(struct control *control, struct problem_list *list);
+
+/* problems_cluster.c: adds the problems with SCOPE_CLUSTER, as far as this node knows them. */
+void problems_find_of_cluster(const struct control *control, struct problem_list *list);
+/* problems_replicas.c: the part of those that is about replicas. Only for the leader. */
+void problems_find_of_replicas(const struct control *control, struct problem_list *list);
+/* problems_archive.c: the part that is about the archive. Only for the leader. */
+void problems_find_of_archive(const struct control *control, struct problem_list *list);
+/* problems_backups.c: the same for base backups. */
+void problems_find_of_backups(const struct control *control, struct problem_list *list);
+void problems_find_of_durability(const struct control *control, struct problem_list *list);
+/* problems_node.c: adds the problems with SCOPE_NODE. */
+void problems_find_of_node(const struct control *control, struct problem_list *list);
+
+#endif

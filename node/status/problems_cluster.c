@@ -1,0 +1,538 @@
+/* problems_cluster.c: finds the problems of the whole cluster: of the source, the members and the
+ * failover, and the stored alarms. See problems.h. Each function looks at one topic. */
+#include "node/status/problems.h"
+
+#include "node/admin/handler.h"
+#include "node/retention/holds.h"
+#include "node/failover/failover.h"
+#include "node/monitor/monitor.h"
+#include "node/monitor/quorum.h"
+#include "node/monitor/verdict.h"
+#include "node/serve/session.h"
+#include "raft/state/servers.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    /* A semi-sync timeout below this many seconds may be over before an election or a restart. A
+     * longer one was somebody's choice. */
+    SHORT_TIMEOUT_S = 10,
+    DISK_SLOW_MS = 50,
+    STALLED_S = 3,
+    /* seconds after which a source change is overdue, even if somebody works on it */
+    CHANGE_S = 30,
+    HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
+};
+
+/* ---- the members ---- */
+
+/* Says how many more failures the cluster survives while `missing` voters do not answer. */
+static void describe_margin(size_t voters, size_t missing, char *text, size_t size)
+{
+    size_t majority = voters / 2 + 1, up = voters - missing;
+    if (up > majority) {
+        snprintf(text, size, ": the cluster can survive %zu more failure%s", up - majority,
+                 up - majority == 1 ? "" : "s");
+    } else {
+        snprintf(text, size, "%s", up == majority ? ": the next failure stops commits" : "");
+    }
+}
+
+static void add_unreachable_member(const struct control *control,
+                                   const struct cluster_member_info *m, const char *margin,
+                                   struct problem_list *list)
+{
+    char age[40] = "";
+    if (m->reported) {
+        snprintf(age, sizeof age, " for %llu s", (unsigned long long)(m->age / ENV_S));
+    }
+    struct problem *p = problem_add(list, PROBLEM_member_unreachable, problem_node(m->id).text,
+                                    "node %" PRIu64 " has been unreachable%s%s", m->id, age,
+                                    m->role == CLUSTER_VOTER ? margin : "");
+    p->since = m->reported ? env_wall(control->loop) - m->age / 1000 : control->started_wall;
+    if (cluster_leader(control->cluster)) {
+        problem_advise(
+            p, "Start holdfastd there, or check the network to it. Only if its disk is lost",
+            "holdfast member replace %" PRIu64, m->id);
+    } else { /* only a majority can replace a member */
+        p->action = "Start holdfastd there, or check the network to it";
+    }
+}
+
+static void find_sick_disk(const struct control *control, const struct cluster_member_info *m,
+                           const char *margin, struct problem_list *list)
+{
+    struct node_subject node = problem_node(m->id);
+    if (quorum_disk_hangs(m)) {
+        struct problem *p = problem_add(list, PROBLEM_disk_hangs, node.text,
+                                        "the disk of %s has not answered for %" PRIu64 " s%s",
+                                        node.text, m->speed.stalled_ms / 1000,
+                                        m->role == CLUSTER_VOTER ? margin : "");
+        p->since = env_wall(control->loop) - m->age / 1000 - m->speed.stalled_ms * 1000;
+        problem_advise(
+            p,
+            "Check the storage of that host; the node resumes when its disk does. Only if the disk is lost",
+            "holdfast member replace %" PRIu64, m->id);
+    } else if (m->up && m->reported && m->speed.disk_us >= DISK_SLOW_MS * 1000) {
+        problem_advise(
+            problem_add(list, PROBLEM_disk_slow, node.text,
+                        "the disk of %s is slow: a write takes %" PRIu64 " ms", node.text,
+                        m->speed.disk_us / 1000),
+            "Check the storage of that machine, and what else uses it. To compare the members",
+            "holdfast member list");
+    }
+}
+
+static void find_damaged_logs(const struct control *control,
+                              const struct cluster_member_info *infos, size_t n,
+                              struct problem_list *list)
+{
+    bool is_blocked = !cluster_leader(control->cluster) && quorum_is_blocked(infos, n);
+    LOCAL_BUF(missing, 1024);
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        if (m->role == CLUSTER_VOTER && !m->up) {
+            buf_printf(&missing, "%s%" PRIu64,
+                       missing.len ? " and node " : "; the cluster is waiting for node ", m->id);
+        }
+    }
+    for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
+        struct node_subject node = problem_node(m->id);
+        if (!m->up || m->log_health == LOG_INTACT) {
+            continue;
+        }
+        if (is_blocked && m->role == CLUSTER_VOTER && quorum_lacks_entries(m)) {
+            problem_advise(
+                problem_add(list, PROBLEM_election_blocked, node.text,
+                            "the Raft log of %s is damaged, so an election could lose commits%s",
+                            node.text, buf_cstr(&missing)),
+                missing.len
+                    ? "Start the missing node. Only if it is permanently lost, accept the loss by running on the damaged node"
+                    : "No other node can supply the lost entries. To accept the loss, run on the damaged node",
+                "holdfast member accept-loss");
+        } else {
+            problem_add(list, PROBLEM_member_repairing, node.text, "the Raft log of %s is damaged",
+                        node.text)
+                ->action =
+                "The node repairs its log automatically while the cluster has a leader. Check the health of its disk";
+        }
+    }
+}
+
+static void find_member_problems(const struct control *control, struct problem_list *list)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX), voters = 0, missing = 0;
+    size_t hung = 0;
+    char margin[64];
+    for (size_t i = 0; i < n; i++) {
+        voters += infos[i].role == CLUSTER_VOTER;
+        missing += infos[i].role == CLUSTER_VOTER && quorum_is_missing(&infos[i]);
+        hung += infos[i].role == CLUSTER_VOTER && quorum_disk_hangs(&infos[i]);
+    }
+    describe_margin(voters, missing + hung, margin, sizeof margin);
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_member_info *m = &infos[i];
+        struct node_subject node = problem_node(m->id);
+        if (quorum_is_missing(m)) {
+            add_unreachable_member(control, m, margin, list);
+        } else if (m->role == CLUSTER_INVITED) {
+            problem_advise(
+                problem_add(list, PROBLEM_member_awaited, node.text,
+                            "%s is expected at %s, but has not joined", node.text, m->address),
+                "Start its node at that address, or run holdfast join there. If it will never join",
+                "holdfast member remove %" PRIu64, m->id);
+        } else if (m->up && m->reported && m->fetch_waits_for_room) {
+            problem_advise(
+                problem_add(list, PROBLEM_member_fetching, node.text,
+                            "%s cannot catch up: its disk has no room for %" PRIu64
+                            " MiB of missing files",
+                            node.text, (m->to_fetch - m->fetched) >> 20),
+                "Free space on that disk. Or start the node with an empty data directory, which frees its outdated files",
+                "holdfast member replace %" PRIu64, m->id);
+        } else if (m->up && m->reported && m->to_fetch) {
+            problem_advise(problem_add(list, PROBLEM_member_fetching, node.text,
+                                       "%s is fetching missing files: %" PRIu64 " of %" PRIu64
+                                       " MiB",
+                                       node.text, m->fetched >> 20, m->to_fetch >> 20),
+                           "Wait. To see the progress", "holdfast member list");
+        } else if (quorum_lags(m) && !quorum_disk_hangs(m)) {
+            problem_advise(
+                problem_add(list, PROBLEM_member_behind, node.text,
+                            "%s has not kept up for %" PRIu64 " s", node.text,
+                            (uint64_t)(m->behind_for / ENV_S)),
+                "If this persists, its network or its disk is too slow for the binlog. To see its lag",
+                "holdfast member list");
+        }
+        find_sick_disk(control, m, margin, list);
+        if (m->up && m->drain == DRAIN_MACHINE) {
+            problem_advise(problem_add(list, PROBLEM_member_drained, node.text,
+                                       "the machine of %s is drained for maintenance", node.text),
+                           "When the maintenance is over, run on that machine", "holdfast undrain");
+        }
+        if (quorum_is_shut_out(infos, n, i)) {
+            verdict_advise_protect(
+                problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
+                            "%s cannot log in to the source: commits stop if it becomes leader",
+                            node.text),
+                "Check the firewall. If the source has no account for this node's address, create it",
+                "HOST");
+        }
+    }
+    find_damaged_logs(control, infos, n, list);
+    if (hung && voters - missing - hung <= voters / 2) {
+        problem_advise(
+            problem_add(list, PROBLEM_majority_cannot_write, "cluster",
+                        "commits cannot be acknowledged: only %zu of %zu voters can write",
+                        voters - missing - hung, voters),
+            "Repair the hung disks. Only if commits cannot wait, let them continue without protection",
+            "holdfast source release --db-user USER");
+    }
+    if (quorum_depends_on_leader(infos, n)) {
+        problem_add(
+            list, PROBLEM_voters_cut_off, "cluster",
+            "the other voters can reach the leader, but not each other: commits stop if the leader fails")
+            ->action =
+            "Check the network and the firewalls between those nodes. Their logs say which node they cannot reach";
+    }
+    if (voters == 2 && !missing) {
+        problem_advise(problem_add(list, PROBLEM_two_voters, "cluster",
+                                   "with two voters, the failure of either stops commits"),
+                       "Add a third node: this prints the command to run on its machine",
+                       "holdfast token create");
+    }
+}
+
+/* ---- commits that wait ---- */
+
+/* The source knows that commits wait, whatever the cause. The link knows it even while the source
+ * cannot be asked. */
+static void find_stalled_commits(const struct control *control, const struct source_status *link,
+                                 struct problem_list *list)
+{
+    struct monitor_report report;
+    monitor_get_report(control->monitor, &report);
+    uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
+    uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
+    if (report.disk_hangs_s) {
+        problem_add(list, PROBLEM_source_disk_hangs, link->address,
+                    "the disk of the source %s has not answered for %" PRIu64
+                    " s, so its commits wait",
+                    link->address, report.disk_hangs_s)
+            ->action =
+            "Check whether the storage of that machine is hung or full. Automatic failover waits for failover_stall seconds, and needs the probe; to fail over sooner, switch the machine off";
+    }
+    if (link->waits_for_room && link->phase == SOURCE_STREAMING) {
+        const struct state_file *file = state_file(cluster_state(control->cluster));
+        char newest[FILE_NAME_SIZE];
+        snprintf(newest, sizeof newest, "%s", file ? file->name : "FILE");
+        session_clean_name(newest); /* the name comes from the source, and goes into a command */
+        problem_advise(
+            problem_add(
+                list, PROBLEM_out_of_room, link->address,
+                "the cluster has stopped reading from %s: the disks that it shares with other clusters are nearly full, and it exceeds its disk_budget",
+                link->address),
+            "Commits wait until there is room. Enlarge the disks, or see what keeps old files from being purged",
+            "holdfast log purge --to %s --dry-run", newest);
+    } else if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
+        problem_advise(
+            problem_add(list, PROBLEM_commits_stalled, link->address,
+                        "commits on %s have been waiting for an ACK for %" PRIu64 " s",
+                        link->address, seconds),
+            "A very large transaction causes this while it is being copied. Otherwise look for members that are slow or behind",
+            "holdfast member list");
+    }
+}
+
+static void find_missing_proof(const struct control *control, const char *address,
+                               struct problem_list *list)
+{
+    enum { OVERDUE_S = 30 };
+    struct proof_report proof = monitor_get_proof(control->monitor);
+    if (!proof.is_enabled || proof.returns_early || proof.unproved_s < OVERDUE_S) {
+        return;
+    }
+    struct problem *p = problem_add(list, PROBLEM_no_proof, address,
+                                    "there is no recent proof that commits wait: %s",
+                                    proof.obstacle);
+    if (proof.lacks_account) {
+        problem_advise(p, "Create the probe account", "holdfast source account --db-user USER");
+    } else {
+        problem_advise(
+            p,
+            "This is expected while a backup locks the source. Otherwise remove the cause, or disable the probe",
+            "holdfast setting set probe=off");
+    }
+}
+
+/* ---- settings of the source that do not break the promise ---- */
+
+static void find_risky_settings(const struct control *control, const char *address,
+                                struct problem_list *list)
+{
+    struct monitor_report report;
+    uint64_t timeout;
+    monitor_get_report(control->monitor, &report);
+    for (size_t i = 0; i < report.checks->n; i++) {
+        const struct check_result *c = &report.checks->results[i];
+        char subject[SOURCE_ADDRESS_SIZE + 64];
+        if (c->state == GRADE_WARN) {
+            snprintf(subject, sizeof subject, "%s %s", address, c->name);
+            problem_advise(
+                problem_add(list, PROBLEM_risky_setting, subject,
+                            "%s of the source: %s (wanted: %s)", c->name, c->value, c->wanted),
+                "See why it matters, and the statement that corrects it", "holdfast check");
+        }
+    }
+    if (setting_checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
+        problem_advise(
+            problem_add(list, PROBLEM_short_timeout, address,
+                        "commits continue without protection when no ACK arrives for %" PRIu64 " s",
+                        timeout),
+            "Let commits wait for the cluster without a timeout",
+            "holdfast source protect %s --db-user USER", address);
+    }
+}
+
+/* ---- source changes ---- */
+
+static void find_failover_problems(const struct control *control, struct problem_list *list)
+{
+    struct failover_report r;
+    failover_get_report(control->failover, &r);
+    for (int lane = 0; lane < JOB_LANES; lane++) {
+        static const char *const subjects[JOB_LANES] = {
+            [LANE_SOURCE] = "reopen", [LANE_CHECK] = "check", [LANE_REJOIN] = "rejoin"};
+        const char *error = failover_job_error(control->failover, (enum job_lane)lane);
+        if (error) {
+            problem_add(list, PROBLEM_procedure_fails, subjects[lane], "%s", error)->action =
+                FAILOVER_JOB_ACTION;
+        }
+    }
+    if (r.state == FAILOVER_OFF || source_change_unfinished(cluster_state(control->cluster))) {
+        return;
+    }
+    if (state_mode(cluster_state(control->cluster)) == MODE_PROTECTED) {
+        problem_advise(
+            problem_add(
+                list, PROBLEM_failover_ended, "cluster",
+                "automatic failover has ended: it needs managed mode, with the gate on the source and the candidates"),
+            "To accept manual failovers, run holdfast source unmanage. To restore automatic failover",
+            "holdfast source manage --db-user USER");
+    } else if (r.state == FAILOVER_NOT_POSSIBLE) {
+        struct problem *p = problem_add(list, PROBLEM_failover_not_possible, "cluster",
+                                        "a failover is not possible: %s", r.reason);
+        p->action = r.action;
+        if (r.command) {
+            problem_advise(p, r.action, "%s", r.command);
+        }
+    }
+}
+
+static void add_server_for_operator(const struct record_server *s, enum server_state state,
+                                    struct problem_list *list)
+{
+    if (state != STATE_BLOCKED && state != STATE_REFUSED) {
+        problem_advise(
+            problem_add(list, PROBLEM_server_detached, s->address, "%s: %s", s->address,
+                        SERVER_STATE_MEANINGS[state]),
+            "Keep clients away from it. If it is permanently lost, run holdfast replica remove. Otherwise make it a replica once it is running",
+            "holdfast replica rejoin %s --db-user USER", s->address);
+        return;
+    }
+    struct problem *p = problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s",
+                                    s->address, s->refusal);
+    if (s->unfinished & UNFINISHED_BUILD) {
+        problem_advise(p, "Finish its rebuild", "holdfast replica add %s --db-user USER",
+                       s->address);
+    } else if (refusal_is_for_damage(s->refusal)) {
+        problem_advise(
+            p, "It stays offline. To restore it from the newest backup, run as root on its host",
+            "holdfast replica add %s --replace --db-user USER", s->address);
+    } else if (state == STATE_BLOCKED) {
+        problem_advise(
+            p,
+            "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, save what only it has, and rebuild it",
+            "holdfast replica add %s --replace --db-user USER", s->address);
+    } else {
+        problem_advise(
+            p,
+            "It may have correct data that the source is missing, so rebuild it (replica add --replace) only when you are sure. To see the details, or to try again",
+            "holdfast replica rejoin %s --db-user USER", s->address);
+    }
+}
+
+/* A promoted replica often has read_only in its configuration file, which applies again after a
+ * restart. */
+static void find_read_only_source(const struct control *control, const struct source_status *link,
+                                  struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct policy policy = state_policy(state);
+    enum server_startup startup = servers_status(state, servers_source_id(state)).startup;
+    struct monitor_report report;
+    monitor_get_report(control->monitor, &report);
+    if (link->phase == SOURCE_STREAMING && report.checks->read_only && policy.mode != MODE_COPY &&
+        !policy.waived.has[CHECK_read_only] && !source_change_unfinished(state) &&
+        decide_reopening(policy.mode, startup, servers_account(state), false) != REOPEN_WRITES) {
+        problem_advise(problem_add(list, PROBLEM_source_read_only, link->address,
+                                   "the source %s is read-only", link->address),
+                       "If that is intended, waive the check read_only. Otherwise make it writable",
+                       "holdfast source reopen --db-user USER");
+    }
+}
+
+static void find_server_problems(const struct state *state, struct problem_list *list)
+{
+    struct failed_check failed;
+    const struct record_server *s;
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        if (servers_rejoining(state, s) == REJOIN_BY_OPERATOR) {
+            add_server_for_operator(s, servers_status(state, s->server_id).state, list);
+        }
+    }
+    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
+        char subject[MEMBER_ADDRESS_SIZE + 64];
+        if (failed.row == &CHECK_ROWS[CHECK_second_source]) {
+            problem_advise(
+                problem_add(list, PROBLEM_second_source, failed.server.address, "%s: %s",
+                            failed.server.address, failed.text),
+                "Run SET GLOBAL read_only = ON there immediately. Then list what only that server "
+                "has",
+                "holdfast check %s --db-user USER", failed.server.address);
+            continue;
+        }
+        if (failed.row->id == CHECK_administrators) {
+            problem_advise(
+                problem_add(list, PROBLEM_privileged_account, "cluster", "%s", failed.text),
+                "Revoke the privilege on the source. If the accounts belong to operators, add them to the current list",
+                "holdfast setting set administrators=NAME,...");
+            continue;
+        }
+        snprintf(subject, sizeof subject, "%s %s", failed.server.address, failed.row->name);
+        problem_advise(problem_add(list, PROBLEM_server_condition, subject, "%s: %s",
+                                   failed.server.address, failed.text),
+                       "See why it matters and what to do, and check the servers again",
+                       "holdfast check --db-user USER");
+    }
+}
+
+/* The subject is not the source's address, which changes meanwhile. */
+static void find_change_problems(const struct control *control, struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct source_change *untold = source_change_untold(state);
+    if (source_change_unfinished(state) &&
+        (failover_runner_is_gone(control->failover) ||
+         env_wall(control->loop) >
+             source_change_newest(state)->since + CHANGE_S * UINT64_C(1000000))) {
+        problem_advise(
+            problem_add(list, PROBLEM_change_unfinished, "cluster",
+                        "a source change is not finished, so clients may not be able to write"),
+            "Finish or undo it", "holdfast source resume --db-user USER");
+    } else if (untold && control->config->failover_command[0] &&
+               env_wall(control->loop) > untold->since + HOOK_S * UINT64_C(1000000)) {
+        problem_add(list, PROBLEM_failover_hook_failed, "cluster",
+                    "the [failover] command has not announced the new source, so clients may "
+                    "still use the old one")
+            ->action = "Read the command's output in the leader's log, and correct it. The leader "
+                       "runs it again every 10 seconds";
+    }
+}
+
+/* ---- stored alarms ---- */
+
+static void advise_on_alarm(struct problem *p, const struct alarm *a)
+{
+    bool errant = a->kind == ALARM_ERRANT_REPLICA && strcmp(a->to, ALARM_NONE_LEFT) != 0;
+    if (errant) {
+        problem_advise(
+            p,
+            "Check what the transactions contain, and acknowledge the alarm afterwards (holdfast alarm list). HOST is the replica's address",
+            "holdfast check HOST --db-user USER");
+    } else if (a->kind == ALARM_LOCAL_WRITE) {
+        problem_advise(
+            p,
+            "Unless the server has been repaired since, revert the change and run replica rejoin --allow-errant, or rebuild it. Then run holdfast alarm ack (see alarm list). To list its errant transactions",
+            "holdfast check %s --db-user USER", a->source);
+    } else if (a->kind == ALARM_ARCHIVE_GAP) {
+        problem_advise(p,
+                       "Repair the archive, take a new base backup, and then acknowledge the alarm",
+                       "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_COMMITS_LOST) {
+        problem_advise(
+            p,
+            "If the source has changed, look for missing transactions in the old source's binlog and in the nodes' salvage directories (mysqlbinlog). No old source is rewound until you acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_KEY_CHANGED) {
+        problem_advise(
+            p,
+            "Compare the fingerprint with the key on that host (holdfast server trust --help). If they match, trust the key",
+            "holdfast server trust %s %s", a->source, a->to);
+    } else if (a->kind == ALARM_HOLD_GIVEN_UP) {
+        problem_advise(
+            p,
+            "Start the reader before these files are purged; after that it needs a new snapshot. Then acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->until) {
+        problem_advise(
+            p, "The condition has cleared. When you have dealt with it, acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_FILES_HELD) {
+        problem_advise(
+            p, "Let the replica catch up. Or stop it, purge the files, and rebuild it later",
+            "holdfast log purge --to %s --force", a->from);
+    } else {
+        problem_advise(p, "Find the setting or the replica that causes it", "holdfast check");
+    }
+}
+
+/* An alarm is a problem until it has ended and somebody has acknowledged it. */
+static void find_stored_alarms(const struct state *state, struct problem_list *list)
+{
+    static const enum problem_kind kinds[] = {
+#define SAME_NAME(NAME, number, name) [ALARM_##NAME] = PROBLEM_##name,
+        ALARM_KINDS(SAME_NAME)
+#undef SAME_NAME
+    };
+    for (size_t i = 0; i < state->n_alarms; i++) {
+        const struct alarm *a = &state->alarms[i];
+        if ((!a->until || !a->acknowledged) && a->kind && a->kind < sizeof kinds / sizeof *kinds) {
+            struct problem *p = problem_add(list, kinds[a->kind], a->source, "%s", a->text);
+            p->since = a->since;
+            p->alarm = a->id;
+            advise_on_alarm(p, a);
+        }
+    }
+}
+
+void problems_find_of_cluster(const struct control *control, struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    monitor_find_problems(control->monitor, list);
+    if (cluster_joining(control->cluster)) {
+        return; /* this node knows nothing of the cluster yet */
+    }
+    find_member_problems(control, list);
+    find_stored_alarms(state, list);
+    if (cluster_leading(control->cluster)) {
+        problems_find_of_archive(control, list);
+        problems_find_of_backups(control, list);
+        holds_find_problems(control, list);
+    }
+    if (!cluster_leading(control->cluster) || !state->has_source) {
+        return;
+    }
+    struct source_status link;
+    source_get_status(control->source, &link);
+    find_stalled_commits(control, &link, list);
+    find_missing_proof(control, link.address, list);
+    find_risky_settings(control, link.address, list);
+    find_failover_problems(control, list);
+    find_change_problems(control, list);
+    find_server_problems(state, list);
+    problems_find_of_durability(control, list);
+    find_read_only_source(control, &link, list);
+    problems_find_of_replicas(control, list);
+    verifier_find_problems(control, list);
+}

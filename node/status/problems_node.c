@@ -1,0 +1,166 @@
+/* problems_node.c: finds the problems that only this node knows: of its disk, its certificates, its
+ * secret and its clients. See problems.h. Each function looks at one topic. */
+#include "node/status/problems.h"
+#include "node/retention/disk_budget.h"
+
+#include "node/admin/handler.h"
+#include "storage/store.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { DAY_S = 86400, CERTIFICATE_WARN_DAYS = 14 };
+
+static void find_damaged_files(const struct control *control, const char *node,
+                               struct problem_list *list)
+{
+    const struct store_damage *damages;
+    size_t n = store_damages(cluster_store(control->cluster), &damages);
+    char more[48] = "";
+    if (n > 1) {
+        snprintf(more, sizeof more, " (and %zu more)", n - 1);
+    }
+    if (n) {
+        problem_advise(
+            problem_add(list, PROBLEM_damaged_file, node,
+                        "binlog file %s of era %" PRIu64 " is damaged%s", damages[0].name,
+                        damages[0].era, more),
+            "The node repairs the file automatically from a member with an intact copy. If this persists, read the node's log, and check the other copies by running on each node",
+            "holdfast log verify");
+    }
+}
+
+static void find_full_disk(const struct control *control, const char *node,
+                           struct problem_list *list)
+{
+    if (disk_own_need(control).wanted) {
+        struct disk_use disk = disk_use(control);
+        problem_advise(problem_add(list, PROBLEM_disk_almost_full, node,
+                                   "the disk of %s is almost full: %" PRIu64
+                                   " MiB are left; this cluster's binlog files take %" PRIu64
+                                   " MiB, and its disk_budget is %" PRIu64 " MiB",
+                                   node, disk.left >> 20,
+                                   disk_binlog_bytes(cluster_state(control->cluster)) >> 20,
+                                   disk.budget >> 20),
+                       "Enlarge the disk, or purge old binlog files on all nodes",
+                       "holdfast log purge --before 7d");
+    }
+}
+
+/* `expires`: seconds since 1970; 0: there is no such certificate. NULL: it does not expire soon. */
+static struct problem *find_old_certificate(const struct control *control, const char *node,
+                                            const char *used_for, uint64_t expires,
+                                            struct problem_list *list)
+{
+    uint64_t now = env_wall(control->loop) / 1000000;
+    char subject[64], when[SQL_TIME_SIZE];
+    if (!expires || expires > now + CERTIFICATE_WARN_DAYS * DAY_S) {
+        return NULL;
+    }
+    snprintf(subject, sizeof subject, "%s %s", node, used_for);
+    sql_time_text(expires * 1000000, when);
+    return problem_add(list, PROBLEM_certificate_expiring, subject,
+                       "the certificate of %s for %s %s at %s", node, used_for,
+                       expires > now ? "expires" : "expired", when);
+}
+
+static void find_old_certificates(const struct control *control, const char *node,
+                                  struct problem_list *list)
+{
+    bool is_default = !strcmp(control->config->name, "holdfast");
+    struct problem *p = find_old_certificate(control, node, "clients", control->certificate_expires,
+                                             list);
+    if (p) {
+        problem_advise(p,
+                       "Replace the files of [mysql] ssl_cert and ssl_key, then run on that node",
+                       "systemctl reload holdfast%s%s", is_default ? "" : "@",
+                       is_default ? "" : control->config->name);
+    }
+    p = find_old_certificate(control, node, "members", control->member_certificate_expires, list);
+    if (p) {
+        problem_advise(p,
+                       "Replace the files of [raft] ssl_cert and ssl_key, then run on one node at "
+                       "a time",
+                       "holdfast restart");
+    }
+}
+
+static void find_unreadable_passwords(const struct control *control, const char *node,
+                                      struct problem_list *list)
+{
+    static const char why[] = "encrypted with a different [raft] secret_file";
+    const struct state *state = cluster_state(control->cluster);
+    const struct user_account *first = NULL;
+    uint32_t key = cluster_seal_key(control->cluster)->id;
+    char subject[64];
+    size_t n = 0;
+    if (state->source.seal.key && state->source.seal.key != key) {
+        snprintf(subject, sizeof subject, "%s source", node);
+        problem_advise(problem_add(list, PROBLEM_password_unreadable, subject,
+                                   "the password for the source was %s, so %s cannot log in there",
+                                   why, node),
+                       "Set the password again", "holdfast source set password=-");
+    }
+    for (size_t i = 0; i < state->n_users; i++) {
+        const struct seal *seal = &state->users[i].secret.seal;
+        if (seal->key && seal->key != key) {
+            first = first ? first : &state->users[i];
+            n++;
+        }
+    }
+    if (first) {
+        snprintf(subject, sizeof subject, "%s accounts", node);
+        problem_advise(
+            problem_add(list, PROBLEM_password_unreadable, subject,
+                        "%zu account%s a password that was %s, so %s refuses most clients", n,
+                        n == 1 ? " has" : "s have", why, node),
+            "Set each password again, beginning with", "holdfast user passwd %s@%s", first->name,
+            first->host);
+    }
+}
+
+/* Clients that named an account for replicas, were refused during the last day, and have not logged
+ * in since. Most of them are replicas with an old password. */
+static void find_refused_replicas(const struct control *control, const char *node,
+                                  struct problem_list *list)
+{
+    const struct refused_client *c;
+    uint64_t now = env_wall(control->loop);
+    for (size_t at = 0; (c = refused_next(serve_refused(control->serve), &at, now));) {
+        char subject[256];
+        snprintf(subject, sizeof subject, "%s %s@%s", node, c->user, c->host);
+        struct problem *p = problem_add(list, PROBLEM_replica_refused, subject,
+                                        "%s refuses the login of %s from %s", node, c->user,
+                                        c->host);
+        p->since = c->since;
+        p->action = "If it is a replica, set the account's new password there, and start "
+                    "replication again";
+    }
+}
+
+static void find_starved_replicas(const struct control *control, const char *node,
+                                  struct problem_list *list)
+{
+    enum { SEEN_S = 2 }; /* a dump that waits tries again several times a second */
+    uint64_t seen = control->counters.starved_at;
+    if (seen && seen + SEEN_S * ENV_S > env_now(control->loop) &&
+        filelist_first_local(cluster_state(control->cluster)->files) > 0) {
+        problem_advise(
+            problem_add(list, PROBLEM_replica_waits_for_archive, node,
+                        "a replica of %s is waiting for a binlog file from the archive", node),
+            "Read the reason in that node's log, at \"dump waits for the archive\". To look for damage",
+            "holdfast archive verify URL");
+    }
+}
+
+void problems_find_of_node(const struct control *control, struct problem_list *list)
+{
+    struct node_subject node = problem_node(cluster_id(control->cluster));
+    find_damaged_files(control, node.text, list);
+    find_full_disk(control, node.text, list);
+    find_old_certificates(control, node.text, list);
+    find_unreadable_passwords(control, node.text, list);
+    find_refused_replicas(control, node.text, list);
+    find_starved_replicas(control, node.text, list);
+}
