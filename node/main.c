@@ -31,6 +31,11 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+/* clang-format off */
+#define MSG_FORCE_NEW_CLUSTER_USAGE \
+    "holdfastd: --force-new-cluster needs --data-dir; --data-dir and --yes are only valid with it. A running node takes its data directory from the configuration\n"
+/* clang-format on */
+
 enum { EXIT_BAD_START = 2 };
 
 struct program {
@@ -260,9 +265,7 @@ int main(int argc, char **argv)
         return EXIT_BAD_START;
     }
     if (force != (data_dir != NULL) || (yes && !force)) {
-        fprintf(
-            stderr,
-            "holdfastd: --force-new-cluster needs --data-dir; --data-dir and --yes are only valid with it. A running node takes its data directory from the configuration\n");
+        fprintf(stderr, MSG_FORCE_NEW_CLUSTER_USAGE);
         return EXIT_BAD_START;
     }
     if (force) {

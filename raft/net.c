@@ -20,6 +20,11 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_CLUSTER_WAS_RECOVERED \
+    "node %" PRIu64 " was recovered as a new cluster, which has replaced the source: node %" PRIu64 " must not run as a member of the old cluster %s. Its binlog files may have commits that the new cluster lacks. Save them, empty its data directory, and join the new cluster"
+/* clang-format on */
+
 enum {
     FORM_MS = 200,    /* time between two formation messages to the same node */
     REPORT_MS = 1000, /* time between two reports to the same member */
@@ -194,12 +199,8 @@ static bool net_admit_hello(void *owner, const struct message_hello *h, struct m
     }
     if (net_is_formed(c) && h->cluster[0] && strcmp(h->cluster, c->formation.cluster)) {
         if (net_caller_is_superseded(c, h)) {
-            return message_refuse(
-                why, REFUSAL_RECOVERED,
-                "node %" PRIu64
-                " was recovered as a new cluster, which has replaced the source: node %" PRIu64
-                " must not run as a member of the old cluster %s. Its binlog files may have commits that the new cluster lacks. Save them, empty its data directory, and join the new cluster",
-                c->id, h->from, h->cluster);
+            return message_refuse(why, REFUSAL_RECOVERED, MSG_CLUSTER_WAS_RECOVERED, c->id, h->from,
+                                  h->cluster);
         }
         if (h->to_incarnation) {
             cluster_admit_claimed(c, h);

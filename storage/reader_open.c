@@ -10,6 +10,11 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_DOMAIN_MISSING \
+    "The replica's position lacks a GTID domain that is not in the source's binlog. If the replica has the transactions up to %s, add that GTID to its gtid_slave_pos"
+/* clang-format on */
+
 static struct reader *reader_new(struct store_sub *sub)
 {
     return MEM_NEW(struct reader, .sub = sub, .window.bytes.max = UINT32_MAX,
@@ -297,10 +302,7 @@ static int refuse_hidden_domains(const struct filelist *files, size_t visible,
             gtid_text(&last, name, sizeof name);
         }
     }
-    return err_set(
-        em, READER_HIDDEN_DOMAIN,
-        "The replica's position lacks a GTID domain that is not in the source's binlog. If the replica has the transactions up to %s, add that GTID to its gtid_slave_pos",
-        name);
+    return err_set(em, READER_HIDDEN_DOMAIN, MSG_DOMAIN_MISSING, name);
 }
 
 /* Finds the newest visible file before which the replica lacks nothing. */

@@ -13,6 +13,11 @@
 
 #include <stdio.h>
 
+/* clang-format off */
+#define MSG_TOKEN_WITHOUT_CERTIFICATES \
+    "the members of this cluster use certificates, which a token cannot give to a new node; write its configuration manually, and run: holdfast member add ID ADDR"
+/* clang-format on */
+
 enum { TOKENS_MAX = 64 /* tokens that have not expired */ };
 
 static const struct record_token *tokens_next(const struct control *control, size_t *at)
@@ -74,9 +79,7 @@ int tokens_check_kind(const struct control *control, enum token_kind kind, struc
             "tokens need a [raft] secret_file; set it in the node's configuration, and restart the node");
     }
     if (kind == TOKEN_FOR_NODE && config->raft_ssl_cert[0]) {
-        return err_set(
-            em, E_INVALID,
-            "the members of this cluster use certificates, which a token cannot give to a new node; write its configuration manually, and run: holdfast member add ID ADDR");
+        return err_set(em, E_INVALID, MSG_TOKEN_WITHOUT_CERTIFICATES);
     }
     if (kind == TOKEN_FOR_NODE && control->secret.len > TOKEN_SECRET_MAX) {
         return err_set(

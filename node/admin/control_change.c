@@ -23,6 +23,11 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_LEADERSHIP_LOST \
+    "node %llu lost the leadership before the change was committed: it may or may not take effect; check the result, and run the statement again if needed"
+/* clang-format on */
+
 /* ---- replies ---- */
 
 void control_reply_closing(struct sql_request *request, bool unknown)
@@ -105,10 +110,7 @@ static void reply_change_status(const struct control *control, struct reply *rep
             "nothing was changed: node %llu is not the leader, and no leader is known; try again in a moment",
             self);
     } else if (status == E_CANCELED) {
-        reply_fail(
-            reply, ERROR_outcome_unknown,
-            "node %llu lost the leadership before the change was committed: it may or may not take effect; check the result, and run the statement again if needed",
-            self);
+        reply_fail(reply, ERROR_outcome_unknown, MSG_LEADERSHIP_LOST, self);
     } else {
         reply_fail(reply, ERROR_busy, "nothing was changed: %s", err_text(status));
     }

@@ -19,6 +19,11 @@
 
 #include <stdio.h>
 
+/* clang-format off */
+#define MSG_CANNOT_SEE_TABLES \
+    "a node has no tables, and Holdfast's account cannot see those of the source %.100s. Run there: GRANT REFERENCES ON *.* TO '%.96s'@'...' (allows it to see columns, not rows)"
+/* clang-format on */
+
 /* One allocation, which the statement frees. */
 struct schema_question {
     struct schema_expectation expected;
@@ -141,10 +146,7 @@ static void source_answered(void *arg, const struct source_answer *a)
             a->error);
         offer_binlog_search(q, reply);
     } else if (!a->sees_all && !(q->expected.one_table && has_rows && a->sees_whole_tables)) {
-        reply_error(
-            reply, 1142, "42000",
-            "a node has no tables, and Holdfast's account cannot see those of the source %.100s. Run there: GRANT REFERENCES ON *.* TO '%.96s'@'...' (allows it to see columns, not rows)",
-            a->host, a->user);
+        reply_error(reply, 1142, "42000", MSG_CANNOT_SEE_TABLES, a->host, a->user);
         offer_binlog_search(q, reply);
     } else if (!a->rows) {
         reply_error(reply, a->code, "", "the source says: %.400s", a->error);

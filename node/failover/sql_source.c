@@ -29,6 +29,11 @@
 #include <string.h>
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_COMMITS_NOW_WAIT \
+    "semi-sync is on at %s:%u: each commit there now waits until the cluster follows it again, or until its semi-sync timeout. To disable semi-sync: holdfast source release"
+/* clang-format on */
+
 /* Bits for the options that the statement contains. */
 enum {
     GIVEN_HOST = 1,
@@ -422,10 +427,8 @@ static void warn_commits_will_wait(struct control *control, const struct source_
     monitor_get_report(control->monitor, &report);
     if (report.counters.on) {
         reply_ok(reply);
-        reply_note(
-            reply, "Warning", 1105,
-            "semi-sync is on at %s:%u: each commit there now waits until the cluster follows it again, or until its semi-sync timeout. To disable semi-sync: holdfast source release",
-            source->host, (unsigned)source->port);
+        reply_note(reply, "Warning", 1105, MSG_COMMITS_NOW_WAIT, source->host,
+                   (unsigned)source->port);
     }
 }
 

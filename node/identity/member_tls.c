@@ -16,6 +16,11 @@
 #include <ctype.h>
 #include <sys/stat.h>
 
+/* clang-format off */
+#define MSG_CLIENT_CERTIFICATE_AS_CA \
+    "[raft] ssl_ca = %s contains a certificate that a node has made for its clients. Members must not trust it; use a CA of your own, or only a secret_file"
+/* clang-format on */
+
 enum {
     SECRET_MIN = 16, /* bytes of the shortest secret that is allowed */
     ROUNDS = 200000  /* rounds of the key derivation */
@@ -95,10 +100,7 @@ static int open_member_certificates(struct env *env, const struct config *config
     /* Such a certificate has the name holdfast, and its key is in every backup of a data directory.
      * Whoever has one could join as a member. */
     if (!rv && certificate_any_is_own(buf_cstr(&texts[PEM_CA]))) {
-        rv = err_set(
-            em, E_INVALID,
-            "[raft] ssl_ca = %s contains a certificate that a node has made for its clients. Members must not trust it; use a CA of your own, or only a secret_file",
-            paths[PEM_CA]);
+        rv = err_set(em, E_INVALID, MSG_CLIENT_CERTIFICATE_AS_CA, paths[PEM_CA]);
     }
     if (!rv) {
         struct tls_files files = pem_files(texts);

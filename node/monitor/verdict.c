@@ -12,6 +12,11 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_PASSWORD_EXPIRED \
+    "The password of the cluster's account has expired. If you created that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For the account holdfast"
+/* clang-format on */
+
 enum {
     CANNOT_CONNECT = 2003, /* the error number that MySQL's clients use for a failed connect */
     UNSEEN_S =
@@ -180,10 +185,7 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
     if (kind == PROBLEM_source_unreachable) {
         advise_failover(p, state);
     } else if (is_password_expired(code)) {
-        verdict_advise_protect(
-            p,
-            "The password of the cluster's account has expired. If you created that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For the account holdfast",
-            link->address);
+        verdict_advise_protect(p, MSG_PASSWORD_EXPIRED, link->address);
     } else if (kind == PROBLEM_source_login_refused) {
         advise_password(p);
     } else if (kind == PROBLEM_source_rejected) {

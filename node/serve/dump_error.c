@@ -19,6 +19,27 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_GTID_STATE_TOO_OLD \
+    "Could not find GTID state requested by slave in any binlog files. Probably the slave state is too old and required binlog files have been purged."
+#define MSG_MASTER_HAS_PURGED \
+    "The slave is connecting using CHANGE MASTER TO MASTER_AUTO_POSITION = 1, but the master has purged binary logs containing GTIDs that the slave requires."
+#define MSG_SOURCE_HAS_PURGED \
+    "Cannot replicate because the source purged required binary logs. Replicate the missing transactions from elsewhere, or provision a new replica from backup. Consider increasing the source's binary log expiration period. The GTID set sent by the replica is '%s', and the missing transactions are '%s'"
+#define MSG_GTID_HOLE \
+    "The binlog on the master is missing the GTID %s requested by the slave (even though both a prior and a subsequent sequence number does exist), and GTID strict mode is enabled"
+#define MSG_SLAVE_HAS_DIVERGED \
+    "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it probably means that the slave has diverged due to executing extra erroneous transactions"
+#define MSG_NO_SERVER_HAS_GTID \
+    "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. No other server has it: the slave has diverged due to executing extra erroneous transactions. To see what they contain, run on a node: holdfast check HOST"
+#define MSG_REPLICA_WOULD_DIFFER \
+    "%s. They are %s. No other server has them, so this replica would always differ from the others. To see what they contain, run on a node: holdfast check HOST."
+#define MSG_ACCOUNT_IS_LIMITED \
+    "This account is limited to some tables, so this server could never become the source. Use another account, or run on a node: holdfast sql 'ALTER SERVER %lu READS FILTERED'"
+#define MSG_FILE_IS_DAMAGED \
+    "A binlog file of this Holdfast node is damaged: %.300s. Nothing from there on is sent until the node has repaired the file. Retry, or use another member of the cluster"
+/* clang-format on */
+
 /* When does an error text end with the dump's files and positions, as in "; the first event ... the
  * last event read ..."? */
 enum error_place {
@@ -114,15 +135,11 @@ void dump_fail(struct dump *d, enum dump_error error)
 void dump_fail_purged(struct dump *d)
 {
     if (d->gtid_flavour == FLAVOUR_MARIADB) {
-        fail_with_text(
-            d, PLACE_NONE,
-            "Could not find GTID state requested by slave in any binlog files. Probably the slave state is too old and required binlog files have been purged.");
+        fail_with_text(d, PLACE_NONE, MSG_GTID_STATE_TOO_OLD);
         return;
     }
     if (source_is_mysql_5(d)) {
-        fail_with_text(
-            d, PLACE_NONE,
-            "The slave is connecting using CHANGE MASTER TO MASTER_AUTO_POSITION = 1, but the master has purged binary logs containing GTIDs that the slave requires.");
+        fail_with_text(d, PLACE_NONE, MSG_MASTER_HAS_PURGED);
         return;
     }
     const struct catalog *catalog = d->session->worker->sub.catalog;
@@ -136,10 +153,7 @@ void dump_fail_purged(struct dump *d)
     gtid_set_subtract(missing, d->have);
     gtid_set_print(d->have, &have);
     gtid_set_print(missing, &lacking);
-    fail_with_text(
-        d, PLACE_NONE,
-        "Cannot replicate because the source purged required binary logs. Replicate the missing transactions from elsewhere, or provision a new replica from backup. Consider increasing the source's binary log expiration period. The GTID set sent by the replica is '%s', and the missing transactions are '%s'",
-        buf_cstr(&have), buf_cstr(&lacking));
+    fail_with_text(d, PLACE_NONE, MSG_SOURCE_HAS_PURGED, buf_cstr(&have), buf_cstr(&lacking));
 }
 
 void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why)
@@ -151,12 +165,8 @@ void dump_fail_gtid(struct dump *d, int reader_code, const struct gtid *gtid)
 {
     char name[GTID_TEXT_SIZE];
     gtid_text(gtid, name, sizeof name);
-    fail_with_text(
-        d, PLACE_NONE,
-        reader_code == READER_HOLE
-            ? "The binlog on the master is missing the GTID %s requested by the slave (even though both a prior and a subsequent sequence number does exist), and GTID strict mode is enabled"
-            : "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it probably means that the slave has diverged due to executing extra erroneous transactions",
-        name);
+    fail_with_text(d, PLACE_NONE,
+                   reader_code == READER_HOLE ? MSG_GTID_HOLE : MSG_SLAVE_HAS_DIVERGED, name);
 }
 
 /* For GTIDs that neither the cluster nor its source has. MySQL: the text begins like MySQL's own,
@@ -172,16 +182,12 @@ void dump_fail_errant(struct dump *d, const struct gtid_set *gtids)
         if (gtid_set_pick(gtids, &gtid)) {
             gtid_text(&gtid, name, sizeof name);
         }
-        fail_with_text(
-            d, PLACE_NONE,
-            "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. No other server has it: the slave has diverged due to executing extra erroneous transactions. To see what they contain, run on a node: holdfast check HOST",
-            name);
+        fail_with_text(d, PLACE_NONE, MSG_NO_SERVER_HAS_GTID, name);
         return;
     }
     gtid_lacking_print(gtids, d->have, SHOWN, &set);
     fail_with_text(
-        d, PLACE_NONE,
-        "%s. They are %s. No other server has them, so this replica would always differ from the others. To see what they contain, run on a node: holdfast check HOST.",
+        d, PLACE_NONE, MSG_REPLICA_WOULD_DIFFER,
         source_is_mysql_5(d)
             ? "Slave has more GTIDs than the master has, using the master's SERVER_UUID"
             : "Replica has more GTIDs than the source has, using the source's SERVER_UUID",
@@ -214,10 +220,7 @@ void dump_fail_limit(struct dump *d)
 
 void dump_fail_unmarked(struct dump *d)
 {
-    fail_with_text(
-        d, PLACE_NONE,
-        "This account is limited to some tables, so this server could never become the source. Use another account, or run on a node: holdfast sql 'ALTER SERVER %lu READS FILTERED'",
-        (unsigned long)d->server_id);
+    fail_with_text(d, PLACE_NONE, MSG_ACCOUNT_IS_LIMITED, (unsigned long)d->server_id);
 }
 
 void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why)
@@ -242,10 +245,7 @@ void dump_drop(struct dump *d, int code, const struct errmsg *em)
             em->text);
     /* no error packet can be sent in the middle of an event */
     if (code == READER_CORRUPT && !d->left) {
-        put_err(
-            d->session->wire, ER_UNKNOWN, NULL,
-            "A binlog file of this Holdfast node is damaged: %.300s. Nothing from there on is sent until the node has repaired the file. Retry, or use another member of the cluster",
-            em->text);
+        put_err(d->session->wire, ER_UNKNOWN, NULL, MSG_FILE_IS_DAMAGED, em->text);
     } else if (code == READER_UNAVAILABLE && !d->left) {
         put_err(d->session->wire, ER_UNKNOWN, NULL, "%.480s", em->text);
     }

@@ -20,6 +20,17 @@
 #include <string.h>
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_SAME_SERVER_ID \
+    "the source has the same server_id %u as the cluster. Change one of them (holdfast setting set cluster_server_id=N), then run: holdfast source stop && holdfast source start"
+#define MSG_BINLOG_IN_ENGINE \
+    "it keeps its binlog in a storage engine (binlog_storage_engine), where it has no file positions, and commits cannot wait for ACKs. Remove binlog_storage_engine from its configuration and restart it, then run: holdfast source stop && holdfast source start"
+#define MSG_FILE_TOO_LARGE \
+    "%s is larger than 4 GiB, and MariaDB cannot send a binlog from a position beyond that; run FLUSH BINARY LOGS on the source, and set max_binlog_size below 4 GiB"
+#define MSG_EARLIER_FILES_NOT_LISTED \
+    "it did not list the binlog files before %s, which may have transactions that the cluster is missing; grant the cluster's account there REPLICATION CLIENT for SHOW BINARY LOGS"
+/* clang-format on */
+
 enum { FOR_MYSQL = 1, FOR_MARIADB = 2, FOR_BOTH = 3, ANY_ERROR = 0xffff };
 
 /* A fact about the source that an answer gives. Its value goes into struct source_peer. */
@@ -534,15 +545,10 @@ static uint32_t dump_server_id(struct source *s)
 static bool check_follow_rule(struct source *s)
 {
     if (s->peer.origin.server_id == cluster_server_id(s)) {
-        return source_refused(
-            s,
-            "the source has the same server_id %u as the cluster. Change one of them (holdfast setting set cluster_server_id=N), then run: holdfast source stop && holdfast source start",
-            (unsigned)s->peer.origin.server_id);
+        return source_refused(s, MSG_SAME_SERVER_ID, (unsigned)s->peer.origin.server_id);
     }
     if (s->peer.binlog_in_engine) {
-        return source_refused(
-            s,
-            "it keeps its binlog in a storage engine (binlog_storage_engine), where it has no file positions, and commits cannot wait for ACKs. Remove binlog_storage_engine from its configuration and restart it, then run: holdfast source stop && holdfast source start");
+        return source_refused(s, MSG_BINLOG_IN_ENGINE);
     }
     if (s->peer.node_empty) {
         /* The other cluster's node cannot tell yet which server its files will come from. If we
@@ -610,10 +616,7 @@ static void source_request_dump(struct source *s)
         LOCAL_GTIDS(start) = by_set ? source_short_dump_set(s, FLAVOUR_MYSQL)
                                     : gtid_set_new(FLAVOUR_MYSQL);
         if (mariadb) {
-            source_refused(
-                s,
-                "%s is larger than 4 GiB, and MariaDB cannot send a binlog from a position beyond that; run FLUSH BINARY LOGS on the source, and set max_binlog_size below 4 GiB",
-                s->file);
+            source_refused(s, MSG_FILE_TOO_LARGE, s->file);
             return;
         }
         gtid_set_encode(start, &set);
@@ -685,10 +688,7 @@ static void ask_next_query(struct source *s)
         if (s->short_dump != SHORT_DUMP_NONE) {
             choose_short_dump(s);
         } else if (must_short_dump_before(s)) {
-            source_failed(
-                s, 0,
-                "it did not list the binlog files before %s, which may have transactions that the cluster is missing; grant the cluster's account there REPLICATION CLIENT for SHOW BINARY LOGS",
-                s->found_file);
+            source_failed(s, 0, MSG_EARLIER_FILES_NOT_LISTED, s->found_file);
             return;
         } else {
             choose_start(s);

@@ -28,6 +28,17 @@
 #include <string.h>
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_OTHER_SERVER_WITHOUT_GTIDS \
+    "it is not the server whose binlog the cluster holds, and its gtid_mode is %s: without GTIDs nothing proves that it has the same transactions. Set gtid_mode = ON there, then run: holdfast source stop && holdfast source start"
+#define MSG_HELD_WITHOUT_GTIDS \
+    "it is not the server whose binlog the cluster holds, and the newest files of that binlog have transactions without GTIDs: nothing proves that this server has them. The cluster can only change to another server if at least the two newest files have GTIDs throughout"
+#define MSG_LOCAL_ORDER_UNKNOWN \
+    "it ran with log_slave_updates=OFF, and has local transactions up to %s: its binlog does not show which of them are newer than those held here, and replicas could run old ones again, such as the load of a dump. Follow another server. If there is none, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start; then rebuild the replicas from a copy of it"
+#define MSG_OTHER_ADDRESS \
+    "it is not the server that is followed, but only another one of the source's addresses. To follow it, run: holdfast source set host=%s port=%u (or let the cluster choose: holdfast setting set follow=auto)"
+/* clang-format on */
+
 enum { NAMED_MAX = 500 /* longest list of GTIDs in a message, in bytes */ };
 
 static bool same_server(const struct entry_origin *a, const struct entry_origin *b)
@@ -57,16 +68,12 @@ static bool gtids_can_prove(struct source *s)
 {
     const struct state *state = cluster_state(s->cluster);
     if (s->peer.origin.flavour == FLAVOUR_MYSQL && strcasecmp(s->peer.gtid_mode, "ON") != 0) {
-        return source_refused(
-            s,
-            "it is not the server whose binlog the cluster holds, and its gtid_mode is %s: without GTIDs nothing proves that it has the same transactions. Set gtid_mode = ON there, then run: holdfast source stop && holdfast source start",
-            s->peer.gtid_mode[0] ? s->peer.gtid_mode : "unknown");
+        return source_refused(s, MSG_OTHER_SERVER_WITHOUT_GTIDS,
+                              s->peer.gtid_mode[0] ? s->peer.gtid_mode : "unknown");
     }
     if (state->anonymous || state->anonymous_before || !state->executed ||
         gtid_set_is_empty(state->executed)) {
-        return source_refused(
-            s,
-            "it is not the server whose binlog the cluster holds, and the newest files of that binlog have transactions without GTIDs: nothing proves that this server has them. The cluster can only change to another server if at least the two newest files have GTIDs throughout");
+        return source_refused(s, MSG_HELD_WITHOUT_GTIDS);
     }
     return true;
 }
@@ -114,10 +121,7 @@ static bool can_tell_new_from_old(struct source *s)
     if (!tells) {
         char name[GTID_TEXT_SIZE];
         gtid_text(&newest, name, sizeof name);
-        source_refused(
-            s,
-            "it ran with log_slave_updates=OFF, and has local transactions up to %s: its binlog does not show which of them are newer than those held here, and replicas could run old ones again, such as the load of a dump. Follow another server. If there is none, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start; then rebuild the replicas from a copy of it",
-            name);
+        source_refused(s, MSG_LOCAL_ORDER_UNKNOWN, name);
     }
     return tells;
 }
@@ -136,10 +140,8 @@ static bool is_intended_source(struct source *s)
         return true;
     }
     if (!source_follows_by_itself(s)) {
-        return source_refused(
-            s,
-            "it is not the server that is followed, but only another one of the source's addresses. To follow it, run: holdfast source set host=%s port=%u (or let the cluster choose: holdfast setting set follow=auto)",
-            s->status.addr.host, (unsigned)s->status.addr.port);
+        return source_refused(s, MSG_OTHER_ADDRESS, s->status.addr.host,
+                              (unsigned)s->status.addr.port);
     }
     if (!s->peer.writable || !s->peer.semi_sync || !s->peer.semi_sync_on) {
         return source_refused_for_now(

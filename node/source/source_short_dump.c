@@ -31,6 +31,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_HISTORY_DIFFERS \
+    "its history differs from the one held here: %s of %s (held up to %llu) is not the same there. Was it reset, or did it lose the end of its binlog in a crash? To start over with its new history, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start (replicas must be rebuilt then)"
+#define MSG_CONTINUATION_MISSING \
+    "it does not have the continuation of %s, the newest file held here (up to %llu): it was purged before the cluster had copied it, reset, or lost in a crash. It says: %s"
+/* clang-format on */
+
 static struct gtid_set *parse_start_gtids(const struct source *s, enum flavour flavour)
 {
     struct gtid_set *set = gtid_set_new(flavour);
@@ -70,10 +77,8 @@ enum source_short_dump source_short_dump_first(const struct source *s)
 static void refuse_other_history(struct source *s, const char *what)
 {
     const struct state *state = cluster_state(s->cluster);
-    source_refused(
-        s,
-        "its history differs from the one held here: %s of %s (held up to %llu) is not the same there. Was it reset, or did it lose the end of its binlog in a crash? To start over with its new history, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start (replicas must be rebuilt then)",
-        what, state_file(state)->name, (unsigned long long)state->boundary);
+    source_refused(s, MSG_HISTORY_DIFFERS, what, state_file(state)->name,
+                   (unsigned long long)state->boundary);
 }
 
 static void compare_format(struct source *s, const uint8_t *event, size_t n)
@@ -123,10 +128,8 @@ static void compare_last_transaction(struct source *s, const uint8_t *event, siz
 static void refuse_missing_continuation(struct source *s, const char *detail)
 {
     const struct state *state = cluster_state(s->cluster);
-    source_refused(
-        s,
-        "it does not have the continuation of %s, the newest file held here (up to %llu): it was purged before the cluster had copied it, reset, or lost in a crash. It says: %s",
-        state_file(state)->name, (unsigned long long)state->boundary, detail);
+    source_refused(s, MSG_CONTINUATION_MISSING, state_file(state)->name,
+                   (unsigned long long)state->boundary, detail);
 }
 
 bool source_name_after(const char *file, char next[FILE_NAME_SIZE])

@@ -31,6 +31,13 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_HISTORY_NOT_CONTINUED \
+    "its binlog does not continue the history held here: a file begins with different GTIDs, its name is invalid or already used, or a GTID is used a second time. Was it reset, or did it lose the end of its binlog in a crash? To start over with its new history, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start (replicas must be rebuilt then)"
+#define MSG_SINGLE_NODE \
+    "source: the cluster has only this node: if it stops while the source runs CREATE USER or GRANT, no client can log in there until the semi-sync timeout ends. Three nodes avoid this"
+/* clang-format on */
+
 struct inflight_entry { /* an entry that was proposed and is not applied yet */
     struct source *source;
     uint64_t connection;
@@ -110,9 +117,7 @@ static void report_failed_proposal(struct env_msg *msg)
     struct failed_proposal *c = CONTAINER_OF(msg, struct failed_proposal, msg);
     bool here = c->source->connection == c->connection;
     if (here && c->status == E_CONTRADICTION) {
-        source_refused(
-            c->source,
-            "its binlog does not continue the history held here: a file begins with different GTIDs, its name is invalid or already used, or a GTID is used a second time. Was it reset, or did it lose the end of its binlog in a crash? To start over with its new history, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start (replicas must be rebuilt then)");
+        source_refused(c->source, MSG_HISTORY_NOT_CONTINUED);
     } else if (here && c->status == E_TOOBIG) {
         source_refused(c->source, "its GTID state is too large for a log entry (at most %u bytes)",
                        (unsigned)ENTRY_MAX);
@@ -540,9 +545,7 @@ void source_stream_begin(struct source *s)
     env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
     if (s->status.semi_sync && s->peer.origin.flavour == FLAVOUR_MYSQL &&
         cluster_voters(s->cluster) == 1) {
-        env_log(
-            s->loop, ENV_WARN,
-            "source: the cluster has only this node: if it stops while the source runs CREATE USER or GRANT, no client can log in there until the semi-sync timeout ends. Three nodes avoid this");
+        env_log(s->loop, ENV_WARN, MSG_SINGLE_NODE);
     }
 }
 

@@ -14,6 +14,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* clang-format off */
+#define MSG_CHECK_HUNG_STORAGE \
+    "Check whether the storage of that machine is hung or full. Automatic failover waits for failover_stall seconds, and needs the probe; to fail over sooner, switch the machine off"
+#define MSG_REBUILD_ONLY_IF_SURE \
+    "It may have correct data that the source is missing, so rebuild it (replica add --replace) only when you are sure. To see the details, or to try again"
+#define MSG_REVERT_LOCAL_WRITE \
+    "Unless the server has been repaired since, revert the change and run replica rejoin --allow-errant, or rebuild it. Then run holdfast alarm ack (see alarm list). To list its errant transactions"
+#define MSG_LOOK_FOR_LOST_COMMITS \
+    "If the source has changed, look for missing transactions in the old source's binlog and in the nodes' salvage directories (mysqlbinlog). No old source is rewound until you acknowledge the alarm"
+/* clang-format on */
+
 enum {
     /* A semi-sync timeout below this many seconds may be over before an election or a restart. A
      * longer one was somebody's choice. */
@@ -219,8 +230,7 @@ static void find_stalled_commits(const struct control *control, const struct sou
                     "the disk of the source %s has not answered for %" PRIu64
                     " s, so its commits wait",
                     link->address, report.disk_hangs_s)
-            ->action =
-            "Check whether the storage of that machine is hung or full. Automatic failover waits for failover_stall seconds, and needs the probe; to fail over sooner, switch the machine off";
+            ->action = MSG_CHECK_HUNG_STORAGE;
     }
     if (link->waits_for_room && link->phase == SOURCE_STREAMING) {
         const struct state_file *file = state_file(cluster_state(control->cluster));
@@ -355,10 +365,8 @@ static void add_server_for_operator(const struct record_server *s, enum server_s
             "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, save what only it has, and rebuild it",
             "holdfast replica add %s --replace --db-user USER", s->address);
     } else {
-        problem_advise(
-            p,
-            "It may have correct data that the source is missing, so rebuild it (replica add --replace) only when you are sure. To see the details, or to try again",
-            "holdfast replica rejoin %s --db-user USER", s->address);
+        problem_advise(p, MSG_REBUILD_ONLY_IF_SURE, "holdfast replica rejoin %s --db-user USER",
+                       s->address);
     }
 }
 
@@ -451,19 +459,13 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             "Check what the transactions contain, and acknowledge the alarm afterwards (holdfast alarm list). HOST is the replica's address",
             "holdfast check HOST --db-user USER");
     } else if (a->kind == ALARM_LOCAL_WRITE) {
-        problem_advise(
-            p,
-            "Unless the server has been repaired since, revert the change and run replica rejoin --allow-errant, or rebuild it. Then run holdfast alarm ack (see alarm list). To list its errant transactions",
-            "holdfast check %s --db-user USER", a->source);
+        problem_advise(p, MSG_REVERT_LOCAL_WRITE, "holdfast check %s --db-user USER", a->source);
     } else if (a->kind == ALARM_ARCHIVE_GAP) {
         problem_advise(p,
                        "Repair the archive, take a new base backup, and then acknowledge the alarm",
                        "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->kind == ALARM_COMMITS_LOST) {
-        problem_advise(
-            p,
-            "If the source has changed, look for missing transactions in the old source's binlog and in the nodes' salvage directories (mysqlbinlog). No old source is rewound until you acknowledge the alarm",
-            "holdfast alarm ack %" PRIu64, a->id);
+        problem_advise(p, MSG_LOOK_FOR_LOST_COMMITS, "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->kind == ALARM_KEY_CHANGED) {
         problem_advise(
             p,

@@ -5,6 +5,15 @@
 #include "node/failover/failover.h"
 #include "raft/state/servers.h"
 
+/* clang-format off */
+#define MSG_CHECK_GUARD \
+    "Check that holdfast gate guard is running on its host, and read its log. Meanwhile run on the source: SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1"
+#define MSG_RESTORE_A_CANDIDATE \
+    "The nodes hold every commit, but no candidate can take over. Restore one from the newest backup, so that it can be promoted. Run as root on its host"
+#define MSG_START_OR_OVERRIDE \
+    "Unless its gate is still working, remove the cause and start the server. Or run holdfast gate override on its machine, start it, and rebuild it"
+/* clang-format on */
+
 static void find_source_staying_relaxed(const struct control *control, const char *address,
                                         const char *note, struct problem_list *list)
 {
@@ -17,8 +26,7 @@ static void find_source_staying_relaxed(const struct control *control, const cha
         problem_add(list, PROBLEM_source_stays_relaxed, address,
                     "the source %s is not syncing its commits, although %s%s%s", address,
                     report.reason, note[0] ? "; " : "", note)
-            ->action =
-            "Check that holdfast gate guard is running on its host, and read its log. Meanwhile run on the source: SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1";
+            ->action = MSG_CHECK_GUARD;
     }
 }
 
@@ -48,10 +56,8 @@ static void advise_on_lost_source(const struct control *control, const char *not
     const struct record_server *damaged =
         find_candidate_to_restore(cluster_state(control->cluster));
     if (damaged && !durability_recovers_from_log(control)) {
-        problem_advise(
-            p,
-            "The nodes hold every commit, but no candidate can take over. Restore one from the newest backup, so that it can be promoted. Run as root on its host",
-            "holdfast replica add %s --replace --db-user USER", damaged->address);
+        problem_advise(p, MSG_RESTORE_A_CANDIDATE,
+                       "holdfast replica add %s --replace --db-user USER", damaged->address);
     } else if (durability_recovers_from_log(control) && !note[0]) {
         p->action =
             "Wait: a candidate takes over, or the gate recovers the source from the cluster's binlog";
@@ -86,10 +92,8 @@ void problems_find_of_durability(const struct control *control, struct problem_l
         if (is_source) {
             advise_on_lost_source(control, why, p);
         } else if (why[0]) {
-            problem_advise(
-                p,
-                "Unless its gate is still working, remove the cause and start the server. Or run holdfast gate override on its machine, start it, and rebuild it",
-                "holdfast replica add %s --replace --db-user USER", s->address);
+            problem_advise(p, MSG_START_OR_OVERRIDE,
+                           "holdfast replica add %s --replace --db-user USER", s->address);
         } else {
             p->action =
                 "Wait while its gate recovers or rebuilds it. If this persists, read the gate's log on its host";

@@ -10,6 +10,11 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_FILE_IS_BEING_REPAIRED \
+    "The node repairs the file automatically from a member with an intact copy. If this persists, read the node's log, and check the other copies by running on each node"
+/* clang-format on */
+
 enum { DAY_S = 86400, CERTIFICATE_WARN_DAYS = 14 };
 
 static void find_damaged_files(const struct control *control, const char *node,
@@ -22,12 +27,10 @@ static void find_damaged_files(const struct control *control, const char *node,
         snprintf(more, sizeof more, " (and %zu more)", n - 1);
     }
     if (n) {
-        problem_advise(
-            problem_add(list, PROBLEM_damaged_file, node,
-                        "binlog file %s of era %" PRIu64 " is damaged%s", damages[0].name,
-                        damages[0].era, more),
-            "The node repairs the file automatically from a member with an intact copy. If this persists, read the node's log, and check the other copies by running on each node",
-            "holdfast log verify");
+        problem_advise(problem_add(list, PROBLEM_damaged_file, node,
+                                   "binlog file %s of era %" PRIu64 " is damaged%s",
+                                   damages[0].name, damages[0].era, more),
+                       MSG_FILE_IS_BEING_REPAIRED, "holdfast log verify");
     }
 }
 

@@ -4,6 +4,11 @@
 
 #include <inttypes.h>
 
+/* clang-format off */
+#define MSG_STOPPED_ON_PURPOSE \
+    "An operator may have stopped it intentionally, to save data from a mistake such as a DROP. Check that first: once it runs again, it applies the mistake too"
+/* clang-format on */
+
 enum { NAMED_MAX = 10 /* replicas that one problem names */, NAMES_SIZE = 8192 };
 
 /* Without a failover account the nodes cannot log in to a replica. They only see that it is gone.
@@ -74,7 +79,7 @@ static void find_stopped_replicas(const struct control *control, struct problem_
             }
             p->action =
                 may_be_wanted
-                    ? "An operator may have stopped it intentionally, to save data from a mistake such as a DROP. Check that first: once it runs again, it applies the mistake too"
+                    ? MSG_STOPPED_ON_PURPOSE
                     : "Its data is becoming stale. Read SHOW REPLICA STATUS there, remove the cause, and run START REPLICA";
         }
     }

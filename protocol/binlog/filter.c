@@ -27,6 +27,11 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_STATEMENT_NOT_PASSED_ON \
+    "it may change the tables of this account, but was logged as a statement that cannot be passed on. The source needs binlog_format=ROW, and DDL with names beyond ASCII has to be in UTF-8 or latin1"
+/* clang-format on */
+
 enum {
     /* offsets in an event */
     TYPE_AT = 4,
@@ -496,9 +501,7 @@ static int take_query(struct filter *f, const struct fed_event *e, struct errmsg
     q.text_len = is_compressed ? f->unpacked.len : q.text_len;
     enum filter_query_result result = text ? judge_statement(f, &q, text) : FILTER_QUERY_HIDDEN;
     if (result == FILTER_QUERY_REFUSED) {
-        return err_set(
-            em, FILTER_REFUSED,
-            "it may change the tables of this account, but was logged as a statement that cannot be passed on. The source needs binlog_format=ROW, and DDL with names beyond ASCII has to be in UTF-8 or latin1");
+        return err_set(em, FILTER_REFUSED, MSG_STATEMENT_NOT_PASSED_ON);
     }
     if (result == FILTER_QUERY_HIDDEN) {
         return f->in_group ? hide_event(f, e, em) : put_empty_transaction(f, e, em);

@@ -26,6 +26,11 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_PASSWORD_NEEDS_TLS \
+    "the server asks for the password without TLS. Enable TLS there, or use the server's RSA key (get_public_key=yes for a source, --get-server-public-key for holdfast)"
+/* clang-format on */
+
 enum state { GREETING, ANSWER, KEY, DONE, FAILED };
 
 enum {
@@ -290,9 +295,7 @@ static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how, struc
         return rc;
     }
     if (a->opts.no_rsa) {
-        return err_set(
-            em, E_UNSUPPORTED,
-            "the server asks for the password without TLS. Enable TLS there, or use the server's RSA key (get_public_key=yes for a source, --get-server-public-key for holdfast)");
+        return err_set(em, E_UNSUPPORTED, MSG_PASSWORD_NEEDS_TLS);
     }
     a->state = KEY;
     return put_plugin_data(w, &how, 1, em);

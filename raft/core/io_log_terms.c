@@ -16,6 +16,11 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_ENTRY_CONTRADICTS \
+    "raft: the leader of term %llu sent an entry %llu that contradicts the one committed here; this node stops. Start it again: it will save the commits that the cluster lacks, and raise an alarm"
+/* clang-format on */
+
 void rio_log_free(struct rio *rio)
 {
     for (size_t i = 0; i < rio->n_changes; i++) {
@@ -153,10 +158,8 @@ bool rio_contradicts_commit(struct rio *rio, const struct raft_append_entries *a
         return false;
     }
     if (from > durable || !rio->handler->diverged) {
-        env_fatal(
-            rio->loop,
-            "raft: the leader of term %llu sent an entry %llu that contradicts the one committed here; this node stops. Start it again: it will save the commits that the cluster lacks, and raise an alarm",
-            (unsigned long long)a->term, (unsigned long long)from);
+        env_fatal(rio->loop, MSG_ENTRY_CONTRADICTS, (unsigned long long)a->term,
+                  (unsigned long long)from);
     }
     rio->handler->diverged(rio->owner);
     return true;

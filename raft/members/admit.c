@@ -16,6 +16,13 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NODE_WAS_REMOVED \
+    "node %" PRIu64 " was removed from cluster %s; its id is never used again. To bring it back, delete its configuration, secret and data, and on any member run: holdfast token create"
+#define MSG_FORMED_ALONE \
+    "node %" PRIu64 " was empty and has formed a new cluster alone, but it is a member of cluster %s (says node %" PRIu64 "): empty its data directory, put join = instead of initial_cluster into its configuration, and on any other member run: holdfast member replace %" PRIu64
+/* clang-format on */
+
 enum {
     CLAIM_S = 10,  /* a node that has asked to join counts as present for this long */
     REMEMBER_S = 5 /* time between two writes of how far the other members' logs reach */
@@ -48,11 +55,7 @@ struct admission {
 bool cluster_refuse_removed(const struct cluster *c, uint64_t id, struct message_refusal *why)
 {
     CHECK(!core_uncommitted_change(c->core) && state_members_retired(&c->state->members, id));
-    return message_refuse(
-        why, REFUSAL_REMOVED,
-        "node %" PRIu64
-        " was removed from cluster %s; its id is never used again. To bring it back, delete its configuration, secret and data, and on any member run: holdfast token create",
-        id, c->formation.cluster);
+    return message_refuse(why, REFUSAL_REMOVED, MSG_NODE_WAS_REMOVED, id, c->formation.cluster);
 }
 
 static bool admit_refuse_replaced(const struct cluster *c, uint64_t id, struct message_refusal *why)
@@ -271,12 +274,7 @@ void cluster_admit_claimed(struct cluster *c, const struct message_hello *h)
         INCARNATION_COUNTER(formation_incarnation(&c->formation))) {
         return;
     }
-    snprintf(
-        text, sizeof text,
-        "node %" PRIu64
-        " was empty and has formed a new cluster alone, but it is a member of cluster %s (says node %" PRIu64
-        "): empty its data directory, put join = instead of initial_cluster into its configuration, and on any other member run: holdfast member replace %" PRIu64,
-        c->id, h->cluster, h->from, c->id);
+    snprintf(text, sizeof text, MSG_FORMED_ALONE, c->id, h->cluster, h->from, c->id);
     cluster_refused(c, text);
 }
 

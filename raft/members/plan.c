@@ -7,6 +7,11 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_MAJORITY_WOULD_BE_WEAK \
+    "with node %" PRIu64 " %s, the majority would depend on a node that is drained, is fetching files, or whose disk hangs or is full; first run holdfast undrain on its machine, or wait until it is ready (see: holdfast member list)"
+/* clang-format on */
+
 /* Plans are carried out in any order, and the last voter never leaves. So if all voters had a plan
  * to leave, one of these plans would wait forever. */
 static bool another_voter_stays(const struct cluster *c, uint64_t id)
@@ -59,11 +64,7 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
                          id, what);
     }
     if (cluster_majority_without(c, id, &up, &voters)) {
-        return err_set(
-            em, E_INVALID,
-            "with node %" PRIu64
-            " %s, the majority would depend on a node that is drained, is fetching files, or whose disk hangs or is full; first run holdfast undrain on its machine, or wait until it is ready (see: holdfast member list)",
-            id, what);
+        return err_set(em, E_INVALID, MSG_MAJORITY_WOULD_BE_WEAK, id, what);
     }
     return err_set(
         em, E_INVALID,

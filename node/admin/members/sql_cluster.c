@@ -1,6 +1,11 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
 #include "node/admin/handler.h"
 
+/* clang-format off */
+#define MSG_MEMBERS_NEED_SECRET \
+    "a cluster of several members needs a [raft] secret_file (the same on each node), or ssl_ca, ssl_cert and ssl_key. Set it in this node's configuration first, and restart the node"
+/* clang-format on */
+
 /* 0 is unknown. */
 static void put_milliseconds(struct table *table, uint64_t us)
 {
@@ -248,9 +253,7 @@ static bool read_member_address(struct sql_call *call, struct entry_member *wish
                         em.text);
     }
     if (!config->tls_off && !config->raft_ssl_cert[0] && !config->raft_secret_file[0]) {
-        return sql_fail(
-            call, ERROR_invalid_configuration,
-            "a cluster of several members needs a [raft] secret_file (the same on each node), or ssl_ca, ssl_cert and ssl_key. Set it in this node's configuration first, and restart the node");
+        return sql_fail(call, ERROR_invalid_configuration, MSG_MEMBERS_NEED_SECRET);
     }
     env_addr_format(&addr, wish->address, sizeof wish->address);
     return true;
