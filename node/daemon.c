@@ -11,13 +11,12 @@
 #include "node/daemon.h"
 
 #include "build.h"
+#include "node/accounts/accounts.h"
 #include "node/accounts/tokens.h"
 #include "node/admin/control.h"
 #include "node/admin/forward.h"
-#include "node/replicas/errant.h"
 #include "node/retention/disk_budget.h"
 #include "node/retention/retention.h"
-#include "node/status/problems.h"
 #include "node/identity/certificate.h"
 #include "node/identity/data_dir.h"
 #include "node/failover/failover.h"
@@ -26,6 +25,7 @@
 #include "node/monitor/monitor.h"
 #include "node/monitor/source_variables.h"
 #include "node/serve/serve.h"
+#include "node/services.h"
 #include "node/source/schema_query.h"
 #include "node/source/source.h"
 #include "node/sql/view.h"
@@ -64,7 +64,7 @@ struct daemon {
     struct serve *listener;
     struct serve *serve;
     struct control control;
-    struct retention *retention;
+    struct env_timer renewal_timer;
     struct env_msg refusal_msg;
     void (*refused)(void *arg);
     void *refused_arg;
@@ -227,7 +227,7 @@ static void cluster_is_leading(void *owner, bool leading)
     source_leading(d->source, leading);
     monitor_leading(d->monitor, leading);
     failover_leading(d->control.failover);
-    retention_leading(d->retention, leading);
+    retention_leading(d->control.retention, leading);
 }
 
 static void log_source_change(const struct daemon *d)
@@ -264,7 +264,7 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
         }
         break;
     case ENTRY_SETTING:
-        retention_settings_changed(d->retention);
+        retention_settings_changed(d->control.retention);
         renew_view_later(d); /* this also applies the limits for clients */
         break;
     case ENTRY_SOURCE_CHANGE:
@@ -290,7 +290,7 @@ static void cluster_was_restored(void *owner)
     forward_applied(d->control.forward);
     sql_wait_applied(&d->control);
     d->view_stale = d->settings_changed = true;
-    retention_settings_changed(d->retention);
+    retention_settings_changed(d->control.retention);
     apply_changes_later(d);
 }
 
@@ -301,7 +301,7 @@ static void cluster_asked(void *owner, uint64_t from, uint64_t ticket, struct cu
         return;
     }
     struct view *view = new_view(d);
-    control_asked(&d->control, view, from, ticket, body);
+    services_asked(&d->control, view, from, ticket, body);
     view_unref(view);
 }
 
@@ -532,13 +532,10 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor);
     failover_resume_release(d->control.failover, config->data_dir, released);
     d->control.lag = lag_new(d->loop, d->cluster);
-    d->control.forward = forward_new(&d->control);
-    d->retention = retention_new(&d->control);
-    d->control.errant = errant_new(&d->control);
-    d->control.problems = problems_new(&d->control);
+    services_open(&d->control);
     struct view *view = new_view(d);
     serve_hold(d->listener);
-    rv = control_serve(&d->control, cluster_store(d->cluster), view, &d->listener, em);
+    rv = services_serve(&d->control, cluster_store(d->cluster), view, &d->listener, em);
     view_unref(view);
     d->control.serve = d->serve = d->listener;
     if (!rv) {
@@ -559,6 +556,19 @@ int daemon_start(struct env *env, const struct config *config, struct daemon **o
                 config->data_dir);
     }
     return rv;
+}
+
+static void renewal_timer_fired(struct env_timer *timer)
+{
+    struct daemon *d = CONTAINER_OF(timer, struct daemon, renewal_timer);
+    env_timer_start(timer, ENV_S);
+    services_renew(&d->control);
+}
+
+void daemon_begin_renewals(struct daemon *d)
+{
+    env_timer_open(d->loop, &d->renewal_timer, renewal_timer_fired);
+    env_timer_start(&d->renewal_timer, ENV_S);
 }
 
 void daemon_status(struct daemon *d, char *text, size_t size)
@@ -603,10 +613,8 @@ static void cluster_closed(void *arg)
     monitor_free(d->monitor);
     mem_free(d->control.failover);
     source_tables_free(d->control.tables);
-    mem_free(d->retention);
     source_free(d->source);
-    mem_free(d->control.forward);
-    errant_free(d->control.errant);
+    services_free(&d->control);
     pem_end(d->reloading);
     certificate_close(&d->certificate);
     buf_wipe(&d->secret);
@@ -626,18 +634,15 @@ static void stop_parts(struct daemon *d)
     d->stopping = true;
     env_timer_close(&d->admit_timer);
     env_timer_close(&d->transfer);
+    env_timer_close(&d->renewal_timer);
     failover_stop(d->control.failover);
     monitor_stop(d->monitor);
     source_tables_stop(d->control.tables);
-    retention_stop(d->retention);
-    errant_stop(d->control.errant);
+    services_stop(&d->control);
     source_stop(d->source);
     lag_free(d->control.lag);
     d->control.lag = NULL;
-    problems_free(d->control.problems);
-    d->control.problems = NULL;
-    control_close(&d->control);
-    forward_close(d->control.forward);
+    services_close(&d->control);
     serve_close(d->serve, serve_closed, d);
 }
 

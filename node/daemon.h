@@ -18,10 +18,11 @@ int daemon_start(struct env *env, const struct config *config, struct daemon **d
  * and the function must end the process. It is never called while a function of this file is
  * running. Without such a function the process ends at once. */
 void daemon_on_refusal(struct daemon *daemon, void (*refused)(void *arg), void *arg);
-/* for node/failover/jobs.c, and for the simulator */
-struct failover *daemon_failover(struct daemon *daemon);
-struct control *daemon_control(struct daemon *daemon); /* for main.c, and for tests */
+struct failover *daemon_failover(struct daemon *daemon); /* for the simulator */
+struct control *daemon_control(struct daemon *daemon);   /* for main.c, and for tests */
 struct cluster *daemon_cluster(struct daemon *daemon);
+/* From now on the services do their work of every second (services_renew). */
+void daemon_begin_renewals(struct daemon *daemon);
 /* Writes one line: whether commits are protected, or which other node leads. Only the leader knows
  * whether they are protected. */
 void daemon_status(struct daemon *daemon, char *text, size_t size);

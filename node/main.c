@@ -4,8 +4,8 @@
  * Exit status: 0: clean shutdown. 1: a failure while running. 2: an option, the configuration, the
  * data directory or an address cannot be used, or the cluster refuses this node. */
 #include "build.h"
-#include "node/replicas/roster.h"
 #include "node/admin/config.h"
+#include "node/daemon.h"
 #include "node/identity/data_dir.h"
 #include "node/free_memory.h"
 #include "node/failover/jobs.h"
@@ -204,8 +204,8 @@ static int run_node(struct program *p)
     daemon_on_refusal(p->daemon, handle_refusal, p);
     notify_begin(p->env, p->daemon);
     watcher_begin(p->env, &p->config);
-    roster_begin(daemon_control(p->daemon));
-    jobs_begin(p->env, &p->config, p->daemon);
+    daemon_begin_renewals(p->daemon);
+    jobs_begin(p->env, &p->config, daemon_control(p->daemon));
     free_memory_begin(daemon_control(p->daemon));
     neighbours_begin(daemon_control(p->daemon), p->config_path);
     env_uv_signal(p->env, SIGTERM, handle_end_signal, p);

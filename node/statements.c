@@ -1,7 +1,20 @@
 /* statements.c: the table of all statements. node/admin/sql_run.c runs them. */
-#include "node/admin/handler.h"
+#include "node/statements.h"
+
+#include "node/accounts/handlers.h"
+#include "node/admin/members/handlers.h"
+#include "node/binlog/handlers.h"
+#include "node/compat/compat.h"
+#include "node/compat/handlers.h"
+#include "node/failover/handlers.h"
+#include "node/replicas/handlers.h"
+#include "node/retention/handlers.h"
+#include "node/settings/handlers.h"
+#include "node/status/handlers.h"
 
 #include <string.h>
+
+static void sql_help(struct sql_call *call);
 
 /* Words in [] are optional, and | separates alternatives. If the words of one row begin with those
  * of another, the longer row must come first. */
@@ -76,7 +89,7 @@ static const struct sql_row rows[] = {
      "show SHOW METRICS of the leader, from any node", "SHOW CLUSTER METRICS"},
     {"SHOW METRICS", "", SQL_MONITOR, ON_LOOP, sql_show_metrics,
      "list numbers about this node for monitoring systems, with their meaning", "SHOW METRICS"},
-    {"ALTER CLUSTER LEADER", "[n [FOR BALANCE]]", SQL_ADMIN | ROLE_WATCH, ON_LEADER,
+    {"ALTER CLUSTER LEADER", "[n [FOR BALANCE]]", SQL_ADMIN | ROLE_WATCH, ON_LEADER | MOVES_LEADER,
      sql_transfer_leader,
      "make another node the leader; the source stays the same. FOR BALANCE: only if all is well and that node is as fast",
      "ALTER CLUSTER LEADER 2"},
@@ -408,15 +421,28 @@ static const struct sql_row rows[] = {
 
 enum { N_ROWS = sizeof rows / sizeof *rows };
 
-size_t sql_rows(const struct sql_row **out)
+const struct sql_language SQL_LANGUAGE = {.rows = rows,
+                                          .n_rows = N_ROWS,
+                                          .names = &SQL_NAMES,
+                                          .tell = sql_variable_tell,
+                                          .ask_source = sql_ask_source,
+                                          .columns_of_binlog = sql_columns_of_binlog};
+
+enum sql_outcome sql_execute(struct sql_session *session, const char *text, size_t n,
+                             struct reply *reply, struct sql_statement **statement)
 {
-    *out = rows;
-    return N_ROWS;
+    return sql_dispatch(&SQL_LANGUAGE, session, text, n, reply, statement);
+}
+
+bool sql_prepare(struct sql_session *session, const char *text, size_t n, struct reply *reply,
+                 size_t **marks, size_t *n_marks)
+{
+    return sql_find_marks(&SQL_LANGUAGE, session, text, n, reply, marks, n_marks);
 }
 
 /* HELP without a word fits on a terminal. HELP 'word' shows everything about the statements that
  * contain the word. */
-void sql_help(struct sql_call *call)
+static void sql_help(struct sql_call *call)
 {
     const char *word = NULL;
     if (sql_peek(call)->kind == TOKEN_WORD || sql_peek(call)->kind == TOKEN_STRING) {

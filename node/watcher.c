@@ -7,6 +7,7 @@
  * itself does not depend on it. */
 #include "node/watcher.h"
 
+#include "node/child/child.h"
 #include "node/identity/certificate.h"
 #include "node/sql/sql_session.h"
 #include "protocol/base/buf.h"
@@ -35,16 +36,6 @@ static struct {
     pid_t pid; /* 0: the process does not run */
 } watcher;
 
-bool watcher_find_program(const char *name, char *path, size_t size)
-{
-    ssize_t n = readlink("/proc/self/exe", path, size - strlen(name) - 1);
-    char *slash = n > 0 ? memrchr(path, '/', (size_t)n) : NULL;
-    if (slash) {
-        memcpy(slash + 1, name, strlen(name) + 1);
-    }
-    return slash != NULL;
-}
-
 static void start_program(void)
 {
     char program[1024] = "holdfast-watch", address[300], self[16];
@@ -72,7 +63,7 @@ static void start_program(void)
         argv[n++] = "--alarm-command";
         argv[n++] = config->alarm_command;
     }
-    int rv = watcher_find_program("holdfast-watch", program, sizeof program)
+    int rv = child_find_program("holdfast-watch", program, sizeof program)
                  ? posix_spawn(&watcher.pid, program, NULL, NULL, (char **)(uintptr_t)argv, environ)
                  : ENOENT;
     if (rv) {

@@ -16,7 +16,5 @@ void watcher_reload(void); /* call it when the certificate may have changed */
 /* Tells holdfast-watch that the node is about to end, so that load balancers stop using the
  * node. */
 void watcher_stopping(void);
-/* Writes the path of a program; `name` is relative to the directory of holdfastd. */
-bool watcher_find_program(const char *name, char *path, size_t size);
 
 #endif

@@ -19,6 +19,7 @@
  * passwords that are still readable. If the secret is changed, all passwords must be set again, and
  * alarms say so. Before that, the source is not followed, and an account is open only to clients
  * that send the password itself. */
+#include "node/accounts/accounts_impl.h"
 #include "node/admin/control.h"
 
 #include "protocol/base/mem.h"
@@ -111,7 +112,7 @@ static void seal_done(struct sql_request *request)
 {
     /* When the entry is applied, passwords_seal_old is called again, for the remaining
      * passwords. */
-    request->control->sealing = false;
+    request->control->accounts->sealing = false;
     reply_free(&request->reply);
     mem_free(request);
 }
@@ -124,12 +125,12 @@ void passwords_seal_old(struct control *control)
     for (size_t i = 0; i < state->n_users && !readable; i++) {
         readable = is_secret_readable(&state->users[i].secret);
     }
-    if (!readable || !cluster_seal_key(control->cluster)->id || control->sealing ||
+    if (!readable || !cluster_seal_key(control->cluster)->id || control->accounts->sealing ||
         control->closing) {
         return;
     }
     struct sql_request *request = mem_new(sizeof *request);
     *request = (struct sql_request){.control = control, .worker = control->loop, .done = seal_done};
-    control->sealing = true;
+    control->accounts->sealing = true;
     control_change(control, request, build_sealed, "", 1);
 }

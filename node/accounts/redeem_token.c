@@ -13,8 +13,10 @@
  * Failure modes: the first statement that fails aborts the request, and its error is the answer. If
  * the holder gets no answer, it sends the same request again, so each statement must be
  * repeatable. */
+#include "node/accounts/accounts_impl.h"
 #include "node/admin/handler.h"
 #include "node/accounts/tokens.h"
+#include "node/admin/members/members.h"
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
@@ -170,7 +172,7 @@ static void redeem_put_statement(const struct redemption *r, struct buf *sql)
 
 static void redeem_end(struct redemption *r)
 {
-    r->statement.control->redeeming--;
+    r->statement.control->accounts->redeeming--;
     reply_free(&r->statement.reply);
     view_unref(r->view);
     mem_free(r);
@@ -289,13 +291,13 @@ void redeem_begin(struct control *control, struct view *view, uint64_t ticket, c
             redeem_describe_for_host(control, id, request, &answer);
         }
         redeem_send(control, ticket, &answer);
-    } else if (control->redeeming == REDEEMING_MAX) {
+    } else if (control->accounts->redeeming == REDEEMING_MAX) {
         redeem_refuse(control, ticket, TOKEN_TRY_AGAIN, "too many tokens are being used at once");
     } else {
         struct redemption *r = MEM_NEW(struct redemption, .view = view_ref(view), .ticket = ticket,
                                        .request = *request);
         snprintf(r->id, sizeof r->id, "%s", id);
-        control->redeeming++;
+        control->accounts->redeeming++;
         redeem_run_next(control, r);
     }
 }

@@ -1,12 +1,13 @@
 /* sql_failover_account.c: stores the account with which the nodes check and change the database
- * servers. `holdfast source account` sends these statements; node/failover/jobs.c uses the account. No
- * statement shows its password.
+ * servers. `holdfast source account` sends these statements; node/failover/jobs.c uses the account.
+ * No statement shows its password.
  *
  * Happy path: the leader logs in to the source with the new account, and then stores it, with the
  * password encrypted (passwords.c).
  *
  * Failure modes: if the source refuses the login, the cluster keeps the account that it has. */
-#include "node/admin/handler.h"
+#include "node/accounts/accounts.h"
+#include "node/accounts/handlers.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 

@@ -2,7 +2,7 @@
  * (node/source/login_policy.h), and with which an operator trusts a new key.
  *
  * Reading needs no majority, because some commands exist for a cluster that has none. */
-#include "node/admin/handler.h"
+#include "node/accounts/handlers.h"
 #include "node/source/login_policy.h"
 #include "raft/core/message.h"
 #include "raft/state/servers.h"

@@ -2,7 +2,7 @@
  *
  * SHOW USERS shows no password hashes. SHOW CREATE USER shows them, as other servers do, and needs
  * CLUSTER_ADMIN. */
-#include "node/admin/handler.h"
+#include "node/accounts/handlers.h"
 #include "node/retention/holds.h"
 #include "raft/state/settings.h"
 

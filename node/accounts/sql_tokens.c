@@ -5,7 +5,7 @@
  * (control_change). So two holders cannot both get the last use, whichever members they ask.
  *
  * Failure modes: a token that is unknown, expired or used up is refused, and nothing changes. */
-#include "node/admin/handler.h"
+#include "node/accounts/handlers.h"
 #include "node/accounts/tokens.h"
 #include "raft/core/message.h"
 

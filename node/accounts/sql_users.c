@@ -16,8 +16,9 @@
  * - Account options of other servers that Holdfast does not have are refused (1235), unless they
  *   have their default value. So the output of SHOW CREATE USER of a real server can be pasted
  *   here. */
+#include "node/accounts/accounts.h"
+#include "node/accounts/handlers.h"
 #include "node/admin/control.h"
-#include "node/admin/handler.h"
 #include "raft/core/message.h"
 #include "raft/state/settings.h"
 

@@ -7,6 +7,7 @@
  *
  * Failure modes: if the source refuses the new login, nothing is changed. If the source cannot be
  * reached, the new settings are stored, with a warning that they were not tried. */
+#include "node/accounts/accounts_impl.h"
 #include "node/admin/handler.h"
 #include "node/source/client.h"
 #include "node/source/source.h"
@@ -34,7 +35,7 @@ struct trial_login {
 
 static void trial_free(struct trial_login *r)
 {
-    MEM_UNLINK(r->control->trial_logins, r);
+    MEM_UNLINK(r->control->accounts->trial_logins, r);
     client_free(&r->client);
     explicit_bzero(r->what, r->n); /* it contains a password */
     mem_free(r->what);
@@ -96,10 +97,10 @@ static void trial_begin(struct sql_call *call, const struct client_handler *hand
                         control_build *build, const void *what, size_t n)
 {
     struct source_status link;
-    struct trial_login *r = MEM_NEW(struct trial_login, .next = call->control->trial_logins,
-                                    .control = call->control, .request = call->request,
-                                    .build = build, .what = mem_dup(what, n), .n = n);
-    call->control->trial_logins = r;
+    struct trial_login *r = MEM_NEW(
+        struct trial_login, .next = call->control->accounts->trial_logins, .control = call->control,
+        .request = call->request, .build = build, .what = mem_dup(what, n), .n = n);
+    call->control->accounts->trial_logins = r;
     call->later = true;
     source_get_status(call->control->source, &link);
     if (link.phase == SOURCE_OFF) {
@@ -134,8 +135,8 @@ void sql_try_login_at(struct sql_call *call, const struct env_addr *addr)
 
 void sql_stop_trial_logins(struct control *control)
 {
-    while (control->trial_logins) {
-        struct trial_login *r = control->trial_logins;
+    while (control->accounts->trial_logins) {
+        struct trial_login *r = control->accounts->trial_logins;
         control_reply_closing(r->request, false);
         client_end(&r->client);
         trial_free(r);

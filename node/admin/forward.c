@@ -12,6 +12,7 @@
  * - The reply cannot be read: the client gets an error that says so. */
 #include "node/admin/forward.h"
 
+#include "node/admin/handler.h"
 #include "node/monitor/quorum.h"
 
 #include "protocol/base/check.h"
@@ -124,7 +125,7 @@ static void leader_replied(void *arg, int status, struct cur *answer)
         e->request = NULL;
         end_forwarded(e);
         if (moved) {
-            sql_leader_transfer_watch(f->control, request);
+            request->move.until = env_now(f->control->loop) + LEADER_MOVE_S * ENV_S;
         }
         sql_run(f->control, request);
         return;
@@ -155,7 +156,9 @@ void forward_request(struct forward *f, struct sql_request *request)
 {
     struct forwarded_request *e = MEM_NEW(struct forwarded_request, .forward = f,
                                           .request = request);
-    sql_leader_transfer_begins(f->control, request);
+    if (request->statement->row->where & MOVES_LEADER) {
+        request->move.from = cluster_leader(f->control->cluster);
+    }
     e->next = f->requests;
     f->requests = e;
     LOCAL_SECRET(b, FORWARD_MAX); /* it may contain a password */

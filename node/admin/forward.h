@@ -5,11 +5,13 @@
  * everything that the leader had applied by then, but after two seconds at the latest. So a client
  * normally sees its own changes on this node.
  *
- * The daemon owns struct forward; everything runs on its loop. */
+ * node/services.c owns struct forward; everything runs on the loop. */
 #ifndef HOLDFAST_NODE_ADMIN_FORWARD_H
 #define HOLDFAST_NODE_ADMIN_FORWARD_H
 
 #include "node/admin/control.h"
+
+enum { LEADER_MOVE_S = 5 }; /* seconds after which a leader transfer counts as failed */
 
 struct forward;
 

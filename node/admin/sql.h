@@ -1,5 +1,5 @@
-/* sql.h: Holdfast's statements. One table has a row for each of them: its first words, the
- * privilege that it needs, the thread that runs it, its handler and its help.
+/* sql.h: runs statements. One table (node/statements.c) has a row for each of them: its first
+ * words, the privilege that it needs, the thread that runs it, its handler and its help.
  *
  * Some statements need only the session and the view (SELECT @@..., SET @..., SHOW VARIABLES). They
  * run on the session's worker. Others need the cluster, the source or the replicas (SHOW REPLICA
@@ -18,16 +18,18 @@
 
 /* Runs a statement on its worker, or prepares it for the loop. An error is a reply, too: for
  * example 1064 if the statement cannot be read, or 1227 if the account lacks a privilege. */
-enum sql_outcome sql_execute(struct sql_session *session, const char *text, size_t n,
-                             struct reply *reply, struct sql_statement **statement);
+enum sql_outcome sql_dispatch(const struct sql_language *language, struct sql_session *session,
+                              const char *text, size_t n, struct reply *reply,
+                              struct sql_statement **statement);
 /* Makes the final reply on the worker, from the data that the loop has sent. Takes `from_loop`. */
 enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply *from_loop,
                                       struct reply *reply, struct sql_statement **statement);
 
 /* Checks a statement that is to be prepared, and finds the question marks of its parameters. *marks
  * gets their positions in the text; the caller frees it. False: *reply has the error. */
-bool sql_prepare(struct sql_session *session, const char *text, size_t n, struct reply *reply,
-                 size_t **marks, size_t *n_marks);
+bool sql_find_marks(const struct sql_language *language, struct sql_session *session,
+                    const char *text, size_t n, struct reply *reply, size_t **marks,
+                    size_t *n_marks);
 
 /* Runs a statement on the loop. It replies with control_reply, either at once or later, for example
  * when a log entry has been applied. */
@@ -37,18 +39,7 @@ void sql_run_as(struct control *control, struct sql_session session, const char 
                 struct sql_request *request);
 /* Call this when this node has applied a log entry: statements may be waiting for its GTIDs. */
 void sql_wait_applied(struct control *control);
-/* Called when this node sends a statement to the leader. Remembers who leads, if the statement is a
- * leader transfer (ALTER CLUSTER LEADER). */
-void sql_leader_transfer_begins(struct control *control, struct sql_request *request);
-/* Called if the connection to the leader was lost before it answered ALTER CLUSTER LEADER. Then run
- * the statement on this node: it only waits until this node knows the new leader. */
-void sql_leader_transfer_watch(struct control *control, struct sql_request *request);
 /* Called when the node closes: replies to all waiting statements. */
 void sql_wait_stop(struct control *control);
-/* These are called on the loop when the node closes, and reply to the clients. */
-void sql_verify_stop(struct control *control); /* stops a running CHECK BINARY LOGS */
-/* stops trial logins at the source with new login settings */
-void sql_stop_trial_logins(struct control *control);
-void sql_purge_stop(struct control *control); /* ends a PURGE that has not removed anything yet */
 
 #endif

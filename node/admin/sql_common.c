@@ -3,6 +3,7 @@
 #include "node/admin/handler.h"
 #include "storage/reader.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 
@@ -85,6 +86,20 @@ bool sql_read_server_address(struct sql_call *call, struct env_addr *addr)
     return text &&
            ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
             sql_fail(call, ERROR_step_refused, "invalid address '%.64s'", text));
+}
+
+bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size)
+{
+    const char *text = sql_take_string(call);
+    if (!text) {
+        return false;
+    }
+    if (strlen(text) >= size) {
+        return sql_error(call, 1231, "42000", "the value of %s is longer than %zu bytes", option,
+                         size - 1);
+    }
+    snprintf(to, size, "%s", text);
+    return true;
 }
 
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n)

@@ -55,8 +55,8 @@ static bool read_statement_tokens(struct sql_session *session, struct sql_statem
 
 static const struct sql_row *find_statement_row(struct sql_call *call)
 {
-    const struct sql_row *rows;
-    size_t n = sql_rows(&rows), from = call->at;
+    const struct sql_row *rows = call->statement->language->rows;
+    size_t n = call->statement->language->n_rows, from = call->at;
     /* Skip MariaDB's SET STATEMENT name = value, ... FOR before a statement. Settings for a single
      * statement have no effect here. */
     if (sql_match(call, "SET STATEMENT")) {
@@ -79,7 +79,7 @@ static struct sql_call make_call(struct sql_statement *s, struct sql_session *se
                                  struct reply *reply)
 {
     return (struct sql_call){.row = s->row,
-                             .names = &SQL_NAMES,
+                             .names = s->language->names,
                              .env = session->env,
                              .text = s->text,
                              .n = s->n,
@@ -154,8 +154,9 @@ static enum sql_outcome hand_over_statement(struct sql_statement *s, bool goes_o
     return SQL_LOOP;
 }
 
-enum sql_outcome sql_execute(struct sql_session *session, const char *text, size_t n,
-                             struct reply *reply, struct sql_statement **statement)
+enum sql_outcome sql_dispatch(const struct sql_language *language, struct sql_session *session,
+                              const char *text, size_t n, struct reply *reply,
+                              struct sql_statement **statement)
 {
     reply_ok(reply);
     *statement = NULL;
@@ -164,7 +165,8 @@ enum sql_outcome sql_execute(struct sql_session *session, const char *text, size
         reply_error(reply, 1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes");
         return SQL_DONE;
     }
-    struct sql_statement *s = MEM_NEW(struct sql_statement, .text = mem_dup(text, n), .n = n);
+    struct sql_statement *s = MEM_NEW(struct sql_statement, .language = language,
+                                      .text = mem_dup(text, n), .n = n);
     return hand_over_statement(
         s, read_statement_tokens(session, s, reply) && start_statement(s, session, reply), session,
         reply, statement);
@@ -172,15 +174,16 @@ enum sql_outcome sql_execute(struct sql_session *session, const char *text, size
 
 /* The source could not answer a question about columns. Replies with the columns from the binlog,
  * or else with the loop's error. */
-static void reply_binlog_columns(struct sql_session *session, const struct reply *from_loop,
-                                 struct reply *reply)
+static void reply_binlog_columns(const struct sql_language *language, struct sql_session *session,
+                                 const struct reply *from_loop, struct reply *reply)
 {
     const char *select = sql_vars_get(from_loop->loop_values, SQL_COLUMNS);
-    struct sql_statement s = {.text = (char *)(uintptr_t)select, .n = select ? strlen(select) : 0};
+    struct sql_statement s = {
+        .language = language, .text = (char *)(uintptr_t)select, .n = select ? strlen(select) : 0};
     bool found = false;
     if (select && read_statement_tokens(session, &s, reply)) {
         struct sql_call call = make_call(&s, session, reply);
-        found = sql_take_word(&call, "SELECT") && sql_columns_of_binlog(&call);
+        found = sql_take_word(&call, "SELECT") && language->columns_of_binlog(&call);
         sql_tokens_free(&s.tokens);
     }
     if (!found) {
@@ -201,7 +204,7 @@ enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply 
         sql_filter_rows(&call, from_loop->table);
         from_loop->table = NULL;
     } else if (from_loop->kind == REPLY_ERROR) {
-        reply_binlog_columns(session, from_loop, reply);
+        reply_binlog_columns(s->language, session, from_loop, reply);
     } else {
         session->loop_values = from_loop->loop_values;
         goes_on = run_handler(&call);
@@ -215,10 +218,11 @@ enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply 
     return hand_over_statement(s, goes_on, session, reply, statement);
 }
 
-bool sql_prepare(struct sql_session *session, const char *text, size_t n, struct reply *reply,
-                 size_t **marks, size_t *n_marks)
+bool sql_find_marks(const struct sql_language *language, struct sql_session *session,
+                    const char *text, size_t n, struct reply *reply, size_t **marks,
+                    size_t *n_marks)
 {
-    struct sql_statement s = {.text = (char *)(uintptr_t)text, .n = n};
+    struct sql_statement s = {.language = language, .text = (char *)(uintptr_t)text, .n = n};
     reply_ok(reply);
     *marks = NULL;
     *n_marks = 0;
@@ -417,7 +421,7 @@ static void send_asked_values(struct sql_call *call)
     call->reply->loop_values = sql_vars_new();
     sql_vars_allow(call->reply->loop_values, SQL_VALUES_MAX);
     for (size_t i = 0; (name = sql_vars_name(s->asks, i)); i++) {
-        char *value = sql_variable_tell(call, name);
+        char *value = s->language->tell(call, name);
         int rv = sql_vars_set(call->reply->loop_values, name, value);
         mem_free(value);
         if (rv) {
@@ -433,7 +437,8 @@ void sql_run_as(struct control *control, struct sql_session session, const char 
                 struct sql_request *request)
 {
     session.vars = sql_vars_new();
-    enum sql_outcome outcome = sql_execute(&session, text, n, &request->reply, &request->statement);
+    enum sql_outcome outcome = sql_dispatch(control->language, &session, text, n, &request->reply,
+                                            &request->statement);
     sql_vars_free(session.vars);
     if (outcome == SQL_DONE) {
         request->done(request);
@@ -450,7 +455,7 @@ void sql_run(struct control *control, struct sql_request *request)
         return;
     }
     if (s->schema) {
-        sql_ask_source(request);
+        s->language->ask_source(request);
         return;
     }
     if (!s->asks && s->row->where & AT_LEADER && !cluster_leading(control->cluster) &&

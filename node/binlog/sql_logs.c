@@ -7,7 +7,7 @@
  * Failure modes: if something cannot be read, the reply is error 1220 with the file and the offset,
  * and never a partial result. Both the size of the reply and the number of bytes read are limited,
  * because the worker also serves replicas. */
-#include "node/admin/handler.h"
+#include "node/binlog/handlers.h"
 
 #include "protocol/admin/errors.h"
 #include "protocol/admin/states.h"

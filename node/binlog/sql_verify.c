@@ -1,7 +1,8 @@
 /* sql_verify.c: CHECK REPLICATION SOURCE, RELEASE REPLICATION SOURCE and CHECK BINARY LOGS. The
  * first two send statements to the source, and reply to the client when the source has
  * answered. */
-#include "node/admin/handler.h"
+#include "node/binlog/handlers.h"
+#include "node/binlog/log_checks.h"
 #include "node/monitor/monitor.h"
 #include "storage/filelist.h"
 #include "storage/verify.h"
@@ -82,6 +83,15 @@ void sql_release_source(struct sql_call *call)
 /* MiB per second: the default, and the maximum */
 enum { VERIFY_RATE = 256, VERIFY_RATE_MAX = 1 << 20 };
 
+struct log_checks {
+    struct verify_run *running; /* there is at most one at a time */
+};
+
+struct log_checks *log_checks_new(void)
+{
+    return mem_new(sizeof(struct log_checks));
+}
+
 struct verify_run {
     struct control *control;
     struct sql_request *request; /* NULL: stopped while storage was still writing */
@@ -129,7 +139,7 @@ static void file_verified(void *owner, const struct verify_result *result)
 static void finish_verify(struct verify_run *run)
 {
     struct sql_request *request = run->request;
-    run->control->verifying = NULL;
+    run->control->log_checks->running = NULL;
     free_verify_run(run);
     control_reply(request);
 }
@@ -162,12 +172,12 @@ static void storage_drained(void *arg)
 
 void sql_verify_stop(struct control *control)
 {
-    struct verify_run *run = control->verifying;
+    struct verify_run *run = control->log_checks->running;
     if (!run) {
         return;
     }
     struct sql_request *request = run->request;
-    control->verifying = NULL;
+    control->log_checks->running = NULL;
     run->request = NULL;
     if (run->verify) {
         verify_stop(run->verify);
@@ -220,7 +230,7 @@ void sql_check_logs(struct sql_call *call)
     if (!sql_expect_end(call)) {
         return;
     }
-    if (control->verifying) {
+    if (control->log_checks->running) {
         sql_fail(call, ERROR_already_running, "the binary logs are already being checked");
         return;
     }
@@ -233,7 +243,7 @@ void sql_check_logs(struct sql_call *call)
         return;
     }
     run->table = table_of("Log_name #Era #Size #Events State What");
-    control->verifying = run;
+    control->log_checks->running = run;
     call->later = true;
     store_drain(cluster_store(control->cluster), storage_drained, run);
 }

@@ -1,8 +1,6 @@
 /* child.c: starts and stops the node's child processes. */
 #include "node/child/child.h"
 
-#include "node/watcher.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -13,6 +11,16 @@
 #include <unistd.h>
 
 enum { PIPE_BYTES_MAX = 1 << 20 }; /* the most that a pipe holds, with Linux's default limits */
+
+bool child_find_program(const char *name, char *path, size_t size)
+{
+    ssize_t n = readlink("/proc/self/exe", path, size - strlen(name) - 1);
+    char *slash = n > 0 ? memrchr(path, '/', (size_t)n) : NULL;
+    if (slash) {
+        memcpy(slash + 1, name, strlen(name) + 1);
+    }
+    return slash != NULL;
+}
 
 bool child_start(struct child *child, const char *const *argv, char **environment)
 {
@@ -125,9 +133,9 @@ void command_line_begin(struct command_line *line, const char *socket)
     *line = (struct command_line){.words = {line->program, "--unattended", "--socket", socket},
                                   .n = 4,
                                   .program = "holdfast"};
-    if (!watcher_find_program("holdfast", line->program, sizeof line->program) ||
+    if (!child_find_program("holdfast", line->program, sizeof line->program) ||
         access(line->program, X_OK)) {
-        (void)watcher_find_program("../bin/holdfast", line->program, sizeof line->program);
+        (void)child_find_program("../bin/holdfast", line->program, sizeof line->program);
     }
 }
 

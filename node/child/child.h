@@ -53,4 +53,7 @@ void command_line_begin(struct command_line *line, const char *socket);
 /* Leaves out an option whose value is empty. */
 void command_line_add(struct command_line *line, const char *option, const char *value);
 
+/* Writes the path of a program; `name` is relative to the directory of holdfastd. */
+bool child_find_program(const char *name, char *path, size_t size);
+
 #endif

@@ -1,6 +1,7 @@
 /* functions.c: the SQL functions that clients and tools call. The table at the end has one row
  * for each. */
 #include "node/admin/handler.h"
+#include "node/compat/compat.h"
 #include "protocol/wire/packet.h"
 
 #include "protocol/base/mem.h"

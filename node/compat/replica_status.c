@@ -8,7 +8,7 @@
  * the first thread describe what the cluster receives, and those of the second what a quorum has
  * committed. Columns for features that Holdfast does not have are there, too, because tools look
  * columns up by name. They have the value that a replica without this feature shows. */
-#include "node/admin/handler.h"
+#include "node/compat/handlers.h"
 #include "node/source/source.h"
 
 #include "protocol/base/mem.h"

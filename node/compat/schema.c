@@ -9,6 +9,7 @@
  *
  * Failure modes: see schema_ask.c. */
 #include "node/compat/schema.h"
+#include "node/compat/handlers.h"
 #include "node/source/schema_query.h"
 #include "protocol/wire/packet.h"
 

@@ -10,6 +10,7 @@
  * - The source does not answer: error 1105.
  * - In both cases the worker searches the binlog, if the question is about the columns of a table
  *   (schema_from_binlog.c). */
+#include "node/compat/compat.h"
 #include "node/compat/schema.h"
 #include "node/source/schema_query.h"
 #include "protocol/wire/packet.h"

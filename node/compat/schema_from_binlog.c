@@ -8,6 +8,7 @@
  *
  * Failure modes: there is no such event, it has no names, or a file cannot be read. Then the client
  * gets the loop's error. */
+#include "node/compat/compat.h"
 #include "node/compat/schema.h"
 
 #include "protocol/base/mem.h"

@@ -5,6 +5,7 @@
  *
  * Failure modes: error 1227 for clients that may not read the binlog, and error 1235 for any other
  * SELECT. */
+#include "node/compat/compat.h"
 #include "node/compat/schema.h"
 
 #include "protocol/base/mem.h"

@@ -3,7 +3,9 @@
  *
  * The name of a result column is its alias, or else the text of the expression exactly as the
  * client sent it. Clients find their columns by this name. */
-#include "node/admin/handler.h"
+#include "node/compat/compat.h"
+#include "node/compat/handlers.h"
+#include "node/settings/handlers.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/wire/packet.h"
@@ -263,7 +265,8 @@ static void set_all_variables(struct sql_call *call)
 void sql_set(struct sql_call *call)
 {
     size_t from = call->at;
-    if (sql_names_setting(call)) {
+    const char *setting = sql_setting_name(call);
+    if (setting && !sql_variable_find_fixed(setting)) {
         sql_set_setting(call);
         return;
     }

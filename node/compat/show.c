@@ -1,7 +1,7 @@
 /* show.c: SHOW and KILL for what this node holds and serves: binlog files, replicas and
  * connections. Also SHOW statements about engines and plugins, which many clients send. Their
  * result is always empty. */
-#include "node/admin/handler.h"
+#include "node/compat/handlers.h"
 #include "node/serve/serve.h"
 
 #include "protocol/base/mem.h"

@@ -3,6 +3,7 @@
  *
  * A replica names a node as its source, so tools reach a node without being told to. */
 #include "node/admin/handler.h"
+#include "node/compat/compat.h"
 
 #include <strings.h>
 

@@ -11,7 +11,8 @@
  *
  * If a server has a setting that Holdfast does not have, the variable has a value that suits a
  * server with replicas. */
-#include "node/admin/handler.h"
+#include "node/compat/compat.h"
+#include "node/compat/handlers.h"
 #include "node/compat/upstream.h"
 #include "node/monitor/source_variables.h"
 #include "raft/state/settings.h"

@@ -5,8 +5,9 @@
  * new leader continues its predecessor's decision. */
 #include "node/failover/durability.h"
 
-#include "node/admin/handler.h"
 #include "node/failover/failover.h"
+#include "node/failover/failover_impl.h"
+#include "node/failover/handlers.h"
 #include "raft/state/servers.h"
 
 #include <stdio.h>
@@ -83,14 +84,14 @@ static enum standby durability_best_standby(const struct state *state)
 /* Counts only the time for which this node has led. */
 static uint64_t durability_seconds_since(const struct control *control, uint64_t at)
 {
-    uint64_t followed_at = control->durability.followed_at;
+    uint64_t followed_at = control->failover->durability.followed_at;
     return (env_now(control->loop) - (at > followed_at ? at : followed_at)) / ENV_S;
 }
 
 static struct durability_facts durability_collect(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
-    const struct durability_watch *w = &control->durability;
+    const struct durability_watch *w = &control->failover->durability;
     uint32_t id = servers_source_id(state);
     uint64_t now = env_now(control->loop), checked_at = failover_checked_at(control->failover),
              since;
@@ -139,7 +140,7 @@ static enum sync_reason durability_decide(const struct control *control)
 
 void durability_tend(struct control *control)
 {
-    struct durability_watch *w = &control->durability;
+    struct durability_watch *w = &control->failover->durability;
     uint64_t now = env_now(control->loop);
     struct durability_facts f = durability_collect(control);
     enum sync_reason reason = decide_durability(&f);
@@ -189,6 +190,7 @@ struct durability_report durability_get_report(const struct control *control)
     struct record_durability record = servers_durability(state, servers_source_id(state));
     enum sync_reason reason = durability_decide(control);
     struct durability_report report = {.state = record.state,
+                                       .obeyed_at = control->failover->durability.obeyed_at,
                                        .way_back = reason == SYNCS_BY_SETTING ? ""
                                                    : durability_recovers_from_log(control)
                                                        ? "recovery"
@@ -217,13 +219,14 @@ void sql_show_durability(struct sql_call *call)
     const struct control *control = call->control;
     const struct state *state = cluster_state(control->cluster);
     struct durability_report report = durability_get_report(control);
-    bool is_checked = failover_checked_at(control->failover) > control->durability.disabled_at;
+    bool is_checked = failover_checked_at(control->failover) >
+                      control->failover->durability.disabled_at;
     bool is_checking = !is_checked && durability_decide(control) >= SYNCS_NO_RECOVERY;
     struct table *table = table_of("Setting State Way_back Checking Recovery_fault Scan_is_due");
     TABLE_ROW(table, setting_text(state, SETTING_ID_durability), SYNC_STATE_NAMES[report.state],
               report.way_back, is_checking ? "yes" : "no",
               is_checked ? durability_recovery_fault(state) : "",
-              env_now(control->loop) >= control->durability.next_scan_at ? "yes" : "no");
+              env_now(control->loop) >= control->failover->durability.next_scan_at ? "yes" : "no");
     reply_rows(call->reply, table);
 }
 
@@ -233,7 +236,7 @@ static bool durability_build_hold(struct control *control, const void *what, str
                                   struct buf *entry)
 {
     const struct state *state = cluster_state(control->cluster);
-    struct durability_watch *w = &control->durability;
+    struct durability_watch *w = &control->failover->durability;
     struct table *table = table_of("State");
     (void)what, (void)entry;
     w->held_server = servers_source_id(state);
@@ -252,8 +255,8 @@ void sql_alter_durability(struct sql_call *call)
         }
     } else if (sql_need_word(call, "SCANNED") && sql_read_number(call, &ms) &&
                sql_expect_end(call)) {
-        call->control->durability.next_scan_at = env_now(call->control->loop) +
-                                                 ms * SCAN_PAUSES * ENV_MS;
+        call->control->failover->durability.next_scan_at = env_now(call->control->loop) +
+                                                           ms * SCAN_PAUSES * ENV_MS;
         reply_ok(call->reply);
     }
 }

@@ -6,21 +6,9 @@
 
 struct control;
 
-/* Part of struct control, and zero at first. Times are in ns of the loop's clock, and say when
- * something was last true. */
-struct durability_watch {
-    enum sync_reason reason; /* at the last durability_tend */
-    uint64_t followed_at, disabled_at, ready_at, guarded_at;
-    uint64_t
-        disturbed_at;    /* 0: this leader has found the source relaxed, and has had no objection */
-    uint64_t obeyed_at;  /* the source was not relaxed against the decision */
-    uint64_t held_until; /* see ALTER DURABILITY HOLD */
-    uint32_t held_server;
-    uint64_t next_scan_at;
-};
-
 struct durability_report {
     enum sync_state state; /* of the source */
+    uint64_t obeyed_at;    /* when it was last not relaxed against the decision, ns of the loop */
     const char *way_back;  /* "recovery" or "rebuild"; "" with durability=server */
     char reason[700]; /* why the source has to sync despite durability=cluster, or is still relaxed
                        */

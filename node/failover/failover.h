@@ -1,6 +1,6 @@
 /* failover.h: collects the facts by which the cluster acts on the database servers automatically;
- * the rules are in protocol/policy/decisions.h. It never changes a server itself: node/failover/jobs.c
- * starts the procedure that does the work.
+ * the rules are in protocol/policy/decisions.h. It never changes a server itself:
+ * node/failover/jobs.c starts the procedure that does the work.
  *
  * - silence.c: is the source gone?
  * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
@@ -8,6 +8,9 @@
  * - released.c: was it released while the cluster had no majority?
  * - failover.c: may a replica be promoted?
  * - job_queue.c: which procedure has to run next?
+ *
+ * The folder also has the statements about database servers (sql_*.c), and what else the leader
+ * decides about them: durability.h, verifier.h and flow_control.c.
  *
  * The daemon owns struct failover; everything runs on its loop. */
 #ifndef HOLDFAST_NODE_FAILOVER_FAILOVER_H

@@ -1,11 +1,37 @@
-/* failover_impl.h: private to the files that failover.h names. Everything runs on the loop. */
+/* failover_impl.h: private to node/failover. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_FAILOVER_FAILOVER_IMPL_H
 #define HOLDFAST_NODE_FAILOVER_FAILOVER_IMPL_H
 
 #include "node/failover/failover.h"
+#include "node/replicas/verification.h"
 
+#include "protocol/policy/durability.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
+
+/* Times are in ns of the loop's clock, and say when
+ * something was last true. */
+struct durability_watch {
+    enum sync_reason reason; /* at the last durability_tend */
+    uint64_t followed_at, disabled_at, ready_at, guarded_at;
+    uint64_t
+        disturbed_at;    /* 0: this leader has found the source relaxed, and has had no objection */
+    uint64_t obeyed_at;  /* the source was not relaxed against the decision */
+    uint64_t held_until; /* see ALTER DURABILITY HOLD */
+    uint32_t held_server;
+    uint64_t next_scan_at;
+};
+
+struct verifier {
+    uint64_t calm_since; /* ns; 0: nothing may be verified now */
+    uint64_t look_at;
+    struct verifier_turn {
+        uint32_t server_id;
+        unsigned failures;           /* in a row */
+        uint64_t ended_at, retry_at; /* ns */
+        char error[240];
+    } turns[VERIFIER_REPLICAS_MAX], *running;
+};
 
 /* All times are ns of the loop's clock, unless a comment says otherwise. */
 struct failover {
@@ -68,6 +94,9 @@ struct failover {
     char drill_result[512];
     uint32_t leaving; /* the server that `leave_state` is about */
     enum leave_state leave_state;
+
+    struct durability_watch durability; /* durability.c */
+    struct verifier verifier;           /* verifier.c */
 };
 
 static inline const struct state *failover_state(const struct failover *f)
@@ -113,6 +142,11 @@ void released_forget_if_stored(struct failover *f);
 void released_store(struct failover *f); /* only on the leader */
 /* Does a member or a stored check say that the source was released? */
 bool released_is_known(const struct failover *f);
+
+/* ---- sql_source_change.c ---- */
+
+/* Adds a cell: why a server that has lost writes may have commits that the cluster lacks. */
+void sql_put_doubt(struct table *table, const struct control *control, uint32_t server_id);
 
 /* ---- job_queue.c ---- */
 

@@ -4,8 +4,8 @@
  * reports. Each of them renews the limit. protocol/policy/flow.h has the rules.
  *
  * Failure mode: the reports stop, and the limit expires. */
+#include "node/failover/handlers.h"
 #include "node/retention/inventory.h"
-#include "node/admin/handler.h"
 #include "node/replicas/roster.h"
 #include "node/source/source.h"
 #include "protocol/binlog/applied_lag.h"
@@ -38,8 +38,8 @@ static void flow_control_renew(struct control *control)
     const struct flow_candidate *best = NULL;
     double now = flow_control_now(control);
     uint64_t max_lag = flow_control_max_lag(control);
-    for (size_t i = 0; i < control->roster.n_sightings; i++) {
-        const struct sighting *s = &control->roster.sightings[i];
+    const struct sighting *s;
+    for (size_t at = 0; (s = roster_next_sighting(control, &at));) {
         if (flow_is_better(&s->flow, best, now) && flow_control_watches(control, s)) {
             best = &s->flow;
         }
@@ -47,13 +47,29 @@ static void flow_control_renew(struct control *control)
     source_limit_rate(control->source, decide_flow_rate(best, (double)max_lag, now));
 }
 
-bool flow_control_note_sighting(struct control *control, struct sighting *s)
+/* True: this node wants REPORT PROGRESS for that server. */
+static bool flow_control_note_sighting(struct control *control, struct sighting *s)
 {
     if (s->state == REPLICATION_UNREACHABLE && flow_control_max_lag(control)) {
         flow_excuse(&s->flow, flow_control_now(control));
     }
     flow_control_renew(control);
     return flow_control_watches(control, s);
+}
+
+void sql_report_replica(struct sql_call *call)
+{
+    struct sighting *s = roster_take_report(call);
+    if (!s) {
+        return;
+    }
+    if (flow_control_note_sighting(call->control, s)) {
+        struct table *request = table_of("Wants_progress");
+        TABLE_ROW(request, "yes");
+        reply_rows(call->reply, request);
+    } else {
+        reply_ok(call->reply);
+    }
 }
 
 static void flow_control_observe(struct sql_call *call, struct sighting *s, const char *gtids)
@@ -78,15 +94,14 @@ static void flow_control_observe(struct sql_call *call, struct sighting *s, cons
 
 void sql_report_progress(struct sql_call *call)
 {
-    struct roster *roster = &call->control->roster;
     uint64_t id = 0;
     sql_read_number(call, &id);
     const char *gtids = sql_take_string(call);
     if (!sql_expect_end(call)) {
         return;
     }
-    for (size_t i = 0; i < roster->n_sightings; i++) {
-        struct sighting *s = &roster->sightings[i];
+    struct sighting *s;
+    for (size_t at = 0; (s = roster_next_sighting(call->control, &at));) {
         if (s->server_id == id && flow_control_watches(call->control, s)) {
             flow_control_observe(call, s, gtids);
         }

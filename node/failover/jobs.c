@@ -42,7 +42,7 @@ extern char **environ;
 static struct {
     struct env *loop;
     const struct config *config;
-    struct daemon *daemon;
+    struct control *control;
     struct env_timer timer;
     struct child runners[JOB_LANES], hook, replica_watch, verify;
     uint64_t verify_stopped_at; /* when it got SIGTERM; 0: it has not */
@@ -59,7 +59,7 @@ static bool add_login(struct command_line *line, const struct source_settings *l
                       struct buf *variable)
 {
     char password[SOURCE_PASSWORD_SIZE] = "";
-    if (source_password(login, cluster_seal_key(daemon_cluster(jobs.daemon)), password, NULL)) {
+    if (source_password(login, cluster_seal_key(jobs.control->cluster), password, NULL)) {
         return false;
     }
     buf_printf(variable, "HOLDFAST_DB_PASSWORD=%s", password);
@@ -86,7 +86,7 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
                                     [JOB_REJOIN] = {"replica", "rejoin", address},
                                     [JOB_VERIFY] = {"verify", address},
                                     [JOB_WATCH_REPLICAS] = {"replica", "watch"}};
-    const struct state *state = cluster_state(daemon_cluster(jobs.daemon));
+    const struct state *state = cluster_state(jobs.control->cluster);
     const struct record_failover_account *account = servers_account(state);
     struct source_settings login = account ? servers_login(state, account) : state->source;
     struct command_line line;
@@ -130,7 +130,7 @@ static void tend_runner(struct failover *failover, enum job_lane lane)
  * store that no server lets it in. */
 static void notice_new_account(void)
 {
-    const struct records *records = &cluster_state(daemon_cluster(jobs.daemon))->records;
+    const struct records *records = &cluster_state(jobs.control->cluster)->records;
     const struct record_failover_account *now =
         &records_get(records, RECORD_FAILOVER_ACCOUNT)->failover_account;
     if (strcmp(now->user, jobs.account.user) != 0 ||
@@ -147,7 +147,7 @@ static void tend_replica_watch(void)
     bool ok;
     if (watch->pid) {
         (void)child_has_ended(watch, &ok);
-    } else if (jobs.account.user[0] && cluster_state(daemon_cluster(jobs.daemon))->has_source &&
+    } else if (jobs.account.user[0] && cluster_state(jobs.control->cluster)->has_source &&
                (!watch->since || env_now(jobs.loop) - watch->since >= WATCH_RETRY_S * ENV_S)) {
         (void)start_runner(watch, JOB_WATCH_REPLICAS, NULL);
     }
@@ -156,7 +156,7 @@ static void tend_replica_watch(void)
 /* SIGTERM lets it end its queries on the servers, and store its place. */
 static void tend_verification(void)
 {
-    struct control *control = daemon_control(jobs.daemon);
+    struct control *control = jobs.control;
     struct child *verify = &jobs.verify;
     char address[MEMBER_ADDRESS_SIZE];
     bool ok, is_busy = jobs.runners[LANE_SOURCE].pid;
@@ -193,7 +193,7 @@ static void hook_ended(struct cluster *cluster, bool ok)
 
 static void tend_hook(void)
 {
-    struct cluster *cluster = daemon_cluster(jobs.daemon);
+    struct cluster *cluster = jobs.control->cluster;
     const struct source_change *h = source_change_untold(cluster_state(cluster));
     uint64_t now = env_now(jobs.loop);
     bool ok;
@@ -217,9 +217,9 @@ static void tend_hook(void)
 
 static void jobs_timer_fired(struct env_timer *timer)
 {
-    struct failover *failover = daemon_failover(jobs.daemon);
+    struct failover *failover = jobs.control->failover;
     notice_new_account();
-    durability_tend(daemon_control(jobs.daemon));
+    durability_tend(jobs.control);
     for (int lane = 0; lane < JOB_LANES; lane++) {
         tend_runner(failover, (enum job_lane)lane);
     }
@@ -228,16 +228,16 @@ static void jobs_timer_fired(struct env_timer *timer)
     if (jobs.config->failover_command[0]) {
         tend_hook();
     }
-    archive_children_tend(&jobs.archive, cluster_state(daemon_cluster(jobs.daemon)));
+    archive_children_tend(&jobs.archive, cluster_state(jobs.control->cluster));
     bool hurry = jobs.runners[LANE_SOURCE].pid || failover_is_imminent(failover);
     env_timer_start(timer, (hurry ? HURRIED_LOOK_MS : LOOK_MS) * ENV_MS);
 }
 
-void jobs_begin(struct env *loop, const struct config *config, struct daemon *daemon)
+void jobs_begin(struct env *loop, const struct config *config, struct control *control)
 {
     jobs.loop = loop;
     jobs.config = config;
-    jobs.daemon = daemon;
+    jobs.control = control;
     jobs.hold_file = getenv("HOLDFAST_HOLD_CHECKS");
     jobs.hook = jobs.verify = jobs.replica_watch = (struct child){.loop = loop,
                                                                   .topic = "failover"};

@@ -3,10 +3,10 @@
 #ifndef HOLDFAST_NODE_FAILOVER_JOBS_H
 #define HOLDFAST_NODE_FAILOVER_JOBS_H
 
-#include "node/daemon.h"
+#include "node/admin/control.h"
 
 /* `config` must exist until the process ends. */
-void jobs_begin(struct env *loop, const struct config *config, struct daemon *daemon);
+void jobs_begin(struct env *loop, const struct config *config, struct control *control);
 void jobs_stop(void); /* call it before daemon_stop */
 
 #endif

@@ -7,11 +7,14 @@
  *
  * Failure modes: a statement that got no answer is sent again, so each may run twice. Reading fails
  * without a majority: a stale role could let an old source start as the source. */
-#include "node/admin/handler.h"
+#include "node/accounts/accounts.h"
 #include "node/admin/previous.h"
 #include "node/failover/durability.h"
 #include "node/failover/failover.h"
+#include "node/failover/failover_impl.h"
+#include "node/failover/handlers.h"
 #include "node/monitor/monitor.h"
+#include "node/replicas/verification.h"
 #include "protocol/base/fields.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
@@ -147,7 +150,7 @@ void sql_show_servers(struct sql_call *call)
     }
     if (one && server_id == servers_source_id(state) && is_gate_of(call, server_id)) {
         failover_hear_guard(call->control->failover);
-        call->control->durability.guarded_at = env_now(call->control->loop);
+        call->control->failover->durability.guarded_at = env_now(call->control->loop);
     }
     struct table *table = table_of(
         "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "

@@ -11,9 +11,10 @@
  * Failure modes: while a source is followed, only its login settings can be changed, after a trial
  * login with the new ones; everything else is refused. An unknown option is refused by name,
  * because ignoring it could do harm. */
+#include "node/accounts/accounts.h"
 #include "node/admin/control.h"
+#include "node/failover/handlers.h"
 #include "node/retention/retention.h"
-#include "node/admin/handler.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
 
@@ -59,20 +60,6 @@ struct source_request {
 };
 
 /* ---- reading CHANGE ... TO ---- */
-
-bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size)
-{
-    const char *text = sql_take_string(call);
-    if (!text) {
-        return false;
-    }
-    if (strlen(text) >= size) {
-        return sql_error(call, 1231, "42000", "the value of %s is longer than %zu bytes", option,
-                         size - 1);
-    }
-    snprintf(to, size, "%s", text);
-    return true;
-}
 
 static bool read_number_option(struct sql_call *call, const char *option, unsigned long max,
                                unsigned long *n)

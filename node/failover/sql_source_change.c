@@ -4,8 +4,10 @@
  * Failure modes: a runner whose statement got no answer sends it again. So a step that is already
  * recorded is answered with OK. Reading fails if no majority confirms that this node is up to date:
  * a stale answer could name the wrong source, or make a caller cut acknowledged transactions. */
-#include "node/admin/handler.h"
+#include "node/accounts/accounts.h"
 #include "node/failover/failover.h"
+#include "node/failover/failover_impl.h"
+#include "node/failover/handlers.h"
 #include "raft/state/servers.h"
 
 #include <stdio.h>

@@ -4,6 +4,8 @@
 
 #include "node/admin/handler.h"
 #include "node/failover/failover.h"
+#include "node/failover/failover_impl.h"
+#include "node/replicas/roster.h"
 #include "node/source/source.h"
 #include "raft/core/message.h"
 #include "raft/state/settings.h"
@@ -63,7 +65,7 @@ static size_t verifier_slot(const struct verifier *v, uint32_t server_id)
 
 bool verifier_take(struct control *control, char address[MEMBER_ADDRESS_SIZE])
 {
-    struct verifier *v = &control->verifier;
+    struct verifier *v = &control->failover->verifier;
     const struct record_server *s;
     uint64_t now = env_now(control->loop);
     if (!verifier_may_run(control)) {
@@ -103,20 +105,20 @@ bool verifier_take(struct control *control, char address[MEMBER_ADDRESS_SIZE])
 bool verifier_must_stop(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
-    uint32_t server_id = control->verifier.running->server_id;
+    uint32_t server_id = control->failover->verifier.running->server_id;
     return !verifier_may_run(control) || !servers_get(state, server_id).address[0] ||
            servers_status(state, server_id).state != STATE_REPLICA;
 }
 
 void verifier_ended(struct control *control, bool ok, const char *error)
 {
-    struct verifier_turn *turn = control->verifier.running;
+    struct verifier_turn *turn = control->failover->verifier.running;
     unsigned doublings = turn->failures < RETRY_DOUBLINGS ? turn->failures : RETRY_DOUBLINGS;
     turn->ended_at = env_now(control->loop);
     turn->retry_at = ok ? 0 : turn->ended_at + (ENV_S << doublings);
     turn->failures = ok ? 0 : turn->failures + 1;
     snprintf(turn->error, sizeof turn->error, "%s", error);
-    control->verifier.running = NULL;
+    control->failover->verifier.running = NULL;
 }
 
 /* ---- problems ---- */
@@ -125,7 +127,8 @@ static void verifier_find_stall(const struct control *control, const struct reco
                                 const struct verification *v, struct problem_list *list)
 {
     const struct verifier_turn *turn =
-        &control->verifier.turns[verifier_slot(&control->verifier, s->server_id)];
+        &control->failover->verifier
+             .turns[verifier_slot(&control->failover->verifier, s->server_id)];
     /* One gap may be due to DDL, and another one to a difference, which has its own problem. */
     bool gap_matters =
         !v->objects.n && env_wall(control->loop) / 1000000 > v->covered_at + GAP_S &&

@@ -24,6 +24,17 @@
 #include <stdio.h>
 #include <string.h>
 
+struct errant {
+    struct control *control;
+    /* on the leader: answers that wait until their alarm is committed */
+    struct judge_run *judging;
+    struct suspect *suspects;
+    struct env_timer timer;
+    uint32_t asked; /* the connection id of the replica that the leader is asked about */
+    bool asking;    /* a question is under way; there is only one at a time */
+    bool stopped;
+};
+
 /* ==== the leader's part: which transactions are errant? ==== */
 
 /* Happy path: the leader takes away what the cluster holds, and asks the source about the rest. A
@@ -178,7 +189,7 @@ static void put_alarm(const struct judge_run *c, struct entry_alarm *e)
 static void errant_alarm_proposed(void *arg, int status)
 {
     struct judge_run *c = arg;
-    MEM_UNLINK(c->control->judging, c);
+    MEM_UNLINK(c->control->errant->judging, c);
     if (status) {
         judge_end(c, "this node is no longer the leader");
     } else {
@@ -199,8 +210,8 @@ static void propose_alarm_entry(struct judge_run *c, const struct entry_alarm *e
 
 static void propose_alarm(struct judge_run *c, const struct entry_alarm *e)
 {
-    c->next = c->control->judging;
-    c->control->judging = c;
+    c->next = c->control->errant->judging;
+    c->control->errant->judging = c;
     propose_alarm_entry(c, e, errant_alarm_proposed);
 }
 
@@ -240,7 +251,7 @@ static void propose_errant(struct judge_run *c)
 void judge_stop(struct control *control)
 {
     const struct judge_verdict verdict = {.unknown = "the node is shutting down"};
-    for (struct judge_run *c = control->judging; c; c = c->next) {
+    for (struct judge_run *c = control->errant->judging; c; c = c->next) {
         c->done(c->arg, &verdict);
         c->done = NULL;
     }
@@ -419,15 +430,6 @@ struct suspect {
     uint64_t since, ask_at;
     bool released; /* the replica is being served */
     bool level;    /* this node now holds everything that the replica has */
-};
-
-struct errant {
-    struct control *control;
-    struct suspect *suspects;
-    struct env_timer timer;
-    uint32_t asked; /* the connection id of the replica that the leader is asked about */
-    bool asking;    /* a question is under way; there is only one at a time */
-    bool stopped;
 };
 
 static void remove_suspect(struct suspect **at)

@@ -11,7 +11,7 @@
  * Only the leader's committed state and the source together can prove this. So no replica is called
  * errant while the leader or the source does not answer.
  *
- * The daemon owns struct errant; everything runs on its loop. */
+ * node/services.c owns struct errant; everything runs on the loop. */
 #ifndef HOLDFAST_NODE_REPLICAS_ERRANT_H
 #define HOLDFAST_NODE_REPLICAS_ERRANT_H
 

@@ -1,13 +1,13 @@
 /* roster.c: keeps the connections and the last observed state of each replica.
  *
- * This file also has the statement with which `holdfast replica watch` reports.
+ * This file also reads the statement with which `holdfast replica watch` reports.
  *
  * Failure mode: the reports stop, because that program has exited or finds no leader. The last one
  * remains valid for SIGHTING_VALID_S. After that the server's state is unknown. */
 #include "node/replicas/roster.h"
 
 #include "node/admin/handler.h"
-#include "node/retention/holds.h"
+#include "node/replicas/roster_impl.h"
 #include "protocol/admin/replica_user.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -15,10 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum {
-    RENEW_S = 1,
-    SIGHTING_VALID_S = 10 /* longer than an election, during which nothing is reported */
-};
+enum { SIGHTING_VALID_S = 10 }; /* longer than an election, during which nothing is reported */
 
 /* ---- absences ---- */
 
@@ -26,7 +23,7 @@ enum {
 static bool roster_is_absent(const struct control *control, uint32_t server_id)
 {
     const struct state *state = cluster_state(control->cluster);
-    const struct table *t = control->roster.connections;
+    const struct table *t = control->roster->connections;
     char user[32];
     for (size_t row = 0; row < roster_connections(control); row++) {
         if (connection_number(t, row, CONNECTION_SERVER_ID) == server_id &&
@@ -40,9 +37,9 @@ static bool roster_is_absent(const struct control *control, uint32_t server_id)
 
 uint64_t roster_absent_for(const struct control *control, uint32_t server_id)
 {
-    for (size_t i = 0; i < control->roster.n_absences; i++) {
-        if (control->roster.absences[i].server_id == server_id) {
-            return env_now(control->loop) - control->roster.absences[i].since;
+    for (size_t i = 0; i < control->roster->n_absences; i++) {
+        if (control->roster->absences[i].server_id == server_id) {
+            return env_now(control->loop) - control->roster->absences[i].since;
         }
     }
     return 0;
@@ -60,42 +57,64 @@ static void roster_renew_absences(struct control *control)
                 s->server_id, env_now(control->loop) - roster_absent_for(control, s->server_id)};
         }
     }
-    mem_free(control->roster.absences);
-    control->roster.absences = list;
-    control->roster.n_absences = n;
+    mem_free(control->roster->absences);
+    control->roster->absences = list;
+    control->roster->n_absences = n;
 }
 
-/* ---- the timer ---- */
+/* ---- the addresses of the nodes ---- */
 
-static void roster_timer_fired(struct env_timer *timer)
+static struct record stored_node(const struct control *control, uint64_t id)
 {
-    struct control *control = CONTAINER_OF(timer, struct control, roster.timer);
-    env_timer_start(timer, RENEW_S * ENV_S);
-    nodes_store_addresses(control);
-    holds_renew(control);
+    struct record key = {.kind = RECORD_NODE, .node.id = id};
+    const struct record *found = records_find(&cluster_state(control->cluster)->records, &key);
+    return found ? *found : key;
+}
+
+static void node_address_was_stored(void *arg, int status)
+{
+    struct control *control = arg;
+    (void)status; /* after a failure the address still differs, so it is proposed again */
+    control->roster->proposing = false;
+}
+
+void roster_store_addresses(struct control *control)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
+    bool may = cluster_leading(control->cluster) && !control->roster->proposing &&
+               cluster_state(control->cluster)->has_source;
+    for (size_t i = 0; may && i < n; i++) {
+        struct record r = stored_node(control, infos[i].id);
+        if (infos[i].up && infos[i].serves_at[0] && strcmp(infos[i].serves_at, r.node.address)) {
+            memcpy(r.node.former, r.node.address, sizeof r.node.former);
+            snprintf(r.node.address, sizeof r.node.address, "%s", infos[i].serves_at);
+            control->roster->proposing = true;
+            cluster_propose_record(control->cluster, &r, node_address_was_stored, control);
+        }
+    }
+}
+
+/* ---- start, renewal and end ---- */
+
+struct roster *roster_new(void)
+{
+    return mem_new(sizeof(struct roster));
+}
+
+void roster_renew(struct control *control)
+{
     replicas_renew(control);
     roster_renew_absences(control);
 }
 
-void roster_begin(struct control *control)
+void roster_close(struct roster *roster)
 {
-    control->roster.ticks = true;
-    env_timer_open(control->loop, &control->roster.timer, roster_timer_fired);
-    env_timer_start(&control->roster.timer, RENEW_S * ENV_S);
-}
-
-void roster_close(struct control *control)
-{
-    struct roster *roster = &control->roster;
-    if (roster->ticks) {
-        env_timer_close(&roster->timer);
-    }
     table_free(roster->connections);
     mem_free(roster->sightings);
     mem_free(roster->absences);
     roster->absences = NULL;
     roster->n_absences = 0;
-    roster->ticks = false;
     roster->connections = NULL;
     roster->sightings = NULL;
     roster->n_sightings = 0;
@@ -103,9 +122,14 @@ void roster_close(struct control *control)
 
 /* ---- connections ---- */
 
+const struct table *roster_table(const struct control *control)
+{
+    return control->roster->connections;
+}
+
 size_t roster_connections(const struct control *control)
 {
-    return control->roster.connections ? table_rows(control->roster.connections) : 0;
+    return control->roster->connections ? table_rows(control->roster->connections) : 0;
 }
 
 uint64_t connection_number(const struct table *connections, size_t row, size_t column)
@@ -155,12 +179,17 @@ static size_t roster_sighting_at(const struct roster *roster, uint32_t server_id
 const struct sighting *roster_sighting(const struct control *control, uint32_t server_id)
 {
     static const struct sighting unknown = {.state = REPLICATION_UNKNOWN};
-    const struct roster *roster = &control->roster;
+    const struct roster *roster = control->roster;
     size_t i = roster_sighting_at(roster, server_id);
     return i < roster->n_sightings &&
                    env_now(control->loop) - roster->sightings[i].at < SIGHTING_VALID_S * ENV_S
                ? &roster->sightings[i]
                : &unknown;
+}
+
+struct sighting *roster_next_sighting(const struct control *control, size_t *at)
+{
+    return *at < control->roster->n_sightings ? &control->roster->sightings[(*at)++] : NULL;
 }
 
 static void read_sighting(struct sql_call *call, struct sighting *s)
@@ -190,22 +219,22 @@ static void read_sighting(struct sql_call *call, struct sighting *s)
     }
 }
 
-void sql_report_replica(struct sql_call *call)
+struct sighting *roster_take_report(struct sql_call *call)
 {
-    struct roster *roster = &call->control->roster;
+    struct roster *roster = call->control->roster;
     struct sighting s = {.at = env_now(call->control->loop)};
     uint64_t id = 0;
     sql_read_number(call, &id);
     read_sighting(call, &s);
     if (!sql_expect_end(call)) {
-        return;
+        return NULL;
     }
     s.server_id = (uint32_t)id;
     if (id != s.server_id ||
         !servers_get(cluster_state(call->control->cluster), s.server_id).address[0]) {
         sql_fail(call, ERROR_unknown_server, "unknown server %llu; see holdfast server list",
                  (unsigned long long)id);
-        return;
+        return NULL;
     }
     size_t i = roster_sighting_at(roster, s.server_id);
     if (i == roster->n_sightings) {
@@ -214,11 +243,5 @@ void sql_report_replica(struct sql_call *call)
         s.flow = roster->sightings[i].flow;
     }
     roster->sightings[i] = s;
-    if (flow_control_note_sighting(call->control, &roster->sightings[i])) {
-        struct table *request = table_of("Wants_progress");
-        TABLE_ROW(request, "yes");
-        reply_rows(call->reply, request);
-    } else {
-        reply_ok(call->reply);
-    }
+    return &roster->sightings[i];
 }

@@ -8,7 +8,7 @@
  * Both change all the time, so they are in memory and not in the Raft log. Each node has its own,
  * and so can answer a load balancer during an election.
  *
- * struct control owns the roster. Everything runs on the loop. */
+ * node/services.c owns the roster. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_REPLICAS_ROSTER_H
 #define HOLDFAST_NODE_REPLICAS_ROSTER_H
 
@@ -19,6 +19,7 @@
 #include "raft/state/servers.h"
 
 struct control;
+struct sql_call;
 
 struct sighting {
     uint32_t server_id;
@@ -33,23 +34,6 @@ struct sighting {
     struct flow_candidate flow; /* carried over from one sighting to the next */
 };
 
-/* A known replica that has its own account on the nodes, but is connected to none of them. */
-struct absence {
-    uint32_t server_id;
-    uint64_t since; /* ns of the loop's clock */
-};
-
-/* Zero at first. */
-struct roster {
-    struct table *connections; /* with the columns below; NULL: there is no list yet */
-    struct sighting *sightings;
-    size_t n_sightings;
-    struct absence *absences;
-    size_t n_absences;
-    struct env_timer timer;
-    bool ticks, gathering, proposing;
-};
-
 /* The columns of SHOW CLUSTER REPLICAS LOCAL. */
 enum {
     CONNECTION_NODE,
@@ -62,13 +46,18 @@ enum {
     CONNECTION_HOST,
     CONNECTION_UUID,
     CONNECTION_ACCOUNT_HOST, /* from here on, only nodes see the columns */
-    CONNECTION_NEEDS_ERA,    /* see replica_needs in retention.h; NULL: unknown */
+    CONNECTION_NEEDS_ERA,    /* see needs.h; NULL: unknown */
     CONNECTION_NEEDS_FILE,
     CONNECTION_COLUMNS
 };
 
-void roster_begin(struct control *control); /* from now on the list is renewed every second */
-void roster_close(struct control *control);
+/* Free it with mem_free after roster_close, when cluster_close is done. */
+struct roster *roster_new(void);
+void roster_close(struct roster *roster);
+void roster_renew(struct control *control); /* call it every second */
+/* Call it every second. On the leader it stores a member's address that has changed, so that the
+ * address is known when that node is dead. */
+void roster_store_addresses(struct control *control);
 
 /* The last sighting of a server. Its state is REPLICATION_UNKNOWN if there is no recent one. */
 const struct sighting *roster_sighting(const struct control *control, uint32_t server_id);
@@ -77,27 +66,21 @@ uint64_t roster_absent_for(const struct control *control, uint32_t server_id);
 /* Gives one known server after the other, except the source. Begin with *at = 0. */
 const struct record_server *roster_next_replica(const struct control *control, size_t *at);
 
+/* The rows of SHOW CLUSTER REPLICAS LOCAL of all nodes; NULL: there is no list yet. */
+const struct table *roster_table(const struct control *control);
 size_t roster_connections(const struct control *control); /* the number of rows */
 uint64_t connection_number(const struct table *connections, size_t row, size_t column);
 bool connection_is(const struct table *connections, size_t row, enum replica_status status);
 /* Names a client by its report_host, or else by the host from which it connects. */
 void connection_host(const struct table *connections, size_t row, char host[MEMBER_ADDRESS_SIZE]);
 
-/* sql_replicas.c: asks all members, and replaces roster.connections. */
-void replicas_renew(struct control *control);
+/* Reads the rest of REPORT REPLICA, and stores the sighting. NULL: the call has failed. */
+struct sighting *roster_take_report(struct sql_call *call);
+/* Gives one sighting after the other, however old it is. Begin with *at = 0. */
+struct sighting *roster_next_sighting(const struct control *control, size_t *at);
 
-/* flow_control.c: takes a new sighting. True: this node wants REPORT PROGRESS for that server. */
-bool flow_control_note_sighting(struct control *control, struct sighting *sighting);
-
-/* ---- sql_nodes.c: the addresses at which replicas reach the nodes ---- */
-
-struct cluster_member_info;
-/* "": unknown, or the node does not listen on the network. */
-const char *nodes_address(const struct control *control, const struct cluster_member_info *m);
-/* The same for this node. */
-void nodes_own_address(const struct control *control, char address[MEMBER_ADDRESS_SIZE]);
-enum member_status nodes_status(const struct cluster_member_info *m);
-/* On the leader: stores an address that has changed, so that it is known when its node is dead. */
-void nodes_store_addresses(struct control *control);
+/* Asks the other members whether a client that this node has refused reads from one of them now.
+ * Such a client is no longer listed as refused (sql_replicas.c). */
+void replicas_forget_refused(struct control *control);
 
 #endif

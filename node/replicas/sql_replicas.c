@@ -8,8 +8,9 @@
  * reads from another one now, only its row at the new node is shown. The same holds for a client
  * that was refused at one node and logged in at another. */
 #include "node/admin/gather.h"
-#include "node/admin/handler.h"
-#include "node/retention/retention.h"
+#include "node/replicas/handlers.h"
+#include "node/replicas/needs.h"
+#include "node/replicas/roster_impl.h"
 #include "storage/filelist.h"
 #include "node/serve/serve.h"
 #include "node/monitor/lag.h"
@@ -169,7 +170,7 @@ static bool reads_from_a_server(const struct control *control, uint32_t server_i
 static void add_remembered(const struct control *control, const struct cluster_member_info *node,
                            struct table *t)
 {
-    const struct table *last = control->roster.connections;
+    const struct table *last = control->roster->connections;
     for (size_t row = 0; row < roster_connections(control); row++) {
         bool reads = is_connected(last, row) || connection_is(last, row, REPLICA_IS_STRANDED);
         if (!reads || connection_number(last, row, CONNECTION_NODE) != node->id ||
@@ -211,8 +212,8 @@ static void remember_replicas(struct control *control, const struct gathered *al
             table_copy_row(list, all->rows, row);
         }
     }
-    table_free(control->roster.connections);
-    control->roster.connections = list;
+    table_free(control->roster->connections);
+    control->roster->connections = list;
 }
 
 static const char ASK_LOCAL[] = "SHOW CLUSTER REPLICAS LOCAL";
@@ -226,7 +227,7 @@ static void replicas_gathered(void *arg, const struct gathered *all)
         return;
     }
     remember_replicas(control, all);
-    const struct table *list = control->roster.connections;
+    const struct table *list = control->roster->connections;
     struct table *shown = table_of(SHOWN_COLUMNS " #Lag_seconds");
     for (size_t row = 0; row < table_rows(list); row++) {
         const struct sighting *seen =
@@ -260,7 +261,7 @@ void sql_show_cluster_replicas(struct sql_call *call)
 static void replicas_gathered_to_renew(void *arg, const struct gathered *all)
 {
     struct control *control = arg;
-    control->roster.gathering = false;
+    control->roster->gathering = false;
     if (!control->closing) {
         remember_replicas(control, all);
     }
@@ -269,8 +270,8 @@ static void replicas_gathered_to_renew(void *arg, const struct gathered *all)
 void replicas_renew(struct control *control)
 {
     const struct sql_session node = {.by_socket = true, .roles = ROLE_MONITOR};
-    if (!control->roster.gathering && cluster_state(control->cluster)->has_source) {
-        control->roster.gathering = true;
+    if (!control->roster->gathering && cluster_state(control->cluster)->has_source) {
+        control->roster->gathering = true;
         gather_rows(control, &node, ASK_LOCAL, list_local_replicas(control),
                     replicas_gathered_to_renew, control);
     }

@@ -3,7 +3,10 @@
  * It contacts no other node, so it answers immediately, even without a leader. The rows come from
  * the replicated state and from the roster (roster.h). NULL means that this node does not know the
  * value. */
-#include "node/admin/handler.h"
+#include "node/admin/members/members.h"
+#include "node/replicas/handlers.h"
+#include "node/replicas/roster.h"
+#include "node/replicas/verification.h"
 #include "node/source/source.h"
 
 #include <stdio.h>
@@ -67,7 +70,7 @@ static void put_node(const struct tree *t, const struct cluster_member_info *m)
 /* The node of a replica; 0: none. A sighting is newer than a connection that has ended. */
 static uint64_t find_node(const struct tree *t, const struct sighting *seen, size_t row)
 {
-    const struct table *connections = t->control->roster.connections;
+    const struct table *connections = roster_table(t->control);
     for (size_t i = 0; seen->upstream[0] && i < t->n_nodes; i++) {
         if (!strcmp(seen->upstream, nodes_address(t->control, &t->nodes[i]))) {
             return t->nodes[i].id;
@@ -83,7 +86,7 @@ static uint64_t find_node(const struct tree *t, const struct sighting *seen, siz
 /* `s` has no address if the server is not known. `row` is its connection. */
 static void put_replica(const struct tree *t, const struct record_server *s, size_t row)
 {
-    const struct table *connections = t->control->roster.connections;
+    const struct table *connections = roster_table(t->control);
     const struct sighting *seen = roster_sighting(t->control, s->address[0] ? s->server_id : 0);
     enum server_role role = servers_role(cluster_state(t->control->cluster), s->server_id);
     uint64_t node = find_node(t, seen, row), version = seen->version ? seen->version : s->version;
@@ -116,7 +119,7 @@ static void put_replica(const struct tree *t, const struct record_server *s, siz
 /* Prefers a connection that is alive. */
 static size_t find_connection(const struct control *control, uint32_t server_id)
 {
-    const struct table *connections = control->roster.connections;
+    const struct table *connections = roster_table(control);
     size_t found = NO_CONNECTION;
     for (size_t row = 0; row < roster_connections(control); row++) {
         if (connection_number(connections, row, CONNECTION_SERVER_ID) == server_id &&
@@ -130,7 +133,7 @@ static size_t find_connection(const struct control *control, uint32_t server_id)
 void sql_show_topology(struct sql_call *call)
 {
     const struct control *control = call->control;
-    const struct table *connections = control->roster.connections;
+    const struct table *connections = roster_table(control);
     struct tree t = {.control = control, .table = table_of(COLUMNS)};
     const struct record_server *s;
     t.n_nodes = cluster_infos(control->cluster, t.nodes, CLUSTER_MEMBERS_MAX);

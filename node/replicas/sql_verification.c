@@ -1,7 +1,9 @@
 /* sql_verification.c: the statements with which `holdfast verify` reads and replaces the stored
  * results of a replica (raft/state/verifications.h). */
-#include "node/admin/handler.h"
+#include "node/replicas/handlers.h"
+#include "node/replicas/verification.h"
 #include "raft/core/message.h"
+#include "raft/state/servers.h"
 #include "raft/state/verifications.h"
 
 void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id)

@@ -10,9 +10,11 @@
 #include "node/retention/holds.h"
 
 #include "node/admin/handler.h"
+#include "node/replicas/roster.h"
 #include "node/retention/disk_budget.h"
 #include "node/retention/retention.h"
 #include "node/monitor/problem_list.h"
+#include "node/retention/retention_impl.h"
 #include "raft/state/settings.h"
 
 #include <inttypes.h>
@@ -150,7 +152,7 @@ struct reader_seen {
 static struct reader_seen see_reader(const struct control *control, const struct user_account *a,
                                      const struct record_place *p)
 {
-    const struct table *rows = control->roster.connections;
+    const struct table *rows = roster_table(control);
     struct reader_seen seen = {.needs = NO_FILE};
     char known_until[SQL_TIME_SIZE];
     sql_time_text(p->seen_at, known_until);
@@ -196,12 +198,12 @@ static void place_was_stored(void *arg, int status)
 {
     struct control *control = arg;
     (void)status;
-    control->storing_places--;
+    control->retention->storing_places--;
 }
 
 static void store_place(struct control *control, const struct record_place *p)
 {
-    control->storing_places++;
+    control->retention->storing_places++;
     cluster_propose_record(control->cluster, &(struct record){.kind = RECORD_PLACE, .place = *p},
                            place_was_stored, control);
 }
@@ -245,7 +247,7 @@ void holds_give_up_oldest(struct control *control)
     const struct state *state = state_of(control);
     const struct record_place *p;
     size_t oldest = holds_oldest(state).at;
-    if (control->storing_places || oldest == NO_FILE) {
+    if (control->retention->storing_places || oldest == NO_FILE) {
         return;
     }
     for (size_t i = 0; i < state->n_users; i++) {
@@ -368,7 +370,7 @@ static void add_first_place(struct control *control, const struct user_account *
 static bool add_reader(struct control *control, const struct user_account *a, size_t row)
 {
     const struct state *state = state_of(control);
-    const struct table *rows = control->roster.connections;
+    const struct table *rows = roster_table(control);
     uint32_t server_id = (uint32_t)connection_number(rows, row, CONNECTION_SERVER_ID);
     const struct record_place *p, *first = NULL, *unused = NULL;
     size_t n = 0, at = 0;
@@ -406,7 +408,7 @@ static bool add_one_place(struct control *control, const struct user_account *a)
         return true;
     }
     for (size_t row = 0; row < roster_connections(control); row++) {
-        if (row_is_of(control->roster.connections, row, a) && add_reader(control, a, row)) {
+        if (row_is_of(roster_table(control), row, a) && add_reader(control, a, row)) {
             return true;
         }
     }
@@ -417,7 +419,8 @@ void holds_renew(struct control *control)
 {
     const struct state *state = state_of(control);
     bool has_added = false;
-    if (!cluster_leading(control->cluster) || control->storing_places || !state_file(state)) {
+    if (!cluster_leading(control->cluster) || control->retention->storing_places ||
+        !state_file(state)) {
         return;
     }
     for (size_t i = 0; i < state->n_users; i++) {

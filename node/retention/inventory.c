@@ -2,8 +2,10 @@
 #include "node/retention/inventory.h"
 
 #include "node/admin/control.h"
+#include "node/retention/retention_impl.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
+#include "raft/state/servers.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
 
@@ -14,7 +16,7 @@ enum { LEASE_S = 600, LEASE_MIN_S = 30 };
 
 void inventory_note_term(struct control *control)
 {
-    struct backup_leases *leases = &control->backup_leases;
+    struct backup_leases *leases = &control->retention->backup_leases;
     if (cluster_leading(control->cluster) && leases->term != cluster_term(control->cluster)) {
         leases->term = cluster_term(control->cluster);
         for (size_t i = 0; i < BASE_BACKUPS_MAX; i++) {
@@ -26,14 +28,14 @@ void inventory_note_term(struct control *control)
 void inventory_renew(struct control *control, uint32_t slot)
 {
     inventory_note_term(control);
-    control->backup_leases.renewed_at[slot] = env_now(control->loop);
+    control->retention->backup_leases.renewed_at[slot] = env_now(control->loop);
 }
 
 /* A dead writer should not block the schedule for more than one interval. */
 static bool inventory_has_lease(const struct control *control, const struct base_backup *b,
                                 uint64_t interval)
 {
-    const struct backup_leases *leases = &control->backup_leases;
+    const struct backup_leases *leases = &control->retention->backup_leases;
     uint64_t age = (env_now(control->loop) - leases->renewed_at[b->slot]) / ENV_S;
     bool blocks = b->state == BACKUP_RUNNING && interval && age >= interval && age >= LEASE_MIN_S;
     return leases->term != cluster_term(control->cluster) || (age < LEASE_S && !blocks);

@@ -13,13 +13,6 @@
 struct control;
 struct table;
 
-/* Part of struct control, and zero at first. Times are in ns of the loop's clock. */
-struct backup_leases {
-    uint64_t term;
-    uint64_t renewed_at[BASE_BACKUPS_MAX]; /* by slot */
-    uint64_t hurry_until; /* a command is waiting for the archive to reach a position */
-};
-
 #define BACKUP_HOST_IS_SILENT "its host has stopped reporting"
 
 /* Valid until the next entry is applied. */

@@ -14,8 +14,10 @@
  * minute after the next start (or within replica_grace, if that is shorter) is ignored. */
 #include "node/retention/retention.h"
 
+#include "node/replicas/needs.h"
 #include "node/retention/disk_budget.h"
 #include "node/retention/holds.h"
+#include "node/retention/retention_impl.h"
 #include "node/serve/serve.h"
 #include "node/serve/session.h"
 #include "node/source/source.h"
@@ -29,8 +31,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NEW_DUMP_S = 10 }; /* seconds in which a dump counts as being where it began */
-
 struct need_search {
     /* Bytes before a replica's position that it may not have received yet (setting replica_margin).
      * The margin is not applied to a replica that has certainly received everything (`settled`: see
@@ -43,19 +43,6 @@ struct need_search {
     struct cluster_need need; /* why that file is needed; its era and name are not set */
 };
 
-/* The replica may lose up to `margin` bytes that were sent to it, if its connection breaks. Returns
- * the file that contains the position `margin` bytes earlier. */
-static size_t go_back_by_margin(const struct filelist *files, size_t at, uint64_t position,
-                                uint64_t margin)
-{
-    struct filelist_file file;
-    while (at > 0 && position < margin) {
-        filelist_get(files, --at, &file);
-        position += file.size;
-    }
-    return at;
-}
-
 static void check_replica(void *arg, const struct serve_replica *r, bool settled, bool departed)
 {
     struct need_search *s = arg;
@@ -65,7 +52,7 @@ static void check_replica(void *arg, const struct serve_replica *r, bool settled
         return;
     }
     size_t reads = at;
-    at = settled ? at : go_back_by_margin(s->files, at, r->position, s->margin);
+    at = settled ? at : replica_go_back(s->files, at, r->position, s->margin);
     if (at >= s->at) {
         return;
     }
@@ -74,26 +61,6 @@ static void check_replica(void *arg, const struct serve_replica *r, bool settled
     snprintf(s->need.who, sizeof s->need.who, "%.48s account %.32s server_id %lu%s%.20s%s",
              r->uuid[0] ? r->uuid : r->peer, r->user, (unsigned long)r->server_id,
              r->host[0] ? " " : "", r->host, departed ? " (disconnected)" : "");
-}
-
-bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
-                   struct filelist_file *file)
-{
-    const struct state *state = cluster_state(control->cluster);
-    const struct user_account *account = state_user(state, r->user, r->account_host);
-    size_t at, first, oldest = filelist_after_gap(state->files);
-    if (!account || !account->hold.id || r->waits || !r->era ||
-        !filelist_find(state->files, r->era, r->file, &at)) {
-        return false;
-    }
-    at = go_back_by_margin(state->files, at, r->position,
-                           setting_number(state, SETTING_ID_replica_margin));
-    if (wall < r->since_wall + NEW_DUMP_S * UINT64_C(1000000) && r->first_era &&
-        filelist_find(state->files, r->first_era, r->first_file, &first) && first < at) {
-        at = first;
-    }
-    filelist_get(state->files, at > oldest ? at : oldest, file);
-    return true;
 }
 
 static void search_own_need(const struct control *control, struct need_search *s)
@@ -333,20 +300,6 @@ enum {
     LOOK_S = 10,          /* seconds between two checks */
     HURRIED_LOOK_S = 2,   /* the same, while a disk may fill soon */
     ARCHIVE_BEHIND_S = 10 /* seconds in which a working archive takes a closed file */
-};
-
-struct retention {
-    struct control *control;
-    struct env_timer timer, disk_timer;
-    uint64_t keep; /* of struct disk_need, at the beginning of the present check */
-    struct store_age_search older;
-    /* busy: a search, a question to the members or a proposal is under way */
-    bool leading, busy, stopped;
-    bool is_hurried;              /* the archive is behind, or a disk is almost full */
-    struct filelist_file awaited; /* the newest file at the time `awaited_since` */
-    uint64_t awaited_since;
-    struct filelist_file stays;     /* the oldest file that age and total size allow to stay */
-    char warned_of[FILE_NAME_SIZE]; /* the last warning was about this file */
 };
 
 static const struct state *state_of(const struct retention *r)

@@ -54,15 +54,6 @@ bool purge_alarm(const struct control *control, const struct purge_plan *plan,
 /* Appends to `entry` the log entry that removes the files before number n. */
 void purge_entry(const struct state *state, size_t n, struct buf *entry);
 
-struct serve_replica;
-struct filelist_file;
-/* Finds the file from which a replica of this node would go on, if it had lost its connection at
- * the time `wall`. In the first seconds of a dump that is the file where it began, so that the
- * leader learns of it however fast the replica reads. False: the file is unknown, or the account
- * has no hold. */
-bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
-                   struct filelist_file *file);
-
 /* Writes to *need the oldest file that replicas of this node need. need->era is 0 if they need
  * none. This node's report passes *need on to the other members. */
 void purge_own_need(const struct control *control, struct cluster_need *need);
@@ -75,7 +66,7 @@ void purge_own_need(const struct control *control, struct cluster_need *need);
  * but only while all disks have room: a dead archive must not stop commits. The same goes for held
  * files.
  *
- * The daemon owns struct retention; everything runs on its loop. */
+ * node/services.c owns struct retention, which is the state of this whole folder. */
 
 struct retention;
 
@@ -83,6 +74,7 @@ struct retention;
  * then. */
 struct retention *retention_new(struct control *control);
 void retention_stop(struct retention *retention); /* makes no proposals after this */
+void sql_purge_stop(struct control *control); /* ends a PURGE that has not removed anything yet */
 void retention_leading(struct retention *retention, bool leading);
 void retention_settings_changed(struct retention *retention);
 

@@ -7,7 +7,10 @@
  *
  * Failure modes: a node that is behind the leader describes no files, so its child reports a
  * failure and another member is chosen. */
-#include "node/admin/handler.h"
+#include "node/retention/handlers.h"
+#include "node/retention/inventory.h"
+#include "node/retention/retention_impl.h"
+#include "node/retention/uploaders.h"
 
 #include "protocol/admin/states.h"
 #include "protocol/base/mem.h"
@@ -222,7 +225,7 @@ void sql_report_archive(struct sql_call *call)
         "Next_file Expired #Interval #Rate #Expire #Untimed_era Untimed_file #Trial #Trial_step "
         "Trial_url Trial_cluster Trial_credentials_file Trial_ca_file Trial_key_file " INVENTORY_WORK_COLUMNS);
     /* A backup may end with probes, which are not normally uploaded on their own. */
-    bool hurries = env_now(call->env) < call->control->backup_leases.hurry_until;
+    bool hurries = env_now(call->env) < call->control->retention->backup_leases.hurry_until;
     TABLE_ROW(t, a->epoch, a->running ? "yes" : "no", chosen == node ? "yes" : "no",
               hurries || uploaders_have_work(call->control) ? "yes" : "no", a->url, a->cluster,
               a->credentials_file, a->ca_file, a->key_file, a->next_era, a->next_file, a->expired);

@@ -8,8 +8,10 @@
  *
  * Failure modes: an uploader may have been suspended for any time. Its statements are refused if
  * the archive was set again meanwhile, and have no effect if they would move a position back. */
-#include "node/admin/handler.h"
+#include "node/retention/handlers.h"
+#include "node/retention/inventory.h"
 #include "node/retention/retention.h"
+#include "node/retention/uploaders.h"
 
 #include "protocol/base/mem.h"
 #include "raft/state/settings.h"

@@ -6,9 +6,12 @@
  *
  * Failure modes: every step may be repeated after a lost answer. A host is trusted only with the
  * unfinished backups of its own server. */
-#include "node/admin/handler.h"
+#include "node/retention/handlers.h"
+#include "node/retention/inventory.h"
+#include "node/retention/retention_impl.h"
 
 #include "raft/core/message.h"
+#include "raft/state/servers.h"
 
 enum { ID_AGE_MAX_S = 300 };
 

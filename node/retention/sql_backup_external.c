@@ -4,7 +4,9 @@
  * would begin. Neither that file nor a later one expires in the archive.
  *
  * Failure modes: a backup is refused if it could not be rolled forward to the present. */
-#include "node/admin/handler.h"
+#include "node/retention/handlers.h"
+#include "node/retention/inventory.h"
+#include "node/retention/retention_impl.h"
 
 #include "storage/reader.h"
 

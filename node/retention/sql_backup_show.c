@@ -1,5 +1,7 @@
 /* sql_backup_show.c: the statements about base backups that change no record. */
-#include "node/admin/handler.h"
+#include "node/retention/handlers.h"
+#include "node/retention/inventory.h"
+#include "node/retention/retention_impl.h"
 
 static void put_backup_time(struct table *t, uint64_t seconds)
 {
@@ -97,7 +99,8 @@ void sql_check_archived(struct sql_call *call)
                                          (offset <= a->next_offset || offset <= STORE_MAGIC));
         TABLE_ROW(t, is_archived ? "yes" : "no", era, name, offset);
         if (!is_archived) {
-            call->control->backup_leases.hurry_until = env_now(call->env) + HURRY_S * ENV_S;
+            call->control->retention->backup_leases.hurry_until = env_now(call->env) +
+                                                                  HURRY_S * ENV_S;
         }
     }
     reply_rows(call->reply, t);

@@ -1,6 +1,6 @@
 /* sql_holds.c: SHOW HOLDS and RELEASE HOLD: the places of the accounts that hold files (holds.h).
  */
-#include "node/admin/handler.h"
+#include "node/retention/handlers.h"
 #include "node/retention/holds.h"
 
 #include <inttypes.h>

@@ -11,8 +11,9 @@
  * Failure modes: an unknown file is error 1373, an invalid time is error 1292. A member that cannot
  * be asked causes a warning (node/retention/retention.c). When the node closes, running
  * statements get a reply. */
+#include "node/retention/handlers.h"
 #include "node/retention/retention.h"
-#include "node/admin/handler.h"
+#include "node/retention/retention_impl.h"
 
 #include "protocol/base/mem.h"
 #include "storage/filelist.h"
@@ -109,7 +110,7 @@ static void reply_plan(const struct control *control, const struct purge_asked *
 /* Frees `find`. If the reply was not left to another function, sends it first. */
 static void end_find(struct purge_find *find)
 {
-    MEM_UNLINK(find->control->purges, find);
+    MEM_UNLINK(find->control->retention->purges, find);
     if (find->request) {
         control_reply(find->request);
     }
@@ -167,10 +168,10 @@ static void purge_search_done(void *arg)
 
 static struct purge_find *begin_purge(struct sql_call *call, const struct purge_asked *asked)
 {
-    struct purge_find *find = MEM_NEW(struct purge_find, .next = call->control->purges,
+    struct purge_find *find = MEM_NEW(struct purge_find, .next = call->control->retention->purges,
                                       .control = call->control, .request = call->request,
                                       .asked = *asked);
-    call->control->purges = find;
+    call->control->retention->purges = find;
     call->later = true;
     return find;
 }
@@ -178,10 +179,10 @@ static struct purge_find *begin_purge(struct sql_call *call, const struct purge_
 void sql_purge_stop(struct control *control)
 {
     /* purge_search_done() or purge_members_reported() will still be called, and will free `find` */
-    while (control->purges) {
-        struct purge_find *find = control->purges;
+    while (control->retention->purges) {
+        struct purge_find *find = control->retention->purges;
         struct sql_request *request = find->request;
-        control->purges = find->next;
+        control->retention->purges = find->next;
         find->request = NULL;
         control_reply_closing(request, false);
     }

@@ -4,7 +4,7 @@
  * The result is the file that has the backup's last transaction, so that the restore sees how old
  * the backup is. If that file is gone, it is the next one. There is no row if the backup is missing
  * transactions that are older than all files. */
-#include "node/admin/handler.h"
+#include "node/retention/handlers.h"
 
 #include "storage/filelist.h"
 #include "storage/search.h"

@@ -9,6 +9,7 @@
 
 #include "node/admin/control.h"
 #include "node/monitor/lag.h"
+#include "node/retention/retention_impl.h"
 #include "node/source/source.h"
 
 #include <stdio.h>
@@ -22,7 +23,7 @@ enum {
 
 const struct uploaders *uploaders_known(const struct control *control)
 {
-    const struct uploaders *u = &control->uploaders;
+    const struct uploaders *u = &control->retention->uploaders;
     bool is_current = u->term == cluster_term(control->cluster) &&
                       u->epoch == state_archive(cluster_state(control->cluster))->epoch;
     return is_current ? u : NULL;
@@ -31,12 +32,12 @@ const struct uploaders *uploaders_known(const struct control *control)
 struct uploaders *uploaders_current(struct control *control)
 {
     if (!uploaders_known(control)) {
-        control->uploaders =
+        control->retention->uploaders =
             (struct uploaders){.term = cluster_term(control->cluster),
                                .epoch = state_archive(cluster_state(control->cluster))->epoch,
                                .began_at = env_now(control->loop)};
     }
-    return &control->uploaders;
+    return &control->retention->uploaders;
 }
 
 const struct uploader *uploaders_find(const struct control *control, uint64_t id)
@@ -71,8 +72,9 @@ enum uploader_state uploaders_state(const struct control *control, uint64_t id)
     if (!m->id || env_now(control->loop) - m->reported_at > SILENT_S * ENV_S) {
         return UPLOADER_SILENT;
     }
-    return m->state == UPLOADER_READY && control->uploaders.chosen == id ? UPLOADER_UPLOADING
-                                                                         : m->state;
+    return m->state == UPLOADER_READY && control->retention->uploaders.chosen == id
+               ? UPLOADER_UPLOADING
+               : m->state;
 }
 
 /* The lower, the better suited: 0 for a follower without a recent failure, 1 for such a leader. */
@@ -112,8 +114,8 @@ uint64_t uploaders_report(struct control *control, uint64_t id, enum uploader_st
         m->differs = state == UPLOADER_DIFFERS;
         snprintf(m->error, sizeof m->error, "%s", error);
     }
-    choose_uploader(control, &control->uploaders);
-    return control->uploaders.chosen;
+    choose_uploader(control, &control->retention->uploaders);
+    return control->retention->uploaders.chosen;
 }
 
 void uploaders_progressed(struct control *control)

@@ -5,7 +5,7 @@
  * the Raft log. Having a single uploader is only an optimization: concurrent uploads by two members
  * are harmless.
  *
- * struct control owns struct uploaders. Everything runs on the loop. */
+ * struct uploaders is part of struct retention. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_RETENTION_UPLOADERS_H
 #define HOLDFAST_NODE_RETENTION_UPLOADERS_H
 

@@ -59,7 +59,7 @@ struct serve_counters {
     _Atomic size_t queued; /* bytes that wait for replicas now, on all workers */
 };
 
-/* The services that the serving part needs from the rest of the node. node/admin/control.c fills
+/* The services that the serving part needs from the rest of the node. node/services.c fills
  * this table, because node/serve must not call functions of node/admin. The table must not change
  * until serve_close is done. */
 struct serve_host {

@@ -4,7 +4,8 @@
  * Failure modes: error 1193 for an unknown setting, 1231 with the valid range for an invalid value,
  * and 1229 for SET without GLOBAL, because all settings belong to the cluster. A statement can
  * change only one setting. */
-#include "node/admin/handler.h"
+#include "node/failover/durability.h"
+#include "node/settings/handlers.h"
 #include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
@@ -15,7 +16,7 @@
 #define PREFIX "holdfast_"
 
 /* Looks at the next tokens: [GLOBAL|PERSIST|SESSION|LOCAL] name, or @@[scope.]name. Returns the
- * token with the name, or NULL if it is not a cluster setting. *global: was GLOBAL or PERSIST
+ * token with the name, or NULL if it lacks the prefix of settings. *global: was GLOBAL or PERSIST
  * given? */
 static const struct sql_token *find_setting_name(const struct sql_call *call, bool *global)
 {
@@ -28,16 +29,14 @@ static const struct sql_token *find_setting_name(const struct sql_call *call, bo
         token++;
     }
     bool name = sql_is_name(token) || token->kind == TOKEN_SYSTEM;
-    return name && strncasecmp(token->text, PREFIX, sizeof PREFIX - 1) == 0 &&
-                   !sql_variable_find_fixed(token->text)
-               ? token
-               : NULL;
+    return name && strncasecmp(token->text, PREFIX, sizeof PREFIX - 1) == 0 ? token : NULL;
 }
 
-bool sql_names_setting(const struct sql_call *call)
+const char *sql_setting_name(const struct sql_call *call)
 {
     bool global;
-    return find_setting_name(call, &global) != NULL;
+    const struct sql_token *token = find_setting_name(call, &global);
+    return token ? token->text : NULL;
 }
 
 static bool setting_is(const struct entry_setting *s, const char *name, const char *value)

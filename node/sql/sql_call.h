@@ -114,7 +114,7 @@ bool sql_expr(struct sql_call *call, struct sql_value *value);
 /* maximum number of arguments of a function */
 enum { SQL_ARGS_MAX = 8 };
 
-/* The variables and functions that expressions may use. node/admin supplies them (SQL_NAMES). Both
+/* The variables and functions that expressions may use. node/compat supplies them (SQL_NAMES). Both
  * functions return false, without an error, if the name is unknown. */
 struct sql_names {
     bool (*variable)(struct sql_call *call, const char *name, struct sql_value *value);

@@ -15,6 +15,7 @@
 
 struct control;
 struct schema_question;
+struct sql_language;
 struct sql_row;
 struct sql_statement;
 struct store_sub;
@@ -101,6 +102,7 @@ void sql_put_name(struct buf *b, const char *name); /* puts the name in backquot
 
 /* A parsed statement. It may be passed from the worker to the loop. */
 struct sql_statement {
+    const struct sql_language *language;
     const struct sql_row *row;
     size_t at; /* index of the first token after row->words */
     char *text;

@@ -6,6 +6,9 @@
 #include "node/status/problems.h"
 
 #include "node/admin/handler.h"
+#include "node/replicas/roster.h"
+#include "node/retention/inventory.h"
+#include "node/retention/uploaders.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"

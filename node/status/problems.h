@@ -11,8 +11,8 @@
  *     problems_backups.c       overdue, failed and damaged backups  on the leader
  *     problems_node.c          this node's disk, files, logins      on every node
  *
- * protocol/admin/problem_kinds.h has the kinds. The daemon owns struct problems, which remembers
- * when each problem began. Everything runs on the loop. */
+ * protocol/admin/problem_kinds.h has the kinds. node/services.c owns struct problems, which
+ * remembers when each problem began. Everything runs on the loop. */
 #ifndef HOLDFAST_NODE_STATUS_PROBLEMS_H
 #define HOLDFAST_NODE_STATUS_PROBLEMS_H
 

@@ -1,5 +1,6 @@
 /* problems_archive.c: finds the problems of the archive, on the leader. See problems.h. A gap is a
  * stored alarm, and is found with those. */
+#include "node/retention/uploaders.h"
 #include "node/status/problems.h"
 
 #include "raft/state/settings.h"

@@ -1,4 +1,5 @@
 /* problems_backups.c: finds overdue, failed and damaged base backups, on the leader. */
+#include "node/retention/inventory.h"
 #include "node/status/problems.h"
 
 #include "node/admin/handler.h"

@@ -1,5 +1,6 @@
 /* problems_cluster.c: finds the problems of the whole cluster: of the source, the members and the
  * failover, and the stored alarms. See problems.h. Each function looks at one topic. */
+#include "node/failover/verifier.h"
 #include "node/status/problems.h"
 
 #include "node/admin/handler.h"

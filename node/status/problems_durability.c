@@ -1,4 +1,5 @@
 /* problems_durability.c: finds the problems of durability=cluster, on the leader. */
+#include "node/failover/durability.h"
 #include "node/status/problems.h"
 
 #include "node/admin/handler.h"
@@ -22,7 +23,7 @@ static void find_source_staying_relaxed(const struct control *control, const cha
     struct source_status link;
     source_get_status(control->source, &link);
     if (report.reason[0] && link.phase == SOURCE_STREAMING &&
-        env_now(control->loop) - control->durability.obeyed_at >= OVERDUE_S * ENV_S) {
+        env_now(control->loop) - report.obeyed_at >= OVERDUE_S * ENV_S) {
         problem_add(list, PROBLEM_source_stays_relaxed, address,
                     "the source %s is not syncing its commits, although %s%s%s", address,
                     report.reason, note[0] ? "; " : "", note)

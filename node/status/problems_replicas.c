@@ -1,5 +1,7 @@
 /* problems_replicas.c: finds the replicas that do not get or apply the source's transactions. See
  * problems.h. The facts are those of this node's roster (roster.h). */
+#include "node/failover/durability.h"
+#include "node/replicas/roster.h"
 #include "node/status/problems.h"
 
 #include <inttypes.h>
@@ -88,7 +90,7 @@ static void find_stopped_replicas(const struct control *control, struct problem_
 static void find_stranded_replicas(const struct control *control, uint64_t node,
                                    struct problem_list *list)
 {
-    const struct table *connections = control->roster.connections;
+    const struct table *connections = roster_table(control);
     LOCAL_BUF(names, NAMES_SIZE);
     LOCAL_BUF(addresses, NAMES_SIZE);
     size_t n = 0;
@@ -136,7 +138,7 @@ static bool is_first_stranded(const struct table *connections, size_t row)
 
 void problems_find_of_replicas(const struct control *control, struct problem_list *list)
 {
-    const struct table *connections = control->roster.connections;
+    const struct table *connections = roster_table(control);
     /* A source change stops and starts replication by itself. */
     if (!source_change_unfinished(cluster_state(control->cluster))) {
         find_stopped_replicas(control, list);

@@ -1,7 +1,7 @@
 /* sql_alarm.c: the statements about alarms. Alarms are part of the replicated state: they are
  * the same on all nodes, and survive restarts. An alarm records an event that an operator must
  * learn about even after it is over. Until then it is also in the list of problems (problems.h). */
-#include "node/admin/handler.h"
+#include "node/status/handlers.h"
 
 #include "raft/core/message.h"
 

@@ -2,7 +2,8 @@
  * holdfast-watch sends this statement, and gives the numbers to the monitoring system in the text
  * format of Prometheus. Most metrics are variables of SHOW STATUS; status_variables.h says which,
  * and what they mean. */
-#include "node/admin/handler.h"
+#include "node/replicas/roster.h"
+#include "node/status/handlers.h"
 #include "node/status/problems.h"
 #include "protocol/admin/status_variables.h"
 #include "node/monitor/lag.h"

@@ -8,7 +8,7 @@
  * well", so the list gets the problem no_leader. While there is no leader, every node finds the
  * problems of the cluster; only this node's are shown. */
 #include "node/admin/gather.h"
-#include "node/admin/handler.h"
+#include "node/status/handlers.h"
 #include "node/status/problems.h"
 
 #include "protocol/base/mem.h"

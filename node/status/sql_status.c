@@ -1,8 +1,12 @@
 /* sql_status.c: SHOW STATUS and FLUSH STATUS. Each function adds the rows for one topic. The first
  * variable is the verdict on whether commits are protected. Everything runs on the loop. */
 #include "build.h"
+#include "node/admin/members/members.h"
+#include "node/failover/durability.h"
 #include "node/retention/disk_budget.h"
-#include "node/admin/handler.h"
+#include "node/retention/inventory.h"
+#include "node/retention/uploaders.h"
+#include "node/status/handlers.h"
 #include "node/status/problems.h"
 #include "protocol/admin/status_variables.h"
 #include "node/serve/serve.h"

@@ -11,6 +11,7 @@
  * read is bounded. When the client has gone, nothing is left. */
 #include "node/admin/control.h"
 #include "node/serve/worker.h"
+#include "node/services.h"
 #include "protocol/wire/auth_client.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -156,7 +157,7 @@ static void start_node(unsigned flags)
     MUST(store_open(rig.env, "/d", NULL, &rig.store, &em) == 0);
     rig.view = make_node_view(flags, 2);
     put_log();
-    MUST(control_serve(&rig.control, rig.store, rig.view, &rig.serve, &em) == 0);
+    MUST(services_serve(&rig.control, rig.store, rig.view, &rig.serve, &em) == 0);
     serve_set_limits(rig.serve, &(struct serve_limits){.queue_each = QUEUE});
     memory_env_run(rig.env);
     rig.answer_ops = *rig.env->ops;

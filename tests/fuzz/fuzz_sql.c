@@ -9,6 +9,7 @@
 #include "node/admin/sql.h"
 #include "node/admin/handler.h"
 #include "node/sql/sql_lex.h"
+#include "node/statements.h"
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"

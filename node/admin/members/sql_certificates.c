@@ -6,7 +6,8 @@
  *
  * Failure modes: a member that does not answer has a row without a certificate, with the reason. */
 #include "node/admin/gather.h"
-#include "node/admin/handler.h"
+#include "node/admin/members/handlers.h"
+#include "node/admin/members/members.h"
 
 enum { CERTIFICATE_MAX = 64 << 10 /* bytes of PEM text */ };
 

@@ -1,5 +1,7 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
-#include "node/admin/handler.h"
+#include "node/admin/forward.h"
+#include "node/admin/members/handlers.h"
+#include "node/admin/members/members.h"
 
 /* clang-format off */
 #define MSG_MEMBERS_NEED_SECRET \
@@ -88,22 +90,6 @@ void sql_show_members(struct sql_call *call)
  * the leader steps down, the connection between the two may break before the reply. Then the member
  * finds out itself who leads now. */
 
-enum {
-    MOVE_S = 5 /* seconds after which the leader transfer counts as failed */
-};
-
-void sql_leader_transfer_begins(struct control *control, struct sql_request *request)
-{
-    if (request->statement->row->run == sql_transfer_leader) {
-        request->move.from = cluster_leader(control->cluster);
-    }
-}
-
-void sql_leader_transfer_watch(struct control *control, struct sql_request *request)
-{
-    request->move.until = env_now(control->loop) + MOVE_S * ENV_S;
-}
-
 static bool member_is_drained(const struct cluster *cluster, uint64_t id)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -144,7 +130,7 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_b
                                       : err_text(status));
     } else {
         call->request->move.from = cluster_id(cluster);
-        call->request->move.until = env_now(call->control->loop) + MOVE_S * ENV_S;
+        call->request->move.until = env_now(call->control->loop) + LEADER_MOVE_S * ENV_S;
         call->must_wait = true;
     }
 }

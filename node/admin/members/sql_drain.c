@@ -7,8 +7,8 @@
  *
  * Example: n1 is drained and asks n2. n2 answers "not drained", and knows from then on that n1 is.
  * If n2 is drained a moment later, it counts n1 as down. */
-#include "node/admin/handler.h"
-
+#include "node/admin/members/handlers.h"
+#include "node/admin/members/members.h"
 #include "node/source/source.h"
 #include "protocol/base/mem.h"
 

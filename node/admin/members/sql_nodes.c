@@ -1,20 +1,14 @@
 /* sql_nodes.c: SHOW CLUSTER NODES: the addresses at which replicas reach the nodes. Procedures
  * choose a node for a replica from it (tools/common/procedure/node_addresses.h).
  *
- * Each member includes its address in its reports. The leader also stores it as a record, so that a
- * replica of a dead, removed or moved node is recognized after all nodes were restarted. */
-#include "node/admin/handler.h"
-
+ * Each member includes its address in its reports. The leader also stores it as a record
+ * (roster_store_addresses), so that a replica of a dead, removed or moved node is recognized after
+ * all nodes were restarted. */
+#include "node/admin/members/handlers.h"
+#include "node/admin/members/members.h"
 #include "node/monitor/quorum.h"
 
 #include <stdio.h>
-
-static struct record stored_node(const struct control *control, uint64_t id)
-{
-    struct record key = {.kind = RECORD_NODE, .node.id = id};
-    const struct record *found = records_find(&cluster_state(control->cluster)->records, &key);
-    return found ? *found : key;
-}
 
 const char *nodes_address(const struct control *control, const struct cluster_member_info *m)
 {
@@ -38,30 +32,6 @@ enum member_status nodes_status(const struct cluster_member_info *m)
            : m->leader && m->up       ? MEMBER_IS_LEADER
            : m->up                    ? MEMBER_IS_FOLLOWER
                                       : MEMBER_IS_UNREACHABLE;
-}
-
-static void node_address_was_stored(void *arg, int status)
-{
-    struct control *control = arg;
-    (void)status; /* after a failure the address still differs, so it is proposed again */
-    control->roster.proposing = false;
-}
-
-void nodes_store_addresses(struct control *control)
-{
-    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    bool may = cluster_leading(control->cluster) && !control->roster.proposing &&
-               cluster_state(control->cluster)->has_source;
-    for (size_t i = 0; may && i < n; i++) {
-        struct record r = stored_node(control, infos[i].id);
-        if (infos[i].up && infos[i].serves_at[0] && strcmp(infos[i].serves_at, r.node.address)) {
-            memcpy(r.node.former, r.node.address, sizeof r.node.former);
-            snprintf(r.node.address, sizeof r.node.address, "%s", infos[i].serves_at);
-            control->roster.proposing = true;
-            cluster_propose_record(control->cluster, &r, node_address_was_stored, control);
-        }
-    }
 }
 
 /* Adds the stored addresses that no member has now. */

@@ -4,14 +4,15 @@
  * last answer. */
 #include "tests/unit/node/admin/control_script.h"
 
-#include "node/admin/forward.h"
-#include "node/status/problems.h"
+#include "node/accounts/accounts.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/failover/failover.h"
 #include "node/monitor/monitor.h"
+#include "node/services.h"
 #include "node/source/source.h"
 #include "node/source/schema_query.h"
+#include "node/statements.h"
 #include "tests/unit/unit.h"
 
 #include "protocol/base/check.h"
@@ -276,9 +277,8 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
         .started_wall = env_wall(env)};
     run->control.failover = failover_new(env, run->cluster, run->source, run->control.monitor);
     failover_resume_release(run->control.failover, "/d", 0);
-    run->control.forward = forward_new(&run->control);
-    run->control.problems = problems_new(&run->control);
-    CHECK(control_serve(&run->control, cluster_store(run->cluster), run->view, &run->serve, &em) ==
+    services_open(&run->control);
+    CHECK(services_serve(&run->control, cluster_store(run->cluster), run->view, &run->serve, &em) ==
           0);
     run->control.serve = run->serve;
     sim_process_set(process, run);
@@ -300,7 +300,7 @@ static void cluster_closed(void *arg)
     monitor_free(run->control.monitor);
     source_tables_free(run->control.tables);
     source_free(run->source);
-    mem_free(run->control.forward);
+    services_free(&run->control);
     view_unref(run->view);
     sql_vars_free(run->vars);
     UNIT_TRUE(run->control.changes == NULL);
@@ -344,9 +344,8 @@ static void node_run_stop(struct sim_process *process, void *arg)
     failover_stop(run->control.failover);
     monitor_stop(run->control.monitor);
     source_tables_stop(run->control.tables);
-    problems_free(run->control.problems);
-    control_close(&run->control);
-    forward_close(run->control.forward);
+    services_stop(&run->control);
+    services_close(&run->control);
     serve_close(run->serve, serve_closed, run);
 }
 

@@ -6,6 +6,7 @@
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
 #include "node/source/source.h"
+#include "node/statements.h"
 #include "tests/sim/disk.h"
 #include "tests/unit/node/admin/control_script.h"
 #include "tests/unit/unit.h"
@@ -353,8 +354,8 @@ static void read_examples(enum flavour flavour, const char *after, const char *w
 {
     static const char *steps[CONTROL_STATEMENTS_MAX][2];
     static char texts[CONTROL_STATEMENTS_MAX][600];
-    const struct sql_row *rows;
-    size_t n = sql_rows(&rows), used = 0, unknown = 0;
+    const struct sql_row *rows = SQL_LANGUAGE.rows;
+    size_t n = SQL_LANGUAGE.n_rows, used = 0, unknown = 0;
     for (size_t i = 0; i < n && used < CONTROL_STATEMENTS_MAX; i++) {
         bool mariadbs = !strcmp(rows[i].words, "SHOW REPLICA|SLAVE") ||
                         !strncmp(rows[i].words, "SHOW ALL SLAVES", 15);

@@ -8,6 +8,7 @@
 #define TESTS_UNIT_SERVE_FIXTURE_H
 
 #include "node/admin/control.h"
+#include "node/services.h"
 #include "protocol/wire/auth_client.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/command.h"
@@ -123,7 +124,7 @@ static inline void node_begin(enum flavour flavour)
 static inline void node_serve(void)
 {
     struct errmsg em = {""};
-    int rv = control_serve(&node.control, node.store, node.view, &node.serve, &em);
+    int rv = services_serve(&node.control, node.store, node.view, &node.serve, &em);
     if (rv) {
         fprintf(stderr, "%s\n", em.text);
     }

@@ -4,6 +4,7 @@
 #include "tests/unit/node/serve/serve_fixture.h"
 
 #include "node/serve/session.h"
+#include "node/services.h"
 
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -749,7 +750,7 @@ static void reports_a_bad_address(void)
     struct errmsg em = {""};
     node_begin(FLAVOUR_MYSQL);
     snprintf(node.config.socket, sizeof node.config.socket, "%s/no/such/dir/s", unit_tmpdir());
-    UNIT_TRUE(control_serve(&node.control, node.store, node.view, &node.serve, &em) < 0);
+    UNIT_TRUE(services_serve(&node.control, node.store, node.view, &node.serve, &em) < 0);
     UNIT_TRUE(node.serve == NULL && strstr(em.text, "[mysql] socket") != NULL);
     node_end();
 }

@@ -1,6 +1,7 @@
 /* test_serve_search.c: SHOW BINLOG START, and the dump of a search. The search across eras is in
  * tests/unit/storage/test_reader_position.c. */
 #include "node/admin/handler.h"
+#include "node/statements.h"
 #include "storage/catalog.h"
 #include "tests/unit/node/serve/serve_fixture.h"
 

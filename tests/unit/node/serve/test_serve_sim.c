@@ -2,6 +2,7 @@
  * tested. Bytes arrive in pieces of any size, and processes die. sim_exit proves that everything is
  * freed in the end, also by processes that were killed. */
 #include "node/admin/control.h"
+#include "node/services.h"
 
 #include "protocol/wire/auth_client.h"
 #include "protocol/base/mem.h"
@@ -73,7 +74,7 @@ static void node_start(struct sim_process *process, struct env *env, void *arg)
     node->view = new_view();
     UNIT_INT(env_make_dir(env, "/", "data", &em), 0);
     UNIT_INT(store_open(env, "/data", NULL, &node->store, &em), 0);
-    UNIT_INT(control_serve(&node->control, node->store, node->view, &node->serve, &em), 0);
+    UNIT_INT(services_serve(&node->control, node->store, node->view, &node->serve, &em), 0);
     if (store_checkpoint_index(node->store) == 0) {
         store_file(node->store, 1, 0, 1, "mysql-bin.000001", NULL);
         store_write(node->store, 2, 4, sample + 4, sample_size - 4, sample_size, NULL, NULL, NULL);

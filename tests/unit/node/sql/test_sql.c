@@ -4,6 +4,7 @@
 #include "node/admin/sql.h"
 #include "node/admin/handler.h"
 #include "node/sql/sql_lex.h"
+#include "node/statements.h"
 #include "tests/unit/unit.h"
 
 #include "protocol/base/mem.h"
@@ -740,8 +741,8 @@ static void help_prints_the_table(void)
  * nonsense follows it. (test_control proves that the loop can read the examples, too.) */
 static void every_row_is_whole(void)
 {
-    const struct sql_row *rows;
-    size_t n = sql_rows(&rows);
+    const struct sql_row *rows = SQL_LANGUAGE.rows;
+    size_t n = SQL_LANGUAGE.n_rows;
     UNIT_TRUE(n > 40);
     for (size_t i = 0; i < n; i++) {
         const struct sql_row *row = &rows[i];

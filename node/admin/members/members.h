@@ -1,0 +1,19 @@
+/* members.h: what the services need to know about the members. Everything runs on the loop. */
+#ifndef HOLDFAST_NODE_ADMIN_MEMBERS_MEMBERS_H
+#define HOLDFAST_NODE_ADMIN_MEMBERS_MEMBERS_H
+
+#include "node/admin/control.h"
+#include "protocol/admin/states.h"
+
+/* On the leader: does it follow its source without trouble, or has it none? (sql_drain.c) */
+bool sql_source_is_calm(const struct control *control);
+
+/* ---- sql_nodes.c: the addresses at which replicas reach the nodes ---- */
+
+/* "": unknown, or the node does not listen on the network. */
+const char *nodes_address(const struct control *control, const struct cluster_member_info *m);
+/* The same for this node. */
+void nodes_own_address(const struct control *control, char address[MEMBER_ADDRESS_SIZE]);
+enum member_status nodes_status(const struct cluster_member_info *m);
+
+#endif

@@ -1,0 +1,42 @@
+/* compat.h: what the files of node/compat give each other, and what node/statements.c passes to the
+ * dispatcher. */
+#ifndef HOLDFAST_NODE_COMPAT_COMPAT_H
+#define HOLDFAST_NODE_COMPAT_COMPAT_H
+
+#include "node/admin/handler.h"
+
+/* ---- variables.c: system variables ---- */
+
+struct sql_variable;
+
+const struct sql_variable *sql_variable_find(const struct sql_call *call, const char *name);
+extern const struct sql_names SQL_NAMES; /* gives expressions all variables and functions */
+bool sql_function(struct sql_call *call, const char *name, struct sql_value *args, size_t n,
+                  struct sql_value *value);
+/* Called on the loop: returns the value that a statement on a worker has asked for (sql_ask). The
+ * caller frees the result. NULL: the variable is unknown. */
+char *sql_variable_tell(struct sql_call *call, const char *name);
+/* Does a variable with this name exist that is not a cluster setting? */
+bool sql_variable_find_fixed(const char *name);
+bool sql_variable_settable(const struct sql_variable *variable);
+
+/* ---- questions about tables, and guards for tools ---- */
+
+/* Does the SELECT read from INFORMATION_SCHEMA? Then sql_select_schema handles it
+ * (schema_select.c). */
+bool sql_names_schema(const struct sql_call *call);
+void sql_select_schema(struct sql_call *call);
+/* On the loop: sends the query that a worker has left in the statement to the source, and replies
+ * (schema_ask.c). */
+void sql_ask_source(struct sql_request *request);
+/* sql_asks_columns: does the SELECT ask only for the columns of one table? The binlog may have
+ * them, too. sql_columns_of_binlog looks there, on the worker, and returns false if it finds
+ * nothing (schema_from_binlog.c). For both, the next token is the one after SELECT. */
+bool sql_asks_columns(struct sql_call *call);
+bool sql_columns_of_binlog(struct sql_call *call);
+
+/* tool_guards.c. True: the statement would mislead a tool, and has got an error. */
+bool sql_guard_select(struct sql_call *call);
+bool sql_guard_set(struct sql_call *call, const char *name); /* `name`: a session variable */
+
+#endif

@@ -1,0 +1,36 @@
+/* needs.c: finds the binlog file from which a replica would continue. */
+#include "node/replicas/needs.h"
+
+#include "raft/state/settings.h"
+
+enum { NEW_DUMP_S = 10 }; /* seconds in which a dump counts as being where it began */
+
+size_t replica_go_back(const struct filelist *files, size_t at, uint64_t position, uint64_t margin)
+{
+    struct filelist_file file;
+    while (at > 0 && position < margin) {
+        filelist_get(files, --at, &file);
+        position += file.size;
+    }
+    return at;
+}
+
+bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
+                   struct filelist_file *file)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct user_account *account = state_user(state, r->user, r->account_host);
+    size_t at, first, oldest = filelist_after_gap(state->files);
+    if (!account || !account->hold.id || r->waits || !r->era ||
+        !filelist_find(state->files, r->era, r->file, &at)) {
+        return false;
+    }
+    at = replica_go_back(state->files, at, r->position,
+                         setting_number(state, SETTING_ID_replica_margin));
+    if (wall < r->since_wall + NEW_DUMP_S * UINT64_C(1000000) && r->first_era &&
+        filelist_find(state->files, r->first_era, r->first_file, &first) && first < at) {
+        at = first;
+    }
+    filelist_get(state->files, at > oldest ? at : oldest, file);
+    return true;
+}

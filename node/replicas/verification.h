@@ -1,0 +1,13 @@
+/* verification.h: the stored results of `holdfast verify`, for the statements that list servers. */
+#ifndef HOLDFAST_NODE_REPLICAS_VERIFICATION_H
+#define HOLDFAST_NODE_REPLICAS_VERIFICATION_H
+
+#include "node/admin/control.h"
+
+enum { VERIFIER_REPLICAS_MAX = 256 };
+
+/* Appends the cells for these columns. */
+#define VERIFICATION_COLUMNS "Verification #Verified_seconds_ago #Verify_percent"
+void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id);
+
+#endif
