@@ -41,7 +41,7 @@ void sql_show_login_policy(struct sql_call *call)
     if (call->session->roles & ROLE_ADMIN) {
         login_policy_lock_secret(cluster, "procedure", lock_secret);
     }
-    struct table *table = table_of("Known Uses_pins Tls_key Rsa_key Ssl_mode Ssl_ca Lock_secret");
+    struct table *table = table_for(ANSWER_LOGIN);
     TABLE_ROW(table, login_policy_knows(state, address) ? "yes" : "no",
               trust.rule == TRUST_PINNED ? "yes" : "no", trust.pin.tls, trust.pin.rsa,
               state->source.ssl_mode, state->source.ssl_ca, lock_secret);

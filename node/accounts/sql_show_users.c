@@ -40,8 +40,7 @@ static enum auth_plugin default_plugin(const struct state *state)
 void sql_show_users(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
-    struct table *table =
-        table_of("User Host Roles Plugin Locked Require_ssl Tables Unpack #Hold_seconds #Hold_max");
+    struct table *table = table_for(ANSWER_USER);
     for (size_t i = 0; i < state->n_users; i++) {
         const struct user_account *a = &state->users[i];
         LOCAL_BUF(roles, 256);

@@ -6,8 +6,7 @@
 
 #include "node/admin/handler.h"
 
-/* Appends the cells for these columns of SHOW SERVERS. */
-#define PREVIOUS_SERVER_COLUMNS "Interrupted Starts_read_only #Unfinished"
+/* Appends the cells for the last three columns of SHOW SERVERS. */
 void previous_put_server_cells(struct table *table, const struct record_server *server);
 
 /* In ALTER SERVER SET, this name sets the unfinished work, the channel notes and the pending

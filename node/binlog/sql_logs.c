@@ -64,7 +64,7 @@ void sql_show_all_logs(struct sql_call *call)
         [FILE_LOCAL] = LOG_IS_SEALED, [FILE_ARCHIVED] = LOG_IS_ARCHIVED, [FILE_LOST] = LOG_IS_LOST};
     const struct state *state = cluster_state(call->control->cluster);
     size_t n = filelist_count(state->files);
-    struct table *table = table_of("#Era Log_name #File_size State Source Gtids");
+    struct table *table = table_for(ANSWER_LOG);
     struct filelist_walk w;
     struct filelist_states states;
     struct gtid_set *before = NULL, *after;
@@ -108,7 +108,7 @@ void sql_show_purged(struct sql_call *call)
         gtid_set_free(gtid_unlogged_take(before));
         gtid_set_print(before, &text);
     }
-    struct table *table = table_of("Gtids");
+    struct table *table = table_for(ANSWER_PURGED);
     TABLE_ROW(table, buf_cstr(&text));
     reply_rows(call->reply, table);
 }
@@ -166,7 +166,7 @@ void sql_show_start(struct sql_call *call)
                  "%s%s", em.text,
                  rv == READER_UNKNOWN_FILE ? ": it was purged, or has never been here" : "");
     } else {
-        struct table *table = table_of("#Era Log_name #Pos #Bytes_after Is_first");
+        struct table *table = table_for(ANSWER_START);
         if (!rv) {
             TABLE_ROW(table, place.era, place.file, place.offset, search_bytes_after(files, &place),
                       place.is_first ? "yes" : "no");
@@ -351,8 +351,7 @@ void sql_show_events(struct sql_call *call)
     if (call->session->files && !sql_ask(call, SQL_CURRENT)) {
         return;
     }
-    l.table = table_of(l.with_time ? "Log_name #Pos Time Event_type ~Server_id #End_log_pos Info"
-                                   : "Log_name #Pos Event_type ~Server_id #End_log_pos Info");
+    l.table = l.with_time ? table_for(ANSWER_EVENT) : table_without_optional(ANSWER_EVENT);
     if (!call->session->files) { /* this session has no access to files, so there are no events */
         reply_rows(call->reply, l.table);
         return;

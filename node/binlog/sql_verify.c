@@ -14,7 +14,7 @@
 
 static struct table *checks_table(const struct setting_checks *checks)
 {
-    struct table *table = table_of("Name State Value Wanted Statement Run Why");
+    struct table *table = table_for(ANSWER_SOURCE_CHECK);
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
         TABLE_ROW(table, c->name, check_grade_text(c->state), c->value, c->wanted, c->statement,
@@ -242,7 +242,7 @@ void sql_check_logs(struct sql_call *call)
         sql_error(call, 1220, "HY000", "there is no binary log '%.255s' to check", to ? to : from);
         return;
     }
-    run->table = table_of("Log_name #Era #Size #Events State What");
+    run->table = table_for(ANSWER_FILE_CHECK);
     control->log_checks->running = run;
     call->later = true;
     store_drain(cluster_store(control->cluster), storage_drained, run);

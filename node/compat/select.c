@@ -24,7 +24,7 @@ static const char AFTER_COLUMN[] =
 
 /* Returns the alias, or the text from the token `first` on. NULL: there was an error, which is in
  * the reply already. */
-static char *column_name(struct sql_call *call, size_t first)
+static char *select_column_name(struct sql_call *call, size_t first)
 {
     const struct sql_token *from = &call->tokens->tokens[first];
     const struct sql_token *last = &call->tokens->tokens[call->at - 1];
@@ -51,7 +51,7 @@ static bool read_select_column(struct sql_call *call, struct select_list *list)
     }
     list->values = mem_grow(list->values, n + 1, sizeof *list->values);
     struct sql_value *value = &list->values[n];
-    char *name = sql_expr(call, value) ? column_name(call, first) : NULL;
+    char *name = sql_expr(call, value) ? select_column_name(call, first) : NULL;
     if (!name) {
         sql_value_free(value);
         return false;

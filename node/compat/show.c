@@ -20,7 +20,7 @@ void sql_show_warnings(struct sql_call *call)
     if (!sql_expect_end(call)) {
         return;
     }
-    struct table *table = table_of("Level ~Code Message");
+    struct table *table = table_for(ANSWER_WARNING);
     for (size_t i = 0, at = 0; i < session->n_notes; i++) {
         const struct reply_note *note = &session->notes[i];
         if ((level && strcmp(note->level, level) != 0) || at++ < from || at - from > count) {

@@ -482,7 +482,7 @@ void sql_show_variables(struct sql_call *call)
     if (call->failed) {
         return;
     }
-    struct table *table = table_of(SQL_NAMES_COLUMNS);
+    struct table *table = table_for(ANSWER_VARIABLE);
     for (size_t i = 0; i < N_VARIABLES; i++) {
         char *value = wanted[i] ? variable_text(call, &variables[i]) : NULL;
         if (wanted[i] &&

@@ -222,7 +222,7 @@ void sql_show_durability(struct sql_call *call)
     bool is_checked = failover_checked_at(control->failover) >
                       control->failover->durability.disabled_at;
     bool is_checking = !is_checked && durability_decide(control) >= SYNCS_NO_RECOVERY;
-    struct table *table = table_of("Setting State Way_back Checking Recovery_fault Scan_is_due");
+    struct table *table = table_for(ANSWER_DURABILITY);
     TABLE_ROW(table, setting_text(state, SETTING_ID_durability), SYNC_STATE_NAMES[report.state],
               report.way_back, is_checking ? "yes" : "no",
               is_checked ? durability_recovery_fault(state) : "",
@@ -237,7 +237,7 @@ static bool durability_build_hold(struct control *control, const void *what, str
 {
     const struct state *state = cluster_state(control->cluster);
     struct durability_watch *w = &control->failover->durability;
-    struct table *table = table_of("State");
+    struct table *table = table_for(ANSWER_HOLD);
     (void)what, (void)entry;
     w->held_server = servers_source_id(state);
     w->held_until = env_now(control->loop) + HOLD_S * ENV_S;

@@ -152,13 +152,7 @@ void sql_show_servers(struct sql_call *call)
         failover_hear_guard(call->control->failover);
         call->control->failover->durability.guarded_at = env_now(call->control->loop);
     }
-    struct table *table = table_of(
-        "#Server_id Address Role Candidate #Priority Gate Refusal #Version Must_end Leaving "
-        "#Replaced_by #Starts Crashed #Checked_start Relaxed "
-        "#Max_user_connections Accepted Uuid Filtered #Unfinished_work Compared "
-        "Channel_standard Channel_stopped #Channel_delay Demotion_pending Acked_file "
-        "#Acked_position State Data Strict_gtids Hook_pending Stays_offline Guarded " VERIFICATION_COLUMNS
-        " Differences Harmless Has_conclusive_pass Rebuild Doubt Durability Durability_note May_relax #Rank " PREVIOUS_SERVER_COLUMNS);
+    struct table *table = table_for(ANSWER_SERVER);
     struct record_server wanted = servers_get(state, server_id);
     const struct record_server *s;
     if (one) {
@@ -181,7 +175,7 @@ void sql_show_checks(struct sql_call *call)
     if (!sql_majority_confirms(call)) {
         return;
     }
-    struct table *table = table_of("#Server_id Name Text");
+    struct table *table = table_for(ANSWER_CONDITION);
     for (size_t i = 0; i < records->n; i++) {
         const struct record_check *c = &records->all[i].check;
         /* The gate may have been installed since the last check. */
@@ -674,7 +668,7 @@ void sql_show_cut_rows(struct sql_call *call)
     if (!read_u32(call, &key.cut_rows.server_id) || !sql_expect_end(call)) {
         return;
     }
-    struct table *table = table_of("Part");
+    struct table *table = table_for(ANSWER_CUT);
     for (const struct record *found;
          (found = records_find(records, &key)) && found->cut_rows.length &&
          found->cut_rows.length <= CUT_PART_BYTES;
@@ -725,7 +719,7 @@ void sql_show_source_events(struct sql_call *call)
     if (!sql_majority_confirms(call)) {
         return;
     }
-    struct table *table = table_of("Scheduler List");
+    struct table *table = table_for(ANSWER_SCHEDULE);
     if (stored) {
         TABLE_ROW(table, yes_no(stored->events.scheduler), stored->events.list);
     }

@@ -61,9 +61,7 @@ void sql_show_source_changes(struct sql_call *call)
     if (!sql_majority_confirms(call)) {
         return;
     }
-    struct table *table = table_of(
-        "#Number Kind Step Since Old New File #Position Cut #Era "
-        "#Server_id #Checksum Doubt #Fenced_until Stops_old Tables #Old_id #New_id");
+    struct table *table = table_for(ANSWER_CHANGE);
     for (size_t i = state->n_source_changes; i--;) {
         const struct source_change *h = &state->source_changes[i];
         char since[SQL_TIME_SIZE], from[MEMBER_ADDRESS_SIZE], to[MEMBER_ADDRESS_SIZE];
@@ -89,7 +87,7 @@ void sql_show_source(struct sql_call *call)
     if (!sql_majority_confirms(call)) {
         return;
     }
-    struct table *table = table_of("Address Host #Port");
+    struct table *table = table_for(ANSWER_SOURCE);
     if (state->source.host[0] && !strchr(state->source.host, ',') &&
         !(h && h->step > SOURCE_CHANGE_BEGUN && h->step < SOURCE_CHANGE_WRITABLE)) {
         source_change_address(state->source.host, state->source.port, address);

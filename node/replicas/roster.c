@@ -26,7 +26,7 @@ static bool roster_is_absent(const struct control *control, uint32_t server_id)
     const struct table *t = control->roster->connections;
     char user[32];
     for (size_t row = 0; row < roster_connections(control); row++) {
-        if (connection_number(t, row, CONNECTION_SERVER_ID) == server_id &&
+        if (connection_number(t, row, AT_LOCAL_REPLICA_Server_id) == server_id &&
             !connection_is(t, row, REPLICA_IS_GONE)) {
             return false;
         }
@@ -139,14 +139,14 @@ uint64_t connection_number(const struct table *connections, size_t row, size_t c
 
 bool connection_is(const struct table *connections, size_t row, enum replica_status status)
 {
-    return !strcmp(table_cell_text(connections, row, CONNECTION_STATE),
+    return !strcmp(table_cell_text(connections, row, AT_LOCAL_REPLICA_State),
                    REPLICA_STATUS_NAMES[status]);
 }
 
 void connection_host(const struct table *connections, size_t row, char host[MEMBER_ADDRESS_SIZE])
 {
-    const char *reported = table_cell_text(connections, row, CONNECTION_HOST),
-               *peer = table_cell_text(connections, row, CONNECTION_ADDRESS),
+    const char *reported = table_cell_text(connections, row, AT_LOCAL_REPLICA_Host),
+               *peer = table_cell_text(connections, row, AT_LOCAL_REPLICA_Address),
                *port = strrchr(peer, ':');
     if (reported[0] || !port) {
         snprintf(host, MEMBER_ADDRESS_SIZE, "%s", reported[0] ? reported : peer);

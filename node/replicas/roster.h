@@ -34,23 +34,6 @@ struct sighting {
     struct flow_candidate flow; /* carried over from one sighting to the next */
 };
 
-/* The columns of SHOW CLUSTER REPLICAS LOCAL. */
-enum {
-    CONNECTION_NODE,
-    CONNECTION_SERVER_ID,
-    CONNECTION_ADDRESS,
-    CONNECTION_ACCOUNT,
-    CONNECTION_STATE,
-    CONNECTION_UNSENT_BYTES = 7,
-    CONNECTION_SINCE = 9,
-    CONNECTION_HOST,
-    CONNECTION_UUID,
-    CONNECTION_ACCOUNT_HOST, /* from here on, only nodes see the columns */
-    CONNECTION_NEEDS_ERA,    /* see needs.h; NULL: unknown */
-    CONNECTION_NEEDS_FILE,
-    CONNECTION_COLUMNS
-};
-
 /* Free it with mem_free after roster_close, when cluster_close is done. */
 struct roster *roster_new(void);
 void roster_close(struct roster *roster);

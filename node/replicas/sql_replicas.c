@@ -19,11 +19,6 @@
 #include <string.h>
 
 /* A node knows only what it has sent. The list of all nodes also has the lag of what is applied. */
-#define SHOWN_COLUMNS \
-    "#Node ~Server_id Address Account State File #Position #Unsent_bytes #Unsent_seconds Since " \
-    "Host UUID"
-#define COLUMNS SHOWN_COLUMNS " Account_host #Needs_era Needs_file"
-
 /* ---- the replicas of this node ---- */
 
 struct local_list {
@@ -80,7 +75,7 @@ static void put_refused(const struct local_list *l)
 
 static struct table *list_local_replicas(const struct control *control)
 {
-    struct local_list l = {.control = control, .table = table_of(COLUMNS)};
+    struct local_list l = {.control = control, .table = table_for(ANSWER_LOCAL_REPLICA)};
     serve_each_known(control->serve, put_replica, &l);
     put_refused(&l);
     return l.table;
@@ -90,24 +85,24 @@ static struct table *list_local_replicas(const struct control *control)
 
 static bool is_connected(const struct table *t, size_t row)
 {
-    return replica_status_is_connected(table_cell_text(t, row, CONNECTION_STATE));
+    return replica_status_is_connected(table_cell_text(t, row, AT_LOCAL_REPLICA_State));
 }
 
 /* Has the refused client of this row logged in at another node since? The address in that node's
  * row has a port, and the address in this row has none. */
 static bool has_logged_in_elsewhere(const struct table *t, size_t row)
 {
-    const char *host = table_cell_text(t, row, CONNECTION_ADDRESS),
-               *since = table_cell_text(t, row, CONNECTION_SINCE);
+    const char *host = table_cell_text(t, row, AT_LOCAL_REPLICA_Address),
+               *since = table_cell_text(t, row, AT_LOCAL_REPLICA_Since);
     for (size_t i = 0; i < table_rows(t); i++) {
         /* an IPv6 address has brackets: [::1]:3306 */
-        const char *address = table_cell_text(t, i, CONNECTION_ADDRESS) +
-                              (table_cell_text(t, i, CONNECTION_ADDRESS)[0] == '[');
+        const char *address = table_cell_text(t, i, AT_LOCAL_REPLICA_Address) +
+                              (table_cell_text(t, i, AT_LOCAL_REPLICA_Address)[0] == '[');
         bool same = !strncmp(address, host, strlen(host)) && strchr("]:", address[strlen(host)]);
         if (is_connected(t, i) && same &&
-            !strcmp(table_cell_text(t, i, CONNECTION_ACCOUNT),
-                    table_cell_text(t, row, CONNECTION_ACCOUNT)) &&
-            strcmp(table_cell_text(t, i, CONNECTION_SINCE), since) >= 0) {
+            !strcmp(table_cell_text(t, i, AT_LOCAL_REPLICA_Account),
+                    table_cell_text(t, row, AT_LOCAL_REPLICA_Account)) &&
+            strcmp(table_cell_text(t, i, AT_LOCAL_REPLICA_Since), since) >= 0) {
             return true;
         }
     }
@@ -116,7 +111,8 @@ static bool has_logged_in_elsewhere(const struct table *t, size_t row)
 
 static bool is_same_replica(const struct table *a, size_t i, const struct table *b, size_t k)
 {
-    size_t by = table_cell_text(a, i, CONNECTION_UUID)[0] ? CONNECTION_UUID : CONNECTION_SERVER_ID;
+    size_t by = table_cell_text(a, i, AT_LOCAL_REPLICA_UUID)[0] ? AT_LOCAL_REPLICA_UUID
+                                                                : AT_LOCAL_REPLICA_Server_id;
     return !strcmp(table_cell_text(a, i, by), table_cell_text(b, k, by));
 }
 
@@ -129,8 +125,8 @@ static bool has_better_row(const struct table *t, size_t row)
         if (i == row || !is_same_replica(t, row, t, i)) {
             continue;
         }
-        int order = strcmp(table_cell_text(t, i, CONNECTION_SINCE),
-                           table_cell_text(t, row, CONNECTION_SINCE));
+        int order = strcmp(table_cell_text(t, i, AT_LOCAL_REPLICA_Since),
+                           table_cell_text(t, row, AT_LOCAL_REPLICA_Since));
         bool later = order > 0 || (!order && i > row);
         if (is_connected(t, i) ||
             (connection_is(t, i, REPLICA_IS_STRANDED) == stranded ? later : !stranded)) {
@@ -142,7 +138,7 @@ static bool has_better_row(const struct table *t, size_t row)
 
 static bool is_superseded(const struct control *control, const struct table *t, size_t row)
 {
-    uint32_t id = (uint32_t)connection_number(t, row, CONNECTION_SERVER_ID);
+    uint32_t id = (uint32_t)connection_number(t, row, AT_LOCAL_REPLICA_Server_id);
     if (connection_is(t, row, REPLICA_IS_REFUSED)) {
         return has_logged_in_elsewhere(t, row);
     }
@@ -173,9 +169,9 @@ static void add_remembered(const struct control *control, const struct cluster_m
     const struct table *last = control->roster->connections;
     for (size_t row = 0; row < roster_connections(control); row++) {
         bool reads = is_connected(last, row) || connection_is(last, row, REPLICA_IS_STRANDED);
-        if (!reads || connection_number(last, row, CONNECTION_NODE) != node->id ||
-            reads_from_a_server(control,
-                                (uint32_t)connection_number(last, row, CONNECTION_SERVER_ID))) {
+        if (!reads || connection_number(last, row, AT_LOCAL_REPLICA_Node) != node->id ||
+            reads_from_a_server(
+                control, (uint32_t)connection_number(last, row, AT_LOCAL_REPLICA_Server_id))) {
             continue;
         }
         if (node->up || !is_connected(last, row)) {
@@ -185,12 +181,12 @@ static void add_remembered(const struct control *control, const struct cluster_m
         char now[SQL_TIME_SIZE];
         sql_time_text(env_wall(control->loop), now);
         table_begin_row(t);
-        for (size_t i = 0; i < CONNECTION_COLUMNS; i++) {
-            bool unknown = i >= CONNECTION_UNSENT_BYTES && i < CONNECTION_SINCE;
-            table_text(t, i == CONNECTION_STATE   ? REPLICA_STATUS_NAMES[REPLICA_IS_STRANDED]
-                          : i == CONNECTION_SINCE ? now
-                          : unknown               ? NULL
-                                                  : table_cell(last, row, i, NULL));
+        for (size_t i = 0; i < N_COLUMNS_OF_LOCAL_REPLICA; i++) {
+            bool unknown = i >= AT_LOCAL_REPLICA_Unsent_bytes && i < AT_LOCAL_REPLICA_Since;
+            table_text(t, i == AT_LOCAL_REPLICA_State   ? REPLICA_STATUS_NAMES[REPLICA_IS_STRANDED]
+                          : i == AT_LOCAL_REPLICA_Since ? now
+                          : unknown                     ? NULL
+                                                        : table_cell(last, row, i, NULL));
         }
     }
 }
@@ -199,7 +195,7 @@ static void remember_replicas(struct control *control, const struct gathered *al
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    struct table *list = table_of(COLUMNS);
+    struct table *list = table_for(ANSWER_LOCAL_REPLICA);
     for (size_t i = 0; i < n; i++) {
         for (size_t k = 0; k < all->n_silent; k++) {
             if (all->silent[k].id == infos[i].id) {
@@ -228,12 +224,12 @@ static void replicas_gathered(void *arg, const struct gathered *all)
     }
     remember_replicas(control, all);
     const struct table *list = control->roster->connections;
-    struct table *shown = table_of(SHOWN_COLUMNS " #Lag_seconds");
+    struct table *shown = table_for(ANSWER_REPLICA);
     for (size_t row = 0; row < table_rows(list); row++) {
-        const struct sighting *seen =
-            roster_sighting(control, (uint32_t)connection_number(list, row, CONNECTION_SERVER_ID));
+        const struct sighting *seen = roster_sighting(
+            control, (uint32_t)connection_number(list, row, AT_LOCAL_REPLICA_Server_id));
         table_begin_row(shown);
-        for (size_t i = 0; i < CONNECTION_ACCOUNT_HOST; i++) {
+        for (size_t i = 0; i < AT_LOCAL_REPLICA_Account_host; i++) {
             table_text(shown, table_cell(list, row, i, NULL));
         }
         table_number_if(shown, seen->has_lag, seen->lag);
@@ -284,11 +280,11 @@ static void replicas_gathered_to_forget(void *arg, const struct gathered *all)
     const struct control *control = arg;
     const struct table *t = all->rows;
     for (size_t row = 0; !control->closing && row < table_rows(t); row++) {
-        bool own = strtoull(table_cell_text(t, row, CONNECTION_NODE), NULL, 10) ==
+        bool own = strtoull(table_cell_text(t, row, AT_LOCAL_REPLICA_Node), NULL, 10) ==
                    cluster_id(control->cluster);
         if (own && connection_is(t, row, REPLICA_IS_REFUSED) && has_logged_in_elsewhere(t, row)) {
-            serve_forget_refused(control->serve, table_cell_text(t, row, CONNECTION_ACCOUNT),
-                                 table_cell_text(t, row, CONNECTION_ADDRESS));
+            serve_forget_refused(control->serve, table_cell_text(t, row, AT_LOCAL_REPLICA_Account),
+                                 table_cell_text(t, row, AT_LOCAL_REPLICA_Address));
         }
     }
 }

@@ -11,10 +11,6 @@
 
 #include <stdio.h>
 
-static const char COLUMNS[] =
-    "Kind #Id Address Role State Version #Node Upstream Known Candidate Replication #Lag_seconds "
-    "Lag_exact #Delay_seconds #Unsent_bytes Error " VERIFICATION_COLUMNS;
-
 #define NO_CONNECTION SIZE_MAX
 
 struct tree {
@@ -76,10 +72,10 @@ static uint64_t find_node(const struct tree *t, const struct sighting *seen, siz
             return t->nodes[i].id;
         }
     }
-    return row != NO_CONNECTION &&
-                   (!seen->upstream[0] || replica_status_is_connected(
-                                              table_cell_text(connections, row, CONNECTION_STATE)))
-               ? connection_number(connections, row, CONNECTION_NODE)
+    return row != NO_CONNECTION && (!seen->upstream[0] ||
+                                    replica_status_is_connected(
+                                        table_cell_text(connections, row, AT_LOCAL_REPLICA_State)))
+               ? connection_number(connections, row, AT_LOCAL_REPLICA_Node)
                : 0;
 }
 
@@ -102,7 +98,7 @@ static void put_replica(const struct tree *t, const struct record_server *s, siz
     role = role == SERVER_REPLACED || role == SERVER_CHANGING ? role : SERVER_REPLICA;
     TABLE_ROW(t->table, TOPOLOGY_KIND_NAMES[TOPOLOGY_REPLICA], s->server_id,
               s->address[0] ? s->address : host, SERVER_ROLE_NAMES[role],
-              has_row ? table_cell_text(connections, row, CONNECTION_STATE) : NULL,
+              has_row ? table_cell_text(connections, row, AT_LOCAL_REPLICA_State) : NULL,
               unless_empty(release));
     table_number_if(t->table, node, node);
     TABLE_4(t->table, unless_empty(seen->upstream), s->address[0] ? "yes" : "no",
@@ -111,7 +107,7 @@ static void put_replica(const struct tree *t, const struct record_server *s, siz
     table_text(t->table, !seen->has_lag ? NULL : seen->lag_is_exact ? "yes" : "no");
     table_number_if(t->table, seen->has_lag, seen->delay);
     table_text(t->table,
-               has_row ? table_cell(connections, row, CONNECTION_UNSENT_BYTES, NULL) : NULL);
+               has_row ? table_cell(connections, row, AT_LOCAL_REPLICA_Unsent_bytes, NULL) : NULL);
     table_text(t->table, unless_empty(seen->error));
     sql_put_verification(t->table, t->control, s->server_id);
 }
@@ -122,7 +118,7 @@ static size_t find_connection(const struct control *control, uint32_t server_id)
     const struct table *connections = roster_table(control);
     size_t found = NO_CONNECTION;
     for (size_t row = 0; row < roster_connections(control); row++) {
-        if (connection_number(connections, row, CONNECTION_SERVER_ID) == server_id &&
+        if (connection_number(connections, row, AT_LOCAL_REPLICA_Server_id) == server_id &&
             (found == NO_CONNECTION || connection_is(connections, row, REPLICA_IS_CONNECTED))) {
             found = row;
         }
@@ -134,7 +130,7 @@ void sql_show_topology(struct sql_call *call)
 {
     const struct control *control = call->control;
     const struct table *connections = roster_table(control);
-    struct tree t = {.control = control, .table = table_of(COLUMNS)};
+    struct tree t = {.control = control, .table = table_for(ANSWER_TOPOLOGY)};
     const struct record_server *s;
     t.n_nodes = cluster_infos(control->cluster, t.nodes, CLUSTER_MEMBERS_MAX);
     put_source(&t);
@@ -147,7 +143,7 @@ void sql_show_topology(struct sql_call *call)
     for (size_t row = 0; row < roster_connections(control); row++) {
         struct record_server other =
             servers_get(cluster_state(control->cluster),
-                        (uint32_t)connection_number(connections, row, CONNECTION_SERVER_ID));
+                        (uint32_t)connection_number(connections, row, AT_LOCAL_REPLICA_Server_id));
         if (!other.address[0] && !connection_is(connections, row, REPLICA_IS_REFUSED)) {
             put_replica(&t, &other, row);
         }

@@ -28,7 +28,7 @@ void sql_show_verification(struct sql_call *call)
         !sql_majority_confirms(call)) {
         return;
     }
-    struct table *table = table_of("#Now Record");
+    struct table *table = table_for(ANSWER_VERIFICATION);
     verification_put_hex(
         verifications_get(cluster_state(call->control->cluster), (uint32_t)server_id), &hex);
     TABLE_ROW(table, env_wall(call->control->loop) / 1000000, buf_cstr(&hex));

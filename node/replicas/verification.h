@@ -6,8 +6,7 @@
 
 enum { VERIFIER_REPLICAS_MAX = 256 };
 
-/* Appends the cells for these columns. */
-#define VERIFICATION_COLUMNS "Verification #Verified_seconds_ago #Verify_percent"
+/* Appends the cells for MATCH_COLUMNS. */
 void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id);
 
 #endif

@@ -139,9 +139,9 @@ struct hold_name holds_name(const struct user_account *account, const struct rec
 
 static bool row_is_of(const struct table *rows, size_t row, const struct user_account *a)
 {
-    return !strcmp(table_cell_text(rows, row, CONNECTION_ACCOUNT), a->name) &&
-           !strcmp(table_cell_text(rows, row, CONNECTION_ACCOUNT_HOST), a->host) &&
-           connection_number(rows, row, CONNECTION_NEEDS_ERA);
+    return !strcmp(table_cell_text(rows, row, AT_LOCAL_REPLICA_Account), a->name) &&
+           !strcmp(table_cell_text(rows, row, AT_LOCAL_REPLICA_Account_host), a->host) &&
+           connection_number(rows, row, AT_LOCAL_REPLICA_Needs_era);
 }
 
 struct reader_seen {
@@ -158,15 +158,15 @@ static struct reader_seen see_reader(const struct control *control, const struct
     sql_time_text(p->seen_at, known_until);
     for (size_t row = 0; p->has_reader && row < roster_connections(control); row++) {
         bool is_connected =
-            replica_status_is_connected(table_cell_text(rows, row, CONNECTION_STATE));
+            replica_status_is_connected(table_cell_text(rows, row, AT_LOCAL_REPLICA_State));
         /* A reader stays listed for an hour after it has left. That counts only once. */
         if (row_is_of(rows, row, a) &&
-            connection_number(rows, row, CONNECTION_SERVER_ID) == p->server_id &&
+            connection_number(rows, row, AT_LOCAL_REPLICA_Server_id) == p->server_id &&
             (is_connected ||
-             strcmp(table_cell_text(rows, row, CONNECTION_SINCE), known_until) > 0)) {
+             strcmp(table_cell_text(rows, row, AT_LOCAL_REPLICA_Since), known_until) > 0)) {
             size_t at = find_file(state_of(control),
-                                  connection_number(rows, row, CONNECTION_NEEDS_ERA),
-                                  table_cell_text(rows, row, CONNECTION_NEEDS_FILE));
+                                  connection_number(rows, row, AT_LOCAL_REPLICA_Needs_era),
+                                  table_cell_text(rows, row, AT_LOCAL_REPLICA_Needs_file));
             seen.is_connected |= is_connected;
             seen.needs = at < seen.needs ? at : seen.needs;
         }
@@ -371,7 +371,7 @@ static bool add_reader(struct control *control, const struct user_account *a, si
 {
     const struct state *state = state_of(control);
     const struct table *rows = roster_table(control);
-    uint32_t server_id = (uint32_t)connection_number(rows, row, CONNECTION_SERVER_ID);
+    uint32_t server_id = (uint32_t)connection_number(rows, row, AT_LOCAL_REPLICA_Server_id);
     const struct record_place *p, *first = NULL, *unused = NULL;
     size_t n = 0, at = 0;
     for (; (p = holds_next_place(state, a, &at)); n++) {
@@ -381,8 +381,8 @@ static bool add_reader(struct control *control, const struct user_account *a, si
         first = p->has_reader ? first : p;
         unused = p->state == PLACE_HELD ? unused : p;
     }
-    size_t needs = find_file(state, connection_number(rows, row, CONNECTION_NEEDS_ERA),
-                             table_cell_text(rows, row, CONNECTION_NEEDS_FILE));
+    size_t needs = find_file(state, connection_number(rows, row, AT_LOCAL_REPLICA_Needs_era),
+                             table_cell_text(rows, row, AT_LOCAL_REPLICA_Needs_file));
     const struct record_place *reused = first ? first : n >= HOLD_READERS_MAX ? unused : NULL;
     if (needs == NO_FILE || (n >= HOLD_READERS_MAX && !reused)) {
         return false;

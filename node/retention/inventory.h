@@ -42,7 +42,6 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id)
 uint32_t inventory_server_of(const char *user);
 void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t random);
 /* Appends the cells with the uploader's next work. */
-#define INVENTORY_WORK_COLUMNS "Backup_to_check Backup_to_delete"
 void inventory_put_work(const struct control *control, struct table *table);
 
 #endif

@@ -45,9 +45,7 @@ void sql_show_archive(struct sql_call *call)
 {
     const struct record_archive *a = state_archive(cluster_state(call->control->cluster));
     struct archive_lag lag = uploaders_lag(call->control);
-    struct table *t = table_of("Url Cluster Credentials_file Ca_file Key_file Key_id Running "
-                               "Oldest_file Next_file #Next_offset First_recoverable "
-                               "Last_recoverable #Lag_bytes #Lag_seconds");
+    struct table *t = table_for(ANSWER_ARCHIVE);
     TABLE_ROW(t, a->url, a->cluster, a->credentials_file, a->ca_file, a->key_file, a->key_id,
               a->running ? "yes" : "no");
     put_file_name(t, a->first_era, a->first_file);
@@ -148,8 +146,7 @@ void sql_show_archive_files(struct sql_call *call)
         from = filelist_first_local(state->files); /* the files before it are lost */
     }
     struct errmsg em;
-    struct table *t = table_of("#Era File #Previous_era Previous_file Closed Lost #Size #Sum "
-                               "#Stored #Flavour #Server_id Server_uuid &Before &After");
+    struct table *t = table_for(ANSWER_ARCHIVE_FILE);
     if (state_file(state) && describe_files(state, from, t, &em)) {
         table_free(t);
         sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
@@ -171,8 +168,7 @@ void sql_show_archive_members(struct sql_call *call)
         &records_get(&cluster_state(control->cluster)->records, RECORD_TRIAL)->trial;
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    struct table *t = table_of("#Node State Last_error Up #Trial #Trial_step Trial_error Key_id "
-                               "#Lacking_era Lacking_file");
+    struct table *t = table_for(ANSWER_UPLOADER);
     for (size_t i = 0; i < n; i++) {
         const struct uploader *m = uploaders_find(control, infos[i].id);
         if (infos[i].role != CLUSTER_INVITED) {
@@ -220,10 +216,7 @@ void sql_report_archive(struct sql_call *call)
     uint64_t chosen =
         uploaders_report(call->control, node,
                          epoch == a->epoch ? (enum uploader_state)said : UPLOADER_CHECKING, error);
-    struct table *t = table_of(
-        "#Epoch Running Chosen Has_work Url Cluster Credentials_file Ca_file Key_file #Next_era "
-        "Next_file Expired #Interval #Rate #Expire #Untimed_era Untimed_file #Trial #Trial_step "
-        "Trial_url Trial_cluster Trial_credentials_file Trial_ca_file Trial_key_file " INVENTORY_WORK_COLUMNS);
+    struct table *t = table_for(ANSWER_ORDER);
     /* A backup may end with probes, which are not normally uploaded on their own. */
     bool hurries = env_now(call->env) < call->control->retention->backup_leases.hurry_until;
     TABLE_ROW(t, a->epoch, a->running ? "yes" : "no", chosen == node ? "yes" : "no",

@@ -26,8 +26,7 @@ static void put_external_backup(struct table *t, const struct state *state,
 void sql_show_base_backups(struct sql_call *call)
 {
     LOCAL_INVENTORY(inventory, call->control);
-    struct table *t = table_of(
-        "Id State #Server_id Method Reaches_present In_use Kept_for Error #Size #Stored Started Finished Verified Rehearsed Needs_from Gtids");
+    struct table *t = table_for(ANSWER_BACKUP);
     for (size_t i = 0; i < inventory.set.n; i++) {
         const struct backup_facts *facts = &inventory.set.all[i];
         const struct base_backup *b = facts->record;
@@ -62,7 +61,7 @@ void sql_show_base_backups(struct sql_call *call)
 
 void sql_show_backup_id(struct sql_call *call)
 {
-    struct table *t = table_of("Id");
+    struct table *t = table_for(ANSWER_NEW_BACKUP);
     char id[BACKUP_ID_SIZE];
     uint32_t random;
     env_random(call->env, &random, sizeof random);
@@ -93,7 +92,7 @@ void sql_check_archived(struct sql_call *call)
     if (!gtids || !sql_find_file_after(state, gtids, &needed, call->reply)) {
         return;
     }
-    struct table *t = table_of("Archived #Era File #Offset");
+    struct table *t = table_for(ANSWER_ARCHIVED);
     if (gtid_set_subset(gtids, state->executed) && filelist_find(state->files, era, name, &at)) {
         bool is_archived = at < next || (era == a->next_era && !strcmp(name, a->next_file) &&
                                          (offset <= a->next_offset || offset <= STORE_MAGIC));

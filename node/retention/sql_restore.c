@@ -72,7 +72,7 @@ void sql_show_restore(struct sql_call *call)
         sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
         return;
     }
-    struct table *table = table_of("#Era Log_name Gtids_before First_lost");
+    struct table *table = table_for(ANSWER_RESTORE);
     if (!rv) {
         put_first_file(table, sub->catalog->files, at, before);
     }

@@ -137,11 +137,8 @@ bool sql_filter_read(struct sql_call *call, struct sql_filter *filter);
 bool sql_filter_match(struct sql_call *call, const struct sql_filter *filter, const char *name,
                       const char *value);
 
-/* the columns of SHOW VARIABLES and SHOW STATUS */
-#define SQL_NAMES_COLUMNS "Variable_name Value"
-
 /* Replies with the rows of `table` that the rest of the statement selects. `table` has the columns
- * SQL_NAMES_COLUMNS. Takes the table. */
+ * of ANSWER_VARIABLE. Takes the table. */
 void sql_filter_rows(struct sql_call *call, struct table *table);
 
 /* ---- accounts, versions ---- */

@@ -141,7 +141,7 @@ void sql_filter_rows(struct sql_call *call, struct table *all)
 {
     struct sql_filter filter;
     if (sql_filter_read(call, &filter)) {
-        struct table *table = table_of(SQL_NAMES_COLUMNS);
+        struct table *table = table_for(ANSWER_VARIABLE);
         for (size_t row = 0; row < table_rows(all); row++) {
             const char *name = table_cell(all, row, 0, NULL),
                        *value = table_cell(all, row, 1, NULL);

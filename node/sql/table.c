@@ -53,6 +53,41 @@ struct table *table_new(void)
     return table;
 }
 
+static struct table *table_declared(enum answer_kind answer, bool with_optional)
+{
+    static const struct {
+        enum answer_kind answer;
+        const char *name;
+        enum table_type type;
+        bool is_optional;
+    } all[] = {
+#define C(a, name, type) {ANSWER_##a, #name, TABLE_##type, false},
+#define O(a, name, type) {ANSWER_##a, #name, TABLE_##type, true},
+#define A(a, ...) COLUMNS_OF_##a(C, O, a)
+        ANSWERS(A)
+#undef A
+#undef O
+#undef C
+    };
+    struct table *table = table_new();
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
+        if (all[i].answer == answer && (with_optional || !all[i].is_optional)) {
+            table_column(table, all[i].name, all[i].type);
+        }
+    }
+    return table;
+}
+
+struct table *table_for(enum answer_kind answer)
+{
+    return table_declared(answer, true);
+}
+
+struct table *table_without_optional(enum answer_kind answer)
+{
+    return table_declared(answer, false);
+}
+
 struct table *table_of(const char *columns)
 {
     struct table *table = table_new();

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_NODE_SQL_TABLE_H
 #define HOLDFAST_NODE_SQL_TABLE_H
 
-#include "protocol/admin/errors.h"
+#include "protocol/admin/columns.h"
 #include "protocol/admin/errors.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
@@ -58,8 +58,11 @@ struct reply {
 enum { REPLY_NOTES_MAX = 64 };
 
 struct table *table_new(void);
-/* Makes a table from the names of its columns, with a blank between them. A name may begin with a
- * type: see table_typed_column. */
+/* Makes a table with the columns that protocol/admin/columns.h declares. */
+struct table *table_for(enum answer_kind answer);
+struct table *table_without_optional(enum answer_kind answer);
+/* For an answer whose columns our programs do not name. Makes a table from the names, with a blank
+ * between them. A name may begin with a type: see table_typed_column. */
 struct table *table_of(const char *columns);
 void table_free(struct table *table); /* accepts NULL */
 /* Call this for all columns before the first row. */

@@ -96,12 +96,13 @@ static void find_stranded_replicas(const struct control *control, uint64_t node,
     size_t n = 0;
     for (size_t row = 0; row < roster_connections(control); row++) {
         if (!connection_is(connections, row, REPLICA_IS_STRANDED) ||
-            connection_number(connections, row, CONNECTION_NODE) != node || n++ >= NAMED_MAX) {
+            connection_number(connections, row, AT_LOCAL_REPLICA_Node) != node ||
+            n++ >= NAMED_MAX) {
             continue;
         }
         struct record_server known =
             servers_get(cluster_state(control->cluster),
-                        (uint32_t)connection_number(connections, row, CONNECTION_SERVER_ID));
+                        (uint32_t)connection_number(connections, row, AT_LOCAL_REPLICA_Server_id));
         char host[MEMBER_ADDRESS_SIZE];
         connection_host(connections, row, host);
         buf_printf(&names, "%s%s (server_id %" PRIu32 ")", n > 1 ? ", " : "",
@@ -126,10 +127,10 @@ static void find_stranded_replicas(const struct control *control, uint64_t node,
 /* Is this the first stranded replica of its node? */
 static bool is_first_stranded(const struct table *connections, size_t row)
 {
-    uint64_t node = connection_number(connections, row, CONNECTION_NODE);
+    uint64_t node = connection_number(connections, row, AT_LOCAL_REPLICA_Node);
     for (size_t i = 0; i <= row; i++) {
         if (connection_is(connections, i, REPLICA_IS_STRANDED) &&
-            connection_number(connections, i, CONNECTION_NODE) == node) {
+            connection_number(connections, i, AT_LOCAL_REPLICA_Node) == node) {
             return i == row;
         }
     }
@@ -146,8 +147,8 @@ void problems_find_of_replicas(const struct control *control, struct problem_lis
     for (size_t row = 0; row < roster_connections(control); row++) {
         if (connection_is(connections, row, REPLICA_IS_STRANDED) &&
             is_first_stranded(connections, row)) {
-            find_stranded_replicas(control, connection_number(connections, row, CONNECTION_NODE),
-                                   list);
+            find_stranded_replicas(
+                control, connection_number(connections, row, AT_LOCAL_REPLICA_Node), list);
         }
     }
 }

@@ -11,8 +11,7 @@
 void sql_show_alarms(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
-    struct table *table =
-        table_of("#Id Kind State Acknowledged Since Until Source From_gtid To_gtid Text");
+    struct table *table = table_for(ANSWER_ALARM);
     for (size_t i = 0; i < state->n_alarms; i++) {
         const struct alarm *a = &state->alarms[i];
         char since[SQL_TIME_SIZE], until[SQL_TIME_SIZE];

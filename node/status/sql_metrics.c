@@ -309,7 +309,7 @@ void sql_show_metrics(struct sql_call *call)
     problems_find(call->control, &problems);
     struct metric_rows r = {.control = call->control,
                             .problems = &problems,
-                            .table = table_of("Metric Type Help Sample Value"),
+                            .table = table_for(ANSWER_METRIC),
                             .status = sql_status_table(call)};
     const struct cluster *cluster = call->control->cluster;
     bool another_leads = cluster_leader(cluster) && !cluster_leading(cluster);

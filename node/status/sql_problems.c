@@ -16,10 +16,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-static const char COLUMNS[] = "Kind Severity Subject Since Text Action Command #Node #Alarm";
-
-enum { COLUMN_KIND, COLUMN_SEVERITY, COLUMN_NODE = 7 };
-
 static void put_problems(struct table *table, const struct problem_list *list, uint64_t node)
 {
     for (const struct problem *p = list->first; p; p = p->next) {
@@ -40,9 +36,10 @@ static void copy_problems(struct table *to, const struct table *from, bool criti
 {
     for (size_t row = 0; row < table_rows(from); row++) {
         const struct problem_kind_row *kind =
-            problem_kind_find(table_cell_text(from, row, COLUMN_KIND));
-        bool is_warning = !strcmp(table_cell_text(from, row, COLUMN_SEVERITY), SEVERITY_WARNING);
-        uint64_t node = strtoull(table_cell_text(from, row, COLUMN_NODE), NULL, 10);
+            problem_kind_find(table_cell_text(from, row, AT_PROBLEM_Kind));
+        bool is_warning = !strcmp(table_cell_text(from, row, AT_PROBLEM_Severity),
+                                  SEVERITY_WARNING);
+        uint64_t node = strtoull(table_cell_text(from, row, AT_PROBLEM_Node), NULL, 10);
         if (is_warning != critical && (!kind || kind->scope == SCOPE_NODE || node == judge)) {
             table_copy_row(to, from, row);
         }
@@ -73,7 +70,7 @@ static void problems_gathered(void *arg, const struct gathered *all)
 {
     struct problems_question *q = arg;
     const struct control *control = q->request->control;
-    struct table *table = table_of(COLUMNS);
+    struct table *table = table_for(ANSWER_PROBLEM);
     uint64_t judge = q->leader ? q->leader : cluster_id(control->cluster);
     /* A leader that has lost the lead meanwhile may have answered with its own problems only. */
     const char *unknown = q->leader && q->leader != cluster_id(control->cluster) &&
@@ -102,7 +99,7 @@ void sql_show_problems(struct sql_call *call)
         return;
     }
     LOCAL_PROBLEMS(list);
-    struct table *own = table_of(COLUMNS);
+    struct table *own = table_for(ANSWER_PROBLEM);
     problems_find(control, &list);
     put_problems(own, &list, cluster_id(control->cluster));
     if (local) {

@@ -424,7 +424,7 @@ struct table *sql_status_table(struct sql_call *call)
 {
     struct control *control = call->control;
     struct status_facts f = {.control = control, .state = cluster_state(control->cluster)};
-    struct table *table = table_of(SQL_NAMES_COLUMNS);
+    struct table *table = table_for(ANSWER_VARIABLE);
     /* an account without privileges must not learn anything about the source */
     if (call->session->roles) {
         source_get_status(control->source, &f.source);

@@ -76,7 +76,7 @@
     E(usage, "the command line is invalid (exit status 2)") \
     E(unreachable, "no node could be reached, or the connection was lost (exit status 3)") \
     E(invalid_input, "a name, an address or standard input is invalid") \
-    E(invalid_answer, "the node's answer is incomplete or invalid, usually because its version differs") \
+    E(invalid_answer, "the answer of a node or server is incomplete or invalid, usually because its version differs") \
     E(not_a_node, "the address belongs to something other than a Holdfast node") \
     E(access_denied, "the account on the node does not have the required role") \
     E(syntax_error, "the node cannot parse the statement") \

@@ -12,7 +12,7 @@ void cli_warnings(struct cli *cli)
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SHOW WARNINGS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
-        report_warn("%s", rows_cell(&r, i, "Message"));
+        report_warn("%s", rows_text(&r, i, WARNING_Message));
     }
 }
 

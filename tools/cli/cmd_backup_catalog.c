@@ -72,29 +72,31 @@ int cmd_backup_install(struct cli *cli)
 
 static void put_recorded_backup(struct buf *b, struct row_reader *in)
 {
-    const char *state = row_text(in, "State"), *error = row_text(in, "Error"),
-               *rehearsed = row_text(in, "Rehearsed");
-    const char *server_id = row_text(in, "Server_id");
+    const char *state = row_text(in, BACKUP_State), *error = row_text(in, BACKUP_Error),
+               *rehearsed = row_text(in, BACKUP_Rehearsed);
+    const char *server_id = row_text(in, BACKUP_Server_id);
     bool is_external = !strcmp(state, BACKUP_EXTERNAL);
-    uint64_t stored = is_external ? 0 : row_number(in, "Stored");
+    uint64_t stored = is_external ? 0 : row_number(in, BACKUP_Stored);
     LOCAL_BUF(id, CLI_STATEMENT_MAX);
-    out_text(&id, "", row_text(in, "Id"), "");
+    out_text(&id, "", row_text(in, BACKUP_Id), "");
     buf_printf(b, LIST_LINE, buf_cstr(&id), state, server_id[0] ? server_id : "-",
                stored ? units_size_text(stored).text : "-", rehearsed[0] ? rehearsed : "-");
     if (error[0]) {
         out_text(b, "  ", error, "\n");
     }
-    if (is_external) {
-        out_text(b, "  recorded ", row_text(in, "Finished"), "");
-        out_text(b, "; keeps the binlog from ", row_text(in, "Needs_from"), "\n");
+    /* A node of version 0.3 lists no external backups here, and does not send this column. */
+    const char *needs_from = rows_optional(in->rows, in->row, BACKUP_Needs_from);
+    if (is_external && needs_from) {
+        out_text(b, "  recorded ", row_text(in, BACKUP_Finished), "");
+        out_text(b, "; keeps the binlog from ", needs_from, "\n");
     }
     if ((is_external || !strcmp(state, BACKUP_STATE_NAMES[BACKUP_GOOD])) &&
-        !row_is_yes(in, "Reaches_present")) {
+        !row_is_yes(in, BACKUP_Reaches_present)) {
         buf_str(b, "  the archived binlog after it does not reach the present\n");
     }
-    if (row_is_yes(in, "In_use")) {
+    if (row_is_yes(in, BACKUP_In_use)) {
         buf_str(b, "  in use by a restore\n");
-    } else if (!strcmp(row_text(in, "Kept_for"), BACKUP_KEEPING_NAMES[KEEP_REHEARSED])) {
+    } else if (!strcmp(row_text(in, BACKUP_Kept_for), BACKUP_KEEPING_NAMES[KEEP_REHEARSED])) {
         buf_str(b, "  kept with its binlog until a newer backup is rehearsed\n");
     }
 }
@@ -216,8 +218,8 @@ int cmd_backup_add(struct cli *cli)
 static bool is_external_backup(struct run *r, const char *name)
 {
     for (size_t i = 0, n = run_sql(r, "SHOW BACKUPS") ? r->rows.nrows : 0; i < n; i++) {
-        if (!strcmp(rows_cell(&r->rows, i, "Id"), name) &&
-            !strcmp(rows_cell(&r->rows, i, "State"), BACKUP_EXTERNAL)) {
+        if (!strcmp(rows_text(&r->rows, i, BACKUP_Id), name) &&
+            !strcmp(rows_text(&r->rows, i, BACKUP_State), BACKUP_EXTERNAL)) {
             return true;
         }
     }

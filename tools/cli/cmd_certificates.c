@@ -26,8 +26,8 @@ static bool certificates_connection_is_trusted(const struct node *node)
 static void certificates_join(const struct result *r, struct buf *file)
 {
     unsigned long long id = 0;
-    for (size_t row; (row = rows_next_by_number(r, "Node", &id)) < r->nrows;) {
-        const char *pem = rows_cell(r, row, "Certificate");
+    for (size_t row; (row = rows_next_by_number(r, CERTIFICATE_Node, &id)) < r->nrows;) {
+        const char *pem = rows_text(r, row, CERTIFICATE_Certificate);
         struct tls_cert_names names;
         if (tls_cert_describe(pem, 0, &names) && names.self_signed) {
             buf_printf(file, "# node %llu: %s\n%s", id, names.subject, pem);
@@ -37,14 +37,15 @@ static void certificates_join(const struct result *r, struct buf *file)
 
 static int certificates_check_member(const struct result *r, size_t row, const char *file)
 {
-    const char *id = rows_cell(r, row, "Node"), *pem = rows_cell(r, row, "Certificate");
+    const char *id = rows_text(r, row, CERTIFICATE_Node),
+               *pem = rows_text(r, row, CERTIFICATE_Certificate);
     struct tls_cert_names names;
     struct errmsg em;
     if (!tls_cert_describe(pem, 0, &names)) {
         return report_error(
             ERROR_member_unreachable,
             "node %s is missing from the file: %s.\nRun this command again when the node is back; see holdfast member list",
-            id, rows_cell(r, row, "Note"));
+            id, rows_text(r, row, CERTIFICATE_Note));
     }
     if (!tls_cert_verify(pem, file, &em)) {
         return OUTCOME_OK;

@@ -20,8 +20,10 @@ static void check_print_advice(struct buf *b, const struct result *r)
     size_t wrong = 0, advised = 0;
     bool global = false;
     for (size_t i = 0; i < r->nrows; i++) {
-        const char *name = rows_cell(r, i, "Name"), *state = rows_cell(r, i, "State");
-        const char *sql = rows_cell(r, i, "Statement"), *run = rows_cell(r, i, "Run");
+        const char *name = rows_text(r, i, SOURCE_CHECK_Name),
+                   *state = rows_text(r, i, SOURCE_CHECK_State);
+        const char *sql = rows_text(r, i, SOURCE_CHECK_Statement),
+                   *run = rows_text(r, i, SOURCE_CHECK_Run);
         if (strcmp(state, check_grade_text(GRADE_OK)) == 0) {
             continue;
         }
@@ -30,7 +32,7 @@ static void check_print_advice(struct buf *b, const struct result *r)
         advised += is_advice;
         out_text(b, "\n", name, "");
         buf_printf(b, " (%s): ", state);
-        out_text(b, "", rows_cell(r, i, "Why"), "\n");
+        out_text(b, "", rows_text(r, i, SOURCE_CHECK_Why), "\n");
         if (run[0]) {
             out_text(b, "  ", run, sql[0] ? ":\n" : "\n");
         }
@@ -57,7 +59,7 @@ static size_t check_count_settings(const struct result *settings, const char *st
 {
     size_t n = 0;
     for (size_t i = 0; i < settings->nrows; i++) {
-        n += !strcmp(rows_cell(settings, i, "State"), state);
+        n += !strcmp(rows_text(settings, i, SOURCE_CHECK_State), state);
     }
     return n;
 }
@@ -84,7 +86,9 @@ static int check_only_source(struct cli *cli)
     if (!rv && cli->json) {
         out_json_rows(&cli->out, &r);
     } else if (!rv) {
-        out_named_columns(&cli->out, &r, "Name State Value Wanted", NULL);
+        static const enum answer_column shown[] = {SOURCE_CHECK_Name, SOURCE_CHECK_State,
+                                                   SOURCE_CHECK_Value, SOURCE_CHECK_Wanted};
+        out_named_columns(&cli->out, &r, shown, sizeof shown / sizeof *shown, NULL);
         check_print_advice(&cli->out, &r);
     }
     return check_outcome(cli, rv, check_settings_block(&r));
@@ -94,13 +98,14 @@ static int check_only_source(struct cli *cli)
 static void check_say_settings(struct run *r, const struct result *settings, const char *state)
 {
     for (size_t i = 0; i < settings->nrows; i++) {
-        const char *sql = rows_cell(settings, i, "Statement"),
-                   *where = rows_cell(settings, i, "Run");
-        if (strcmp(rows_cell(settings, i, "State"), state) != 0) {
+        const char *sql = rows_text(settings, i, SOURCE_CHECK_Statement),
+                   *where = rows_text(settings, i, SOURCE_CHECK_Run);
+        if (strcmp(rows_text(settings, i, SOURCE_CHECK_State), state) != 0) {
             continue;
         }
-        run_say(r, "  %s (%s): is %s, should be %s", rows_cell(settings, i, "Name"), state,
-                rows_cell(settings, i, "Value"), rows_cell(settings, i, "Wanted"));
+        run_say(r, "  %s (%s): is %s, should be %s", rows_text(settings, i, SOURCE_CHECK_Name),
+                state, rows_text(settings, i, SOURCE_CHECK_Value),
+                rows_text(settings, i, SOURCE_CHECK_Wanted));
         if (where[0] || sql[0]) {
             run_say(r, "    %s%s%s%s", where, where[0] && sql[0] ? ": " : "", sql,
                     sql[0] ? ";" : "");

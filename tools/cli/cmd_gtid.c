@@ -109,10 +109,10 @@ int cmd_gtid_wait(struct cli *cli)
                 gtid_set_flavour(set) == FLAVOUR_MYSQL ? "SELECT WAIT_FOR_EXECUTED_GTID_SET("
                                                        : "SELECT MASTER_GTID_WAIT(",
                 cli->words[0]);
-    buf_printf(&sql, ", %u) AS answer", cli->node.timeout);
+    buf_printf(&sql, ", %u)", cli->node.timeout);
     cli->node.extra_time = WAIT_EXTRA_S;
     int rv = node_query(&cli->node, buf_cstr(&sql), &r);
-    if (!rv && strcmp(rows_cell(&r, 0, "answer"), "0") != 0) {
+    if (!rv && strcmp(rows_single(&r), "0") != 0) {
         rv = report_error(
             ERROR_timeout,
             "gtid wait: the cluster does not hold the whole set after %u seconds; to see what is missing: holdfast check --gtids SET",

@@ -25,10 +25,10 @@ static int history_print_losses(struct cli *cli)
     const char *title = "\nAccepted data losses:\n";
     int rv = node_query(&cli->node, "SHOW ALARMS", &r);
     for (size_t i = r.nrows; !rv && i--;) {
-        if (!strcmp(rows_cell(&r, i, "Kind"), "loss_accepted")) {
+        if (!strcmp(rows_text(&r, i, ALARM_Kind), "loss_accepted")) {
             buf_str(&cli->out, title);
-            out_text(&cli->out, "  ", rows_cell(&r, i, "Since"), "");
-            out_text(&cli->out, "  ", rows_cell(&r, i, "Text"), "\n");
+            out_text(&cli->out, "  ", rows_text(&r, i, ALARM_Since), "");
+            out_text(&cli->out, "  ", rows_text(&r, i, ALARM_Text), "\n");
             title = "";
         }
     }
@@ -40,8 +40,10 @@ int cmd_history(struct cli *cli)
     LOCAL_RESULT(r);
     int rv = node_query(&cli->node, "SHOW SOURCE CHANGES", &r);
     if (!rv && r.nrows && !cli->json) {
-        out_named_columns(&cli->out, &r, "Number Kind Step Since Old New File Position Cut",
-                          history_translate);
+        static const enum answer_column shown[] = {CHANGE_Number, CHANGE_Kind,     CHANGE_Step,
+                                                   CHANGE_Since,  CHANGE_Old,      CHANGE_New,
+                                                   CHANGE_File,   CHANGE_Position, CHANGE_Cut};
+        out_named_columns(&cli->out, &r, shown, sizeof shown / sizeof *shown, history_translate);
     } else if (!rv) {
         cli_print_rows(cli, &r, "There has been no switchover and no failover.");
     }

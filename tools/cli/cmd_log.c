@@ -101,11 +101,11 @@ int cmd_log_events(struct cli *cli)
     }
     if (r.nrows > limit && cli->options.events.since) {
         report_note("more events follow: holdfast log events %s --from %s --since '%s'",
-                    rows_cell(&r, limit, "Log_name"), rows_cell(&r, limit, "Pos"), since);
+                    rows_text(&r, limit, EVENT_Log_name), rows_text(&r, limit, EVENT_Pos), since);
     } else if (r.nrows > limit) {
         report_note("more events follow: holdfast log events %s --from %s",
-                    cli->nwords ? cli->words[0] : rows_cell(&r, limit, "Log_name"),
-                    rows_cell(&r, limit, "Pos"));
+                    cli->nwords ? cli->words[0] : rows_text(&r, limit, EVENT_Log_name),
+                    rows_text(&r, limit, EVENT_Pos));
     } else if (r.warnings) {
         cli_warnings(cli);
     }
@@ -118,11 +118,12 @@ int cmd_log_events(struct cli *cli)
 
 static void log_print_verdict(struct buf *b, const struct result *r)
 {
-    const char *what = rows_cell(r, 0, "What");
-    out_text(b, "", rows_cell(r, 0, "Log_name"), ": ");
-    buf_printf(b, "%s, ", units_size_text(strtoull(rows_cell(r, 0, "Size"), NULL, 10)).text);
-    out_text(b, "", rows_cell(r, 0, "Events"), " events, ");
-    out_text(b, "", rows_cell(r, 0, "State"), what[0] ? ": " : "");
+    const char *what = rows_text(r, 0, FILE_CHECK_What);
+    out_text(b, "", rows_text(r, 0, FILE_CHECK_Log_name), ": ");
+    buf_printf(b, "%s, ",
+               units_size_text(strtoull(rows_text(r, 0, FILE_CHECK_Size), NULL, 10)).text);
+    out_text(b, "", rows_text(r, 0, FILE_CHECK_Events), " events, ");
+    out_text(b, "", rows_text(r, 0, FILE_CHECK_State), what[0] ? ": " : "");
     out_text(b, "", what, "\n");
 }
 
@@ -160,7 +161,8 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
         rv = report_error(ERROR_invalid_answer, "log verify: the node's answer for %s is invalid",
                           name);
     } else if (!rv) {
-        int status = state_name_find(FILE_STATUS_NAMES, FILE_STATUSES, rows_cell(&r, 0, "State"));
+        int status = state_name_find(FILE_STATUS_NAMES, FILE_STATUSES,
+                                     rows_text(&r, 0, FILE_CHECK_State));
         *sound = status == FILE_IS_SOUND || status == FILE_INDEX_IS_REBUILT;
         if (j) {
             json_row(j, NULL, &r, 0);
@@ -173,7 +175,7 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
 
 static uint64_t log_file_size(const struct result *files, size_t row)
 {
-    return strtoull(rows_cell(files, row, "File_size"), NULL, 10);
+    return strtoull(rows_text(files, row, LOG_File_size), NULL, 10);
 }
 
 /* The files before this row are not on the nodes. */
@@ -181,7 +183,7 @@ static size_t log_first_local(const struct result *files)
 {
     size_t row = 0;
     while (row < files->nrows &&
-           state_name_find(LOG_STATE_NAMES, LOG_STATES, rows_cell(files, row, "State")) >=
+           state_name_find(LOG_STATE_NAMES, LOG_STATES, rows_text(files, row, LOG_State)) >=
                LOG_IS_ARCHIVED) {
         row++;
     }
@@ -199,12 +201,12 @@ static int log_verify_files(struct cli *cli, const struct result *files, struct 
         total += log_file_size(files, i);
     }
     for (size_t i = log_first_local(files); !rv && i < files->nrows; i++) {
-        const char *name = rows_cell(files, i, "Log_name");
+        const char *name = rows_text(files, i, LOG_Log_name);
         bool sound = false;
         progress_show(done, total, "%s of %s  %s", units_size_text(done).text,
                       units_size_text(total).text, name);
         log_allow_time(cli, log_file_size(files, i));
-        rv = log_verify_file(cli, rows_cell(files, i, "Era"), name, j, &sound);
+        rv = log_verify_file(cli, rows_text(files, i, LOG_Era), name, j, &sound);
         *bad += !rv && !sound;
         done += log_file_size(files, i);
     }
@@ -272,9 +274,9 @@ static int log_run_purge(struct cli *cli, const char *sql)
     }
     if (r.warnings && !node_try(&cli->node, "SHOW WARNINGS", &r)) {
         for (size_t i = 0; i < r.nrows; i++) {
-            report_warn("%s", rows_cell(&r, i, "Message"));
+            report_warn("%s", rows_text(&r, i, WARNING_Message));
             kept_all = kept_all ||
-                       strtoul(rows_cell(&r, i, "Code"), NULL, 10) == ERROR_nothing_purged;
+                       strtoul(rows_text(&r, i, WARNING_Code), NULL, 10) == ERROR_nothing_purged;
         }
     }
     cli_done_with(cli,

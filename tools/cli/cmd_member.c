@@ -49,7 +49,7 @@ enum progress {
 static size_t member_find_row(const struct result *r, const char *id)
 {
     size_t row = 0;
-    while (row < r->nrows && strcmp(rows_cell(r, row, "Id"), id) != 0) {
+    while (row < r->nrows && strcmp(rows_text(r, row, MEMBER_Id), id) != 0) {
         row++;
     }
     return row;
@@ -60,10 +60,11 @@ static enum progress member_progress(const struct result *r, size_t row, const c
     if (row == r->nrows) {
         return role ? PROGRESS_GOES_ON : PROGRESS_DONE;
     }
-    if (role && !rows_cell(r, row, "Goal")[0] && !strcmp(rows_cell(r, row, "Role"), role)) {
+    if (role && !rows_text(r, row, MEMBER_Goal)[0] &&
+        !strcmp(rows_text(r, row, MEMBER_Role), role)) {
         return PROGRESS_DONE;
     }
-    if (!strcmp(rows_cell(r, row, "State"), MEMBER_STATUS_NAMES[MEMBER_IS_AWAITED])) {
+    if (!strcmp(rows_text(r, row, MEMBER_State), MEMBER_STATUS_NAMES[MEMBER_IS_AWAITED])) {
         return PROGRESS_AWAITED;
     }
     return PROGRESS_GOES_ON;
@@ -71,9 +72,9 @@ static enum progress member_progress(const struct result *r, size_t row, const c
 
 static void member_show_state(const struct result *r, size_t row)
 {
-    const char *note = rows_cell(r, row, "Note");
-    progress_show(0, 0, "node %s: %s%s%s", rows_cell(r, row, "Id"), rows_cell(r, row, "Role"),
-                  note[0] ? ": " : "", note);
+    const char *note = rows_text(r, row, MEMBER_Note);
+    progress_show(0, 0, "node %s: %s%s%s", rows_text(r, row, MEMBER_Id),
+                  rows_text(r, row, MEMBER_Role), note[0] ? ": " : "", note);
 }
 
 static bool member_cannot_reach_source(struct cli *cli, const char *id)
@@ -83,9 +84,9 @@ static bool member_cannot_reach_source(struct cli *cli, const char *id)
     snprintf(subject, sizeof subject, "node %s", id);
     (void)node_try(&cli->node, "SHOW PROBLEMS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
-        if (problem_kind_find(rows_cell(&r, i, "Kind")) ==
+        if (problem_kind_find(rows_text(&r, i, PROBLEM_Kind)) ==
                 &PROBLEM_KIND_ROWS[PROBLEM_member_cannot_reach_source] &&
-            !strcmp(rows_cell(&r, i, "Subject"), subject)) {
+            !strcmp(rows_text(&r, i, PROBLEM_Subject), subject)) {
             return true;
         }
     }
@@ -154,11 +155,11 @@ static void member_warn_replicas(struct cli *cli, const char *id)
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SHOW CLUSTER REPLICAS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *state = rows_cell(&r, i, "State");
-        if (!strcmp(rows_cell(&r, i, "Node"), id) && replica_status_is_connected(state)) {
+        const char *state = rows_text(&r, i, REPLICA_State);
+        if (!strcmp(rows_text(&r, i, REPLICA_Node), id) && replica_status_is_connected(state)) {
             report_warn("server %s at %s (account %s) reads from node %s; point it at another node",
-                        rows_cell(&r, i, "Server_id"), rows_cell(&r, i, "Address"),
-                        rows_cell(&r, i, "Account"), id);
+                        rows_text(&r, i, REPLICA_Server_id), rows_text(&r, i, REPLICA_Address),
+                        rows_text(&r, i, REPLICA_Account), id);
         }
     }
 }
@@ -167,7 +168,7 @@ static bool member_is_own(struct cli *cli, const char *id)
 {
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &r);
-    return value_is_yes(rows_cell(&r, member_find_row(&r, id), "Self"));
+    return value_is_yes(rows_text(&r, member_find_row(&r, id), MEMBER_Self));
 }
 
 /* Only the files of this machine's node are named. On another machine the same names may belong to
@@ -249,7 +250,8 @@ int cmd_member_replace(struct cli *cli)
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &r);
     size_t row = member_find_row(&r, cli->words[0]);
-    if (!strcmp(rows_cell(&r, row, rows_cell(&r, row, "Goal")[0] ? "Goal" : "Role"), "standby")) {
+    if (!strcmp(rows_text(&r, row, rows_text(&r, row, MEMBER_Goal)[0] ? MEMBER_Goal : MEMBER_Role),
+                "standby")) {
         return member_change(cli,
                              (struct member_change){"REPLACE", "standby", "a standby again", true});
     }
@@ -264,7 +266,7 @@ int cmd_member_remove(struct cli *cli)
         cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again", false});
     if (!rv && !cli->json && !cli->options.run.dry_run) {
         member_tell_remains(
-            cli, rows_cell(&members, member_find_row(&members, cli->words[0]), "Address"));
+            cli, rows_text(&members, member_find_row(&members, cli->words[0]), MEMBER_Address));
     }
     return rv;
 }
@@ -300,7 +302,7 @@ static void member_warn_of_faster(struct cli *cli, const char *id, const char *f
         size_t slow = member_find_row(&r, id), fast = member_find_row(&r, faster);
         if (slow < r.nrows && fast < r.nrows) {
             snprintf(times, sizeof times, " (%s ms instead of %s ms)",
-                     rows_cell(&r, fast, "Commit_ms"), rows_cell(&r, slow, "Commit_ms"));
+                     rows_text(&r, fast, MEMBER_Commit_ms), rows_text(&r, slow, MEMBER_Commit_ms));
         }
     }
     report_warn(

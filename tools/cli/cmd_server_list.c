@@ -37,9 +37,9 @@ struct server_listing {
 
 /* These return NULL if the line has no such row. */
 #define RECORD(column) \
-    (line->record == NO_ROW ? NULL : result_get(&l->records, line->record, column))
+    (line->record == NO_ROW ? NULL : rows_value(&l->records, line->record, column))
 #define CONNECTION(column) \
-    (line->connection == NO_ROW ? NULL : result_get(&l->connections, line->connection, column))
+    (line->connection == NO_ROW ? NULL : rows_value(&l->connections, line->connection, column))
 
 static const struct topology_item NOT_OBSERVED = {.version = "",
                                                   .upstream = "",
@@ -88,9 +88,9 @@ static size_t listing_find_connection(const struct server_listing *l, const char
 {
     size_t found = NO_ROW;
     for (size_t row = 0; row < l->connections.nrows; row++) {
-        if (!strcmp(rows_cell(&l->connections, row, "Server_id"), server_id) &&
+        if (!strcmp(rows_text(&l->connections, row, REPLICA_Server_id), server_id) &&
             (found == NO_ROW ||
-             replica_status_is_connected(rows_cell(&l->connections, row, "State")))) {
+             replica_status_is_connected(rows_text(&l->connections, row, REPLICA_State)))) {
             found = row;
         }
     }
@@ -100,16 +100,16 @@ static size_t listing_find_connection(const struct server_listing *l, const char
 static void listing_add_servers(struct server_listing *l)
 {
     for (size_t row = 0; row < l->records.nrows; row++) {
-        struct server_line *line = listing_add(l, rows_cell(&l->records, row, "Server_id"),
-                                               rows_cell(&l->records, row, "Address"),
-                                               rows_cell(&l->records, row, "Role"));
+        struct server_line *line = listing_add(l, rows_text(&l->records, row, SERVER_Server_id),
+                                               rows_text(&l->records, row, SERVER_Address),
+                                               rows_text(&l->records, row, SERVER_Role));
         line->record = row;
         line->connection = listing_find_connection(l, line->server_id);
     }
     size_t recorded = l->n;
     for (size_t row = 0; row < l->topology.n; row++) {
         const struct topology_item *item = &l->topology.items[row];
-        const char *id = rows_cell(&l->topology.rows, row, "Id");
+        const char *id = rows_text(&l->topology.rows, row, TOPOLOGY_Id);
         size_t i = 0;
         while (i < recorded && strcmp(l->lines[i].server_id, id) != 0) {
             i++;
@@ -131,8 +131,8 @@ static void listing_add_readers(struct server_listing *l)
             i++;
         }
         if (i == servers) {
-            listing_add(l, rows_cell(&l->connections, row, "Server_id"),
-                        rows_cell(&l->connections, row, "Address"), READER_ROLE)
+            listing_add(l, rows_text(&l->connections, row, REPLICA_Server_id),
+                        rows_text(&l->connections, row, REPLICA_Address), READER_ROLE)
                 ->connection = row;
         }
     }
@@ -142,10 +142,10 @@ static void listing_add_readers(struct server_listing *l)
  * kind, or it was acknowledged. */
 static const char *listing_errant_address(const struct server_listing *l, size_t alarm)
 {
-    bool is_errant = problem_kind_find(rows_cell(&l->alarms, alarm, "Kind")) ==
+    bool is_errant = problem_kind_find(rows_text(&l->alarms, alarm, ALARM_Kind)) ==
                      &PROBLEM_KIND_ROWS[PROBLEM_errant_replica];
-    return is_errant && !value_is_yes(result_get(&l->alarms, alarm, "Acknowledged"))
-               ? result_get(&l->alarms, alarm, "Source")
+    return is_errant && !value_is_yes(rows_value(&l->alarms, alarm, ALARM_Acknowledged))
+               ? rows_value(&l->alarms, alarm, ALARM_Source)
                : NULL;
 }
 
@@ -168,8 +168,8 @@ static void listing_add_errant(struct server_listing *l)
 static uint64_t listing_node(const struct server_listing *l, const struct server_line *line)
 {
     uint64_t node = line->item->node;
-    if (!line->item->known && CONNECTION("Node") &&
-        !units_parse_number(CONNECTION("Node"), &node)) {
+    if (!line->item->known && CONNECTION(REPLICA_Node) &&
+        !units_parse_number(CONNECTION(REPLICA_Node), &node)) {
         return 0;
     }
     return node;
@@ -185,17 +185,17 @@ static const char *unless_empty(const char *text)
 static void listing_json_record(struct json *j, const struct server_listing *l,
                                 const struct server_line *line)
 {
-    json_str(j, "state", RECORD("State"));
-    json_str(j, "data", RECORD("Data"));
-    json_str(j, "durability", RECORD("Durability"));
-    json_bool(j, "candidate", value_is_yes(RECORD("Candidate")));
-    json_number(j, "priority", RECORD("Priority"));
-    json_bool(j, "gate", value_is_yes(RECORD("Gate")));
-    json_bool(j, "filtered", value_is_yes(RECORD("Filtered")));
-    json_str(j, "refusal", unless_empty(RECORD("Refusal")));
-    json_str(j, "verification", RECORD("Verification"));
-    json_number(j, "verified_seconds_ago", RECORD("Verified_seconds_ago"));
-    json_str(j, "differences", unless_empty(RECORD("Differences")));
+    json_str(j, "state", RECORD(SERVER_State));
+    json_str(j, "data", RECORD(SERVER_Data));
+    json_str(j, "durability", RECORD(SERVER_Durability));
+    json_bool(j, "candidate", value_is_yes(RECORD(SERVER_Candidate)));
+    json_number(j, "priority", RECORD(SERVER_Priority));
+    json_bool(j, "gate", value_is_yes(RECORD(SERVER_Gate)));
+    json_bool(j, "filtered", value_is_yes(RECORD(SERVER_Filtered)));
+    json_str(j, "refusal", unless_empty(RECORD(SERVER_Refusal)));
+    json_str(j, "verification", RECORD(SERVER_Verification));
+    json_number(j, "verified_seconds_ago", RECORD(SERVER_Verified_seconds_ago));
+    json_str(j, "differences", unless_empty(RECORD(SERVER_Differences)));
 }
 
 static void listing_json_errant(struct json *j, const struct server_listing *l, const char *address)
@@ -205,10 +205,10 @@ static void listing_json_errant(struct json *j, const struct server_listing *l, 
         const char *named = listing_errant_address(l, i);
         if (named && !strcmp(named, address)) {
             json_open(j, NULL, '{');
-            json_str(j, "gtids", result_get(&l->alarms, i, "From_gtid"));
-            json_str(j, "since", result_get(&l->alarms, i, "Since"));
-            json_str(j, "text", result_get(&l->alarms, i, "Text"));
-            json_number(j, "alarm", result_get(&l->alarms, i, "Id"));
+            json_str(j, "gtids", rows_value(&l->alarms, i, ALARM_From_gtid));
+            json_str(j, "since", rows_value(&l->alarms, i, ALARM_Since));
+            json_str(j, "text", rows_value(&l->alarms, i, ALARM_Text));
+            json_number(j, "alarm", rows_value(&l->alarms, i, ALARM_Id));
             json_close(j, '}');
         }
     }
@@ -252,17 +252,17 @@ static void listing_describe(const struct server_listing *l, const struct server
     const char *texts[CELLS] = {[ID] = line->server_id,
                                 [ADDRESS] = line->address,
                                 [ROLE] = line->role,
-                                [STATE] = RECORD("State"),
-                                [DATA] = RECORD("Data"),
-                                [GATE] = RECORD("Gate"),
+                                [STATE] = RECORD(SERVER_State),
+                                [DATA] = RECORD(SERVER_Data),
+                                [GATE] = RECORD(SERVER_Gate),
                                 [REPLICATION] = item->replication == REPLICATION_UNKNOWN
-                                                    ? CONNECTION("State")
+                                                    ? CONNECTION(REPLICA_State)
                                                     : REPLICATION_STATE_NAMES[item->replication],
-                                [ACCOUNT] = CONNECTION("Account")};
+                                [ACCOUNT] = CONNECTION(REPLICA_Account)};
     for (size_t c = 0; c < CELLS; c++) {
         out_text(&cells[c], "", texts[c] ? texts[c] : "", "");
     }
-    if (value_is_yes(RECORD("Candidate")) && item->kind == TOPOLOGY_REPLICA) {
+    if (value_is_yes(RECORD(SERVER_Candidate)) && item->kind == TOPOLOGY_REPLICA) {
         buf_str(&cells[ROLE], ", candidate");
     }
     if (node) {
@@ -273,7 +273,8 @@ static void listing_describe(const struct server_listing *l, const struct server
     } else if (strcmp(line->role, SERVER_ROLE_NAMES[SERVER_SOURCE]) != 0) {
         buf_str(&cells[LAG], "unknown");
     }
-    if (CONNECTION("Unsent_bytes") && units_parse_number(CONNECTION("Unsent_bytes"), &unsent)) {
+    if (CONNECTION(REPLICA_Unsent_bytes) &&
+        units_parse_number(CONNECTION(REPLICA_Unsent_bytes), &unsent)) {
         buf_str(&cells[UNSENT], units_size_text(unsent).text);
     }
 }
@@ -308,11 +309,11 @@ static void listing_put_table(struct buf *b, const struct server_listing *l)
 static void listing_put_notes(struct buf *b, const struct server_listing *l,
                               const struct server_line *line)
 {
-    const char *id = line->server_id, *differences = unless_empty(RECORD("Differences"));
+    const char *id = line->server_id, *differences = unless_empty(RECORD(SERVER_Differences));
     const struct topology_item *item = line->item;
-    if (unless_empty(RECORD("Refusal"))) {
+    if (unless_empty(RECORD(SERVER_Refusal))) {
         buf_printf(b, "Server %s is refused: ", id);
-        out_text(b, "", RECORD("Refusal"), "\n");
+        out_text(b, "", RECORD(SERVER_Refusal), "\n");
     }
     if (item->error[0]) {
         buf_printf(b, "Server %s: ", id);
@@ -325,24 +326,24 @@ static void listing_put_notes(struct buf *b, const struct server_listing *l,
     if (item->delay) {
         buf_printf(b, "Server %s is intentionally delayed by %" PRIu64 " s.\n", id, item->delay);
     }
-    const char *priority = RECORD("Priority");
+    const char *priority = RECORD(SERVER_Priority);
     if (priority && strcmp(priority, "0") != 0) {
         buf_printf(b, "Server %s has priority %s.\n", id, priority);
     }
-    if (differences || unless_empty(RECORD("Verified_seconds_ago"))) {
+    if (differences || unless_empty(RECORD(SERVER_Verified_seconds_ago))) {
         char verified[40];
         topology_describe_verification(&l->records, line->record, verified, sizeof verified);
         buf_printf(b, "Server %s: %s%s", id, differences ? "" : "fully verified ", verified);
         out_text(b, differences ? " in " : "", differences ? differences : "", ".\n");
     }
     int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
-                                     rows_cell(&l->records, line->record, "Durability"));
+                                     rows_text(&l->records, line->record, SERVER_Durability));
     if (durability > SYNC_DURABLE) {
         buf_printf(b, "Server %s %s.\n", id,
                    durability == SYNC_RELAXED ? "is relaxed: only the nodes sync its commits"
                                               : "has lost its unsynced writes");
     }
-    if (value_is_yes(RECORD("Filtered"))) {
+    if (value_is_yes(RECORD(SERVER_Filtered))) {
         buf_printf(b, "Server %s cannot become the source: " KNOWN_SERVER_FILTERED ".\n", id);
     }
 }
@@ -361,7 +362,7 @@ static void listing_put_text(struct buf *b, const struct server_listing *l)
         const char *address = listing_errant_address(l, i);
         if (address) {
             out_text(b, "Errant replica ", address, ": ");
-            out_text(b, "", rows_cell(&l->alarms, i, "Text"), "\n");
+            out_text(b, "", rows_text(&l->alarms, i, ALARM_Text), "\n");
         }
     }
 }

@@ -18,24 +18,24 @@ static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
     enum { CHECK_S = 20 };
     LOCAL_RESULT(r);
     bool was_off = !node_try(&cli->node, "SHOW DURABILITY", &r) &&
-                   !strcmp(rows_cell(&r, 0, "Setting"), "server");
+                   !strcmp(rows_text(&r, 0, DURABILITY_Setting), "server");
     int rv = cli_change(cli, sql);
     double end = clock_seconds() + CHECK_S;
     bool is_known = false;
     while (!rv && (is_known = !node_try(&cli->node, "SHOW DURABILITY", &r)) &&
-           value_is_yes(rows_cell(&r, 0, "Checking")) && clock_seconds() < end) {
+           value_is_yes(rows_text(&r, 0, DURABILITY_Checking)) && clock_seconds() < end) {
         clock_nap();
     }
     if (!is_known) {
         return cli_done(cli, rv, "The setting is changed.");
     }
-    if (was_off && rows_cell(&r, 0, "Recovery_fault")[0]) {
+    if (was_off && rows_text(&r, 0, DURABILITY_Recovery_fault)[0]) {
         rv = cli_change(cli, "SET GLOBAL holdfast_durability = 'server'");
         return rv ? rv
                   : report_error(
                         ERROR_setting_conflict,
                         "the source has to keep syncing, because %s. Correct that, and repeat this command",
-                        rows_cell(&r, 0, "Recovery_fault"));
+                        rows_text(&r, 0, DURABILITY_Recovery_fault));
     }
     return cli_done(
         cli, rv,

@@ -78,6 +78,7 @@ int cmd_sql(struct cli *cli)
     if (!sql.len) {
         return report_usage("sql: the statement is empty");
     }
+    cli->node.takes_any_answer = true;
     rv = node_query(&cli->node, buf_cstr(&sql), &r);
     if (rv) {
         return rv;

@@ -29,7 +29,7 @@ static void show_archive_json(struct buf *out, const struct result *archive,
                               const struct result *members)
 {
     struct json j = json_begin(out, '{');
-    if (rows_cell(archive, 0, "Url")[0]) {
+    if (rows_text(archive, 0, ARCHIVE_Url)[0]) {
         json_open(&j, "archive", '{');
         for (size_t i = 0; i < archive->ncols; i++) {
             char key[64];
@@ -56,23 +56,26 @@ static void show_archive_json(struct buf *out, const struct result *archive,
 static void show_archive_text(struct buf *out, const struct result *archive,
                               const struct result *members)
 {
-    static const char *const lines[][2] = {{"archive", "Url"},
-                                           {"folder", "Cluster"},
-                                           {"credentials file", "Credentials_file"},
-                                           {"CA file", "Ca_file"},
-                                           {"key file", "Key_file"},
-                                           {"binlog from", "First_recoverable"},
-                                           {"binlog until", "Last_recoverable"},
-                                           {"oldest file", "Oldest_file"},
-                                           {"uploading", "Next_file"},
-                                           {"lag in bytes", "Lag_bytes"},
-                                           {"lag in seconds", "Lag_seconds"}};
-    if (!rows_cell(archive, 0, "Url")[0]) {
+    static const struct {
+        const char *title;
+        enum answer_column column;
+    } lines[] = {{"archive", ARCHIVE_Url},
+                 {"folder", ARCHIVE_Cluster},
+                 {"credentials file", ARCHIVE_Credentials_file},
+                 {"CA file", ARCHIVE_Ca_file},
+                 {"key file", ARCHIVE_Key_file},
+                 {"binlog from", ARCHIVE_First_recoverable},
+                 {"binlog until", ARCHIVE_Last_recoverable},
+                 {"oldest file", ARCHIVE_Oldest_file},
+                 {"uploading", ARCHIVE_Next_file},
+                 {"lag in bytes", ARCHIVE_Lag_bytes},
+                 {"lag in seconds", ARCHIVE_Lag_seconds}};
+    if (!rows_text(archive, 0, ARCHIVE_Url)[0]) {
         buf_str(out, "There is no archive. To create one: holdfast archive set URL\n");
         return;
     }
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
-        out_pair(out, 0, TITLE_WIDTH, lines[i][0], rows_cell(archive, 0, lines[i][1]));
+        out_pair(out, 0, TITLE_WIDTH, lines[i].title, rows_text(archive, 0, lines[i].column));
     }
     if (members->nrows) {
         buf_str(out, "\n");
@@ -101,7 +104,7 @@ int cmd_archive_off(struct cli *cli)
 {
     LOCAL_RESULT(archive);
     int rv = node_query(&cli->node, "SHOW ARCHIVE", &archive);
-    const char *url = rows_cell(&archive, 0, "Url");
+    const char *url = rows_text(&archive, 0, ARCHIVE_Url);
     if (!rv && url[0]) {
         report_warn(
             "the objects in %s stay, but nothing is added, and replicas no longer get the files that only the archive has",

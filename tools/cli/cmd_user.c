@@ -164,11 +164,11 @@ static int user_read_options(const struct cli *cli, struct buf *sql)
 static void user_warn_of_statements(struct cli *cli)
 {
     LOCAL_RESULT(r);
-    (void)node_try(&cli->node, "SELECT @@binlog_format AS format", &r);
-    if (r.nrows && strcmp(rows_cell(&r, 0, "format"), "ROW") != 0) {
+    (void)node_try(&cli->node, "SELECT @@binlog_format", &r);
+    if (r.nrows && strcmp(rows_single(&r), "ROW") != 0) {
         report_note(
             "the source has binlog_format=%s. The account gets no statement texts, so its readers stop at the first change of their tables that is logged as a statement. Set binlog_format=ROW there",
-            rows_cell(&r, 0, "format"));
+            rows_single(&r));
     }
 }
 
@@ -181,11 +181,11 @@ static void user_warn_of_foreign_keys(struct cli *cli, const char *tables)
         "FROM information_schema.REFERENTIAL_CONSTRAINTS",
         &r);
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *db = rows_cell(&r, i, "CONSTRAINT_SCHEMA"),
-                   *table = rows_cell(&r, i, "TABLE_NAME");
-        const char *parent_db = rows_cell(&r, i, "UNIQUE_CONSTRAINT_SCHEMA"),
-                   *parent = rows_cell(&r, i, "REFERENCED_TABLE_NAME");
-        if (pattern_matches(tables, db, table) && !pattern_matches(tables, parent_db, parent)) {
+        const char *db = result_value(&r, i, 0, NULL), *table = result_value(&r, i, 1, NULL);
+        const char *parent_db = result_value(&r, i, 2, NULL),
+                   *parent = result_value(&r, i, 3, NULL);
+        if (db && table && parent_db && parent && pattern_matches(tables, db, table) &&
+            !pattern_matches(tables, parent_db, parent)) {
             report_note(
                 "%s.%s has a foreign key to %s.%s, which is not in the list. A server that reads through this account needs both: the binlog does not have the rows that a cascade changes",
                 db, table, parent_db, parent);
@@ -281,8 +281,8 @@ static void user_warn_replicas(struct cli *cli, const struct account_name *accou
     size_t n = 0;
     (void)node_try(&cli->node, "SHOW CLUSTER REPLICAS", &r);
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *state = rows_cell(&r, i, "State");
-        n += !strcmp(rows_cell(&r, i, "Account"), account->name) &&
+        const char *state = rows_text(&r, i, REPLICA_State);
+        n += !strcmp(rows_text(&r, i, REPLICA_Account), account->name) &&
              replica_status_is_connected(state);
     }
     if (n) {

@@ -50,15 +50,16 @@ static void placement_ask(const struct local_cluster *cluster, struct node *node
     bool counts = !node_try(node, "SHOW CLUSTER READINESS", &members);
     (void)cluster;
     for (p->n = 0; counts && in.row < members.nrows && p->n < VOTERS_MAX; in.row++) {
-        if (row_is_yes(&in, "Voter")) {
+        if (row_is_yes(&in, READINESS_Voter)) {
             struct voter *v = &p->voters[p->n++];
-            *v = (struct voter){.id = row_number(&in, "Id"),
-                                .is_self = row_is_yes(&in, "Self"),
-                                .leads = row_is_yes(&in, "Leader"),
-                                .may_lead = row_is_yes(&in, "May_balance")};
-            counts = row_is_yes(&in, "Up") &&
-                     row_state(&in, "Drain", DRAIN_STATE_NAMES, DRAIN_STATES) == DRAIN_NONE &&
-                     !env_addr_parse(row_text(&in, "Address"), PORT_MEMBERS, &v->address, NULL);
+            *v = (struct voter){.id = row_number(&in, READINESS_Id),
+                                .is_self = row_is_yes(&in, READINESS_Self),
+                                .leads = row_is_yes(&in, READINESS_Leader),
+                                .may_lead = row_is_yes(&in, READINESS_May_balance)};
+            counts =
+                row_is_yes(&in, READINESS_Up) &&
+                row_state(&in, READINESS_Drain, DRAIN_STATE_NAMES, DRAIN_STATES) == DRAIN_NONE &&
+                !env_addr_parse(row_text(&in, READINESS_Address), PORT_MEMBERS, &v->address, NULL);
         }
     }
     qsort(p->voters, p->n, sizeof *p->voters, voter_compare);

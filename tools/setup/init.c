@@ -55,8 +55,8 @@ static int init_set_retention(const struct new_node *n, struct node *node)
     LOCAL_STR(sql) = mem_printf("SET GLOBAL holdfast_binlog_expire_logs_seconds = %d",
                                 RETENTION_DAYS * 86400);
     if (!n->options->dry_run) {
-        int rv = node_query(node, "SELECT @@holdfast_binlog_expire_logs_seconds AS seconds", &r);
-        if (rv || strcmp(rows_cell(&r, 0, "seconds"), "0") != 0) {
+        int rv = node_query(node, "SELECT @@holdfast_binlog_expire_logs_seconds", &r);
+        if (rv || strcmp(rows_single(&r), "0") != 0) {
             return rv;
         }
     }

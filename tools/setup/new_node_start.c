@@ -91,11 +91,11 @@ static bool read_own_role(struct node *node, struct setup_result *result, char s
     snprintf(state, STATE_SIZE, "%.500s", rv ? node->error : "asks to join");
     result->voters = 0;
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *role = rows_cell(&r, i, "Role"), *note = rows_cell(&r, i, "Note");
+        const char *role = rows_text(&r, i, MEMBER_Role), *note = rows_text(&r, i, MEMBER_Note);
         result->voters += !strcmp(role, "voter");
-        if (value_is_yes(rows_cell(&r, i, "Self"))) {
+        if (value_is_yes(rows_text(&r, i, MEMBER_Self))) {
             result->is_voter = !strcmp(role, "voter");
-            settled = !rows_cell(&r, i, "Goal")[0] &&
+            settled = !rows_text(&r, i, MEMBER_Goal)[0] &&
                       (result->is_voter || !strcmp(role, "standby"));
             snprintf(state, STATE_SIZE, "%s%s%.500s", role, note[0] ? ": " : "", note);
         }

@@ -36,27 +36,28 @@ static PRINTF_LIKE(3) void readiness_set(struct readiness *r, enum readiness_sta
 
 static void tally_member(struct tally *t, struct row_reader *in, struct readiness *r)
 {
-    const char *trouble = row_text(in, "Trouble");
-    int drain = row_state(in, "Drain", DRAIN_STATE_NAMES, DRAIN_STATES);
-    bool votes = row_is_yes(in, "Voter"), leads = row_is_yes(in, "Leader"),
-         lags = row_number(in, "Stored") < r->committed;
+    const char *trouble = row_text(in, READINESS_Trouble);
+    int drain = row_state(in, READINESS_Drain, DRAIN_STATE_NAMES, DRAIN_STATES);
+    bool votes = row_is_yes(in, READINESS_Voter), leads = row_is_yes(in, READINESS_Leader),
+         lags = row_number(in, READINESS_Stored) < r->committed;
     t->voters += votes;
     t->has_leader = t->has_leader || (leads && !trouble[0]);
-    if (row_is_yes(in, "Self")) {
+    if (row_is_yes(in, READINESS_Self)) {
         t->votes = votes;
         t->leads = leads;
         r->is_drained = drain != DRAIN_NONE;
         r->is_caught_up = !trouble[0] && !lags;
     } else if (votes && !trouble[0] && !drain && !lags) {
-        const char *obstacle = row_text(in, "Lead_trouble");
+        const char *obstacle = row_text(in, READINESS_Lead_trouble);
         t->fit++;
         t->heirs += !obstacle[0];
         buf_printf(t->no_heirs, "%snode %s (%s) %s", t->no_heirs->len ? ", " : "",
-                   row_text(in, "Id"), row_text(in, "Address"), obstacle);
+                   row_text(in, READINESS_Id), row_text(in, READINESS_Address), obstacle);
     } else if (votes) {
         t->soon_fit += !trouble[0] && drain != DRAIN_MACHINE;
-        buf_printf(t->unfit, "%snode %s (%s) %s%s", t->unfit->len ? ", " : "", row_text(in, "Id"),
-                   row_text(in, "Address"), drain && !trouble[0] ? "is " : "",
+        buf_printf(t->unfit, "%snode %s (%s) %s%s", t->unfit->len ? ", " : "",
+                   row_text(in, READINESS_Id), row_text(in, READINESS_Address),
+                   drain && !trouble[0] ? "is " : "",
                    trouble[0] ? trouble
                    : drain    ? DRAIN_STATE_NAMES[drain]
                               : "has not caught up");
@@ -67,7 +68,7 @@ static uint64_t newest_applied(const struct result *members)
 {
     uint64_t newest = 0;
     for (struct row_reader in = {.rows = members}; in.row < members->nrows; in.row++) {
-        uint64_t applied = row_number(&in, "Applied");
+        uint64_t applied = row_number(&in, READINESS_Applied);
         newest = applied > newest ? applied : newest;
     }
     return newest;
@@ -112,9 +113,10 @@ static void readiness_list_replicas(struct readiness *r, const struct result *re
     r->replicas[0] = 0;
     for (size_t row = 0; row < replicas->nrows; row++) {
         size_t n = strlen(r->replicas);
-        if (replica_status_is_connected(rows_cell(replicas, row, "State"))) {
+        if (replica_status_is_connected(rows_text(replicas, row, LOCAL_REPLICA_State))) {
             snprintf(r->replicas + n, sizeof r->replicas - n, "%s%s (server_id %s)", n ? ", " : "",
-                     rows_cell(replicas, row, "Address"), rows_cell(replicas, row, "Server_id"));
+                     rows_text(replicas, row, LOCAL_REPLICA_Address),
+                     rows_text(replicas, row, LOCAL_REPLICA_Server_id));
         }
     }
 }

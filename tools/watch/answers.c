@@ -69,17 +69,16 @@ static const char *find_voter_trouble(const struct result *members)
     bool has_leader = false;
     struct row_reader in = {.rows = members};
     for (; in.row < members->nrows; in.row++) {
-        if (row_is_yes(&in, "Self") && row_is_yes(&in, "Voter")) {
-            trouble = row_text(&in, "Trouble");
-            stored = row_number(&in, "Stored");
+        if (row_is_yes(&in, READINESS_Self) && row_is_yes(&in, READINESS_Voter)) {
+            trouble = row_text(&in, READINESS_Trouble);
+            stored = row_number(&in, READINESS_Stored);
         }
-        if (row_is_yes(&in, "Leader") && !row_text(&in, "Trouble")[0]) {
+        if (row_is_yes(&in, READINESS_Leader) && !row_text(&in, READINESS_Trouble)[0]) {
             has_leader = true;
-            committed = row_number(&in, "Applied");
+            committed = row_number(&in, READINESS_Applied);
         }
     }
-    return in.bad               ? "sent an invalid answer"
-           : trouble[0]         ? trouble
+    return trouble[0]           ? trouble
            : !has_leader        ? "has no working leader; see holdfast status"
            : stored < committed ? "has not caught up"
                                 : NULL;
@@ -128,7 +127,8 @@ static int answer_source(struct watch *watch, struct buf *text)
         buf_str(text, "unknown: no majority of the cluster answers\n");
         return HTTP_UNAVAILABLE;
     }
-    buf_printf(text, "%s\n", r.nrows ? rows_cell(&r, 0, "Address") : "no server is the source now");
+    buf_printf(text, "%s\n",
+               r.nrows ? rows_text(&r, 0, SOURCE_Address) : "no server is the source now");
     return r.nrows ? HTTP_OK : HTTP_NOT_FOUND;
 }
 

@@ -35,7 +35,7 @@ static void read_sample(struct node *node, struct sample *s)
         return;
     }
     for (size_t i = 0; i < r.nrows; i++) {
-        const char *name = rows_cell(&r, i, "Sample"), *value = rows_cell(&r, i, "Value");
+        const char *name = rows_text(&r, i, METRIC_Sample), *value = rows_text(&r, i, METRIC_Value);
         if (!strcmp(name, "holdfast_transactions_total")) {
             s->transactions = strtod(value, NULL);
         } else if (!strcmp(name, "holdfast_raft_term")) {

@@ -41,8 +41,9 @@ enum {
 
 /* The columns of SHOW PROBLEMS that become arguments, in this order. Alarm only identifies. */
 enum { KIND, SUBJECT, TEXT, SEVERITY, SINCE, ACTION, COMMAND, ALARM, FIELDS };
-static const char *const COLUMNS[FIELDS] = {"Kind",  "Subject", "Text",    "Severity",
-                                            "Since", "Action",  "Command", "Alarm"};
+static const enum answer_column COLUMNS[FIELDS] = {
+    PROBLEM_Kind,  PROBLEM_Subject, PROBLEM_Text,    PROBLEM_Severity,
+    PROBLEM_Since, PROBLEM_Action,  PROBLEM_Command, PROBLEM_Alarm};
 
 struct seen_problem {
     struct seen_problem *next;
@@ -114,9 +115,9 @@ static struct seen_problem *hook_remember(struct hook *hook, const struct result
                                           double now)
 {
     struct seen_problem *p = hook->seen;
-    while (p &&
-           !(hook_same_subject(p, rows_cell(rows, row, "Kind"), rows_cell(rows, row, "Subject")) &&
-             !strcmp(p->field[ALARM], rows_cell(rows, row, "Alarm")))) {
+    while (p && !(hook_same_subject(p, rows_text(rows, row, PROBLEM_Kind),
+                                    rows_text(rows, row, PROBLEM_Subject)) &&
+                  !strcmp(p->field[ALARM], rows_text(rows, row, PROBLEM_Alarm)))) {
         p = p->next;
     }
     if (!p) {
@@ -124,7 +125,7 @@ static struct seen_problem *hook_remember(struct hook *hook, const struct result
     }
     for (size_t i = 0; i < FIELDS; i++) {
         mem_free(p->field[i]);
-        p->field[i] = mem_str(rows_cell(rows, row, COLUMNS[i]));
+        p->field[i] = mem_str(rows_text(rows, row, COLUMNS[i]));
     }
     p->last_at = now;
     return p;
@@ -151,9 +152,9 @@ static enum problem_scope hook_scope(const char *kind)
 static void hook_take_row(struct hook *hook, const struct result *rows, size_t row,
                           const char *node_id, double now)
 {
-    const struct problem_kind_row *kind = problem_kind_find(rows_cell(rows, row, "Kind"));
-    enum problem_scope scope = hook_scope(rows_cell(rows, row, "Kind"));
-    bool own = !strcmp(rows_cell(rows, row, "Node"), node_id);
+    const struct problem_kind_row *kind = problem_kind_find(rows_text(rows, row, PROBLEM_Kind));
+    enum problem_scope scope = hook_scope(rows_text(rows, row, PROBLEM_Kind));
+    bool own = !strcmp(rows_text(rows, row, PROBLEM_Node), node_id);
     if (!own && scope == SCOPE_NODE) {
         return;
     }
@@ -286,7 +287,8 @@ void hook_look(struct hook *hook, struct node *node)
     }
     for (size_t row = 0; row < problems.nrows; row++) {
         hook_take_row(hook, &problems, row, node_id, now);
-        if (!strcmp(rows_cell(&problems, row, "Kind"), PROBLEM_KIND_ROWS[PROBLEM_no_leader].name)) {
+        if (!strcmp(rows_text(&problems, row, PROBLEM_Kind),
+                    PROBLEM_KIND_ROWS[PROBLEM_no_leader].name)) {
             hook->leaderless_at = now;
         }
     }

@@ -107,8 +107,8 @@ static enum admission node_admits(const struct watch *watch, const char *user, c
     LOCAL_RESULT(r);
     int rv = strcmp(user, "root") != 0 ? conn_open(&opts, &conn, &refused, &em) : E_DENIED;
     rv = rv ? rv : conn_query(conn, "SHOW CLUSTER MEMBERS", &r, &em);
-    rv = rv ? rv : conn_query(conn, "SELECT CURRENT_USER() AS account", &r, &em);
-    const char *host = rv ? NULL : strrchr(rows_cell(&r, 0, "account"), '@');
+    rv = rv ? rv : conn_query(conn, "SELECT CURRENT_USER()", &r, &em);
+    const char *host = rv ? NULL : strrchr(rows_single(&r), '@');
     conn_close(conn);
     return host && !strcmp(host, "@%")                        ? ADMISSION_YES
            : !rv || refused || rv == E_DENIED || rv == E_PEER ? ADMISSION_NO

@@ -36,8 +36,9 @@ static void read_oldest_file(struct node *node, char *text, size_t size)
     LOCAL_RESULT(r);
     struct tm tm = {0};
     text[0] = 0;
-    if (!node_try(node, "SHOW BINLOG EVENTS LIMIT 1 WITH TIME", &r) &&
-        strptime(rows_cell(&r, 0, "Time"), "%Y-%m-%dT%H:%M:%S", &tm)) {
+    (void)node_try(node, "SHOW BINLOG EVENTS LIMIT 1 WITH TIME", &r);
+    const char *time = rows_optional(&r, 0, EVENT_Time);
+    if (time && strptime(time, "%Y-%m-%dT%H:%M:%S", &tm)) {
         snprintf(text, size, "%lld", (long long)timegm(&tm));
     }
 }
@@ -54,7 +55,7 @@ static void metrics_ask(const struct local_cluster *cluster, struct node *node, 
 /* Nodes differ in their metrics: only a leader has some, and versions may differ. */
 static struct family *family_of_row(struct families *families, const struct result *r, size_t row)
 {
-    const char *name = rows_cell(r, row, "Metric");
+    const char *name = rows_text(r, row, METRIC_Metric);
     for (size_t i = 0; i < families->n; i++) {
         if (!strcmp(families->all[i].name, name)) {
             return &families->all[i];
@@ -64,8 +65,8 @@ static struct family *family_of_row(struct families *families, const struct resu
     struct family *family = &families->all[families->n++];
     family->name = name;
     buf_init(&family->text, TEXT_MAX);
-    buf_printf(&family->text, "# HELP %s %s\n# TYPE %s %s\n", name, rows_cell(r, row, "Help"), name,
-               rows_cell(r, row, "Type"));
+    buf_printf(&family->text, "# HELP %s %s\n# TYPE %s %s\n", name, rows_text(r, row, METRIC_Help),
+               name, rows_text(r, row, METRIC_Type));
     return family;
 }
 
@@ -86,16 +87,16 @@ static void add_samples(struct families *families, const struct node_metrics *m)
 {
     struct family *family = NULL;
     for (size_t row = 0; row < m->rows.nrows; row++) {
-        const char *value = rows_cell(&m->rows, row, "Value");
+        const char *value = rows_text(&m->rows, row, METRIC_Value);
         /* The node leaves only one value empty: the time when the oldest binlog file was begun. */
         value = value[0] ? value : m->oldest_file;
         if (!value[0]) {
             continue;
         }
-        if (!family || strcmp(family->name, rows_cell(&m->rows, row, "Metric")) != 0) {
+        if (!family || strcmp(family->name, rows_text(&m->rows, row, METRIC_Metric)) != 0) {
             family = family_of_row(families, &m->rows, row);
         }
-        put_sample(&family->text, rows_cell(&m->rows, row, "Sample"), m->cluster, value);
+        put_sample(&family->text, rows_text(&m->rows, row, METRIC_Sample), m->cluster, value);
     }
 }
 

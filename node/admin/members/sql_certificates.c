@@ -11,12 +11,10 @@
 
 enum { CERTIFICATE_MAX = 64 << 10 /* bytes of PEM text */ };
 
-static const char COLUMNS[] = "#Node Certificate Note Address";
-
 static void certificates_gathered(void *arg, const struct gathered *all)
 {
     struct sql_request *request = arg;
-    struct table *table = table_of(COLUMNS);
+    struct table *table = table_for(ANSWER_CERTIFICATE);
     for (size_t row = 0; row < table_rows(all->rows); row++) {
         table_copy_row(table, all->rows, row);
     }
@@ -35,7 +33,7 @@ void sql_show_certificates(struct sql_call *call)
         return;
     }
     LOCAL_BUF(pem, CERTIFICATE_MAX);
-    struct table *own = table_of(COLUMNS);
+    struct table *own = table_for(ANSWER_CERTIFICATE);
     char address[MEMBER_ADDRESS_SIZE];
     nodes_own_address(control, address);
     bool has_one = tls_ctx_certificate(control->tls, &pem);

@@ -69,8 +69,7 @@ void sql_show_members(struct sql_call *call)
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     uint64_t leader_applied = 0;
     size_t n = cluster_infos(call->control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    struct table *table = table_of(
-        "#Id Address Role State Version #Applied Self #Lag =Seen =Disk_ms =Commit_ms Note Goal Site Client_address");
+    struct table *table = table_for(ANSWER_MEMBER);
     for (size_t i = 0; i < n; i++) {
         leader_applied = infos[i].leader && infos[i].reported ? infos[i].applied : leader_applied;
     }

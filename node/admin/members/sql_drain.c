@@ -85,8 +85,7 @@ static struct table *list_readiness(const struct control *control, uint64_t roun
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
     bool calm = sql_source_is_calm(control);
-    struct table *table = table_of(
-        "#Id Address Voter Self Leader Up Drain Trouble Lead_trouble #Stored #Applied May_balance");
+    struct table *table = table_for(ANSWER_READINESS);
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         TABLE_ROW(table, m->id, m->address, m->role == CLUSTER_VOTER ? "yes" : "no",
                   m->self ? "yes" : "no", m->leader ? "yes" : "no", m->up ? "yes" : "no",

@@ -59,7 +59,7 @@ static struct table *list_nodes(const struct control *control)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    struct table *table = table_of("#Id Address State Self Serves #Applied Disk_hangs");
+    struct table *table = table_for(ANSWER_NODE);
     for (size_t i = 0; i < n; i++) {
         const struct cluster_member_info *m = &infos[i];
         bool hangs = quorum_disk_hangs(m);

@@ -4,6 +4,7 @@
  * it. */
 #include "tests/unit/tools/fake_node.h"
 
+#include "protocol/admin/columns.h"
 #include "protocol/wire/auth_server.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
@@ -29,7 +30,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { COLUMNS_MAX = 32 };
+enum { COLUMNS_MAX = 64 };
 
 struct server {
     const struct fake_answer *answers;
@@ -87,12 +88,12 @@ static void note(const char *path, const char *text, size_t n)
     }
 }
 
-static void put_rows(struct wire *w, uint32_t caps, const char *answer)
+static void put_rows(struct wire *w, uint32_t caps, const char *answer, enum answer_kind kind)
 {
     struct column columns[COLUMNS_MAX] = {{0}};
     size_t ncols = 0;
     char *text = mem_str(answer), *lines = text, *line = strsep(&lines, "\n"), *cell;
-    while ((cell = strsep(&line, "\t"))) {
+    while (answer[0] && (cell = strsep(&line, "\t"))) {
         size_t n = strlen(cell);
         bool number = n && cell[n - 1] == '#';
         cell[n - number] = 0;
@@ -102,6 +103,16 @@ static void put_rows(struct wire *w, uint32_t caps, const char *answer)
             columns[ncols++] = (struct column)COLUMN_TEXT(cell, 64);
         }
     }
+    size_t given = ncols;
+    for (enum answer_column c = 0; c < N_ANSWER_COLUMNS; c++) {
+        size_t i = 0;
+        while (i < given && strcmp(columns[i].name, column_name(c)) != 0) {
+            i++;
+        }
+        if (column_answer(c) == kind && i == given) {
+            columns[ncols++] = (struct column)COLUMN_TEXT(column_name(c), 64);
+        }
+    }
     struct rowset rs;
     rowset_begin(&rs, w, caps, columns, ncols);
     while ((line = strsep(&lines, "\n"))) {
@@ -109,15 +120,23 @@ static void put_rows(struct wire *w, uint32_t caps, const char *answer)
         while ((cell = strsep(&line, "\t"))) {
             rowset_str(&rs, strcmp(cell, "\\N") == 0 ? NULL : cell);
         }
+        for (size_t i = given; i < ncols; i++) {
+            rowset_str(&rs, NULL);
+        }
     }
     rowset_end(&rs);
     mem_free(text);
 }
 
 /* False: the connection must be closed. */
-static bool put_answer(struct wire *w, uint32_t caps, const char *answer)
+static bool put_answer(struct wire *w, uint32_t caps, const char *answer, enum answer_kind kind)
 {
-    if (strncmp(answer, "OK", 2) == 0) {
+    if (strncmp(answer, "ONLY ", 5) == 0) {
+        return put_answer(w, caps, answer + 5, N_ANSWERS);
+    }
+    if (strcmp(answer, "OK") == 0 && kind != N_ANSWERS) {
+        put_rows(w, caps, "", kind);
+    } else if (strncmp(answer, "OK", 2) == 0) {
         struct ok_info ok = {.status = STATUS_AUTOCOMMIT,
                              .warnings = (uint16_t)strtoul(answer + 2, NULL, 10)};
         put_ok_info(w, caps, &ok);
@@ -132,7 +151,7 @@ static bool put_answer(struct wire *w, uint32_t caps, const char *answer)
     } else if (strcmp(answer, "CLOSE") == 0) {
         return false;
     } else {
-        put_rows(w, caps, answer);
+        put_rows(w, caps, answer, kind);
     }
     return true;
 }
@@ -160,7 +179,8 @@ static void commands(const struct server *s, int fd, struct wire *w, uint32_t ca
             return;
         }
         note(s->log, text, n);
-        if (!put_answer(w, caps, find_answer(s, text, n))) {
+        LOCAL_STR(sql) = mem_printf("%.*s", (int)n, text);
+        if (!put_answer(w, caps, find_answer(s, text, n), answer_to(sql))) {
             return;
         }
         flush(fd, w);

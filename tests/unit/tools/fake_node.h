@@ -10,7 +10,10 @@
  * - "HANG": no answer
  * - "CLOSE": the server closes the connection
  * - Rows: lines with tabs between the cells. The first line has the names of the columns. A "#"
- *   after a name means that the column has numbers. "\\N" is NULL. */
+ *   after a name means that the column has numbers. "\\N" is NULL. Any other columns that
+ *   protocol/admin/columns.h requires are appended, with NULL. If it declares the answer, "OK"
+ *   means these columns without rows.
+ * - "ONLY " and one of the above: no columns are added. */
 #ifndef TESTS_UNIT_FAKE_NODE_H
 #define TESTS_UNIT_FAKE_NODE_H
 

@@ -109,8 +109,10 @@ static void status_for_people(void)
     const char *first = "protected: no (one voter, no redundancy)\n";
     UNIT_TRUE(strncmp(buf_cstr(&r.out), first, strlen(first)) == 0);
     UNIT_TRUE(cli_has(&r.out, "\nleader:        1\n"));
-    UNIT_TRUE(cli_has(&r.out, "ID  ADDRESS         ROLE   STATE   VERSION  APPLIED  SELF\n"
-                              "   1  127.0.0.1:4307  voter  leader  0.1.0         42  yes\n"));
+    UNIT_TRUE(cli_has(
+        &r.out,
+        "ID  ADDRESS         ROLE   STATE   VERSION  APPLIED  SELF  LAG  SEEN  DISK MS  COMMIT MS  NOTE  GOAL  SITE\n"
+        "   1  127.0.0.1:4307  voter  leader  0.1.0         42  yes   -    -     -        -          -     -     -\n"));
     UNIT_TRUE(cli_has(&r.out, "  acknowledged:  mysql-bin.000002:4711\n"));
     UNIT_TRUE(cli_has(&r.out, "Replica connections:\n  none\n"));
     EXPECT(
@@ -248,9 +250,10 @@ static void source_set_knows_tls_and_compression(void)
 
 static void source_starts_and_stops(void)
 {
-    START(node, {"START REPLICA", "OK"}, {"STOP REPLICA", "ERR 1105 node 1 is not the leader"},
-          {"SHOW CLUSTER STATUS",
-           "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_status\tON"});
+    START(
+        node, {"START REPLICA", "OK"}, {"STOP REPLICA", "ERR 1105 node 1 is not the leader"},
+        {"SHOW CLUSTER STATUS",
+         "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_status\tON\nHoldfast_durability\tserver\nHoldfast_source_relaxed\tno"});
     struct ran r = cli_run("", "-S", node.socket, "--format", "json", "source", "start", NULL);
     EXPECT(r, 0, "\"ok\": true", "");
     r = cli_run("", "-S", node.socket, "source", "stop", NULL);
@@ -498,7 +501,11 @@ static void history_shows_accepted_losses(void)
     START(node, {"SHOW SOURCE CHANGES", "Kind\tOld\npromote\tauto\nswitch\tdb1"},
           {"SHOW ALARMS", "Kind\tSince\tText\nloss_accepted\tT1\tby ops\nloss_window\tT2\tother"});
     struct ran r = cli_run("", "-S", node.socket, "history", NULL);
-    EXPECT(r, 0, "failover    auto\nswitchover  db1\n\nAccepted data losses:\n  T1  by ops\n", "");
+    EXPECT(
+        r, 0,
+        "-       failover    -     -      auto  -    -     -         -\n"
+        "-       switchover  -     -      db1   -    -     -         -\n\nAccepted data losses:\n  T1  by ops\n",
+        "");
     r = cli_run("", "-S", node.socket, "--format=json", "history", NULL);
     EXPECT(r, 0, "\"kind\": \"promote\"", "");
     fake_node_stop(&node);
@@ -587,12 +594,13 @@ static void lists_show_what_comes(void)
            "Log_name\tFile_size#\nmysql-bin.000001\t157\nmysql-bin.000002\t4711"},
           {"SHOW USERS", "User\tRoles\nu\x1b[31m\t\\N"}, {"SHOW STATUS", STATUS_ROWS});
     struct ran r = cli_run("", "-S", node.socket, "log", "list", NULL);
-    EXPECT(
-        r, 0,
-        "LOG NAME          FILE SIZE\nmysql-bin.000001        157\nmysql-bin.000002       4711\n",
-        "");
+    EXPECT(r, 0,
+           "LOG NAME          FILE SIZE  ERA  STATE  SOURCE  GTIDS\n"
+           "mysql-bin.000001        157  -    -      -       -\n"
+           "mysql-bin.000002       4711  -    -      -       -\n",
+           "");
     r = cli_run("", "-S", node.socket, "user", "list", NULL);
-    EXPECT(r, 0, "u\\x1b[31m  -\n", "");
+    EXPECT(r, 0, "u\\x1b[31m  -      -", "");
     r = cli_run("", "-S", node.socket, "user", "list", "--format=json", NULL);
     EXPECT(r, 0, "\"user\": \"u\\u001b[31m\",\n    \"roles\": null", "");
     r = cli_run("", "-S", node.socket, "gtid", "show", NULL);
@@ -633,7 +641,7 @@ static void events_are_asked_for_as_told(void)
            "Log_name\tPos#\tEvent_type\ntwo\t4\tFormat_desc\ntwo\t126\tGtid"},
           {"SHOW BINLOG EVENTS", "Log_name\tPos#\tEvent_type\nb.000001\t4\tFormat_desc"});
     struct ran r = cli_run("", "-S", node.socket, "log", "events", NULL);
-    EXPECT(r, 0, "b.000001    4  Format_desc\n", "");
+    EXPECT(r, 0, "b.000001    4  Format_desc  -          -            -\n", "");
     r = cli_run("", "-S", node.socket, "log", "events", "two", "--since", "2026-11-21T14:03",
                 "--limit=1", NULL);
     UNIT_TRUE(!cli_has(&r.out, "Gtid"));

@@ -19,8 +19,10 @@
 
 static void lost_connections_are_3(void)
 {
-    START(node, {"START", "CLOSE"}, {"STOP", "HANG"},
-          {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_source_status\tOFF"});
+    START(
+        node, {"START", "CLOSE"}, {"STOP", "HANG"},
+        {"SHOW CLUSTER STATUS",
+         "Variable_name\tValue\nHoldfast_source_status\tOFF\nHoldfast_durability\tserver\nHoldfast_source_relaxed\tno"});
     struct ran r = cli_run("", "-S", node.socket, "source", "start", NULL);
     UNIT_TRUE(cli_has(&r.err, "closed the connection"));
     EXPECT(r, 3, "", "It is unknown whether");
@@ -290,8 +292,8 @@ static void a_cluster_at_the_level_of_0_2_is_refused(void)
 static void what_the_node_does_not_report_is_an_error(void)
 {
 #define CHANGES \
-    "Number\tKind\tStep\tOld\tNew\tFile\tPosition\tCut\tServer_id\tChecksum\tFenced_until\tOld_id\tNew_id\tStops_old\tTables"
-#define ROW(step) "\n1\tswitch\t" step "\ta\tb\tf\t4\t\t1\t0\t0\t1\t2\tno\t"
+    "ONLY Number\tKind\tStep\tSince\tEra\tOld\tNew\tFile\tPosition\tCut\tServer_id\tChecksum\tFenced_until\tOld_id\tNew_id\tStops_old\tTables"
+#define ROW(step) "\n1\tswitch\t" step "\tT1\t1\ta\tb\tf\t4\t\t1\t0\t0\t1\t2\tno\t"
     static const struct {
         const char *command, *changes, *error;
     } cases[] = {{"stop", "OK", "Holdfast_source_status is missing"},
@@ -343,8 +345,16 @@ static void numbers_decide_and_not_words(void)
     "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''"
 #define PURGED "SELECT @@GLOBAL.gtid_purged"
 #define HAS "@@GLOBAL.gtid_executed\t@@GLOBAL.read_only\t@@GLOBAL.gtid_mode\n"
+#define IDENTITY \
+    { \
+        "SELECT @@GLOBAL.server_id", "id\tuuid\n2\t33333333-3333-3333-3333-333333333333" \
+    }
+/* The values of a row of SHOW REPLICA STATUS that come before Source_Host. */
+#define CHANNEL "\t\t\t\t\t\t\t\t\t\t\t\t\t\tNone\t"
 #define REPLICA \
-    "Source_Host\tSource_Port\tSource_User\tAuto_Position\tReplica_IO_Running\tReplica_SQL_Running\tLast_SQL_Error\n"
+    "Channel_Name\tLast_IO_Error\tLast_IO_Errno\tLast_SQL_Errno\tSQL_Delay\tRetrieved_Gtid_Set\tSource_Server_Id\tSource_UUID\t" \
+    "Source_SSL_CA_File\tSource_SSL_CA_Path\tSeconds_Behind_Source\tRead_Source_Log_Pos\tRelay_Log_File\tReplicate_Ignore_Server_Ids\tUntil_Condition\t" \
+    "Source_Host\tSource_Port\tSource_User\tAuto_Position\tReplica_IO_Running\tReplica_SQL_Running\tLast_SQL_Error\n" CHANNEL
 
 static void start_cluster(struct fake_node *cluster)
 {
@@ -365,11 +375,15 @@ static const char *gtid_purged = "@@GLOBAL.gtid_purged\n";
 static void compensate(const char *has_answer, const char *replica, const char *option, int status,
                        const char *out, const char *err, const char *log)
 {
-    const struct fake_answer answers[] = {
-        {PURGED, gtid_purged},  {FILTERS, "1"},
-        {"SELECT", has_answer}, {"SHOW REPLICA STATUS", replica},
-        {"STOP", "OK"},         {"CHANGE", "OK"},
-        {"START", "OK"},        {"SHOW GLOBAL VARIABLES", "Variable_name\tValue"}};
+    const struct fake_answer answers[] = {IDENTITY,
+                                          {PURGED, gtid_purged},
+                                          {FILTERS, "1"},
+                                          {"SELECT", has_answer},
+                                          {"SHOW REPLICA STATUS", replica},
+                                          {"STOP", "OK"},
+                                          {"CHANGE", "OK"},
+                                          {"START", "OK"},
+                                          {"SHOW GLOBAL VARIABLES", "Variable_name\tValue"}};
     struct fake_node cluster, server;
     char target[64];
     start_cluster(&cluster);
@@ -402,8 +416,8 @@ static void what_a_server_lacks_is_brought(void)
 {
     static const char below[] = REPLICA "db1\t3306\trepl\t0\tNo\tYes\t",
                       failed[] = REPLICA "db1\t3306\trepl\t1\tYes\tNo\tDuplicate entry";
-    static const char channels[] = REPLICA
-        "db1\t3306\trepl\t1\tNo\tNo\t\ndb9\t3306\trepl\t1\tNo\tNo\t";
+    static const char channels[] = REPLICA "db1\t3306\trepl\t1\tNo\tNo\t\n" CHANNEL
+                                           "db9\t3306\trepl\t1\tNo\tNo\t";
     static const char no_replica[] = "Source_Host\tSource_Port";
     static const char errant[] = HAS U1 ":1-100," U2 ":1-2\t1\tON";
     static const char lacks[] = HAS U1 ":1-100\t1\tON", all[] = HAS U1 ":1-120\t1\tON",
@@ -465,9 +479,9 @@ static void several_servers_are_ranked(void)
     char target[3][64], want[800];
     start_cluster(&cluster);
     for (size_t i = 0; i < 3; i++) {
-        const struct fake_answer answers[] = {{"SELECT", has[i]},
-                                              {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"}};
-        fake_node_start(&server[i], answers, 2, true, NULL);
+        const struct fake_answer answers[] = {
+            IDENTITY, {"SELECT", has[i]}, {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"}};
+        fake_node_start(&server[i], answers, 3, true, NULL);
         snprintf(target[i], sizeof target[i], "127.0.0.1:%u", server[i].port);
     }
     setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
@@ -492,14 +506,17 @@ static void several_servers_are_ranked(void)
 static void an_old_source_is_told_how_to_rejoin(void)
 {
     static const struct fake_answer answers[] = {
+        IDENTITY,
         {"SELECT", HAS U1 ":1-100\t1\tON"},
         {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"},
-        {"SHOW GLOBAL STATUS", "Variable_name\tValue\nRpl_semi_sync_source_wait_sessions\t0"},
+        {"SHOW GLOBAL STATUS", "Variable_name\tValue\nRpl_semi_sync_source_wait_sessions\t0\n"
+                               "Rpl_semi_sync_source_yes_tx\t0\nRpl_semi_sync_source_no_tx\t0\n"
+                               "Rpl_semi_sync_source_clients\t0\nRpl_semi_sync_source_status\tON"},
         {"SHOW GLOBAL VARIABLES", "Variable_name\tValue\nrpl_semi_sync_source_enabled\tON"}};
     struct fake_node cluster, server;
     char target[64];
     start_cluster(&cluster);
-    fake_node_start(&server, answers, 4, true, NULL);
+    fake_node_start(&server, answers, 5, true, NULL);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
     struct ran r = cli_run("", "-S", cluster.socket, "check", target, "--db-user=ops",
@@ -517,6 +534,7 @@ static void an_old_source_is_told_how_to_rejoin(void)
 static void the_account_on_the_server_has_a_password(void)
 {
     static const struct fake_answer answers[] = {
+        IDENTITY,
         {FILTERS, "1"},
         {"SHOW GLOBAL VARIABLES", "Variable_name\tValue"},
         {"SELECT", HAS U1 ":1-117\t1\tON"},
@@ -528,7 +546,7 @@ static void the_account_on_the_server_has_a_password(void)
     FILE *f = fopen(file, "w");
     UNIT_REQUIRE(f && fputs("secret\nsecond line\n", f) >= 0 && fclose(f) == 0);
     start_cluster(&cluster);
-    fake_node_start(&server, answers, 4, true, ca);
+    fake_node_start(&server, answers, 5, true, ca);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     snprintf(file_option, sizeof file_option, "--db-password-file=%s", file);
     snprintf(ca_option, sizeof ca_option, "--db-ssl-ca=%s", ca);

@@ -209,7 +209,7 @@ static int read_node_id(struct push *p)
     LOCAL_RESULT(rows);
     LOCAL_STR(sql) = mem_printf("SHOW STATUS LIKE '%s'", STATUS_NAMES[STATUS_node_id]);
     int outcome = node_query(p->node, sql, &rows);
-    p->node_id = strtoull(rows_cell(&rows, 0, "Value"), NULL, 10);
+    p->node_id = strtoull(rows_text(&rows, 0, VARIABLE_Value), NULL, 10);
     return outcome || p->node_id
                ? outcome
                : report_error(ERROR_invalid_answer, "the node did not report its id");

@@ -120,12 +120,12 @@ static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest
     uint32_t last = 0;
     int rv = push_list_files(p, "OLDEST", NULL, &rows);
     for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
-        struct archive_name name = row_file(&in, "Era", "File");
+        struct archive_name name = row_file(&in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
         /* A file without a time normally waits for a later one that has a time. If none of AGES_MAX
          * files has one, they expire anyway. */
         *stays = last || (in.row + 1 == AGES_MAX && !stays->era) ? name : *stays;
         if (in.row + 1 == AGES_MAX || archive_same_name(&name, &p->orders.next) ||
-            !row_is_yes(&in, "Closed")) {
+            !row_is_yes(&in, ARCHIVE_FILE_Closed)) {
             break;
         }
         rv = find_age(p, in.row, &name, &last);

@@ -55,13 +55,11 @@ static int advance(struct push *p, struct progress *g, const struct archive_name
     return rv || push_goes_on(p) ? rv : err_set(&p->em, E_CANCELED, "canceled");
 }
 
-static void read_gtids(struct row_reader *in, const char *column, struct gtid_set **set)
+static void read_gtids(struct row_reader *in, enum answer_column column, struct gtid_set **set)
 {
     size_t n = 0;
-    (void)row_text(in, column);
-    const char *bytes = in->bad ? NULL
-                                : result_value(in->rows, in->row,
-                                               (size_t)result_column(in->rows, column), &n);
+    const char *bytes = result_value(in->rows, in->row,
+                                     (size_t)result_column(in->rows, column_name(column)), &n);
     if (!bytes) {
         return;
     }
@@ -69,22 +67,23 @@ static void read_gtids(struct row_reader *in, const char *column, struct gtid_se
     enum flavour flavour = cur_u8(&c) == FLAVOUR_MYSQL ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
     *set = gtid_set_new(flavour);
     if (gtid_set_decode(*set, &c, NULL) || !cur_done(&c)) {
-        in->bad = column;
+        in->bad = column_name(column);
     }
 }
 
 static void read_description(struct row_reader *in, struct archive_file *file)
 {
-    file->name = row_file(in, "Era", "File");
-    file->previous = row_file(in, "Previous_era", "Previous_file");
-    file->is_closed = row_is_yes(in, "Closed");
-    file->size = row_number(in, "Size");
-    file->sum = file->is_closed ? (uint32_t)row_number(in, "Sum") : 0;
-    file->flavour = (enum flavour)row_number(in, "Flavour");
-    file->server_id = (uint32_t)row_number(in, "Server_id");
-    snprintf(file->server_uuid, sizeof file->server_uuid, "%s", row_text(in, "Server_uuid"));
-    read_gtids(in, "Before", &file->before);
-    read_gtids(in, "After", &file->after);
+    file->name = row_file(in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
+    file->previous = row_file(in, ARCHIVE_FILE_Previous_era, ARCHIVE_FILE_Previous_file);
+    file->is_closed = row_is_yes(in, ARCHIVE_FILE_Closed);
+    file->size = row_number(in, ARCHIVE_FILE_Size);
+    file->sum = file->is_closed ? (uint32_t)row_number(in, ARCHIVE_FILE_Sum) : 0;
+    file->flavour = (enum flavour)row_number(in, ARCHIVE_FILE_Flavour);
+    file->server_id = (uint32_t)row_number(in, ARCHIVE_FILE_Server_id);
+    snprintf(file->server_uuid, sizeof file->server_uuid, "%s",
+             row_text(in, ARCHIVE_FILE_Server_uuid));
+    read_gtids(in, ARCHIVE_FILE_Before, &file->before);
+    read_gtids(in, ARCHIVE_FILE_After, &file->after);
 }
 
 void files_forget(struct push *p)
@@ -199,11 +198,11 @@ static int put_closed(struct push *p, const struct archive_file *file)
 static int upload_file(struct push *p, struct row_reader *in, struct progress *g)
 {
     LOCAL_DESCRIPTION(file);
-    uint32_t sum = (uint32_t)row_number(in, "Sum");
-    uint64_t stored = row_number(in, "Stored");
+    uint32_t sum = (uint32_t)row_number(in, ARCHIVE_FILE_Sum);
+    uint64_t stored = row_number(in, ARCHIVE_FILE_Stored);
     read_description(in, &file);
     if (in->bad) {
-        return err_set(&p->em, E_MALFORMED, "the node did not report %s", in->bad);
+        return err_set(&p->em, E_MALFORMED, "the node reported an invalid %s", in->bad);
     }
     /* The turns are a second apart, so a piece that is almost due does not wait for the next. */
     double now = clock_seconds();
@@ -228,7 +227,7 @@ static int upload_file(struct push *p, struct row_reader *in, struct progress *g
     }
     if (file.is_closed) {
         struct row_reader after = {.rows = in->rows, .row = in->row + 1};
-        struct archive_name next = row_file(&after, "Era", "File");
+        struct archive_name next = row_file(&after, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
         return advance(p, g, &next, 0);
     }
     p->piece_at = now;
@@ -242,7 +241,7 @@ int files_upload(struct push *p, bool *more)
     int rv = push_list_files(p, "", NULL, &rows);
     for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
         /* The progress names the next file, so a closed file in the last row has to wait. */
-        *more = in.row + 1 == rows.nrows && row_is_yes(&in, "Closed");
+        *more = in.row + 1 == rows.nrows && row_is_yes(&in, ARCHIVE_FILE_Closed);
         rv = *more ? 0 : upload_file(p, &in, &g);
     }
     struct errmsg why = p->em;
@@ -264,15 +263,17 @@ int files_find_beginning(struct push *p)
         for (struct row_reader in = {.rows = &rows}; !rv && goes_on && in.row < rows.nrows;
              in.row++) {
             LOCAL_DESCRIPTION(file);
-            name = row_file(&in, "Era", "File");
-            goes_on = !archive_same_name(&name, &p->orders.next) && row_is_yes(&in, "Closed");
+            name = row_file(&in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
+            goes_on = !archive_same_name(&name, &p->orders.next) &&
+                      row_is_yes(&in, ARCHIVE_FILE_Closed);
             if (goes_on) {
                 rv = archive_get_closed(p->archive, &name, &file, &p->em);
                 rv = rv == E_NOTFOUND || rv == E_CORRUPT ? 0 : rv;
-            } else if (!archive_same_name(&name, &p->name) && row_number(&in, "Stored") > 0) {
+            } else if (!archive_same_name(&name, &p->name) &&
+                       row_number(&in, ARCHIVE_FILE_Stored) > 0) {
                 read_description(&in, &file);
-                rv = scan_file(p, &file, (uint32_t)row_number(&in, "Sum"),
-                               row_number(&in, "Stored"));
+                rv = scan_file(p, &file, (uint32_t)row_number(&in, ARCHIVE_FILE_Sum),
+                               row_number(&in, ARCHIVE_FILE_Stored));
             }
             time = archive_same_name(&name, &p->name) ? p->first_time : file.first_time;
             goes_on = goes_on && !time;

@@ -27,7 +27,7 @@ int push_query(struct push *p, const char *sql, struct result *rows)
     return err_set(&p->em, passes ? E_AGAIN : E_PEER, "%.900s", p->node->error);
 }
 
-struct archive_name row_file(struct row_reader *in, const char *era, const char *file)
+struct archive_name row_file(struct row_reader *in, enum answer_column era, enum answer_column file)
 {
     struct archive_name name = {.era = row_number(in, era)};
     READ_TEXT(in, file, name.file);
@@ -44,36 +44,33 @@ int push_report(struct push *p)
     int rv = push_query(p, buf_cstr(&sql), &rows);
     p->reported_at = clock_seconds();
     if (rv) {
-        return E_AGAIN;
+        return p->node->has_invalid_answer ? E_VERSION : E_AGAIN;
     }
     struct row_reader in = {.rows = &rows};
-    struct orders o = {.epoch = row_number(&in, "Epoch"),
-                       .running = row_is_yes(&in, "Running"),
-                       .chosen = row_is_yes(&in, "Chosen"),
-                       .has_work = row_is_yes(&in, "Has_work"),
-                       .next = row_file(&in, "Next_era", "Next_file"),
-                       .untimed = row_file(&in, "Untimed_era", "Untimed_file"),
-                       .interval = row_number(&in, "Interval"),
-                       .rate = row_number(&in, "Rate"),
-                       .expire = row_number(&in, "Expire"),
-                       .trial = row_number(&in, "Trial"),
-                       .trial_step = (enum trial_step)row_number(&in, "Trial_step")};
-    READ_TEXT(&in, "Expired", o.expired);
-    READ_TEXT(&in, "Url", o.place.url);
-    READ_TEXT(&in, "Cluster", o.place.cluster);
-    READ_TEXT(&in, "Credentials_file", o.place.credentials_file);
-    READ_TEXT(&in, "Ca_file", o.place.ca_file);
-    READ_TEXT(&in, "Key_file", o.place.key_file);
-    READ_TEXT(&in, "Trial_url", o.trial_place.url);
-    READ_TEXT(&in, "Trial_cluster", o.trial_place.cluster);
-    READ_TEXT(&in, "Trial_credentials_file", o.trial_place.credentials_file);
-    READ_TEXT(&in, "Trial_ca_file", o.trial_place.ca_file);
-    READ_TEXT(&in, "Trial_key_file", o.trial_place.key_file);
-    READ_TEXT(&in, "Backup_to_check", o.to_check.text);
-    READ_TEXT(&in, "Backup_to_delete", o.to_delete.text);
-    if (in.bad) {
-        return err_set(&p->em, E_VERSION, "the leader did not report %s", in.bad);
-    }
+    struct orders o = {.epoch = row_number(&in, ORDER_Epoch),
+                       .running = row_is_yes(&in, ORDER_Running),
+                       .chosen = row_is_yes(&in, ORDER_Chosen),
+                       .has_work = row_is_yes(&in, ORDER_Has_work),
+                       .next = row_file(&in, ORDER_Next_era, ORDER_Next_file),
+                       .untimed = row_file(&in, ORDER_Untimed_era, ORDER_Untimed_file),
+                       .interval = row_number(&in, ORDER_Interval),
+                       .rate = row_number(&in, ORDER_Rate),
+                       .expire = row_number(&in, ORDER_Expire),
+                       .trial = row_number(&in, ORDER_Trial),
+                       .trial_step = (enum trial_step)row_number(&in, ORDER_Trial_step)};
+    READ_TEXT(&in, ORDER_Expired, o.expired);
+    READ_TEXT(&in, ORDER_Url, o.place.url);
+    READ_TEXT(&in, ORDER_Cluster, o.place.cluster);
+    READ_TEXT(&in, ORDER_Credentials_file, o.place.credentials_file);
+    READ_TEXT(&in, ORDER_Ca_file, o.place.ca_file);
+    READ_TEXT(&in, ORDER_Key_file, o.place.key_file);
+    READ_TEXT(&in, ORDER_Trial_url, o.trial_place.url);
+    READ_TEXT(&in, ORDER_Trial_cluster, o.trial_place.cluster);
+    READ_TEXT(&in, ORDER_Trial_credentials_file, o.trial_place.credentials_file);
+    READ_TEXT(&in, ORDER_Trial_ca_file, o.trial_place.ca_file);
+    READ_TEXT(&in, ORDER_Trial_key_file, o.trial_place.key_file);
+    READ_TEXT(&in, ORDER_Backup_to_check, o.to_check.text);
+    READ_TEXT(&in, ORDER_Backup_to_delete, o.to_delete.text);
     p->orders = o;
     return 0;
 }

@@ -53,9 +53,10 @@ static int alter_trial(struct setting_up *s, const char *rest)
 static bool is_step_over(const struct setting_up *s, enum trial_step step, double waited)
 {
     for (struct row_reader in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
-        bool is_silent = !strcmp(row_text(&in, "State"), UPLOADER_STATE_NAMES[UPLOADER_SILENT]);
-        if (row_number(&in, "Trial") == s->id && row_is_yes(&in, "Up") &&
-            (!is_silent || waited < SILENT_S) && row_number(&in, "Trial_step") != step) {
+        bool is_silent = !strcmp(row_text(&in, UPLOADER_State),
+                                 UPLOADER_STATE_NAMES[UPLOADER_SILENT]);
+        if (row_number(&in, UPLOADER_Trial) == s->id && row_is_yes(&in, UPLOADER_Up) &&
+            (!is_silent || waited < SILENT_S) && row_number(&in, UPLOADER_Trial_step) != step) {
             return false;
         }
     }
@@ -80,15 +81,16 @@ static int pass_step(struct setting_up *s, enum trial_step step)
 {
     int outcome = node_report(s->node, run_step(s, step, STEP_S));
     for (struct row_reader in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
-        const char *node = row_text(&in, "Node"), *error = row_text(&in, "Trial_error");
-        if (row_number(&in, "Trial") != s->id) {
+        const char *node = row_text(&in, UPLOADER_Node),
+                   *error = row_text(&in, UPLOADER_Trial_error);
+        if (row_number(&in, UPLOADER_Trial) != s->id) {
             return report_error(ERROR_already_running,
                                 "another holdfast archive set has taken over");
         }
-        if (row_number(&in, "Trial_step") != step) {
+        if (row_number(&in, UPLOADER_Trial_step) != step) {
             outcome = report_error(
                 ERROR_member_unreachable,
-                row_is_yes(&in, "Up")
+                row_is_yes(&in, UPLOADER_Up)
                     ? "node %s: timed out waiting for a result; see the log of that node"
                     : "node %s is unreachable; start it, or remove the member",
                 node);
@@ -101,18 +103,19 @@ static int pass_step(struct setting_up *s, enum trial_step step)
 
 static int check_keys(struct setting_up *s, bool force)
 {
-    const char *key = rows_cell(&s->members, 0, "Key_id");
+    const char *key = rows_text(&s->members, 0, UPLOADER_Key_id);
     LOCAL_RESULT(now);
     for (size_t row = 1; row < s->members.nrows; row++) {
-        if (strcmp(rows_cell(&s->members, row, "Key_id"), key) != 0) {
-            return report_error(
-                ERROR_key_mismatch, "key mismatch: node %s and node %s have different key files",
-                rows_cell(&s->members, 0, "Node"), rows_cell(&s->members, row, "Node"));
+        if (strcmp(rows_text(&s->members, row, UPLOADER_Key_id), key) != 0) {
+            return report_error(ERROR_key_mismatch,
+                                "key mismatch: node %s and node %s have different key files",
+                                rows_text(&s->members, 0, UPLOADER_Node),
+                                rows_text(&s->members, row, UPLOADER_Node));
         }
     }
     int outcome = node_query(s->node, "SHOW ARCHIVE", &now);
-    const char *old = rows_cell(&now, 0, "Key_id");
-    if (outcome || force || !rows_cell(&now, 0, "Url")[0] || !strcmp(old, key)) {
+    const char *old = rows_text(&now, 0, ARCHIVE_Key_id);
+    if (outcome || force || !rows_text(&now, 0, ARCHIVE_Url)[0] || !strcmp(old, key)) {
         return outcome;
     }
     return report_error(
@@ -127,10 +130,10 @@ static int check_keys(struct setting_up *s, bool force)
 static int accept_place(struct setting_up *s, bool force, bool dry_run)
 {
     LOCAL_BUF(words, 4096);
-    sql_literal(&words, "ACCEPT ", rows_cell(&s->members, 0, "Key_id"));
+    sql_literal(&words, "ACCEPT ", rows_text(&s->members, 0, UPLOADER_Key_id));
     struct row_reader in = {.rows = &s->members};
-    buf_printf(&words, " %" PRIu64, force ? 0 : row_number(&in, "Lacking_era"));
-    sql_literal(&words, " ", row_text(&in, "Lacking_file"));
+    buf_printf(&words, " %" PRIu64, force ? 0 : row_number(&in, UPLOADER_Lacking_era));
+    sql_literal(&words, " ", row_text(&in, UPLOADER_Lacking_file));
     buf_str(&words, dry_run ? " DRY RUN" : "");
     return node_report(s->node, alter_trial(s, buf_cstr(&words)));
 }

@@ -144,10 +144,10 @@ static uint64_t clone_show_progress(struct copy *c)
     if (server_ask(
             r, c->recipient,
             "SELECT SUM(DATA) AS Done, SUM(ESTIMATE) AS Total, SUM(STAGE = 'REDO COPY' AND STATE <> 'Completed') AS Copying FROM performance_schema.clone_progress")) {
-        copy_show_progress(strtoull(rows_cell(&r->rows, 0, "Done"), NULL, 10),
-                           strtoull(rows_cell(&r->rows, 0, "Total"), NULL, 10));
-        if (value_is_yes(rows_cell(&r->rows, 0, "Copying"))) {
-            done = strtoull(rows_cell(&r->rows, 0, "Done"), NULL, 10);
+        copy_show_progress(strtoull(run_cell(r, 0, "Done"), NULL, 10),
+                           strtoull(run_cell(r, 0, "Total"), NULL, 10));
+        if (value_is_yes(run_cell(r, 0, "Copying"))) {
+            done = strtoull(run_cell(r, 0, "Done"), NULL, 10);
         }
     }
     /* The server may be shutting down already. The answer to CLONE decides. */

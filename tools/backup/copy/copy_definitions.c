@@ -189,7 +189,7 @@ static void definitions_read_object(struct reading *in, const struct object_clas
         definitions_put(&statements, "DROP %s IF EXISTS %s", keyword, buf_cstr(&quoted));
     }
     /* A stored program keeps the collation that its database had when it was created. */
-    const char *then = rows_cell(&shown, 0, "Database Collation");
+    const char *then = rows_cell_or(&shown, 0, "Database Collation", "");
     LOCAL_STR(now) = mem_str(then[0] ? server_value(r, in->catalog, "SELECT @@collation_database")
                                      : "");
     if (strcmp(then, now) != 0) {
@@ -215,7 +215,7 @@ static void definitions_read_databases(struct reading *in, struct buf *script)
     copy_list_databases(r, in->catalog, &list);
     for (size_t i = 0; i < list.nrows; i++) {
         LOCAL_BUF(show, RUN_TEXT_MAX);
-        sql_name(&show, "SHOW CREATE DATABASE ", rows_cell(&list, i, "Name"));
+        sql_name(&show, "SHOW CREATE DATABASE ", run_cell_in(r, &list, i, "Name"));
         dump_query(in->g, in->catalog, buf_cstr(&show), &shown);
         definitions_put_create(in, "DATABASE", &shown, 1, &statements);
     }

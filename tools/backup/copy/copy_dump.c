@@ -81,10 +81,10 @@ static void dump_check_definitions(struct run *r, struct server *d)
     column_definitions_list(r, d, &columns);
     for (size_t i = 0; i < columns.nrows && run_ok(r); i++) {
         LOCAL_BUF(values, RUN_TEXT_MAX);
-        const char *what = rows_cell(&columns, i, "what"),
-                   *printed = rows_cell(&columns, i, "printed");
+        const char *what = run_cell_in(r, &columns, i, "what"),
+                   *printed = run_cell_in(r, &columns, i, "printed");
         bool is_known = column_definitions_read(r, d, &columns, i, &values);
-        if (is_known && column_definitions_is_lost(d, &columns, i, &values)) {
+        if (is_known && column_definitions_is_lost(r, d, &columns, i, &values)) {
             run_fail(r, ERROR_dump_inexact,
                      "no dump can copy %s exactly: the server prints %s. Build the replica with %s",
                      what, printed, d->dialect.backup_tool);
@@ -220,7 +220,7 @@ static void dump_drop_databases(struct run *r, struct server *s)
     s->extra_time = DROP_S;
     for (size_t i = 0; i < databases.nrows; i++) {
         LOCAL_BUF(sql, RUN_TEXT_MAX);
-        sql_name(&sql, "DROP DATABASE ", rows_cell(&databases, i, "Name"));
+        sql_name(&sql, "DROP DATABASE ", run_cell_in(r, &databases, i, "Name"));
         server_change(r, s, "%s", buf_cstr(&sql));
     }
 }
@@ -376,7 +376,7 @@ bool dump_end_all(struct run *r, struct server *donor)
         &dumps);
     for (size_t i = 0; i < dumps.nrows; i++) {
         run_say(r, "End the dump of holdfast replica add, which may hold up %s:", donor->name);
-        server_change(r, donor, "KILL %s", rows_cell(&dumps, i, "ID"));
+        server_change(r, donor, "KILL %s", run_cell_in(r, &dumps, i, "ID"));
     }
     run_recover(r, attempt, "a dump may still be running");
     return true;

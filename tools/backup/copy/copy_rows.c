@@ -123,8 +123,8 @@ bool dump_rows(struct copy *c, struct dumping *g, struct server *reader,
 {
     for (size_t i = 0; i < tables->nrows && run_ok(c->r); i++) {
         server_ask(c->r, reader, "SAVEPOINT no_table");
-        dump_table(c, g, reader, rows_cell(tables, i, "TABLE_SCHEMA"),
-                   rows_cell(tables, i, "TABLE_NAME"), NULL);
+        dump_table(c, g, reader, run_cell_in(c->r, tables, i, "TABLE_SCHEMA"),
+                   run_cell_in(c->r, tables, i, "TABLE_NAME"), NULL);
         server_ask(c->r, reader, "ROLLBACK TO SAVEPOINT no_table"); /* ends the lock */
     }
     return run_ok(c->r);

@@ -24,8 +24,8 @@ static void donor_open_memory_tables(struct run *r, struct server *d)
     server_ask(r, d, "SET SESSION sql_log_bin = OFF");
     server_query(r, d, "SELECT TABLE_SCHEMA, TABLE_NAME " MEMORY_TABLES, &tables);
     for (size_t i = 0; i < tables.nrows; i++) {
-        const char *database = rows_cell(&tables, i, "TABLE_SCHEMA"),
-                   *table = rows_cell(&tables, i, "TABLE_NAME");
+        const char *database = run_cell_in(r, &tables, i, "TABLE_SCHEMA"),
+                   *table = run_cell_in(r, &tables, i, "TABLE_NAME");
         LOCAL_BUF(name, RUN_TEXT_MAX);
         LOCAL_BUF(where, RUN_TEXT_MAX);
         sql_name(&name, "", database);

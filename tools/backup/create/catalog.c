@@ -69,22 +69,24 @@ bool catalog_find_place(struct run *r, const struct archive_access *given, const
     if (given->url || !catalog_query(r, "SHOW ARCHIVE", &rows)) {
         return run_ok(r);
     }
-    snprintf(place->url, sizeof place->url, "%s", rows_cell(&rows, 0, "Url"));
-    snprintf(place->folder, sizeof place->folder, "%s", rows_cell(&rows, 0, "Cluster"));
+    snprintf(place->url, sizeof place->url, "%s", rows_text(&rows, 0, ARCHIVE_Url));
+    snprintf(place->folder, sizeof place->folder, "%s", rows_text(&rows, 0, ARCHIVE_Cluster));
     if (!place->url[0]) {
         return run_fail(r, ERROR_no_archive,
                         "the cluster has no archive; run holdfast archive set first");
     }
     place->access.url = place->url;
     place->cluster = place->folder;
-    catalog_default_file(&place->access.credentials_file, rows_cell(&rows, 0, "Credentials_file"),
-                         place->credentials_file);
-    catalog_default_file(&place->access.ca_file, rows_cell(&rows, 0, "Ca_file"), place->ca_file);
-    catalog_default_file(&place->access.key_file, rows_cell(&rows, 0, "Key_file"), place->key_file);
+    catalog_default_file(&place->access.credentials_file,
+                         rows_text(&rows, 0, ARCHIVE_Credentials_file), place->credentials_file);
+    catalog_default_file(&place->access.ca_file, rows_text(&rows, 0, ARCHIVE_Ca_file),
+                         place->ca_file);
+    catalog_default_file(&place->access.key_file, rows_text(&rows, 0, ARCHIVE_Key_file),
+                         place->key_file);
     if (archive_open(&place->access, place->cluster, &archive, &em)) {
         return run_fail(r, ERROR_archive_error, "%s", em.text);
     }
-    const char *key = rows_cell(&rows, 0, "Key_id");
+    const char *key = rows_text(&rows, 0, ARCHIVE_Key_id);
     if (strcmp(key, archive_key_id(archive)) != 0) {
         run_fail(r, ERROR_key_mismatch, "key mismatch: %s",
                  key[0] ? "the archive is encrypted; name a copy of the nodes' key with --key-file"
@@ -103,7 +105,7 @@ static bool catalog_new_id(struct run *r, char id[BACKUP_ID_SIZE])
     if (!catalog_query(r, "SHOW NEW BACKUP ID", &rows) && r->failure.number == 1064) {
         run_explain(r, "Backups are possible only after all nodes have been upgraded.");
     }
-    snprintf(id, BACKUP_ID_SIZE, "%s", rows_cell(&rows, 0, "Id"));
+    snprintf(id, BACKUP_ID_SIZE, "%s", rows_text(&rows, 0, NEW_BACKUP_Id));
     if (!backup_id_is_valid(id)) {
         run_fail_version(r, "the id of the backup");
     }
@@ -115,9 +117,9 @@ static void catalog_supersede(struct run *r, uint32_t server_id)
     LOCAL_RESULT(rows);
     catalog_query(r, "SHOW BACKUPS", &rows);
     for (struct row_reader in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
-        if (row_number(&in, "Server_id") == server_id &&
-            !strcmp(row_text(&in, "State"), BACKUP_STATE_NAMES[BACKUP_RUNNING])) {
-            catalog_alter(r, row_text(&in, "Id"), "FAIL", "it was interrupted", "");
+        if (row_number(&in, BACKUP_Server_id) == server_id &&
+            !strcmp(row_text(&in, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_RUNNING])) {
+            catalog_alter(r, row_text(&in, BACKUP_Id), "FAIL", "it was interrupted", "");
         }
     }
 }
@@ -187,11 +189,11 @@ bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
     catalog_query(r, buf_cstr(is_repeated ? &follow_up : &sql), &rows);
     buf_reset(&follow_up);
     if (rows.nrows) {
-        buf_printf(&follow_up, "%s BEFORE %s", buf_cstr(&sql), rows_cell(&rows, 0, "Era"));
-        sql_literal(&follow_up, " ", rows_cell(&rows, 0, "File"));
-        buf_printf(&follow_up, " %s", rows_cell(&rows, 0, "Offset"));
+        buf_printf(&follow_up, "%s BEFORE %s", buf_cstr(&sql), rows_text(&rows, 0, ARCHIVED_Era));
+        sql_literal(&follow_up, " ", rows_text(&rows, 0, ARCHIVED_File));
+        buf_printf(&follow_up, " %s", rows_text(&rows, 0, ARCHIVED_Offset));
     }
-    return value_is_yes(rows_cell(&rows, 0, "Archived"));
+    return value_is_yes(rows_text(&rows, 0, ARCHIVED_Archived));
 }
 
 static bool catalog_is_confirmed(struct run *r, const char *id)
@@ -199,13 +201,14 @@ static bool catalog_is_confirmed(struct run *r, const char *id)
     LOCAL_RESULT(rows);
     size_t row = 0;
     catalog_query(r, "SHOW BACKUPS", &rows);
-    while (row < rows.nrows && strcmp(rows_cell(&rows, row, "Id"), id) != 0) {
+    while (row < rows.nrows && strcmp(rows_text(&rows, row, BACKUP_Id), id) != 0) {
         row++;
     }
-    int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES, rows_cell(&rows, row, "State"));
+    int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES,
+                                rows_text(&rows, row, BACKUP_State));
     if (state != BACKUP_GOOD && state != BACKUP_UPLOADED) {
         run_fail(r, ERROR_backup_damaged, "the nodes do not accept backup %s: %s", id,
-                 state == BACKUP_DAMAGED ? rows_cell(&rows, row, "Error") : "it was deleted");
+                 state == BACKUP_DAMAGED ? rows_text(&rows, row, BACKUP_Error) : "it was deleted");
     }
     return state == BACKUP_GOOD;
 }
@@ -260,8 +263,8 @@ size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n
     for (size_t i = 0; i < n; i++) {
         struct backup_id id = ids[i];
         for (size_t row = 0; row < rows.nrows; row++) {
-            if (!strcmp(rows_cell(&rows, row, "Id"), id.text) &&
-                strcmp(rows_cell(&rows, row, "State"), BACKUP_EXTERNAL) != 0) {
+            if (!strcmp(rows_text(&rows, row, BACKUP_Id), id.text) &&
+                strcmp(rows_text(&rows, row, BACKUP_State), BACKUP_EXTERNAL) != 0) {
                 memmove(ids + recorded + 1, ids + recorded, (i - recorded) * sizeof id);
                 ids[recorded++] = id;
                 break;
@@ -276,10 +279,10 @@ bool catalog_check_undamaged(struct run *r, const char *id)
     LOCAL_RESULT(rows);
     catalog_query(r, "SHOW BACKUPS", &rows);
     for (size_t i = 0; i < rows.nrows; i++) {
-        if (!strcmp(rows_cell(&rows, i, "Id"), id) &&
-            !strcmp(rows_cell(&rows, i, "State"), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
+        if (!strcmp(rows_text(&rows, i, BACKUP_Id), id) &&
+            !strcmp(rows_text(&rows, i, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
             run_fail(r, ERROR_backup_damaged, "backup %s is recorded as damaged: %s", id,
-                     rows_cell(&rows, i, "Error"));
+                     rows_text(&rows, i, BACKUP_Error));
         }
     }
     return run_ok(r);

@@ -140,7 +140,7 @@ static bool create_publish(struct creation *c)
             "the archive does not have the binlog up to the backup yet; see holdfast archive show")) {
     }
     run_sql(r, "SHOW ARCHIVE");
-    c->manifest.era = strtoull(rows_cell(&r->rows, 0, "Next_file"), NULL, 10);
+    c->manifest.era = strtoull(rows_text(&r->rows, 0, ARCHIVE_Next_file), NULL, 10);
     if (run_ok(r) && (archive_open(&c->place.access, c->place.cluster, &archive, &em) ||
                       backup_put_manifest(archive, &c->manifest, &em))) {
         run_fail(r, ERROR_archive_error, "%s", em.text);

@@ -20,8 +20,7 @@ static void settings_put_variables(struct run *r, struct server *s, struct buf *
         "SHOW GLOBAL VARIABLES WHERE Variable_name IN (%s) AND (Variable_name <> 'ft_stopword_file' OR Value = '')",
         buf_cstr(&list));
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        buf_printf(settings, "%s=%s\n", rows_cell(&r->rows, i, "Variable_name"),
-                   rows_cell(&r->rows, i, "Value"));
+        buf_printf(settings, "%s=%s\n", run_cell(r, i, "Variable_name"), run_cell(r, i, "Value"));
     }
     buf_printf(settings, "default_time_zone=%s\n", server_value(r, s, "SELECT @@GLOBAL.time_zone"));
 }
@@ -35,7 +34,7 @@ static void settings_put_plugins(struct run *r, struct server *s, struct buf *se
         "AND (PLUGIN_TYPE IN ('AUTHENTICATION', 'FTPARSER', 'DATA TYPE') OR PLUGIN_NAME IN ('ARCHIVE', 'BLACKHOLE') OR PLUGIN_NAME LIKE 'provider%%') "
         "AND PLUGIN_LIBRARY IS NOT NULL AND CAST(PLUGIN_LIBRARY AS BINARY) NOT IN (SELECT CAST(dl AS BINARY) FROM mysql.plugin) ORDER BY 1");
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        buf_printf(settings, "plugin_load_add=%s\n", rows_cell(&r->rows, i, "PLUGIN_LIBRARY"));
+        buf_printf(settings, "plugin_load_add=%s\n", run_cell(r, i, "PLUGIN_LIBRARY"));
     }
 }
 

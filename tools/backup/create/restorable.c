@@ -18,8 +18,7 @@ static char *restorable_find(struct creation *c, const char *query, const char *
     server_ask(r, &c->server, "SELECT Name FROM (%s) t WHERE %s ORDER BY 1 LIMIT %d", query,
                condition, NAMED + 1);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        out_text(&names, i ? ", " : "", i < NAMED ? rows_cell(&r->rows, i, "Name") : "and more",
-                 "");
+        out_text(&names, i ? ", " : "", i < NAMED ? run_cell(r, i, "Name") : "and more", "");
     }
     return names.len ? mem_str(buf_cstr(&names)) : NULL;
 }
@@ -97,7 +96,7 @@ static void restorable_check_encryption(struct creation *c)
             c->r, &c->server,
             "SHOW GLOBAL VARIABLES WHERE Value = 'ON' AND Variable_name IN ('innodb_encrypt_log', 'aria_encrypt_tables', 'innodb_redo_log_encrypt', 'innodb_undo_log_encrypt')") &&
         c->r->rows.nrows) {
-        encrypted = mem_str(rows_cell(&c->r->rows, 0, "Variable_name"));
+        encrypted = mem_str(run_cell(c->r, 0, "Variable_name"));
     }
     if (!encrypted || c->manifest.is_encrypted) {
         return;

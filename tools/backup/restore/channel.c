@@ -63,14 +63,14 @@ static bool file_ends_with(struct run *r, struct server *s, const struct result 
 {
     enum { CHECKSUM_BYTES = 4, ENCRYPTION_HEAD = 512 };
     LOCAL_BUF(name, RUN_TEXT_MAX);
-    uint64_t end = strtoull(rows_cell(files, row, "File_size"), NULL, 10);
-    end -= value_is_yes(rows_cell(files, row, "Encrypted")) ? ENCRYPTION_HEAD : 0;
-    sql_literal(&name, "", rows_cell(files, row, "Log_name"));
+    uint64_t end = strtoull(run_cell_in(r, files, row, "File_size"), NULL, 10);
+    end -= value_is_yes(rows_cell_or(files, row, "Encrypted", "")) ? ENCRYPTION_HEAD : 0;
+    sql_literal(&name, "", run_cell_in(r, files, row, "Log_name"));
     for (size_t n = size + CHECKSUM_BYTES; n >= size && run_ok(r); n -= CHECKSUM_BYTES) {
         struct attempt attempt = run_attempt(r);
         if (server_ask(r, s, "SHOW BINLOG EVENTS IN %s FROM %" PRIu64 " LIMIT 1", buf_cstr(&name),
                        end - n) &&
-            !strcmp(rows_cell(&r->rows, 0, "Event_type"), type)) {
+            !strcmp(run_cell(r, 0, "Event_type"), type)) {
             return true;
         }
         if (r->failure.number) {
@@ -93,13 +93,13 @@ static bool has_crashed_since(struct run *r, struct server *s, uint64_t started,
         return true;
     }
     size_t row = 0;
-    while (row < files.nrows && file_number(rows_cell(&files, row, "Log_name")) != file) {
+    while (row < files.nrows && file_number(run_cell_in(r, &files, row, "Log_name")) != file) {
         row++;
     }
     while (row + 1 < files.nrows &&
            file_ends_with(r, s, &files, row, "Rotate",
                           EVENT_HEADER_SIZE + ROTATE_POSITION +
-                              strlen(rows_cell(&files, row + 1, "Log_name")))) {
+                              strlen(run_cell_in(r, &files, row + 1, "Log_name")))) {
         row++;
     }
     return row == files.nrows ||
@@ -117,7 +117,7 @@ static const char *note_of(const char *user)
 static void warn_of_temporary_tables(struct run *r, struct server *s)
 {
     if (server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%%\\_open\\_temp\\_tables'") &&
-        strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10) > 0) {
+        strtoull(run_cell(r, 0, "Value"), NULL, 10) > 0) {
         report_warn(
             "sessions on the source had temporary tables at the recovery target, which %s now loses.\nDo not continue from here to a later target: load the backup again for that",
             s->name);
@@ -215,7 +215,7 @@ static bool channel_name_account(struct restore *x, const char *note, char passw
     LOCAL_RESULT(files);
     uint64_t started = server_start_time(r, x->server);
     uint64_t file = read_binlog_files(r, x->server, &files) && files.nrows
-                        ? file_number(rows_cell(&files, files.nrows - 1, "Log_name"))
+                        ? file_number(run_cell_in(r, &files, files.nrows - 1, "Log_name"))
                         : 0;
     uint32_t random;
     if (password_make(password) || getentropy(&random, sizeof random)) {

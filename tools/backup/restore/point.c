@@ -94,15 +94,16 @@ static bool walk_open(struct walk *w)
             x->backup_name, GTIDS_SHOWN, buf_cstr(&text));
     }
     struct row_reader in = {.rows = &r->rows};
-    struct log_place place = {.era = row_number(&in, "Era"), .offset = EVENT_MAGIC_SIZE};
-    const char *before = row_text(&in, "Gtids_before"), *lost = row_text(&in, "First_lost");
-    snprintf(place.file, sizeof place.file, "%s", row_text(&in, "Log_name"));
+    struct log_place place = {.era = row_number(&in, RESTORE_Era), .offset = EVENT_MAGIC_SIZE};
+    const char *before = row_text(&in, RESTORE_Gtids_before),
+               *lost = row_text(&in, RESTORE_First_lost);
+    snprintf(place.file, sizeof place.file, "%s", row_text(&in, RESTORE_Log_name));
     if (lost[0]) {
         snprintf(x->gap, sizeof x->gap, "%s", lost);
     }
     x->point.gtids = gtid_set_new(x->server->dialect.flavour);
-    if (in.bad || gtid_set_parse(x->point.gtids, before, strlen(before), NULL)) {
-        return run_fail_version(r, in.bad ? in.bad : "Gtids_before");
+    if (gtid_set_parse(x->point.gtids, before, strlen(before), NULL)) {
+        return run_fail_version(r, column_name(RESTORE_Gtids_before));
     }
     w->reader = log_reader_open(r, &(struct log_start){.place = &place}, false);
     if (!w->reader) {

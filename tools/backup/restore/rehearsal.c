@@ -21,17 +21,17 @@ static bool rehearsal_check_tables(struct run *r, struct server *s, void *is_cor
         &tables);
     for (size_t i = 0; run_ok(r) && i < tables.nrows; i++) {
         LOCAL_BUF(name, RUN_TEXT_MAX);
-        sql_name(&name, "", rows_cell(&tables, i, "TABLE_SCHEMA"));
-        sql_name(&name, ".", rows_cell(&tables, i, "TABLE_NAME"));
+        sql_name(&name, "", run_cell_in(r, &tables, i, "TABLE_SCHEMA"));
+        sql_name(&name, ".", run_cell_in(r, &tables, i, "TABLE_NAME"));
         progress_show(i, tables.nrows, "checking %s", buf_cstr(&name));
         server_ask(r, s, "CHECK TABLE %s QUICK", buf_cstr(&name));
         for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
-            if (!strcasecmp(rows_cell(&r->rows, row, "Msg_type"), "error")) {
-                const char *text = rows_cell(&r->rows, row, "Msg_text");
+            if (!strcasecmp(run_cell(r, row, "Msg_type"), "error")) {
+                const char *text = run_cell(r, row, "Msg_text");
                 /* "Error" is not the engine's verdict: for example, the engine may not be loaded.
                  */
-                *(bool *)is_corrupt = !strcmp(rows_cell(&r->rows, row, "Msg_type"), "error") &&
-                                      strcasestr(rows_cell(&r->rows, r->rows.nrows - 1, "Msg_text"),
+                *(bool *)is_corrupt = !strcmp(run_cell(r, row, "Msg_type"), "error") &&
+                                      strcasestr(run_cell(r, r->rows.nrows - 1, "Msg_text"),
                                                  "corrupt");
                 run_fail(r, ERROR_table_corrupt, "CHECK TABLE %s: %s", buf_cstr(&name), text);
             }

@@ -106,12 +106,11 @@ static void definition_read_triggers(struct table_restore *x, struct recovered_t
     for (size_t i = 0; i < triggers.nrows; i++) {
         buf_reset(&sql);
         sql_name(&sql, "SHOW CREATE TRIGGER ", t->db);
-        sql_name(&sql, ".", rows_cell(&triggers, i, "TRIGGER_NAME"));
+        sql_name(&sql, ".", run_cell_in(x->r, &triggers, i, "TRIGGER_NAME"));
         server_ask(x->r, x->restored, "%s", buf_cstr(&sql));
-        sql_literal(&t->omitted,
-                    "SET NAMES utf8mb4, sql_mode = ", rows_cell(&x->r->rows, 0, "sql_mode"));
+        sql_literal(&t->omitted, "SET NAMES utf8mb4, sql_mode = ", run_cell(x->r, 0, "sql_mode"));
         buf_u8(&t->omitted, 0);
-        buf_str_nul(&t->omitted, rows_cell(&x->r->rows, 0, "SQL Original Statement"));
+        buf_str_nul(&t->omitted, run_cell(x->r, 0, "SQL Original Statement"));
     }
     server_ask(x->r, x->restored, "SET character_set_results = binary");
 }
@@ -120,7 +119,7 @@ bool table_definition_read(struct table_restore *x, struct recovered_table *t)
 {
     struct run *r = x->r;
     server_ask(r, x->restored, "SHOW CREATE TABLE %s", t->quoted);
-    LOCAL_STR(shown) = mem_str(rows_cell(&r->rows, 0, "Create Table"));
+    LOCAL_STR(shown) = mem_str(run_cell(r, 0, "Create Table"));
     const char *at = definition_find(shown, "\n"), *separator = " (\n  ";
     buf_printf(&t->create, "CREATE TABLE %s", t->destination);
     while (!strncmp(at, "\n  ", 3)) {

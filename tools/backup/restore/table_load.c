@@ -124,7 +124,7 @@ static bool load_check_name_is_free(struct table_restore *x)
     bool folds = value_is_yes(server_value(r, &x->source, "SELECT @@lower_case_table_names > 0"));
     load_list_tables(x, &tables);
     for (size_t i = 0; i < tables.nrows; i++) {
-        const char *name = rows_cell(&tables, i, "TABLE_NAME");
+        const char *name = run_cell_in(r, &tables, i, "TABLE_NAME");
         if (x->table ? !(folds ? strcasecmp : strcmp)(name, x->table) : !load_is_staging(x, name)) {
             run_fail(
                 r, ERROR_already_exists,
@@ -172,7 +172,7 @@ static bool load_drop_staging(struct table_restore *x)
     LOCAL_RESULT(tables);
     load_list_tables(x, &tables);
     for (size_t i = 0; i < tables.nrows; i++) {
-        const char *name = rows_cell(&tables, i, "TABLE_NAME");
+        const char *name = run_cell_in(x->r, &tables, i, "TABLE_NAME");
         if (load_is_staging(x, name) && load_check_source(x)) {
             server_change(x->r, &x->source, "DROP TABLE %s.%s", x->quoted_db, name);
         }
@@ -249,9 +249,9 @@ bool table_load_is_equal(struct table_restore *x, const struct recovered_table *
         mem_str(server_value(r, x->restored, "%s%s%s", buf_cstr(&sql), t->quoted, history));
     const char *found = server_value(r, &x->source, "%s%s%s", buf_cstr(&sql), t->destination,
                                      history);
-    if (strtoull(rows_cell(&r->rows, 0, "n"), NULL, 10) != t->rows) {
+    if (strtoull(run_cell(r, 0, "n"), NULL, 10) != t->rows) {
         run_fail(r, ERROR_copy_failed, "the copy of %s has %s rows instead of %" PRIu64, t->label,
-                 rows_cell(&r->rows, 0, "n"), t->rows);
+                 run_cell(r, 0, "n"), t->rows);
     }
     return run_ok(r) && !strcmp(found, expected);
 }

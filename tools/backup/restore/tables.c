@@ -137,12 +137,11 @@ static bool tables_choose(struct table_restore *x)
                "SELECT TABLE_SCHEMA, TABLE_NAME, " HAS_OWN_ROWS
                " AS has_rows FROM information_schema.TABLES WHERE " IS_USER_TABLE " ORDER BY 1, 2");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *db = rows_cell(&r->rows, i, "TABLE_SCHEMA"),
-                   *name = rows_cell(&r->rows, i, "TABLE_NAME");
+        const char *db = run_cell(r, i, "TABLE_SCHEMA"), *name = run_cell(r, i, "TABLE_NAME");
         if (!table_list_has(&wanted, db, name)) {
             continue;
         }
-        if (value_is_yes(rows_cell(&r->rows, i, "has_rows"))) {
+        if (value_is_yes(run_cell(r, i, "has_rows"))) {
             tables_add(x, db, name);
         } else {
             report_warn(
@@ -191,13 +190,13 @@ static bool tables_check_columns(struct table_restore *x)
     for (struct recovered_table *t = x->tables; t < x->tables + x->n && run_ok(r); t++) {
         for (size_t i = 0; i < columns.nrows; i++) {
             LOCAL_BUF(values, RUN_TEXT_MAX);
-            if (!strcmp(rows_cell(&columns, i, "TABLE_SCHEMA"), t->db) &&
-                !strcmp(rows_cell(&columns, i, "TABLE_NAME"), t->name) &&
+            if (!strcmp(run_cell_in(r, &columns, i, "TABLE_SCHEMA"), t->db) &&
+                !strcmp(run_cell_in(r, &columns, i, "TABLE_NAME"), t->name) &&
                 column_definitions_read(r, x->restored, &columns, i, &values) &&
-                column_definitions_is_lost(x->restored, &columns, i, &values)) {
+                column_definitions_is_lost(r, x->restored, &columns, i, &values)) {
                 LOCAL_STR(why) = mem_printf("the server prints %s as %s",
-                                            rows_cell(&columns, i, "what"),
-                                            rows_cell(&columns, i, "printed"));
+                                            run_cell_in(r, &columns, i, "what"),
+                                            run_cell_in(r, &columns, i, "printed"));
                 tables_accept_inexact(x, t, why);
             }
         }

@@ -6,7 +6,8 @@
  * Failure modes:
  * - No node can be reached: the error names each address, with the reason and some advice.
  * - The login is refused: no other node is tried, because all nodes have the same accounts.
- * - The node refuses a statement, or the connection is lost. */
+ * - The node refuses a statement, or the connection is lost.
+ * - The node runs another version, and a column is missing from its answer. */
 #include "tools/common/client/node.h"
 
 #include "tools/common/client/clock.h"
@@ -73,6 +74,7 @@ int node_open(struct node *node)
     LOCAL_BUF(ca, CA_MAX);
     node->error_number = 0;
     node->unanswered = false;
+    node->has_invalid_answer = false;
     node->connect_error = 0;
     node->error[0] = 0;
     if (node->conn) {
@@ -108,6 +110,21 @@ bool node_is_stopped(const struct node *node)
     return node->connect_error == E_NOTFOUND || node->connect_error == E_REFUSED;
 }
 
+static int node_check_answer(struct node *node, const char *sql, struct result *result)
+{
+    const char *missing = node->takes_any_answer ? NULL : rows_missing_column(result, sql);
+    if (!missing) {
+        return OUTCOME_OK;
+    }
+    result_reset(result);
+    node->has_invalid_answer = true;
+    snprintf(
+        node->error, sizeof node->error,
+        "cannot understand the node: the column %s is missing.\nDo holdfast and holdfastd have the same version? After an upgrade, restart the nodes",
+        missing);
+    return OUTCOME_FAILED;
+}
+
 int node_try(struct node *node, const char *sql, struct result *result)
 {
     struct errmsg em;
@@ -120,7 +137,7 @@ int node_try(struct node *node, const char *sql, struct result *result)
     conn_set_timeout(node->conn, node_limit_ms(node, (node->timeout + node->extra_time) * 1000));
     rv = conn_query(node->conn, sql, result, &em);
     if (!rv) {
-        return OUTCOME_OK;
+        return node_check_answer(node, sql, result);
     }
     unsigned number = result->code;
     result_reset(result);
@@ -141,6 +158,9 @@ enum error_name node_error_name(const struct node *node, int outcome)
 {
     if (outcome != OUTCOME_FAILED) {
         return outcome == OUTCOME_USAGE ? ERROR_usage : ERROR_unreachable;
+    }
+    if (node->has_invalid_answer) {
+        return ERROR_invalid_answer;
     }
     return node->error_number ? error_name_of(node->error_number) : ERROR_login_refused;
 }

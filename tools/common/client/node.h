@@ -38,21 +38,24 @@ struct node {
     /* Seconds that are added to the timeout of each answer, for statements in which the node itself
      * has to wait, for example for a slow disk. */
     unsigned extra_time;
-    double deadline; /* no call waits beyond this time (clock_seconds); 0: there is none */
-    bool is_quiet;   /* failures are not reported; the caller finds them in `error` */
+    double deadline;       /* no call waits beyond this time (clock_seconds); 0: there is none */
+    bool takes_any_answer; /* the columns of answers are not checked */
+    bool is_quiet;         /* failures are not reported; the caller finds them in `error` */
 
     struct conn *conn;         /* NULL: not connected */
     struct env_addr conn_addr; /* the address of `conn` */
     /* Why the last call failed. error_number: the node's answer to the statement; 0: the statement
      * got no answer, or the login failed. */
     unsigned error_number;
-    bool unanswered;   /* the statement was sent, but the connection was lost: it may have run */
-    int connect_error; /* why no connection was made: a code of protocol/base/err.h */
+    bool unanswered; /* the statement was sent, but the connection was lost: it may have run */
+    bool has_invalid_answer; /* a column of protocol/admin/columns.h was missing */
+    int connect_error;       /* why no connection was made: a code of protocol/base/err.h */
     char error[8192];
 };
 
 /* Runs a statement, and prints nothing. After a failure the result is empty.
- * - OUTCOME_FAILED: the node has refused the statement (error_number is set) or the login.
+ * - OUTCOME_FAILED: the node has refused the statement (error_number is set) or the login, or
+ *   a column is missing from its answer.
  * - OUTCOME_UNREACHABLE: there is no connection, or it was lost (`unanswered` is set). */
 int node_try(struct node *node, const char *sql, struct result *result);
 /* Returns the name of the failure of the last call, which has returned `outcome`. */

@@ -6,6 +6,7 @@
  * Failure mode: the buffer is full. Its error is sticky, and out_write reports it. */
 #include "tools/common/client/out.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/text.h"
 
@@ -171,16 +172,14 @@ void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum o
     mem_free(columns);
 }
 
-void out_named_columns(struct buf *b, const struct result *r, const char *names,
-                       out_translate *translate)
+void out_named_columns(struct buf *b, const struct result *r, const enum answer_column *names,
+                       size_t n, out_translate *translate)
 {
-    LOCAL_STR(list) = mem_str(names);
-    size_t *columns = mem_array(r->ncols, sizeof *columns), n = 0;
-    for (char *rest = list; rest && n < r->ncols;) {
-        int column = result_column(r, strsep(&rest, " "));
-        if (column >= 0) {
-            columns[n++] = (size_t)column;
-        }
+    size_t *columns = mem_array(n, sizeof *columns);
+    for (size_t i = 0; i < n; i++) {
+        int column = result_column(r, column_name(names[i]));
+        CHECK(column >= 0);
+        columns[i] = (size_t)column;
     }
     out_put_table(b, r, columns, n, TITLES_HUMAN, 0, translate);
     mem_free(columns);

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_CLIENT_OUT_H
 #define HOLDFAST_TOOLS_COMMON_CLIENT_OUT_H
 
+#include "protocol/admin/columns.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/err.h"
 #include "protocol/wire/result.h"
@@ -35,11 +36,11 @@ void out_table(struct buf *b, const struct result *r, enum out_titles titles, un
 void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum out_titles titles,
                  unsigned indent);
 
-/* A table of the columns in `names`, which are separated by spaces. Columns that the result lacks
- * are omitted. `translate` returns the text to print for a value, and may be NULL. */
+/* A table of `n` columns of an answer. `translate` returns the text to print for a value, and may
+ * be NULL. */
 typedef const char *out_translate(const char *column, const char *value);
-void out_named_columns(struct buf *b, const struct result *r, const char *names,
-                       out_translate *translate);
+void out_named_columns(struct buf *b, const struct result *r, const enum answer_column *names,
+                       size_t n, out_translate *translate);
 /* Appends each row as lines "name: value". */
 void out_vertical(struct buf *b, const struct result *r);
 

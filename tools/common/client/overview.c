@@ -155,8 +155,8 @@ static void summary_problem_cell(const struct summary *s, char cell[CELL_SIZE])
         snprintf(more, sizeof more, " and %zu more", s->problems.nrows - 1);
     }
     if (s->problems.nrows) {
-        snprintf(cell, CELL_SIZE, "%s (%.200s)%s", rows_cell(&s->problems, 0, "Kind"),
-                 rows_cell(&s->problems, 0, "Subject"), more);
+        snprintf(cell, CELL_SIZE, "%s (%.200s)%s", rows_text(&s->problems, 0, PROBLEM_Kind),
+                 rows_text(&s->problems, 0, PROBLEM_Subject), more);
     } else {
         snprintf(cell, CELL_SIZE, "%s", s->unknown[0] ? s->unknown : "-");
     }

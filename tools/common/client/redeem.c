@@ -19,8 +19,8 @@ static int token_find_member(struct node *node, struct new_token *made)
     int rv = node_try(node, "SHOW CLUSTER MEMBERS", &r);
     made->member[0] = 0;
     for (size_t i = 0; i < r.nrows; i++) {
-        if (value_is_yes(rows_cell(&r, i, "Self"))) {
-            snprintf(made->member, sizeof made->member, "%s", rows_cell(&r, i, "Address"));
+        if (value_is_yes(rows_text(&r, i, MEMBER_Self))) {
+            snprintf(made->member, sizeof made->member, "%s", rows_text(&r, i, MEMBER_Address));
         }
     }
     if (!rv && !made->member[0]) {

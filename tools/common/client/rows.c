@@ -2,6 +2,7 @@
 #include "tools/common/client/rows.h"
 
 #include "protocol/admin/states.h"
+#include "protocol/base/check.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -16,15 +17,46 @@ struct result rows_new(void)
     return result;
 }
 
-const char *rows_cell(const struct result *r, size_t row, const char *column)
+const char *rows_missing_column(const struct result *r, const char *sql)
 {
-    const char *value = result_get(r, row, column);
+    enum answer_kind answer = answer_to(sql);
+    for (enum answer_column column = 0; column < N_ANSWER_COLUMNS; column++) {
+        if (column_answer(column) == answer && result_column(r, column_name(column)) < 0) {
+            return column_name(column);
+        }
+    }
+    return NULL;
+}
+
+const char *rows_value(const struct result *r, size_t row, enum answer_column column)
+{
+    int at = result_column(r, column_name(column));
+    CHECK(at >= 0 || row >= r->nrows);
+    return result_value(r, row, (size_t)at, NULL);
+}
+
+const char *rows_text(const struct result *r, size_t row, enum answer_column column)
+{
+    const char *value = rows_value(r, row, column);
     return value ? value : "";
 }
 
-const char *rows_either(const struct result *r, const char *newer, const char *older)
+const char *rows_optional(const struct result *r, size_t row, enum optional_column column)
 {
-    return rows_cell(r, 0, result_get(r, 0, newer) ? newer : older);
+    const char *name = column_optional_name(column);
+    return result_column(r, name) < 0 ? NULL : rows_cell_or(r, row, name, "");
+}
+
+const char *rows_cell_or(const struct result *r, size_t row, const char *column, const char *absent)
+{
+    const char *value = result_get(r, row, column);
+    return value ? value : row < r->nrows && result_column(r, column) >= 0 ? "" : absent;
+}
+
+const char *rows_single(const struct result *r)
+{
+    const char *value = result_value(r, 0, 0, NULL);
+    return value ? value : "";
 }
 
 const char *rows_find(const struct result *r, const char *prefix, const char *name)
@@ -45,40 +77,38 @@ bool value_is_yes(const char *value)
                      strcasecmp(value, "true") == 0 || strcmp(value, "1") == 0);
 }
 
-const char *row_text(struct row_reader *in, const char *column)
+const char *row_text(const struct row_reader *in, enum answer_column column)
 {
-    if (result_column(in->rows, column) < 0) {
-        in->bad = column;
-    }
-    return rows_cell(in->rows, in->row, column);
+    return rows_text(in->rows, in->row, column);
 }
 
-uint64_t row_number(struct row_reader *in, const char *column)
+uint64_t row_number(const struct row_reader *in, enum answer_column column)
 {
     return strtoull(row_text(in, column), NULL, 10);
 }
 
-int row_state(struct row_reader *in, const char *column, const char *const *names, size_t n)
+int row_state(struct row_reader *in, enum answer_column column, const char *const *names, size_t n)
 {
     int state = state_name_find(names, n, row_text(in, column));
     if (state < 0) {
-        in->bad = column;
+        in->bad = column_name(column);
         return 0;
     }
     return state;
 }
 
-bool row_is_yes(struct row_reader *in, const char *column)
+bool row_is_yes(const struct row_reader *in, enum answer_column column)
 {
     return value_is_yes(row_text(in, column));
 }
 
-size_t rows_next_by_number(const struct result *r, const char *column, unsigned long long *number)
+size_t rows_next_by_number(const struct result *r, enum answer_column column,
+                           unsigned long long *number)
 {
     unsigned long long after = *number;
     size_t next = r->nrows;
     for (size_t row = 0; row < r->nrows; row++) {
-        unsigned long long value = strtoull(rows_cell(r, row, column), NULL, 10);
+        unsigned long long value = strtoull(rows_text(r, row, column), NULL, 10);
         if (value > after && (next == r->nrows || value < *number)) {
             next = row;
             *number = value;

@@ -126,10 +126,10 @@ static void status_json_servers(struct json *j, const struct result *servers)
     json_open(j, "servers", '[');
     for (size_t i = 0; i < servers->nrows; i++) {
         json_open(j, NULL, '{');
-        json_number(j, "server_id", result_get(servers, i, "Server_id"));
-        json_str(j, "address", result_get(servers, i, "Address"));
-        json_str(j, "state", result_get(servers, i, "State"));
-        json_number(j, "rank", result_get(servers, i, "Rank"));
+        json_number(j, "server_id", rows_value(servers, i, SERVER_Server_id));
+        json_str(j, "address", rows_value(servers, i, SERVER_Address));
+        json_str(j, "state", rows_value(servers, i, SERVER_State));
+        json_number(j, "rank", rows_value(servers, i, SERVER_Rank));
         json_close(j, '}');
     }
     json_close(j, ']');
@@ -182,7 +182,7 @@ enum status_check status_judge(const struct result *status, const struct result 
         return CHECK_IS_UNKNOWN;
     }
     for (size_t i = 0; i < problems->nrows; i++) {
-        if (strcmp(rows_cell(problems, i, "Severity"), SEVERITY_WARNING) != 0) {
+        if (strcmp(rows_text(problems, i, PROBLEM_Severity), SEVERITY_WARNING) != 0) {
             return CHECK_IS_CRITICAL;
         }
     }

@@ -68,12 +68,12 @@ static bool status_begin_part(struct buf *b, const char *title, const struct par
 void status_put_problems(struct buf *b, const struct result *problems, size_t width)
 {
     for (size_t i = 0; i < problems->nrows; i++) {
-        const char *command = rows_cell(problems, i, "Command");
-        put_wrapped(b, width, 2, 4, "%s: %s (%s) since %s", rows_cell(problems, i, "Severity"),
-                    rows_cell(problems, i, "Kind"), rows_cell(problems, i, "Subject"),
-                    rows_cell(problems, i, "Since"));
-        put_wrapped(b, width, 4, 4, "%s", rows_cell(problems, i, "Text"));
-        put_wrapped(b, width, 4, 4, "%s%s", rows_cell(problems, i, "Action"),
+        const char *command = rows_text(problems, i, PROBLEM_Command);
+        put_wrapped(b, width, 2, 4, "%s: %s (%s) since %s",
+                    rows_text(problems, i, PROBLEM_Severity), rows_text(problems, i, PROBLEM_Kind),
+                    rows_text(problems, i, PROBLEM_Subject), rows_text(problems, i, PROBLEM_Since));
+        put_wrapped(b, width, 4, 4, "%s", rows_text(problems, i, PROBLEM_Text));
+        put_wrapped(b, width, 4, 4, "%s%s", rows_text(problems, i, PROBLEM_Action),
                     command[0] ? ":" : ".");
         if (command[0]) {
             out_text(b, "      ", command, "\n");
@@ -183,15 +183,15 @@ struct table_line {
 };
 
 #define SET(column, ...) snprintf(line->cell[column], CELL_SIZE, __VA_ARGS__)
-#define ITEM(column) rows_cell(&r->topology.rows, row, column)
+#define ITEM(column) rows_text(&r->topology.rows, row, column)
 
 /* Returns `column` of the row whose `key` is `id`; "": there is none. */
-static const char *look_up(const struct part *part, const char *key, const char *id,
-                           const char *column)
+static const char *look_up(const struct part *part, enum answer_column key, const char *id,
+                           enum answer_column column)
 {
     for (size_t i = 0; i < part->rows.nrows; i++) {
-        if (!strcmp(rows_cell(&part->rows, i, key), id)) {
-            return rows_cell(&part->rows, i, column);
+        if (!strcmp(rows_text(&part->rows, i, key), id)) {
+            return rows_text(&part->rows, i, column);
         }
     }
     return "";
@@ -201,8 +201,8 @@ static const char *look_up(const struct part *part, const char *key, const char 
  * its role is known. */
 static const char *stored_state(const struct report *r, size_t row)
 {
-    const char *state = look_up(&r->servers, "Server_id", ITEM("Id"), "State");
-    return state[0] ? state : ITEM("Role");
+    const char *state = look_up(&r->servers, SERVER_Server_id, ITEM(TOPOLOGY_Id), SERVER_State);
+    return state[0] ? state : ITEM(TOPOLOGY_Role);
 }
 
 static void describe_source(const struct report *r, size_t row, struct table_line *line)
@@ -219,11 +219,12 @@ static void describe_source(const struct report *r, size_t row, struct table_lin
 
 static void describe_node(const struct report *r, size_t row, struct table_line *line)
 {
-    bool votes = !strcmp(ITEM("Role"), "voter");
-    SET(ROLE, "node %s", ITEM("Id"));
-    SET(STATE, "%s%s%s", ITEM("State"), votes ? "" : ", ", votes ? "" : ITEM("Role"));
-    if (!ITEM("Address")[0]) { /* the node does not listen for replicas, or has never answered */
-        SET(ADDRESS, "%s", look_up(&r->members, "Id", ITEM("Id"), "Address"));
+    bool votes = !strcmp(ITEM(TOPOLOGY_Role), "voter");
+    SET(ROLE, "node %s", ITEM(TOPOLOGY_Id));
+    SET(STATE, "%s%s%s", ITEM(TOPOLOGY_State), votes ? "" : ", ", votes ? "" : ITEM(TOPOLOGY_Role));
+    if (!ITEM(TOPOLOGY_Address)[0]) { /* the node does not listen for replicas, or has never
+                                         answered */
+        SET(ADDRESS, "%s", look_up(&r->members, MEMBER_Id, ITEM(TOPOLOGY_Id), MEMBER_Address));
     }
 }
 
@@ -231,27 +232,29 @@ static void describe_node(const struct report *r, size_t row, struct table_line 
 static bool describe_replica(const struct report *r, size_t row, struct table_line *line)
 {
     const char *state = stored_state(r, row);
-    bool is_known = value_is_yes(ITEM("Known"));
+    bool is_known = value_is_yes(ITEM(TOPOLOGY_Known));
     if (!strcmp(state, "replica")) {
-        bool is_observed = strcmp(ITEM("Replication"),
+        bool is_observed = strcmp(ITEM(TOPOLOGY_Replication),
                                   REPLICATION_STATE_NAMES[REPLICATION_UNKNOWN]);
-        state = is_observed || !ITEM("State")[0] ? ITEM("Replication") : ITEM("State");
+        state = is_observed || !ITEM(TOPOLOGY_State)[0] ? ITEM(TOPOLOGY_Replication)
+                                                        : ITEM(TOPOLOGY_State);
     }
-    SET(ROLE, "%s", value_is_yes(ITEM("Candidate")) ? "candidate" : "replica");
+    SET(ROLE, "%s", value_is_yes(ITEM(TOPOLOGY_Candidate)) ? "candidate" : "replica");
     SET(STATE, "%s", state);
     if (!is_known) {
-        SET(ADDRESS, "%s (id %s)", ITEM("Address"), ITEM("Id"));
+        SET(ADDRESS, "%s (id %s)", ITEM(TOPOLOGY_Address), ITEM(TOPOLOGY_Id));
     }
-    if (ITEM("Lag_seconds")[0]) {
-        SET(LAG, "%s%s s%s", value_is_yes(ITEM("Lag_exact")) ? "" : ">= ", ITEM("Lag_seconds"),
-            strcmp(ITEM("Delay_seconds"), "0") ? " (delayed)" : "");
+    if (ITEM(TOPOLOGY_Lag_seconds)[0]) {
+        SET(LAG, "%s%s s%s",
+            value_is_yes(ITEM(TOPOLOGY_Lag_exact)) ? "" : ">= ", ITEM(TOPOLOGY_Lag_seconds),
+            strcmp(ITEM(TOPOLOGY_Delay_seconds), "0") ? " (delayed)" : "");
     } else {
         SET(LAG, "unknown");
     }
     if (is_known) {
         topology_describe_verification(&r->topology.rows, row, line->cell[VERIFIED], CELL_SIZE);
     }
-    return is_known || strcmp(ITEM("State"), REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0;
+    return is_known || strcmp(ITEM(TOPOLOGY_State), REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0;
 }
 
 static void put_table(struct buf *b, const struct table_line *lines, size_t n)
@@ -287,8 +290,8 @@ static void put_topology(struct buf *b, const struct report *r)
     *line++ = (struct table_line){{"ROLE", "ADDRESS", "STATE", "LAG", "VERIFIED"}};
     for (size_t row = 0; row < r->topology.rows.nrows; row++) {
         *line = (struct table_line){{""}};
-        SET(ADDRESS, "%s", ITEM("Address"));
-        switch (state_name_find(TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS, ITEM("Kind"))) {
+        SET(ADDRESS, "%s", ITEM(TOPOLOGY_Address));
+        switch (state_name_find(TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS, ITEM(TOPOLOGY_Kind))) {
         case TOPOLOGY_SOURCE: describe_source(r, row, line++); break;
         case TOPOLOGY_NODE: describe_node(r, row, line++); break;
         case TOPOLOGY_REPLICA: line += describe_replica(r, row, line); break;

@@ -12,37 +12,31 @@
 #include <stdlib.h>
 #include <string.h>
 
-static uint64_t topology_number(const struct row_reader *in, const char *column)
-{
-    return strtoull(rows_cell(in->rows, in->row, column), NULL, 10);
-}
-
 static void topology_parse(struct row_reader *in, struct topology_item *item)
 {
-    const struct result *rows = in->rows;
-    *item = (struct topology_item){
-        .kind = (enum topology_kind)row_state(in, "Kind", TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS),
-        .id = topology_number(in, "Id"),
-        .address = rows_cell(rows, in->row, "Address"),
-        .role = rows_cell(rows, in->row, "Role"),
-        .state = rows_cell(rows, in->row, "State"),
-        .version = rows_cell(rows, in->row, "Version"),
-        .node = topology_number(in, "Node"),
-        .upstream = rows_cell(rows, in->row, "Upstream"),
-        .unsent_bytes = rows_cell(rows, in->row, "Unsent_bytes"),
-        .error = rows_cell(rows, in->row, "Error"),
-        .verification = rows_cell(rows, in->row, "Verification"),
-        .verified_ago = rows_cell(rows, in->row, "Verified_seconds_ago"),
-        .verify_percent = rows_cell(rows, in->row, "Verify_percent"),
-        .has_lag = rows_cell(rows, in->row, "Lag_seconds")[0],
-        .lag_is_exact = value_is_yes(rows_cell(rows, in->row, "Lag_exact")),
-        .lag = topology_number(in, "Lag_seconds"),
-        .delay = topology_number(in, "Delay_seconds")};
+    *item = (struct topology_item){.kind = (enum topology_kind)row_state(
+                                       in, TOPOLOGY_Kind, TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS),
+                                   .id = row_number(in, TOPOLOGY_Id),
+                                   .address = row_text(in, TOPOLOGY_Address),
+                                   .role = row_text(in, TOPOLOGY_Role),
+                                   .state = row_text(in, TOPOLOGY_State),
+                                   .version = row_text(in, TOPOLOGY_Version),
+                                   .node = row_number(in, TOPOLOGY_Node),
+                                   .upstream = row_text(in, TOPOLOGY_Upstream),
+                                   .unsent_bytes = row_text(in, TOPOLOGY_Unsent_bytes),
+                                   .error = row_text(in, TOPOLOGY_Error),
+                                   .verification = row_text(in, TOPOLOGY_Verification),
+                                   .verified_ago = row_text(in, TOPOLOGY_Verified_seconds_ago),
+                                   .verify_percent = row_text(in, TOPOLOGY_Verify_percent),
+                                   .has_lag = row_text(in, TOPOLOGY_Lag_seconds)[0],
+                                   .lag_is_exact = row_is_yes(in, TOPOLOGY_Lag_exact),
+                                   .lag = row_number(in, TOPOLOGY_Lag_seconds),
+                                   .delay = row_number(in, TOPOLOGY_Delay_seconds)};
     if (item->kind == TOPOLOGY_REPLICA) {
-        item->known = row_is_yes(in, "Known");
-        item->candidate = row_is_yes(in, "Candidate");
+        item->known = row_is_yes(in, TOPOLOGY_Known);
+        item->candidate = row_is_yes(in, TOPOLOGY_Candidate);
         item->replication = (enum replication_state)row_state(
-            in, "Replication", REPLICATION_STATE_NAMES, REPLICATION_STATES);
+            in, TOPOLOGY_Replication, REPLICATION_STATE_NAMES, REPLICATION_STATES);
     }
 }
 
@@ -59,7 +53,7 @@ int topology_read(struct node *node, struct topology *t)
     if (in.bad) {
         return report_error(
             ERROR_invalid_answer,
-            "cannot understand the node: %s is missing, or has an unknown value. Do holdfast and holdfastd have the same version?",
+            "cannot understand the node: %s has an unknown value. Do holdfast and holdfastd have the same version?",
             in.bad);
     }
     t->n = t->rows.nrows;
@@ -84,9 +78,9 @@ bool topology_is_awaited(const struct topology_item *item)
 
 void topology_describe_verification(const struct result *rows, size_t row, char *text, size_t size)
 {
-    const char *match = rows_cell(rows, row, "Verification"),
-               *ago = rows_cell(rows, row, "Verified_seconds_ago"),
-               *percent = rows_cell(rows, row, "Verify_percent");
+    const char *match = rows_text(rows, row, TOPOLOGY_Verification),
+               *ago = rows_text(rows, row, TOPOLOGY_Verified_seconds_ago),
+               *percent = rows_text(rows, row, TOPOLOGY_Verify_percent);
     switch (state_name_find(SERVER_MATCH_NAMES, SERVER_MATCHES, match)) {
     case MATCH_UNVERIFIED:
         snprintf(text, size, percent[0] ? "%s%% so far" : "no%s", percent);

@@ -48,7 +48,7 @@ bool backup_sessions_end(struct run *r, struct server *s)
         run_say(r, "Cancel the backup of %s:", s->name);
     }
     for (size_t i = 0; i < sessions.nrows; i++) {
-        server_change(r, s, "KILL %llu", strtoull(rows_cell(&sessions, i, "ID"), NULL, 10));
+        server_change(r, s, "KILL %llu", strtoull(run_cell_in(r, &sessions, i, "ID"), NULL, 10));
         run_recover(r, attempt, NULL); /* it has just ended */
     }
     return sessions.nrows;

@@ -345,7 +345,7 @@ static bool channel_must_stay_stopped(struct run *r, struct server *s, struct ch
     return notes.is_stopped || (s->channels && s->has_until) ||
            (!s->channel_opens &&
             server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'skip\\_%%\\_start'") &&
-            value_is_yes(rows_cell(&r->rows, 0, "Value")));
+            value_is_yes(run_cell(r, 0, "Value")));
 }
 
 bool channel_needs_attention(struct run *r, struct server *s)

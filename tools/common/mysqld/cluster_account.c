@@ -97,7 +97,7 @@ void cluster_account_find_hosts(struct run *r, struct server *s, struct account_
     account_resolve(s->addr.host, server);
     run_sql(r, "SHOW CLUSTER MEMBERS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (env_addr_parse(rows_cell(&r->rows, i, "Address"), PORT_CLIENTS, &addr, NULL)) {
+        if (env_addr_parse(rows_text(&r->rows, i, MEMBER_Address), PORT_CLIENTS, &addr, NULL)) {
             continue;
         }
         account_resolve(addr.host, ip);
@@ -254,8 +254,7 @@ static void account_extend(struct run *r, struct server *s, const struct cluster
         sql_literal(&sql, " LIKE Host AS fits FROM mysql.user WHERE User = ", a->user);
         LOCAL_STR(from) =
             mem_str(server_value(r, s, "%s ORDER BY fits DESC LIMIT 1", buf_cstr(&sql)));
-        if (!strcmp(rows_cell(&r->rows, 0, "fits"), "0") &&
-            cluster_account_check_commits_return(r, s)) {
+        if (!strcmp(run_cell(r, 0, "fits"), "0") && cluster_account_check_commits_return(r, s)) {
             if (!begun) {
                 run_say(r, "Extend the cluster's account to nodes at other addresses:");
             }
@@ -328,8 +327,8 @@ bool cluster_account_complete_grants(struct run *r, struct server *s,
     }
     run_sql(r, "CHECK REPLICATION SOURCE");
     for (size_t i = 0; !grant.len && i < r->rows.nrows; i++) {
-        if (!strcmp(rows_cell(&r->rows, i, "Name"), "grants")) {
-            buf_str(&grant, rows_cell(&r->rows, i, "Statement"));
+        if (!strcmp(rows_text(&r->rows, i, SOURCE_CHECK_Name), "grants")) {
+            buf_str(&grant, rows_text(&r->rows, i, SOURCE_CHECK_Statement));
         }
     }
     if (grant.len) {
@@ -347,10 +346,10 @@ static void account_find_expiring(struct run *r, struct server *s, struct accoun
 {
     struct account_hosts all = {.n = 0};
     server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'default\\_password\\_lifetime'");
-    unsigned long lifetime = strtoul(rows_cell(&r->rows, 0, "Value"), NULL, 10);
+    unsigned long lifetime = strtoul(run_cell(r, 0, "Value"), NULL, 10);
     server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = '" OWN_USER "'");
     for (; all.n < r->rows.nrows && all.n < ACCOUNT_HOSTS_MAX; all.n++) {
-        snprintf(all.patterns[all.n], ACCOUNT_HOST_SIZE, "%s", rows_cell(&r->rows, all.n, "Host"));
+        snprintf(all.patterns[all.n], ACCOUNT_HOST_SIZE, "%s", run_cell(r, all.n, "Host"));
     }
     for (size_t i = 0; i < all.n; i++) {
         LOCAL_SECRET(options, RUN_TEXT_MAX);

@@ -55,8 +55,7 @@ static const char *crash_damage_find(struct run *r, struct server *s)
 
 void crash_damage_contain(struct run *r, struct server *s)
 {
-    const char *durability = rows_find(&r->status, "", STATUS_NAMES[STATUS_durability]);
-    if (s->dialect.has_atomic_ddl || !durability || strcmp(durability, "cluster") != 0 ||
+    if (s->dialect.has_atomic_ddl || strcmp(run_status(r, STATUS_durability), "cluster") != 0 ||
         !run_read_cluster(r) || !crash_damage_is_watched(r, s)) {
         return;
     }

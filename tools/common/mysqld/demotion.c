@@ -18,7 +18,7 @@ bool demotion_has_prepared_xa(struct run *r, struct server *s)
     server_ask(r, s, "XA RECOVER");
     for (size_t i = 0; i < before.nrows; i++) {
         for (size_t k = 0; k < r->rows.nrows; k++) {
-            if (!strcmp(rows_cell(&before, i, "data"), rows_cell(&r->rows, k, "data"))) {
+            if (!strcmp(run_cell_in(r, &before, i, "data"), run_cell(r, k, "data"))) {
                 return true;
             }
         }

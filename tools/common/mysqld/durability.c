@@ -85,14 +85,13 @@ void durability_put_other_engine(struct run *r, struct server *s, struct buf *fa
 
 static bool durability_answer_is_relaxed(const struct run *r)
 {
-    return !strcmp(rows_cell(&r->rows, 0, "State"), SYNC_STATE_NAMES[SYNC_RELAXED]);
+    return !strcmp(rows_text(&r->rows, 0, HOLD_State), SYNC_STATE_NAMES[SYNC_RELAXED]);
 }
 
-static bool durability_may_be_relaxed(const struct run *r)
+static bool durability_may_be_relaxed(struct run *r)
 {
-    const char *setting = rows_find(&r->status, "", STATUS_NAMES[STATUS_durability]);
-    return (setting && !strcmp(setting, "cluster")) ||
-           value_is_yes(rows_find(&r->status, "", STATUS_NAMES[STATUS_source_relaxed]));
+    return !strcmp(run_status(r, STATUS_durability), "cluster") ||
+           run_status_is_yes(r, STATUS_source_relaxed);
 }
 
 bool durability_restore_syncs(struct run *r)

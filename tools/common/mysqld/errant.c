@@ -176,8 +176,9 @@ static int own_read_head(struct reading *g, const char *file, struct gtid_set *b
     buf_str(&sql, " LIMIT 3");
     int rv = own_ask(g, buf_cstr(&sql), &events, em);
     for (size_t i = 0; !rv && i < events.nrows; i++) {
-        const char *list = rows_cell(&events, i, "Info");
-        if (!strcasecmp(rows_cell(&events, i, "Event_type"), "Gtid_list") && list[0] == '[') {
+        const char *list = run_cell_in(g->r, &events, i, "Info");
+        if (!strcasecmp(run_cell_in(g->r, &events, i, "Event_type"), "Gtid_list") &&
+            list[0] == '[') {
             rv = gtid_set_parse(before, list + 1, strcspn(list + 1, "]"), em);
             rv = rv ? rv : gtid_set_intersect(before, g->wanted);
             return rv ? rv : gtid_set_subtract(before, g->known);
@@ -195,12 +196,12 @@ static int own_read_files(struct reading *g, struct errmsg *em)
     size_t first = files.nrows;
     while (!rv && first && !gtid_set_is_empty(left)) {
         LOCAL_GTIDS(before) = gtid_set_new(FLAVOUR_MARIADB);
-        rv = own_read_head(g, rows_cell(&files, --first, "Log_name"), before, em);
+        rv = own_read_head(g, run_cell_in(g->r, &files, --first, "Log_name"), before, em);
         is_needed[first] = !gtid_set_subset(left, before);
         rv = rv ? rv : gtid_set_intersect(left, before);
     }
     for (size_t i = first; !rv && i < files.nrows && !own_is_done(g); i++) {
-        rv = is_needed[i] ? own_read_dump(g, rows_cell(&files, i, "Log_name"), em) : 0;
+        rv = is_needed[i] ? own_read_dump(g, run_cell_in(g->r, &files, i, "Log_name"), em) : 0;
     }
     if (!rv && !g->enough && !gtid_set_is_empty(left)) {
         return err_set(em, E_NOTFOUND, "the binlog files with the first of them were purged");

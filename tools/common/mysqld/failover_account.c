@@ -69,7 +69,7 @@ static char *cluster_user_literal(struct run *r)
 {
     LOCAL_BUF(literal, RUN_TEXT_MAX);
     run_sql(r, "SHOW REPLICA STATUS");
-    sql_literal(&literal, "", rows_either(&r->rows, "Source_User", "Master_User"));
+    sql_literal(&literal, "", run_either(r, &r->rows, "Source_User", "Master_User"));
     return mem_str(buf_cstr(&literal));
 }
 
@@ -87,7 +87,7 @@ static void account_find_hosts(struct run *r, struct server *s, struct account_h
     LOCAL_STR(user) = cluster_user_literal(r);
     server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND Host <> '%%'", user);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        cluster_account_add_host(hosts, rows_cell(&r->rows, i, "Host"));
+        cluster_account_add_host(hosts, run_cell(r, i, "Host"));
     }
     if (!hosts->n) {
         cluster_account_add_host(hosts, "%");
@@ -318,8 +318,7 @@ static void account_drop_old(struct run *r, struct server *source, const char *o
                "SELECT User, Host FROM mysql.user WHERE User IN (%s, '%s') ORDER BY User",
                buf_cstr(&user), probe_user);
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        LOCAL_STR(name) = account_name(rows_cell(&r->rows, i, "User"),
-                                       rows_cell(&r->rows, i, "Host"));
+        LOCAL_STR(name) = account_name(run_cell(r, i, "User"), run_cell(r, i, "Host"));
         buf_printf(&sql, "%s%s", i ? ", " : "DROP USER IF EXISTS ", name);
     }
     if (run_read_changes(r) && run_read_status(r) &&

@@ -89,7 +89,7 @@ bool missing_rows_reads_from_node(struct run *r, const struct server *s)
     bool found = nodes_find(&nodes, s->source);
     if (!found && run_try(r, "SHOW USERS")) {
         for (size_t i = 0; i < r->rows.nrows; i++) {
-            found = found || !strcmp(rows_cell(&r->rows, i, "User"), s->source_user);
+            found = found || !strcmp(rows_text(&r->rows, i, USER_User), s->source_user);
         }
     }
     return found;
@@ -121,8 +121,8 @@ bool missing_rows_may_recur(struct run *r, struct server *s)
     }
     if (missing_rows_reads_from_node(r, s) && run_sql(r, "SHOW USERS")) {
         for (size_t i = 0; i < r->rows.nrows; i++) {
-            if (!strcmp(rows_cell(&r->rows, i, "User"), s->source_user) &&
-                strcmp(rows_cell(&r->rows, i, "Tables"), "all") != 0) {
+            if (!strcmp(rows_text(&r->rows, i, USER_User), s->source_user) &&
+                strcmp(rows_text(&r->rows, i, USER_Tables), "all") != 0) {
                 return true;
             }
         }

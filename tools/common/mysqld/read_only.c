@@ -68,7 +68,7 @@ static bool kill_listed(struct run *r, struct server *s, const char *which)
 {
     LOCAL_BUF(list, SESSIONS_TEXT_MAX);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        buf_printf(&list, "%s,", rows_cell(&r->rows, i, "ID"));
+        buf_printf(&list, "%s,", run_cell(r, i, "ID"));
     }
     LOCAL_STR(ids) = mem_str(buf_cstr(&list));
     run_show(r, s->name, "KILL ..., for each %s", which);
@@ -236,7 +236,7 @@ bool read_only_check_cluster_login(struct run *r, struct server *s, const char *
                buf_cstr(&user), s->dialect.offline_login_test);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
         buf_printf(remedy, "%s%s %s", separator, s->dialect.offline_login_grant, buf_cstr(&user));
-        sql_literal(remedy, "@", rows_cell(&r->rows, i, "Host"));
+        sql_literal(remedy, "@", run_cell(r, i, "Host"));
         buf_printf(remedy, "%s;", s->dialect.offline_login_option);
     }
     return run_ok(r);

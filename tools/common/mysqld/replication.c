@@ -59,7 +59,7 @@ struct gtid_set *replica_purged_on_nodes(struct run *r)
 {
     struct gtid_set *purged = gtid_set_new(gtid_set_flavour(r->held));
     run_sql(r, "SHOW PURGED GTIDS");
-    const char *text = rows_cell(&r->rows, 0, "Gtids");
+    const char *text = rows_text(&r->rows, 0, PURGED_Gtids);
     if (gtid_set_parse(purged, text, strlen(text), NULL)) {
         run_fail_version(r, "Gtids");
     }

@@ -62,9 +62,9 @@ bool events_remember(struct run *r, struct server *source)
         return run_ok(r);
     }
     char *stored;
-    uint64_t stored_at = strtoull(rows_cell(&r->rows, 0, "List"), &stored, 10);
+    uint64_t stored_at = strtoull(rows_text(&r->rows, 0, SCHEDULE_List), &stored, 10);
     if (stored[0] == ',' && !strcmp(list, stored + 1) &&
-        scheduler == value_is_yes(rows_cell(&r->rows, 0, "Scheduler")) &&
+        scheduler == value_is_yes(rows_text(&r->rows, 0, SCHEDULE_Scheduler)) &&
         (!altered || (altered < stored_at && now - stored_at < RENEW_S))) {
         return true;
     }
@@ -78,22 +78,23 @@ bool events_remember(struct run *r, struct server *source)
 static char *events_stored_list(struct run *r)
 {
     run_sql(r, "SHOW SOURCE EVENTS");
-    return mem_str(rows_cell(&r->rows, 0, "List"));
+    return mem_str(rows_text(&r->rows, 0, SCHEDULE_List));
 }
 
 /* Runs `sql` with the database and the character set of the event in this row. */
 static bool events_run_in_context(struct run *r, struct server *s, const struct result *events,
                                   size_t row, const char *sql)
 {
-    const char *charset = rows_cell(events, row, "CHARACTER_SET_CLIENT");
+    const char *charset = run_cell_in(r, events, row, "CHARACTER_SET_CLIENT");
     LOCAL_BUF(use, RUN_TEXT_MAX);
     LOCAL_BUF(set, RUN_TEXT_MAX);
     LOCAL_BUF(converted, RUN_TEXT_MAX);
     /* Replicas with replicate_ignore_db go by the default database. */
-    sql_name(&use, "USE ", rows_cell(events, row, "EVENT_SCHEMA"));
+    sql_name(&use, "USE ", run_cell_in(r, events, row, "EVENT_SCHEMA"));
     /* ALTER EVENT stores these two, and would read the event's text differently. */
     sql_literal(&set, "SET character_set_client = ", charset);
-    sql_literal(&set, ", collation_connection = ", rows_cell(events, row, "COLLATION_CONNECTION"));
+    sql_literal(&set,
+                ", collation_connection = ", run_cell_in(r, events, row, "COLLATION_CONNECTION"));
     server_convert_sql(r, s, sql, charset, &converted);
     server_change(r, s, "%s", buf_cstr(&use));
     server_change(r, s, "%s", buf_cstr(&set));
@@ -112,15 +113,15 @@ static void events_alter(struct run *r, struct server *s, const char *which, con
         wanted_sql, which);
     server_query(r, s, select, &events);
     for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
-        const char *wanted = rows_cell(&events, i, "Wanted");
+        const char *wanted = run_cell_in(r, &events, i, "Wanted");
         LOCAL_BUF(alter, RUN_TEXT_MAX);
         LOCAL_BUF(database, RUN_TEXT_MAX);
         LOCAL_BUF(name, RUN_TEXT_MAX);
         /* without DEFINER the event would run with our privileges from now on */
-        sql_literal(&alter, "ALTER DEFINER = ", rows_cell(&events, i, "User"));
-        sql_literal(&alter, "@", rows_cell(&events, i, "Host"));
-        sql_name(&database, "", rows_cell(&events, i, "EVENT_SCHEMA"));
-        sql_name(&name, "", rows_cell(&events, i, "EVENT_NAME"));
+        sql_literal(&alter, "ALTER DEFINER = ", run_cell_in(r, &events, i, "User"));
+        sql_literal(&alter, "@", run_cell_in(r, &events, i, "Host"));
+        sql_name(&database, "", run_cell_in(r, &events, i, "EVENT_SCHEMA"));
+        sql_name(&name, "", run_cell_in(r, &events, i, "EVENT_NAME"));
         LOCAL_STR(advice) = mem_printf("%s EVENT %s.%s", buf_cstr(&alter), buf_cstr(&database),
                                        buf_cstr(&name));
         if (!wanted[0]) {
@@ -177,7 +178,7 @@ static char *events_list_for_replica(struct run *r, struct server *replica)
     buf_str(&which, "EVENT_SCHEMA IN (''");
     server_ask(r, replica, "SHOW DATABASES");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        sql_literal(&which, ", ", rows_cell(&r->rows, i, "Database"));
+        sql_literal(&which, ", ", run_cell(r, i, "Database"));
     }
     buf_str(&which, ")");
     server_connect(r, &source, run_status(r, STATUS_source));
@@ -207,7 +208,7 @@ static void events_match_scheduler(struct run *r, struct server *s, const char *
     if (!strchr(list, '+') || !run_sql(r, "SHOW SOURCE EVENTS") || !r->rows.nrows) {
         return;
     }
-    bool was_on = value_is_yes(rows_cell(&r->rows, 0, "Scheduler"));
+    bool was_on = value_is_yes(rows_text(&r->rows, 0, SCHEDULE_Scheduler));
     bool differs = was_on ? !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler"))
                           : events_stop_scheduler(r, s);
     if (differs && run_ok(r) && known_server_find(r, s->server_id).status.startup != STARTUP_GATE) {
@@ -277,7 +278,8 @@ bool events_stop_scheduler(struct run *r, struct server *s)
 
 bool events_start_scheduler(struct run *r, struct server *source)
 {
-    if (run_sql(r, "SHOW SOURCE EVENTS") && value_is_yes(rows_cell(&r->rows, 0, "Scheduler")) &&
+    if (run_sql(r, "SHOW SOURCE EVENTS") &&
+        value_is_yes(rows_text(&r->rows, 0, SCHEDULE_Scheduler)) &&
         !value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"))) {
         server_change(r, source, "SET GLOBAL event_scheduler = ON");
     }

@@ -122,10 +122,9 @@ bool semi_sync_switch_off(struct run *r, struct server *s)
 
 /* ---- counters ---- */
 
-static uint64_t semi_sync_counter(const struct run *r, const struct server *s, const char *ending)
+static uint64_t semi_sync_counter(struct run *r, const struct server *s, const char *ending)
 {
-    const char *value = rows_find(&r->rows, s->plugin, ending);
-    return value ? strtoull(value, NULL, 10) : 0;
+    return strtoull(run_variable(r, &r->rows, s->plugin, ending), NULL, 10);
 }
 
 struct semi_sync_counters semi_sync_count(struct run *r, struct server *s)
@@ -138,13 +137,13 @@ struct semi_sync_counters semi_sync_count(struct run *r, struct server *s)
         .timed_out = semi_sync_counter(r, s, "_no_tx"),
         .clients = semi_sync_counter(r, s, "_clients"),
         .waiting = semi_sync_counter(r, s, "_wait_sessions"),
-        .on = value_is_yes(rows_find(&r->rows, s->plugin, "_status"))};
+        .on = value_is_yes(run_variable(r, &r->rows, s->plugin, "_status"))};
 }
 
 uint64_t semi_sync_acks_wanted(struct run *r, struct server *s)
 {
     server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_count'");
-    return r->rows.nrows ? strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10) : 1;
+    return r->rows.nrows ? strtoull(run_cell(r, 0, "Value"), NULL, 10) : 1;
 }
 
 bool semi_sync_check_no_waiting(struct run *r, struct server *s)

@@ -42,13 +42,12 @@ static void source_list_read(struct run *r, struct server *s, struct source_list
         return;
     }
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (i == NODES_MAX || strtol(rows_cell(&r->rows, i, "Weight"), NULL, 10) != OUR_WEIGHT) {
+        if (i == NODES_MAX || strtol(run_cell(r, i, "Weight"), NULL, 10) != OUR_WEIGHT) {
             return;
         }
         struct env_addr *entry = &list->entries[list->n++];
-        *entry =
-            (struct env_addr){.port = (uint16_t)strtol(rows_cell(&r->rows, i, "Port"), NULL, 10)};
-        snprintf(entry->host, sizeof entry->host, "%s", rows_cell(&r->rows, i, "Host"));
+        *entry = (struct env_addr){.port = (uint16_t)strtol(run_cell(r, i, "Port"), NULL, 10)};
+        snprintf(entry->host, sizeof entry->host, "%s", run_cell(r, i, "Host"));
     }
     list->is_off_limits = false;
 }

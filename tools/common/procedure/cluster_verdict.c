@@ -22,7 +22,8 @@ static enum cluster_verdict cluster_verdict_ask(struct run *r, bool *may_change)
     *may_change = false;
     run_sql(r, "SHOW PROBLEMS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        const struct problem_kind_row *kind = problem_kind_find(rows_cell(&r->rows, i, "Kind"));
+        const struct problem_kind_row *kind =
+            problem_kind_find(rows_text(&r->rows, i, PROBLEM_Kind));
         if (kind && kind->effect == EFFECT_UNPROTECTED &&
             kind != &PROBLEM_KIND_ROWS[PROBLEM_single_voter]) {
             word = CLUSTER_VERDICT_UNPROTECTED;

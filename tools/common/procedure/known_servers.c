@@ -16,50 +16,66 @@
 static struct server_status known_server_parse_status(struct row_reader *in)
 {
     struct server_status status = {
-        .state = (enum server_state)row_state(in, "State", SERVER_STATE_NAMES, SERVER_STATES),
-        .data = (enum server_data)row_state(in, "Data", SERVER_DATA_NAMES, SERVER_DATA_STATES),
-        .startup = row_is_yes(in, "Gate") ? STARTUP_GATE : STARTUP_PLAIN,
-        .replaced_by = row_number(in, "Replaced_by")};
-    if (rows_cell(in->rows, in->row, "Verification")[0]) {
-        status.match = (enum server_match)row_state(in, "Verification", SERVER_MATCH_NAMES,
+        .state = (enum server_state)row_state(in, SERVER_State, SERVER_STATE_NAMES, SERVER_STATES),
+        .data = (enum server_data)row_state(in, SERVER_Data, SERVER_DATA_NAMES, SERVER_DATA_STATES),
+        .startup = row_is_yes(in, SERVER_Gate) ? STARTUP_GATE : STARTUP_PLAIN,
+        .replaced_by = row_number(in, SERVER_Replaced_by)};
+    if (row_text(in, SERVER_Verification)[0]) {
+        status.match = (enum server_match)row_state(in, SERVER_Verification, SERVER_MATCH_NAMES,
                                                     SERVER_MATCHES);
     }
     return status;
+}
+
+/* False: a column is absent, as in the answer of version 0.3. */
+static bool known_server_parse_marks(const struct result *rows, size_t row, struct known_server *k)
+{
+    const char *work = rows_optional(rows, row, SERVER_Unfinished_work),
+               *standard = rows_optional(rows, row, SERVER_Channel_standard),
+               *stopped = rows_optional(rows, row, SERVER_Channel_stopped),
+               *delay = rows_optional(rows, row, SERVER_Channel_delay),
+               *demotion = rows_optional(rows, row, SERVER_Demotion_pending);
+    if (!work || !standard || !stopped || !delay || !demotion) {
+        return false;
+    }
+    k->unfinished = (uint32_t)strtoul(work, NULL, 10);
+    k->channel = (struct channel_notes){.is_standard = value_is_yes(standard),
+                                        .is_stopped = value_is_yes(stopped),
+                                        .delay = (uint32_t)strtoul(delay, NULL, 10)};
+    k->demotion_pending = value_is_yes(demotion);
+    return true;
 }
 
 static bool known_server_parse(struct run *r, size_t row, struct known_server *k)
 {
     struct row_reader in = {.rows = &r->rows, .row = row};
     *k = (struct known_server){
-        .server_id = (uint32_t)row_number(&in, "Server_id"),
-        .role = (enum server_role)row_state(&in, "Role", SERVER_ROLE_NAMES, SERVER_ROLES),
+        .server_id = (uint32_t)row_number(&in, SERVER_Server_id),
+        .role = (enum server_role)row_state(&in, SERVER_Role, SERVER_ROLE_NAMES, SERVER_ROLES),
         .status = known_server_parse_status(&in),
-        .candidate = row_is_yes(&in, "Candidate"),
-        .relaxed = row_is_yes(&in, "Relaxed"),
-        .hook_is_pending = value_is_yes(rows_cell(&r->rows, row, "Hook_pending")),
-        .leaving = (enum leave_state)row_state(&in, "Leaving", LEAVE_STATE_NAMES, LEAVE_STATES),
-        .priority = (uint32_t)row_number(&in, "Priority"),
-        .version = (uint32_t)row_number(&in, "Version"),
-        .max_user_connections = (uint32_t)row_number(&in, "Max_user_connections"),
-        .starts = row_number(&in, "Starts"),
-        .checked_start = row_number(&in, "Checked_start")};
-    if (!previous_read_marks(&in, k)) {
-        k->unfinished = (uint32_t)row_number(&in, "Unfinished_work");
-        k->channel = (struct channel_notes){.is_standard = row_is_yes(&in, "Channel_standard"),
-                                            .is_stopped = row_is_yes(&in, "Channel_stopped"),
-                                            .delay = (uint32_t)row_number(&in, "Channel_delay")};
-        k->demotion_pending = row_is_yes(&in, "Demotion_pending");
+        .candidate = row_is_yes(&in, SERVER_Candidate),
+        .relaxed = row_is_yes(&in, SERVER_Relaxed),
+        .hook_is_pending = row_is_yes(&in, SERVER_Hook_pending),
+        .leaving = (enum leave_state)row_state(&in, SERVER_Leaving, LEAVE_STATE_NAMES,
+                                               LEAVE_STATES),
+        .priority = (uint32_t)row_number(&in, SERVER_Priority),
+        .version = (uint32_t)row_number(&in, SERVER_Version),
+        .max_user_connections = (uint32_t)row_number(&in, SERVER_Max_user_connections),
+        .starts = row_number(&in, SERVER_Starts),
+        .checked_start = row_number(&in, SERVER_Checked_start)};
+    if (!known_server_parse_marks(&r->rows, row, k) && !previous_read_marks(&r->rows, row, k)) {
+        in.bad = column_optional_name(SERVER_Unfinished_work);
     }
-    snprintf(k->address, sizeof k->address, "%s", row_text(&in, "Address"));
-    snprintf(k->refusal, sizeof k->refusal, "%s", row_text(&in, "Refusal"));
-    snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, "Accepted"));
-    snprintf(k->compared, sizeof k->compared, "%s", row_text(&in, "Compared"));
-    snprintf(k->uuid, sizeof k->uuid, "%s", row_text(&in, "Uuid"));
-    snprintf(k->differences, sizeof k->differences, "%s", rows_cell(&r->rows, row, "Differences"));
-    k->differs_harmlessly = value_is_yes(rows_cell(&r->rows, row, "Harmless"));
-    k->has_conclusive_pass = value_is_yes(rows_cell(&r->rows, row, "Has_conclusive_pass"));
-    if (rows_cell(&r->rows, row, "Durability")[0]) {
-        k->durability = (enum sync_state)row_state(&in, "Durability", SYNC_STATE_NAMES,
+    snprintf(k->address, sizeof k->address, "%s", row_text(&in, SERVER_Address));
+    snprintf(k->refusal, sizeof k->refusal, "%s", row_text(&in, SERVER_Refusal));
+    snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, SERVER_Accepted));
+    snprintf(k->compared, sizeof k->compared, "%s", row_text(&in, SERVER_Compared));
+    snprintf(k->uuid, sizeof k->uuid, "%s", row_text(&in, SERVER_Uuid));
+    snprintf(k->differences, sizeof k->differences, "%s", row_text(&in, SERVER_Differences));
+    k->differs_harmlessly = row_is_yes(&in, SERVER_Harmless);
+    k->has_conclusive_pass = row_is_yes(&in, SERVER_Has_conclusive_pass);
+    if (row_text(&in, SERVER_Durability)[0]) {
+        k->durability = (enum sync_state)row_state(&in, SERVER_Durability, SYNC_STATE_NAMES,
                                                    SYNC_STATES);
         k->status.is_unsynced = k->durability != SYNC_DURABLE;
     }
@@ -98,7 +114,7 @@ bool known_server_read_local(struct run *r, uint32_t server_id, struct known_ser
 {
     run_sql(r, "SHOW LOCAL SERVERS");
     for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
-        if (strtoul(rows_cell(&r->rows, row, "Server_id"), NULL, 10) == server_id) {
+        if (strtoul(rows_text(&r->rows, row, SERVER_Server_id), NULL, 10) == server_id) {
             return known_server_parse(r, row, k);
         }
     }

@@ -21,14 +21,14 @@ static bool nodes_ask(struct run *r, const struct server *s, const char *how, st
     for (struct row_reader in = {.rows = &r->rows};
          run_ok(r) && in.row < r->rows.nrows && nodes->n < NODES_MAX; in.row++) {
         struct node_place *node = &nodes->all[nodes->n];
-        snprintf(node->name, sizeof node->name, "%s", row_text(&in, "Address"));
-        node->status = (enum member_status)row_state(&in, "State", MEMBER_STATUS_NAMES,
+        snprintf(node->name, sizeof node->name, "%s", row_text(&in, NODE_Address));
+        node->status = (enum member_status)row_state(&in, NODE_State, MEMBER_STATUS_NAMES,
                                                      MEMBER_STATUSES);
-        node->id = row_number(&in, "Id");
-        node->serves = row_is_yes(&in, "Serves");
-        node->disk_hangs = row_is_yes(&in, "Disk_hangs");
-        node->applied = row_number(&in, "Applied");
-        nodes->self_leads |= row_is_yes(&in, "Self") && node->status == MEMBER_IS_LEADER;
+        node->id = row_number(&in, NODE_Id);
+        node->serves = row_is_yes(&in, NODE_Serves);
+        node->disk_hangs = row_is_yes(&in, NODE_Disk_hangs);
+        node->applied = row_number(&in, NODE_Applied);
+        nodes->self_leads |= row_is_yes(&in, NODE_Self) && node->status == MEMBER_IS_LEADER;
         if (node->applied > nodes->newest_applied) {
             nodes->newest_applied = node->applied;
         }

@@ -4,6 +4,7 @@
 #include "protocol/admin/previous.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 bool previous_check_level(struct run *r)
@@ -17,15 +18,14 @@ bool previous_check_level(struct run *r)
     return run_ok(r);
 }
 
-bool previous_read_marks(struct row_reader *in, struct known_server *k)
+bool previous_read_marks(const struct result *rows, size_t row, struct known_server *k)
 {
-    struct row_reader probe = {.rows = in->rows, .row = in->row};
-    (void)row_number(&probe, "Unfinished_work");
-    if (probe.bad) {
-        previous_unpack((uint32_t)row_number(in, "Unfinished"), &k->unfinished, &k->channel,
+    const char *packed = rows_optional(rows, row, SERVER_Unfinished);
+    if (packed) {
+        previous_unpack((uint32_t)strtoul(packed, NULL, 10), &k->unfinished, &k->channel,
                         &k->demotion_pending);
     }
-    return probe.bad;
+    return packed;
 }
 
 /* The node that has answered SHOW SERVERS need not be the leader, so only trying tells. */

@@ -9,8 +9,8 @@
 /* Fails if the cluster has not finished its upgrade from 0.2 to 0.3. Needs the status. */
 bool previous_check_level(struct run *r);
 /* Reads a server's unfinished work, channel notes and pending demotion from a row of SHOW SERVERS.
- * False: the row is not from version 0.3. */
-bool previous_read_marks(struct row_reader *in, struct known_server *k);
+ * False: the row does not have them in the form of version 0.3. */
+bool previous_read_marks(const struct result *rows, size_t row, struct known_server *k);
 /* Stores the same, if the statement since `attempt` has failed because the leader runs 0.3. */
 bool previous_store_marks(struct run *r, struct attempt attempt, const struct known_server *k);
 

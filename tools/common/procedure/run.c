@@ -291,6 +291,42 @@ bool run_set(struct run *r, const char *setting, const char *value)
     return run_change(r, "SET GLOBAL holdfast_%s = %s", setting, buf_cstr(&literal));
 }
 
+/* ---- answers of database servers ---- */
+
+const char *run_cell_in(struct run *r, const struct result *rows, size_t row, const char *column)
+{
+    const char *value = rows_cell_or(rows, row, column, NULL);
+    if (!value && row < rows->nrows) {
+        run_fail(r, ERROR_invalid_answer,
+                 "the column %s is missing from a server's answer; is its version supported?",
+                 column);
+    }
+    return value ? value : "";
+}
+
+const char *run_cell(struct run *r, size_t row, const char *column)
+{
+    return run_cell_in(r, &r->rows, row, column);
+}
+
+const char *run_either(struct run *r, const struct result *rows, const char *newer,
+                       const char *older)
+{
+    return run_cell_in(r, rows, 0, result_column(rows, newer) >= 0 ? newer : older);
+}
+
+const char *run_variable(struct run *r, const struct result *rows, const char *prefix,
+                         const char *name)
+{
+    const char *value = rows_find(rows, prefix, name);
+    if (!value) {
+        run_fail(r, ERROR_invalid_answer,
+                 "a server does not report the variable %s%s; is its version supported?", prefix,
+                 name);
+    }
+    return value ? value : "";
+}
+
 /* ---- the steps of a source change ---- */
 
 static bool run_send_step(struct run *r, enum source_change_step step)

@@ -202,6 +202,19 @@ bool run_set_mode(struct run *r, enum mode mode);
 /* Records a step of r->change in the cluster. */
 bool run_record(struct run *r, enum source_change_step step);
 
+/* ---- answers of database servers, and those in which a node imitates one ---- */
+
+/* These return "" for NULL, and if there is no such row, as after a failed statement. A row without
+ * this column fails the run. For a column that only some versions have, see rows_cell_or. */
+const char *run_cell(struct run *r, size_t row, const char *column); /* of r->rows */
+const char *run_cell_in(struct run *r, const struct result *rows, size_t row, const char *column);
+/* Reads the first row. The column has one name on newer servers, and another on older ones. */
+const char *run_either(struct run *r, const struct result *rows, const char *newer,
+                       const char *older);
+/* Like rows_find, but a missing variable fails the run, and is returned as "". */
+const char *run_variable(struct run *r, const struct result *rows, const char *prefix,
+                         const char *name);
+
 /* ---- what the cluster knows ---- */
 
 bool run_read_status(struct run *r);     /* the leader's */

@@ -213,7 +213,7 @@ bool server_convert_sql(struct run *r, struct server *s, const char *sql, const 
     buf_str(converted,
             server_value(r, s, "SELECT CAST(%s AS BINARY), CONVERT(%s USING utf8mb4) AS back",
                          buf_cstr(&call), buf_cstr(&call)));
-    if (strcmp(rows_cell(&r->rows, 0, "back"), sql) != 0) {
+    if (strcmp(run_cell(r, 0, "back"), sql) != 0) {
         run_fail(r, ERROR_table_unsupported,
                  "%s: a name cannot be represented in the character set %s", s->name, charset);
     }
@@ -283,12 +283,13 @@ void server_set_apply_error(struct server *s, const char *text)
     }
 }
 
-static void server_read_replica(struct server *s, const struct result *r)
+static void server_read_replica(struct run *r, struct server *s, const struct result *rows)
 {
-    const char *gtid = rows_either(r, "Auto_Position", "Using_Gtid"),
-               *host = rows_either(r, "Source_Host", "Master_Host");
-    s->channels = host[0] ? r->nrows : 0;
-    s->has_named_channel = s->channels > 1 || rows_cell(r, 0, "Channel_Name")[0];
+    const char *gtid = run_either(r, rows, "Auto_Position", "Using_Gtid"),
+               *host = run_either(r, rows, "Source_Host", "Master_Host");
+    s->channels = host[0] ? rows->nrows : 0;
+    s->has_named_channel = s->channels > 1 ||
+                           (s->dialect.has_gtid_sets && run_cell_in(r, rows, 0, "Channel_Name")[0]);
     if (!s->channels) {
         gtid_set_free(s->received);
         s->received = NULL;
@@ -298,59 +299,64 @@ static void server_read_replica(struct server *s, const struct result *r)
         return;
     }
     snprintf(s->source, sizeof s->source, "%.255s:%.10s", host,
-             rows_either(r, "Source_Port", "Master_Port"));
-    snprintf(s->io_error, sizeof s->io_error, "%.499s", rows_cell(r, 0, "Last_IO_Error"));
-    s->io_errno = (unsigned)strtoul(rows_cell(r, 0, "Last_IO_Errno"), NULL, 10);
+             run_either(r, rows, "Source_Port", "Master_Port"));
+    snprintf(s->io_error, sizeof s->io_error, "%.499s", run_cell_in(r, rows, 0, "Last_IO_Error"));
+    s->io_errno = (unsigned)strtoul(run_cell_in(r, rows, 0, "Last_IO_Errno"), NULL, 10);
     if (strstr(s->io_error, "' (13)") ||
         strstr(s->io_error, "' (13 ")) { /* connect() has returned EACCES */
         snprintf(
             s->io_error, sizeof s->io_error,
             "%.350s. If SELinux is enforcing there, run: semanage port -a -t mysqld_port_t -p tcp PORT",
-            rows_cell(r, 0, "Last_IO_Error"));
+            run_cell_in(r, rows, 0, "Last_IO_Error"));
     }
-    const char *io = rows_either(r, "Replica_IO_Running", "Slave_IO_Running"),
-               *sql = rows_either(r, "Replica_SQL_Running", "Slave_SQL_Running"),
-               *sql_error = rows_cell(r, 0, "Last_SQL_Error");
+    const char *io = run_either(r, rows, "Replica_IO_Running", "Slave_IO_Running"),
+               *sql = run_either(r, rows, "Replica_SQL_Running", "Slave_SQL_Running"),
+               *sql_error = run_cell_in(r, rows, 0, "Last_SQL_Error");
     bool io_runs = !strcasecmp(io, "Yes") || !strcasecmp(io, "Connecting") ||
                    !strcasecmp(io, "Preparing");
     s->apply_failed = !value_is_yes(sql) && sql_error[0];
-    s->sql_errno = (unsigned)strtoul(rows_cell(r, 0, "Last_SQL_Errno"), NULL, 10);
+    s->sql_errno = (unsigned)strtoul(run_cell_in(r, rows, 0, "Last_SQL_Errno"), NULL, 10);
     if (s->apply_failed) {
         server_set_apply_error(s, sql_error);
     } else {
         snprintf(s->stop_error, sizeof s->stop_error, "%s", io_runs ? "" : s->io_error);
     }
     s->by_gtid = strcmp(gtid, "1") == 0 || strcasecmp(gtid, "Slave_Pos") == 0;
-    s->delay = strtoul(rows_cell(r, 0, "SQL_Delay"), NULL, 10);
-    (void)server_read_gtids(s, rows_either(r, "Retrieved_Gtid_Set", "Gtid_IO_Pos"), &s->received,
-                            NULL);
+    s->delay = strtoul(run_cell_in(r, rows, 0, "SQL_Delay"), NULL, 10);
+    (void)server_read_gtids(s, run_either(r, rows, "Retrieved_Gtid_Set", "Gtid_IO_Pos"),
+                            &s->received, NULL);
     s->running = value_is_yes(io) && value_is_yes(sql);
     s->connected = value_is_yes(io);
     s->receives = io_runs;
     s->applies = value_is_yes(sql);
-    s->source_id = (uint32_t)strtoul(rows_either(r, "Source_Server_Id", "Master_Server_Id"), NULL,
-                                     10);
+    s->source_id = (uint32_t)strtoul(run_either(r, rows, "Source_Server_Id", "Master_Server_Id"),
+                                     NULL, 10);
     snprintf(s->source_uuid, sizeof s->source_uuid, "%s",
-             rows_either(r, "Source_UUID", "Master_UUID"));
-    s->has_ca = rows_either(r, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
-                rows_either(r, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
-    s->retry_count = strtoul(rows_either(r, "Source_Retry_Count", "Master_Retry_Count"), NULL, 10);
-    s->has_until = strcasecmp(rows_cell(r, 0, "Until_Condition"), "None") != 0;
-    s->behind = strtoul(rows_either(r, "Seconds_Behind_Source", "Seconds_Behind_Master"), NULL, 10);
+             s->dialect.has_gtid_sets ? run_either(r, rows, "Source_UUID", "Master_UUID") : "");
+    s->has_ca = run_either(r, rows, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
+                run_either(r, rows, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
+    /* MariaDB before version 12 does not show the retry count. */
+    s->retry_count = strtoul(rows_cell_or(rows, 0, "Source_Retry_Count",
+                                          rows_cell_or(rows, 0, "Master_Retry_Count", "0")),
+                             NULL, 10);
+    s->has_until = strcasecmp(run_cell_in(r, rows, 0, "Until_Condition"), "None") != 0;
+    s->behind = strtoul(run_either(r, rows, "Seconds_Behind_Source", "Seconds_Behind_Master"), NULL,
+                        10);
     snprintf(s->source_user, sizeof s->source_user, "%s",
-             rows_either(r, "Source_User", "Master_User"));
-    s->read_position = strtoull(rows_either(r, "Read_Source_Log_Pos", "Read_Master_Log_Pos"), NULL,
-                                10);
-    s->has_relay_position = rows_cell(r, 0, "Relay_Log_File")[0];
+             run_either(r, rows, "Source_User", "Master_User"));
+    s->read_position = strtoull(run_either(r, rows, "Read_Source_Log_Pos", "Read_Master_Log_Pos"),
+                                NULL, 10);
+    s->has_relay_position = run_cell_in(r, rows, 0, "Relay_Log_File")[0];
     s->channel_opens |= s->receives || s->applies;
-    s->filters_ids = rows_cell(r, 0, "Replicate_Ignore_Server_Ids")[0] ||
-                     rows_cell(r, 0, "Replicate_Do_Domain_Ids")[0] ||
-                     rows_cell(r, 0, "Replicate_Ignore_Domain_Ids")[0];
+    s->filters_ids = run_cell_in(r, rows, 0, "Replicate_Ignore_Server_Ids")[0] ||
+                     (s->dialect.has_gtid_domains &&
+                      (run_cell_in(r, rows, 0, "Replicate_Do_Domain_Ids")[0] ||
+                       run_cell_in(r, rows, 0, "Replicate_Ignore_Domain_Ids")[0]));
     s->filters = false;
-    for (size_t i = 0; i < r->ncols; i++) {
-        const char *name = result_column_name(r, i);
-        for (size_t row = 0; row < r->nrows && !strncmp(name, "Replicate_", 10); row++) {
-            s->filters = s->filters || rows_cell(r, row, name)[0];
+    for (size_t i = 0; i < rows->ncols; i++) {
+        const char *name = result_column_name(rows, i);
+        for (size_t row = 0; row < rows->nrows && !strncmp(name, "Replicate_", 10); row++) {
+            s->filters = s->filters || run_cell_in(r, rows, row, name)[0];
         }
     }
 }
@@ -359,7 +365,7 @@ bool server_look_at_replication(struct run *r, struct server *s)
 {
     LOCAL_RESULT(answer);
     if (server_query(r, s, s->dialect.show_replica_status, &answer)) {
-        server_read_replica(s, &answer);
+        server_read_replica(r, s, &answer);
     }
     return run_ok(r);
 }
@@ -398,8 +404,8 @@ bool server_find_plugin(struct run *r, struct server *s)
 bool server_identify(struct run *r, struct server *s)
 {
     if (server_ask(r, s, "SELECT @@GLOBAL.server_id AS id, %s AS uuid", s->dialect.server_uuid)) {
-        s->server_id = (uint32_t)strtoul(rows_cell(&r->rows, 0, "id"), NULL, 10);
-        snprintf(s->uuid, sizeof s->uuid, "%s", rows_cell(&r->rows, 0, "uuid"));
+        s->server_id = (uint32_t)strtoul(run_cell(r, 0, "id"), NULL, 10);
+        snprintf(s->uuid, sizeof s->uuid, "%s", run_cell(r, 0, "uuid"));
     }
     return run_ok(r);
 }
@@ -422,7 +428,7 @@ uint64_t server_start_time(struct run *r, struct server *s)
     for (unsigned i = 0; i < TRIES && now != before && run_ok(r); i++) {
         before = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
         server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Uptime'");
-        uptime = strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10);
+        uptime = strtoull(run_cell(r, 0, "Value"), NULL, 10);
         now = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
     }
     if (now != before) {
@@ -524,8 +530,8 @@ bool server_put_long_statements(struct run *r, struct server *s, unsigned second
                seconds);
     for (size_t i = 0; i < r->rows.nrows; i++) {
         buf_printf(text, "%sa statement has been running for %s s (id %s: %s)",
-                   text->len ? "; " : "", rows_cell(&r->rows, i, "TIME"),
-                   rows_cell(&r->rows, i, "ID"), rows_cell(&r->rows, i, "Info"));
+                   text->len ? "; " : "", run_cell(r, i, "TIME"), run_cell(r, i, "ID"),
+                   run_cell(r, i, "Info"));
     }
     return r->rows.nrows;
 }
@@ -610,7 +616,7 @@ bool server_open(struct run *r, struct server *s, const char *address)
         s->lacks_tls = !strstr(server_value(r, s, "SELECT @@GLOBAL.tls_version"), "TLSv1.2");
     }
     if (s->dialect.has_named_connections && server_ask(r, s, "SHOW ALL SLAVES STATUS") &&
-        (r->rows.nrows > 1 || rows_cell(&r->rows, 0, "Connection_name")[0])) {
+        (r->rows.nrows > 1 || run_cell(r, 0, "Connection_name")[0])) {
         return run_fail(r, ERROR_several_channels,
                         "%s replicates over a named connection; change its role manually", s->name);
     }

@@ -43,7 +43,7 @@ static void claim_kill(struct run *r, struct server *s, unsigned long session)
 static uint64_t claim_current_term(struct run *r)
 {
     run_sql(r, "SHOW CLUSTER STATUS LIKE '%s'", STATUS_NAMES[STATUS_term]);
-    return strtoull(rows_cell(&r->rows, 0, "Value"), NULL, 10);
+    return strtoull(rows_text(&r->rows, 0, VARIABLE_Value), NULL, 10);
 }
 
 /* Asks the cluster at once whether the source change still belongs to this process. */

@@ -64,9 +64,9 @@ static bool login_has_alarm(struct run *r, const char *name)
 {
     run_try(r, "SHOW ALARMS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (problem_kind_find(rows_cell(&r->rows, i, "Kind")) ==
+        if (problem_kind_find(rows_text(&r->rows, i, ALARM_Kind)) ==
                 &PROBLEM_KIND_ROWS[PROBLEM_errant_replica] &&
-            !strcmp(rows_cell(&r->rows, i, "Source"), name)) {
+            !strcmp(rows_text(&r->rows, i, ALARM_Source), name)) {
             return true;
         }
     }
@@ -78,7 +78,7 @@ static bool login_is_known(struct run *r, const char *name)
 {
     run_try(r, "SHOW SERVERS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (!strcmp(rows_cell(&r->rows, i, "Address"), name)) {
+        if (!strcmp(rows_text(&r->rows, i, SERVER_Address), name)) {
             return true;
         }
     }
@@ -210,15 +210,16 @@ static bool login_read_policy(struct run *r, struct login_target *t)
                run_fail_numbered(r, node_error_name(r->node, rv), error, "%s", r->node->error);
     }
     t->has_policy = true;
-    t->is_known = value_is_yes(rows_cell(&policy, 0, "Known"));
-    t->trust.rule = value_is_yes(rows_cell(&policy, 0, "Uses_pins")) ? TRUST_PINNED : TRUST_NO_KEY;
-    server_key_set(&t->trust.pin, rows_cell(&policy, 0, "Tls_key"));
-    server_key_set(&t->trust.pin, rows_cell(&policy, 0, "Rsa_key"));
-    if (tls_mode_parse(rows_cell(&policy, 0, "Ssl_mode"), &t->tls_mode)) {
+    t->is_known = value_is_yes(rows_text(&policy, 0, LOGIN_Known));
+    t->trust.rule = value_is_yes(rows_text(&policy, 0, LOGIN_Uses_pins)) ? TRUST_PINNED
+                                                                         : TRUST_NO_KEY;
+    server_key_set(&t->trust.pin, rows_text(&policy, 0, LOGIN_Tls_key));
+    server_key_set(&t->trust.pin, rows_text(&policy, 0, LOGIN_Rsa_key));
+    if (tls_mode_parse(rows_text(&policy, 0, LOGIN_Ssl_mode), &t->tls_mode)) {
         t->tls_mode = TLS_PREFERRED;
     }
-    snprintf(t->ca, sizeof t->ca, "%s", rows_cell(&policy, 0, "Ssl_ca"));
-    const char *secret = rows_cell(&policy, 0, "Lock_secret");
+    snprintf(t->ca, sizeof t->ca, "%s", rows_text(&policy, 0, LOGIN_Ssl_ca));
+    const char *secret = rows_text(&policy, 0, LOGIN_Lock_secret);
     snprintf(r->lock_secret, sizeof r->lock_secret, "%.*s", (int)strspn(secret, "0123456789abcdef"),
              secret);
     return true;
@@ -237,7 +238,7 @@ static void login_take_pin_of_alias(struct run *r, struct login_target *t,
     for (size_t i = 0; i < servers.nrows; i++) {
         struct login_target known = {.is_known = true};
         struct env_addr other;
-        snprintf(known.address, sizeof known.address, "%s", rows_cell(&servers, i, "Address"));
+        snprintf(known.address, sizeof known.address, "%s", rows_text(&servers, i, SERVER_Address));
         if (!env_addr_parse(known.address, SERVER_PORT, &other, NULL) &&
             conn_is_same_endpoint(addr, &other) && login_read_policy(r, &known)) {
             server_key_pin(&t->trust.pin, &known.trust.pin);

@@ -96,7 +96,7 @@ static bool failover_check_source_is_gone(struct failover_run *p)
         if (run_status_state(r, STATUS_failover, FAILOVER_STATE_NAMES, FAILOVER_STATES) ==
                 FAILOVER_READY ||
             (run_source_phase(r) == SOURCE_STREAMING &&
-             !value_is_yes(rows_find(&r->status, "", STATUS_NAMES[STATUS_source_stalled]))) ||
+             !run_status_is_yes(r, STATUS_source_stalled)) ||
             run_status_is_yes(r, STATUS_source_starting)) {
             run_fail(r, ERROR_source_answers, "%s is back, so it stays the source", p->from);
         }

@@ -100,7 +100,7 @@ static void reopen_await_current_file(struct run *r, struct server *s)
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     while (s->dialect.has_binlog_snapshot && !r->options.dry_run &&
            server_ask(r, s, "SHOW STATUS LIKE 'Binlog_snapshot_file'")) {
-        LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "Value"));
+        LOCAL_STR(file) = mem_str(run_cell(r, 0, "Value"));
         run_read_status(r);
         const char *held = run_status(r, STATUS_committed_position);
         if (!strncmp(held, file, strlen(file)) && held[strlen(file)] == ':') {

@@ -108,34 +108,34 @@ bool ask_state(struct asker *a, struct standing *state)
     if (!ask_send(a, sql, &answer)) {
         return false;
     }
-    int role = state_name_find(SERVER_ROLE_NAMES, SERVER_ROLES, rows_cell(&answer, 0, "Role"));
+    int role = state_name_find(SERVER_ROLE_NAMES, SERVER_ROLES, rows_text(&answer, 0, SERVER_Role));
     int leaving = state_name_find(LEAVE_STATE_NAMES, LEAVE_STATES,
-                                  rows_cell(&answer, 0, "Leaving"));
+                                  rows_text(&answer, 0, SERVER_Leaving));
     if (role < 0 || leaving < 0) {
         return ask_failed(a, true, "cannot understand the node; does it have the same version?");
     }
-    *state =
-        (struct standing){.role = (enum server_role)role,
-                          .leaving = (enum leave_state)leaving,
-                          .gate = value_is_yes(rows_cell(&answer, 0, "Gate")),
-                          .crashed = value_is_yes(rows_cell(&answer, 0, "Crashed")),
-                          .strict_gtids = value_is_yes(rows_cell(&answer, 0, "Strict_gtids")),
-                          .stays_offline = value_is_yes(rows_cell(&answer, 0, "Stays_offline")),
-                          .is_guarded = value_is_yes(rows_cell(&answer, 0, "Guarded")),
-                          .must_end = value_is_yes(rows_cell(&answer, 0, "Must_end"))};
+    *state = (struct standing){
+        .role = (enum server_role)role,
+        .leaving = (enum leave_state)leaving,
+        .gate = value_is_yes(rows_text(&answer, 0, SERVER_Gate)),
+        .crashed = value_is_yes(rows_text(&answer, 0, SERVER_Crashed)),
+        .strict_gtids = value_is_yes(rows_text(&answer, 0, SERVER_Strict_gtids)),
+        .stays_offline = value_is_yes(rows_text(&answer, 0, SERVER_Stays_offline)),
+        .is_guarded = value_is_yes(rows_text(&answer, 0, SERVER_Guarded)),
+        .must_end = value_is_yes(rows_text(&answer, 0, SERVER_Must_end))};
     int rebuild = state_name_find(REBUILD_VERDICT_NAMES, REBUILD_VERDICTS,
-                                  rows_cell(&answer, 0, "Rebuild"));
+                                  rows_text(&answer, 0, SERVER_Rebuild));
     state->rebuild = rebuild < 0 ? REBUILD_OFF : (enum rebuild_verdict)rebuild;
     int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
-                                     rows_cell(&answer, 0, "Durability"));
+                                     rows_text(&answer, 0, SERVER_Durability));
     state->durability = durability < 0 ? SYNC_DURABLE : (enum sync_state)durability;
-    state->may_relax = value_is_yes(rows_cell(&answer, 0, "May_relax"));
-    snprintf(state->note, sizeof state->note, "%s", rows_cell(&answer, 0, "Durability_note"));
-    snprintf(state->doubt, sizeof state->doubt, "%s", rows_cell(&answer, 0, "Doubt"));
-    state->replaced_by = strtoull(rows_cell(&answer, 0, "Replaced_by"), NULL, 10);
+    state->may_relax = value_is_yes(rows_text(&answer, 0, SERVER_May_relax));
+    snprintf(state->note, sizeof state->note, "%s", rows_text(&answer, 0, SERVER_Durability_note));
+    snprintf(state->doubt, sizeof state->doubt, "%s", rows_text(&answer, 0, SERVER_Doubt));
+    state->replaced_by = strtoull(rows_text(&answer, 0, SERVER_Replaced_by), NULL, 10);
     snprintf(state->acked_file, sizeof state->acked_file, "%s",
-             rows_cell(&answer, 0, "Acked_file"));
-    state->acked_position = strtoull(rows_cell(&answer, 0, "Acked_position"), NULL, 10);
+             rows_text(&answer, 0, SERVER_Acked_file));
+    state->acked_position = strtoull(rows_text(&answer, 0, SERVER_Acked_position), NULL, 10);
     return true;
 }
 

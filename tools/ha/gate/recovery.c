@@ -83,10 +83,10 @@ static bool recovery_read_stored_gtids(struct recovery_run *c)
     server_ask(r, c->s, "FLUSH LOCAL ENGINE LOGS");
     server_ask(r, c->s, "SELECT * FROM mysql.gtid_executed");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *tag = rows_cell(&r->rows, i, "gtid_tag");
-        buf_printf(&text, "%s%s%s%s:%s-%s", i ? "," : "", rows_cell(&r->rows, i, "source_uuid"),
-                   tag[0] ? ":" : "", tag, rows_cell(&r->rows, i, "interval_start"),
-                   rows_cell(&r->rows, i, "interval_end"));
+        const char *tag = rows_cell_or(&r->rows, i, "gtid_tag", ""); /* since MySQL 8.3 */
+        buf_printf(&text, "%s%s%s%s:%s-%s", i ? "," : "", run_cell(r, i, "source_uuid"),
+                   tag[0] ? ":" : "", tag, run_cell(r, i, "interval_start"),
+                   run_cell(r, i, "interval_end"));
     }
     if (!server_look(r, c->s) || gtid_set_parse(stored, buf_cstr(&text), text.len, NULL)) {
         return run_fail(r, ERROR_recovery_failed, "cannot read mysql.gtid_executed");

@@ -73,12 +73,12 @@ static void schema_make_directory(struct run *r, const struct local_server *s, c
 }
 
 /* The server may use an empty directory for something else, such as temporary files. */
-static bool schema_is_configured(const struct local_server *s, const struct result *variables,
-                                 const char *directory)
+static bool schema_is_configured(struct run *r, const struct local_server *s,
+                                 const struct result *variables, const char *directory)
 {
     LOCAL_STR(path) = server_config_path(s->dir, directory, "");
     for (size_t i = 0; i < variables->nrows; i++) {
-        LOCAL_STR(value) = mem_str(rows_cell(variables, i, "Value"));
+        LOCAL_STR(value) = mem_str(run_cell_in(r, variables, i, "Value"));
         for (char *rest = value, *part, real[PATH_MAX]; (part = strsep(&rest, ":;"));) {
             LOCAL_STR(named) = server_config_path(s->dir, part, "");
             if (access(named, F_OK)) { /* a file that does not exist yet */
@@ -126,13 +126,13 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
         const char *name = entry->d_name;
         bool is_leftover = !name[strspn(name, PLAIN "@")];
         for (size_t i = 0; i < schemas.nrows; i++) {
-            if (schema_may_own(rows_cell(&schemas, i, "codes"), name)) {
+            if (schema_may_own(run_cell_in(r, &schemas, i, "codes"), name)) {
                 has_directory[i] = true;
                 is_leftover = false;
             }
         }
         if (is_leftover && (!started || schema_is_older(dir, name, started)) &&
-            !schema_is_configured(s, &variables, name) &&
+            !schema_is_configured(r, s, &variables, name) &&
             !unlinkat(dirfd(dir), name, AT_REMOVEDIR)) {
             run_say(r, "Removed the empty directory %s, which belongs to no schema.", name);
             has_removed = true;
@@ -141,8 +141,8 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
     closedir(dir);
     for (size_t i = 0; i < schemas.nrows; i++) {
         if (!has_directory[i] && !started) {
-            schema_make_directory(r, s, rows_cell(&schemas, i, "name"),
-                                  rows_cell(&schemas, i, "codes"));
+            schema_make_directory(r, s, run_cell_in(r, &schemas, i, "name"),
+                                  run_cell_in(r, &schemas, i, "codes"));
         }
     }
     mem_free(has_directory);

@@ -126,8 +126,8 @@ static void add_put_databases(struct run *r, struct server *s, struct buf *names
             buf_printf(names, ", and %zu more", r->rows.nrows - i);
             break;
         }
-        const char *tables = rows_cell(&r->rows, i, "Tables");
-        out_text(names, i ? ", " : "", rows_cell(&r->rows, i, "Name"), "");
+        const char *tables = run_cell(r, i, "Tables");
+        out_text(names, i ? ", " : "", run_cell(r, i, "Name"), "");
         buf_printf(names, " (%s table%s)", tables, strcmp(tables, "1") == 0 ? "" : "s");
     }
 }

@@ -71,8 +71,9 @@ static void move_look_for_connection(struct run *r, const struct server *s,
     bool is_unseen = is_idle && nodes->self_leads && node && node->serves && move_may_restart(s) &&
                      (s->connected || !s->io_errno) && run_try(r, "SHOW CLUSTER REPLICAS");
     for (struct row_reader in = {.rows = &r->rows}; is_unseen && in.row < r->rows.nrows; in.row++) {
-        if (row_number(&in, "Server_id") == s->server_id && row_number(&in, "Node") == node->id &&
-            !strcmp(row_text(&in, "Account"), s->source_user)) {
+        if (row_number(&in, REPLICA_Server_id) == s->server_id &&
+            row_number(&in, REPLICA_Node) == node->id &&
+            !strcmp(row_text(&in, REPLICA_Account), s->source_user)) {
             is_unseen = false;
             m->reconnects = 0;
         }

@@ -112,9 +112,9 @@ static bool moving_account_is_limited(struct moving *m, bool is_marked)
     replica_account_name(m->s, user);
     run_sql(m->r, "SHOW USERS");
     for (size_t i = 0; i < users->nrows; i++) {
-        const char *name = rows_cell(users, i, "User");
+        const char *name = rows_text(users, i, USER_User);
         if ((!strcmp(name, user) || (is_marked && !strcmp(name, m->s->source_user))) &&
-            strcmp(rows_cell(users, i, "Tables"), "all") != 0) {
+            strcmp(rows_text(users, i, USER_Tables), "all") != 0) {
             return true;
         }
     }
@@ -211,9 +211,9 @@ static void moving_check_position(struct moving *m)
 {
     struct run *r = m->r;
     struct server *s = m->s;
-    const char *file = rows_either(&m->before, "Relay_Source_Log_File", "Relay_Master_Log_File");
+    const char *file = run_either(r, &m->before, "Relay_Source_Log_File", "Relay_Master_Log_File");
     uint64_t position =
-        strtoull(rows_either(&m->before, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos"), NULL, 10);
+        strtoull(run_either(r, &m->before, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos"), NULL, 10);
     if (!moving_is_direct(m)) {
         run_fail(
             r, ERROR_position_unknown,
@@ -400,7 +400,7 @@ static void moving_check_acks(struct moving *m)
             r, ERROR_acks_needed,
             "commits on %s wait for %" PRIu64
             " ACKs, and would not get them without %s.\nSet %s there to 1: one ACK of the cluster means that a majority of the nodes has the commit",
-            m->source->name, wanted, m->s->name, rows_cell(&r->rows, 0, "Variable_name"));
+            m->source->name, wanted, m->s->name, run_cell(r, 0, "Variable_name"));
     } else if (!run_status_is_yes(r, STATUS_source_registered)) {
         run_fail(
             r, ERROR_not_acknowledged,
@@ -424,7 +424,7 @@ static void moving_find_target(struct moving *m)
     }
     m->target = m->source->addr;
     server_ask(r, m->source, "SHOW GLOBAL VARIABLES LIKE 'have\\_ssl'");
-    m->s->lacks_tls |= r->rows.nrows && !value_is_yes(rows_cell(&r->rows, 0, "Value"));
+    m->s->lacks_tls |= r->rows.nrows && !value_is_yes(run_cell(r, 0, "Value"));
     /* While CREATE USER waits for its ACK, nobody can log in. */
     if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
         run_fail(r, ERROR_not_acknowledged,
@@ -476,15 +476,17 @@ static void moving_revert_address(struct moving *m)
     const struct result *before = &m->before;
     const char *p = m->s->dialect.source;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    struct env_addr old = {
-        .port = (uint16_t)strtoul(rows_either(before, "Source_Port", "Master_Port"), NULL, 10)};
-    snprintf(old.host, sizeof old.host, "%s", rows_either(before, "Source_Host", "Master_Host"));
+    struct env_addr old = {.port = (uint16_t)strtoul(
+                               run_either(m->r, before, "Source_Port", "Master_Port"), NULL, 10)};
+    snprintf(old.host, sizeof old.host, "%s",
+             run_either(m->r, before, "Source_Host", "Master_Host"));
     replica_put_source(m->s, &old, NULL, &sql);
     moving_put_list(m, true, &sql);
     revert_add(m->r, m->s, "%s, %s_SSL=%d, %s_SSL_VERIFY_SERVER_CERT=%d", buf_cstr(&sql), p,
-               value_is_yes(rows_either(before, "Source_SSL_Allowed", "Master_SSL_Allowed")), p,
-               value_is_yes(rows_either(before, "Source_SSL_Verify_Server_Cert",
-                                        "Master_SSL_Verify_Server_Cert")));
+               value_is_yes(run_either(m->r, before, "Source_SSL_Allowed", "Master_SSL_Allowed")),
+               p,
+               value_is_yes(run_either(m->r, before, "Source_SSL_Verify_Server_Cert",
+                                       "Master_SSL_Verify_Server_Cert")));
 }
 
 static void moving_try_address(struct moving *m)
@@ -636,15 +638,15 @@ static void moving_change(struct moving *m)
 static void moving_warn_of_hold(struct moving *m)
 {
     const struct result *users = &m->r->rows;
-    const char *old = rows_either(&m->before, "Source_User", "Master_User");
+    const char *old = run_either(m->r, &m->before, "Source_User", "Master_User");
     char user[32];
     replica_account_name(m->s, user);
     if (m->to_source || moving_is_direct(m) || !strcmp(old, user) || !run_sql(m->r, "SHOW USERS")) {
         return;
     }
     for (size_t i = 0; i < users->nrows; i++) {
-        if (!strcmp(rows_cell(users, i, "User"), old) &&
-            strtoull(rows_cell(users, i, "Hold_seconds"), NULL, 10)) {
+        if (!strcmp(rows_text(users, i, USER_User), old) &&
+            strtoull(rows_text(users, i, USER_Hold_seconds), NULL, 10)) {
             report_warn(
                 "the hold of the account %s will no longer cover %s. To give it one: holdfast user set %s --hold TIME",
                 old, m->s->name, user);

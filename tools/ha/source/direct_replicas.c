@@ -54,12 +54,12 @@ static void direct_find(struct run *r, struct server *source, const char *cluste
     struct direct_replicas joined = {.n = 0};
     for (size_t i = 0; i < registered.nrows; i++) {
         const char *id = result_value(&registered, i, 0, NULL),
-                   *host = rows_cell(&registered, i, "Host");
+                   *host = run_cell_in(r, &registered, i, "Host");
         if (id && strcmp(id, cluster_id) != 0) {
-            one_port &= !port || !strcmp(port, rows_cell(&registered, i, "Port"));
+            one_port &= !port || !strcmp(port, run_cell_in(r, &registered, i, "Port"));
             all_named &= host[0] != 0;
-            port = rows_cell(&registered, i, "Port");
-            direct_add(&joined, host[0] ? host : rows_cell(hosts, 0, "Host"), port);
+            port = run_cell_in(r, &registered, i, "Port");
+            direct_add(&joined, host[0] ? host : run_cell_in(r, hosts, 0, "Host"), port);
         }
     }
     if (all_named || hosts->nrows == 1) {
@@ -67,7 +67,7 @@ static void direct_find(struct run *r, struct server *source, const char *cluste
         return;
     }
     for (size_t i = 0; i < hosts->nrows; i++) {
-        direct_add(list, rows_cell(hosts, i, "Host"), one_port ? port : "");
+        direct_add(list, run_cell_in(r, hosts, i, "Host"), one_port ? port : "");
     }
 }
 

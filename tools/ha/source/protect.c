@@ -84,7 +84,7 @@ static void protect_read_variables(struct protection *p)
     }
 }
 
-/* Returns "" if the server has no such variable. */
+/* For a variable that depends on the version or on a plugin; "": the server does not have it. */
 static const char *protect_variable(const struct protection *p, const char *name)
 {
     const char *value = rows_find(&p->variables, "", name);
@@ -98,7 +98,7 @@ static void protect_check_server(struct protection *p)
     server_limit_lock_waits(r, s, LOCK_WAIT_S);
     server_find_plugin(r, s);
     protect_read_variables(p);
-    if (!value_is_yes(protect_variable(p, "log_bin"))) {
+    if (!value_is_yes(run_variable(p->r, &p->variables, "", "log_bin"))) {
         run_fail(
             r, ERROR_no_binlog,
             "%s writes no binlog. Put log_bin = mysql-bin into its configuration, and restart it",
@@ -137,10 +137,10 @@ static void protect_check_cluster(struct protection *p)
     const struct env_addr *addr = &p->s->addr;
     run_read_settings(r);
     run_sql(r, "SHOW REPLICA STATUS");
-    const char *host = rows_either(&r->rows, "Source_Host", "Master_Host"),
-               *port = rows_either(&r->rows, "Source_Port", "Master_Port"),
-               *io = rows_either(&r->rows, "Replica_IO_Running", "Slave_IO_Running");
-    LOCAL_STR(user) = mem_str(rows_either(&r->rows, "Source_User", "Master_User"));
+    const char *host = run_either(r, &r->rows, "Source_Host", "Master_Host"),
+               *port = run_either(r, &r->rows, "Source_Port", "Master_Port"),
+               *io = run_either(r, &r->rows, "Replica_IO_Running", "Slave_IO_Running");
+    LOCAL_STR(user) = mem_str(run_either(r, &r->rows, "Source_User", "Master_User"));
     p->follows = r->rows.nrows && strcasecmp(io, "No") != 0;
     p->cluster_protects = p->follows && run_mode(r) != MODE_COPY;
     if (p->follows && (strcmp(host, addr->host) != 0 || strtoul(port, NULL, 10) != addr->port)) {
@@ -335,7 +335,7 @@ static void protect_switch_on(struct protection *p)
     char timeout[sizeof trial.variables->value] = "";
     /* Look again: while the cluster caught up, it may have protected the server by itself. */
     protect_read_variables(p);
-    bool read_only = dialect_is_read_only(protect_variable(p, "read_only"));
+    bool read_only = dialect_is_read_only(run_variable(p->r, &p->variables, "", "read_only"));
     p->was_on = value_is_yes(protect_variable(p, enabled));
     p->stays_protected = p->cluster_protects && (p->was_on || read_only);
     if (p->was_on) {
@@ -373,7 +373,7 @@ static void protect_watch_acks(struct protection *p)
     double began = clock_seconds();
     bool has_committed = false;
     /* read-only: probably a replica that is being promoted, so no client commits */
-    bool idle = dialect_is_read_only(protect_variable(p, "read_only"));
+    bool idle = dialect_is_read_only(run_variable(p->r, &p->variables, "", "read_only"));
     if (r->options.dry_run) {
         return;
     }
@@ -436,8 +436,9 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     known_servers_read(r);
     server_identify(r, p->s);
 
-    bool awaits_opening = dialect_is_read_only(protect_variable(p, "read_only")) &&
-                          server_has_passed_gate(r, p->s);
+    bool awaits_opening =
+        dialect_is_read_only(run_variable(p->r, &p->variables, "", "read_only")) &&
+        server_has_passed_gate(r, p->s);
     if (!awaits_opening) {
         known_server_checked(r, p->s);
     }
@@ -622,7 +623,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         run_explain(r, "Run the last statement there with an account that may grant privileges");
         run_recover(r, attempt,
                     "the cluster cannot enable semi-sync after a restart of the source");
-        if (!dialect_is_read_only(protect_variable(&p, "read_only"))) {
+        if (!dialect_is_read_only(run_variable(r, &p.variables, "", "read_only"))) {
             events_remember(r, &s);
             run_recover(r, attempt, "a failover will not know which scheduled events to enable");
         }

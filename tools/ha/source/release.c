@@ -34,12 +34,12 @@ static void release_name_replicas(struct run *r)
     unsigned n = 0;
     run_try(r, "SHOW CLUSTER REPLICAS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *address = rows_cell(&r->rows, i, "Address");
+        const char *address = rows_text(&r->rows, i, REPLICA_Address);
         /* the port from which the replica connects; left out, because nobody can log in there */
         const char *port = strrchr(address, ':');
-        if (port && replica_status_is_connected(rows_cell(&r->rows, i, "State"))) {
+        if (port && replica_status_is_connected(rows_text(&r->rows, i, REPLICA_State))) {
             buf_printf(&names, "%s%.*s (server_id %s)", n++ ? ", " : "", (int)(port - address),
-                       address, rows_cell(&r->rows, i, "Server_id"));
+                       address, rows_text(&r->rows, i, REPLICA_Server_id));
         }
     }
     if (n) {
@@ -138,8 +138,8 @@ static void release_check_is_source(struct run *r, struct server *s, bool has_le
     }
     snprintf(id, sizeof id, "%s", server_value(r, s, "SELECT @@GLOBAL.server_id"));
     run_sql(r, "SHOW REPLICA STATUS");
-    const char *followed = rows_either(&r->rows, "Source_Server_Id", "Master_Server_Id"),
-               *host = rows_either(&r->rows, "Source_Host", "Master_Host");
+    const char *followed = run_either(r, &r->rows, "Source_Server_Id", "Master_Server_Id"),
+               *host = run_either(r, &r->rows, "Source_Host", "Master_Host");
     if (r->rows.nrows && !followed[0]) {
         run_fail(r, ERROR_invalid_answer,
                  "nothing was changed: the cluster did not report the server_id of its source");

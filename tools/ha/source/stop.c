@@ -16,7 +16,7 @@ void stop_following(struct run *r)
     durability_restore_syncs(r);
     if (run_change(r, "STOP REPLICA") && r->rows.warnings && run_try(r, "SHOW WARNINGS")) {
         for (size_t i = 0; i < r->rows.nrows; i++) {
-            report_warn("%s", rows_cell(&r->rows, i, "Message"));
+            report_warn("%s", rows_text(&r->rows, i, WARNING_Message));
         }
     }
     run_done(r, "Stopped following the source.");

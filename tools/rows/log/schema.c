@@ -51,21 +51,22 @@ static void read_choices(struct schema_column *column)
     }
 }
 
-static void read_column(const struct result *rows, size_t row, struct schema_column *column)
+static void read_column(struct run *r, const struct result *rows, size_t row,
+                        struct schema_column *column)
 {
-    const char *extra = rows_cell(rows, row, "EXTRA");
+    const char *extra = run_cell_in(r, rows, row, "EXTRA");
     *column = (struct schema_column){
-        .name = rows_cell(rows, row, "COLUMN_NAME"),
-        .data_type = rows_cell(rows, row, "DATA_TYPE"),
-        .column_type = rows_cell(rows, row, "COLUMN_TYPE"),
-        .charset = rows_cell(rows, row, "CHARACTER_SET_NAME"),
-        .collation = rows_cell(rows, row, "COLLATION_NAME"),
-        .is_key = !strcmp(rows_cell(rows, row, "COLUMN_KEY"), "PRI"),
+        .name = run_cell_in(r, rows, row, "COLUMN_NAME"),
+        .data_type = run_cell_in(r, rows, row, "DATA_TYPE"),
+        .column_type = run_cell_in(r, rows, row, "COLUMN_TYPE"),
+        .charset = run_cell_in(r, rows, row, "CHARACTER_SET_NAME"),
+        .collation = run_cell_in(r, rows, row, "COLLATION_NAME"),
+        .is_key = !strcmp(run_cell_in(r, rows, row, "COLUMN_KEY"), "PRI"),
         /* with the blank, because DEFAULT_GENERATED only says that the default is an expression */
         .is_generated = strcasestr(extra, " GENERATED") != NULL,
         .is_auto_time = strcasestr(extra, "on update") != NULL,
-        .is_nullable = !strcmp(rows_cell(rows, row, "IS_NULLABLE"), "YES"),
-        .octets = strtoull(rows_cell(rows, row, "CHARACTER_OCTET_LENGTH"), NULL, 10),
+        .is_nullable = !strcmp(run_cell_in(r, rows, row, "IS_NULLABLE"), "YES"),
+        .octets = strtoull(run_cell_in(r, rows, row, "CHARACTER_OCTET_LENGTH"), NULL, 10),
         .choices.max = 16 * RUN_TEXT_MAX};
     if (!strcmp(column->data_type, "enum") || !strcmp(column->data_type, "set")) {
         read_choices(column);
@@ -81,15 +82,15 @@ bool schema_read(struct run *r, struct server *s, const char *db, const char *ta
         server_ask(r, s, "SET SESSION show_gipk_in_create_table_and_information_schema = ON");
     }
     ask_about_table(r, s, "SELECT TABLE_TYPE FROM information_schema.TABLES", db, table, "");
-    schema->is_versioned = !strcmp(rows_cell(&r->rows, 0, "TABLE_TYPE"), "SYSTEM VERSIONED");
+    schema->is_versioned = !strcmp(run_cell(r, 0, "TABLE_TYPE"), "SYSTEM VERSIONED");
 
     ask_about_table(
         r, s, "SELECT COLUMN_NAME, INDEX_TYPE, SEQ_IN_INDEX FROM information_schema.STATISTICS", db,
         table, "");
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        schema->expressions += !rows_cell(&r->rows, i, "COLUMN_NAME")[0];
-        schema->hash_keys += !strcmp(rows_cell(&r->rows, i, "INDEX_TYPE"), "HASH") &&
-                             !strcmp(rows_cell(&r->rows, i, "SEQ_IN_INDEX"), "1");
+        schema->expressions += !run_cell(r, i, "COLUMN_NAME")[0];
+        schema->hash_keys += !strcmp(run_cell(r, i, "INDEX_TYPE"), "HASH") &&
+                             !strcmp(run_cell(r, i, "SEQ_IN_INDEX"), "1");
     }
 
     if (!ask_about_table(r, s,
@@ -104,7 +105,7 @@ bool schema_read(struct run *r, struct server *s, const char *db, const char *ta
     schema->n = schema->rows.nrows;
     schema->columns = mem_array(schema->n, sizeof *schema->columns);
     for (size_t i = 0; i < schema->n; i++) {
-        read_column(&schema->rows, i, &schema->columns[i]);
+        read_column(r, &schema->rows, i, &schema->columns[i]);
     }
     return true;
 }

@@ -43,15 +43,13 @@ static void find_start(struct log_stream *s, const char *clause)
         return;
     }
     struct row_reader in = {.rows = &r->rows};
-    struct log_place place = {.era = row_number(&in, "Era"), .offset = row_number(&in, "Pos")};
-    snprintf(place.file, sizeof place.file, "%s", row_text(&in, "Log_name"));
+    struct log_place place = {.era = row_number(&in, START_Era),
+                              .offset = row_number(&in, START_Pos)};
+    snprintf(place.file, sizeof place.file, "%s", row_text(&in, START_Log_name));
     if (!s->next.era || log_place_compare(&place, &s->next) < 0) {
         s->next = place;
-        s->bytes_expected = row_number(&in, "Bytes_after");
-        s->began_at_oldest = row_is_yes(&in, "Is_first");
-    }
-    if (in.bad) {
-        run_fail_version(r, in.bad);
+        s->bytes_expected = row_number(&in, START_Bytes_after);
+        s->began_at_oldest = row_is_yes(&in, START_Is_first);
     }
 }
 

@@ -130,14 +130,15 @@ static void affected_follow_cascades(struct undo *u)
         has_grown = false;
         for (size_t i = 0; i < keys.nrows; i++) {
             const struct affected *parent =
-                *affected_find(u, rows_cell(&keys, i, "UNIQUE_CONSTRAINT_SCHEMA"),
-                               rows_cell(&keys, i, "REFERENCED_TABLE_NAME"));
+                *affected_find(u, run_cell_in(u->r, &keys, i, "UNIQUE_CONSTRAINT_SCHEMA"),
+                               run_cell_in(u->r, &keys, i, "REFERENCED_TABLE_NAME"));
             unsigned cause = parent ? parent->changes : 0;
             unsigned changes =
-                affected_by_rule(rows_cell(&keys, i, "DELETE_RULE"), cause & DELETES) |
-                affected_by_rule(rows_cell(&keys, i, "UPDATE_RULE"), cause & UPDATES);
-            has_grown |= changes && affected_add(u, rows_cell(&keys, i, "CONSTRAINT_SCHEMA"),
-                                                 rows_cell(&keys, i, "TABLE_NAME"), changes);
+                affected_by_rule(run_cell_in(u->r, &keys, i, "DELETE_RULE"), cause & DELETES) |
+                affected_by_rule(run_cell_in(u->r, &keys, i, "UPDATE_RULE"), cause & UPDATES);
+            has_grown |= changes &&
+                         affected_add(u, run_cell_in(u->r, &keys, i, "CONSTRAINT_SCHEMA"),
+                                      run_cell_in(u->r, &keys, i, "TABLE_NAME"), changes);
         }
     }
 }

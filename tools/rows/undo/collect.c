@@ -296,9 +296,8 @@ static bool node_has_reached(struct undo *u, const char *file, uint64_t position
         !run_sql(r, "SHOW MASTER STATUS")) {
         return false;
     }
-    int order = strverscmp(rows_cell(&r->rows, 0, "File"), file);
-    return order > 0 ||
-           (order == 0 && strtoull(rows_cell(&r->rows, 0, "Position"), NULL, 10) >= position);
+    int order = strverscmp(run_cell(r, 0, "File"), file);
+    return order > 0 || (order == 0 && strtoull(run_cell(r, 0, "Position"), NULL, 10) >= position);
 }
 
 /* The nodes' files are those of the source, so positions can be compared, also without GTIDs. */
@@ -309,8 +308,8 @@ static bool wait_for_node(struct undo *u)
         r->failure.number == ER_SPECIFIC_ACCESS_DENIED) {
         run_explain(r, "The account needs REPLICATION CLIENT (MariaDB: BINLOG MONITOR)");
     }
-    LOCAL_STR(file) = mem_str(rows_cell(&r->rows, 0, "File"));
-    uint64_t position = strtoull(rows_cell(&r->rows, 0, "Position"), NULL, 10);
+    LOCAL_STR(file) = mem_str(run_cell(r, 0, "File"));
+    uint64_t position = strtoull(run_cell(r, 0, "Position"), NULL, 10);
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     while (run_ok(r) && !node_has_reached(u, file, position)) {
         if (run_ok(r) &&

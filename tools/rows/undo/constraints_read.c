@@ -129,11 +129,13 @@ static bool read_indexes(struct undo *u, struct table *t, bool *unlogged)
         table_condition(&where, "", t));
     for (size_t i = 0; i < rows->nrows;) {
         struct constraint k = {.kind = CONSTRAINT_UNIQUE, .other = t};
-        const char *name = rows_cell(rows, i, "INDEX_NAME");
-        bool is_usable = !value_is_yes(rows_cell(rows, i, "NON_UNIQUE"));
+        const char *name = run_cell_in(u->r, rows, i, "INDEX_NAME");
+        bool is_usable = !value_is_yes(run_cell_in(u->r, rows, i, "NON_UNIQUE"));
         do {
-            is_usable = list_add_column(&k.own, t, rows_cell(rows, i, "COLUMN_NAME")) && is_usable;
-        } while (++i < rows->nrows && strtol(rows_cell(rows, i, "SEQ_IN_INDEX"), NULL, 10) > 1);
+            is_usable = list_add_column(&k.own, t, run_cell_in(u->r, rows, i, "COLUMN_NAME")) &&
+                        is_usable;
+        } while (++i < rows->nrows &&
+                 strtol(run_cell_in(u->r, rows, i, "SEQ_IN_INDEX"), NULL, 10) > 1);
         k.others = k.own;
         is_updated = is_updated || list_is_updated(t, &k.own, false);
         *unlogged = *unlogged || list_is_updated(t, &k.own, true);
@@ -162,8 +164,8 @@ static void check_cascades(struct undo *u, const struct table *t, struct constra
         u->r, &u->source,
         "SELECT DELETE_RULE, UPDATE_RULE FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE %s",
         buf_cstr(&where));
-    const char *on_delete = rows_cell(&u->r->rows, 0, "DELETE_RULE"),
-               *on_update = rows_cell(&u->r->rows, 0, "UPDATE_RULE");
+    const char *on_delete = run_cell(u->r, 0, "DELETE_RULE"),
+               *on_update = run_cell(u->r, 0, "UPDATE_RULE");
     k->cascades_delete = constraint_rule_cascades(on_delete);
     k->cascades_update = constraint_rule_cascades(on_update);
     bool by_delete = k->cascades_delete && t->has_unlogged_deletes;
@@ -183,15 +185,16 @@ static void check_cascades(struct undo *u, const struct table *t, struct constra
 static void take_foreign_key(struct undo *u, struct table *t, enum constraint_kind kind,
                              const struct result *rows, size_t first, size_t end)
 {
-    const char *name = rows_cell(rows, first, "CONSTRAINT_NAME");
+    const char *name = run_cell_in(u->r, rows, first, "CONSTRAINT_NAME");
     struct constraint k = {.kind = kind};
     bool is_known = true;
     /* information_schema may compare names without regard to case */
-    if (table_find(u, rows_cell(rows, first, "Own_db"), rows_cell(rows, first, "Own_table")) != t) {
+    if (table_find(u, run_cell_in(u->r, rows, first, "Own_db"),
+                   run_cell_in(u->r, rows, first, "Own_table")) != t) {
         return;
     }
     for (size_t i = first; i < end; i++) {
-        is_known = list_add_column(&k.own, t, rows_cell(rows, i, "Own_column")) && is_known;
+        is_known = list_add_column(&k.own, t, run_cell_in(u->r, rows, i, "Own_column")) && is_known;
     }
     /* Rows that the undo inserts need a parent; those that it deletes may have children. */
     bool matters = t->has[ROWS_DELETE] || list_is_updated(t, &k.own, false) ||
@@ -199,10 +202,11 @@ static void take_foreign_key(struct undo *u, struct table *t, enum constraint_ki
     if (is_known && !matters) {
         return;
     }
-    k.other = table_get(u, rows_cell(rows, first, "Other_db"),
-                        rows_cell(rows, first, "Other_table"));
+    k.other = table_get(u, run_cell_in(u->r, rows, first, "Other_db"),
+                        run_cell_in(u->r, rows, first, "Other_table"));
     for (size_t i = first; i < end; i++) {
-        is_known = list_add_column(&k.others, k.other, rows_cell(rows, i, "Other_column")) &&
+        is_known = list_add_column(&k.others, k.other,
+                                   run_cell_in(u->r, rows, i, "Other_column")) &&
                    !k.other->schema.columns[k.others.at[k.others.n - 1]].is_generated && is_known;
     }
     if (!is_known || list_is_derived(t, &k.own)) {
@@ -234,7 +238,7 @@ static void read_foreign_keys(struct undo *u, struct table *t, enum constraint_k
     for (size_t first = 0, end; first < rows.nrows; first = end) {
         end = first + 1;
         while (end < rows.nrows &&
-               strtol(rows_cell(&rows, end, "ORDINAL_POSITION"), NULL, 10) > 1) {
+               strtol(run_cell_in(u->r, &rows, end, "ORDINAL_POSITION"), NULL, 10) > 1) {
             end++;
         }
         take_foreign_key(u, t, kind, &rows, first, end);
@@ -253,7 +257,7 @@ static void read_checks(struct undo *u, struct table *t)
                "SELECT CHECK_CLAUSE FROM information_schema.CHECK_CONSTRAINTS WHERE %s",
                buf_cstr(&where));
     for (size_t i = 0; i < u->r->rows.nrows; i++) {
-        const char *clause = rows_cell(&u->r->rows, i, "CHECK_CLAUSE");
+        const char *clause = run_cell(u->r, i, "CHECK_CLAUSE");
         bool matters = false;
         for (size_t column = 0; column < t->schema.n; column++) {
             buf_reset(&name);

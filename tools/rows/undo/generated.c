@@ -119,9 +119,9 @@ void generated_read(struct undo *u, struct table *t, const struct rows_event *fi
     t->sends_generated = false;
     for (size_t i = 0; i < t->schema.n; i++) {
         struct column_facts *c = &t->columns[i];
-        const char *expression = rows_cell(rows, i, "GENERATION_EXPRESSION");
-        bool is_stored = value_is_yes(rows_cell(rows, i, "Is_stored")),
-             is_kept = is_stored || value_is_yes(rows_cell(rows, i, "Is_indexed"));
+        const char *expression = run_cell_in(u->r, rows, i, "GENERATION_EXPRESSION");
+        bool is_stored = value_is_yes(run_cell_in(u->r, rows, i, "Is_stored")),
+             is_kept = is_stored || value_is_yes(run_cell_in(u->r, rows, i, "Is_indexed"));
         if (c->role != ROLE_DERIVED) {
             continue;
         }

@@ -36,13 +36,14 @@ static void watch_parents(struct undo *u, const struct table *t, size_t column, 
     buf_str(&sql, ")");
     server_query(u->r, &u->source, buf_cstr(&sql), &rows);
     for (size_t i = 0; i < rows.nrows; i++) {
-        struct table *parent = table_get(u, rows_cell(&rows, i, "Db"), rows_cell(&rows, i, "Name"));
+        struct table *parent = table_get(u, run_cell_in(u->r, &rows, i, "Db"),
+                                         run_cell_in(u->r, &rows, i, "Name"));
         moved->key_follows_parent = true;
         if (!parent->moves) {
             parent->moves = mem_array(parent->schema.n + 1, sizeof *parent->moves);
         }
         for (size_t at = 0; at < parent->schema.n; at++) {
-            if (!strcasecmp(parent->schema.columns[at].name, rows_cell(&rows, i, "Col")) &&
+            if (!strcasecmp(parent->schema.columns[at].name, run_cell_in(u->r, &rows, i, "Col")) &&
                 !parent->moves[at]) {
                 parent->moves[at] = moved;
                 watch_parents(u, parent, at, moved);

@@ -130,9 +130,8 @@ static void check_engine(struct undo *u, struct table *t)
         "SELECT ENGINE, TABLE_TYPE, (SELECT COUNT(*) FROM information_schema.STATISTICS "
         "WHERE %s AND INDEX_NAME = 'PRIMARY') AS Parts FROM information_schema.TABLES WHERE %s",
         buf_cstr(&where), buf_cstr(&where));
-    const char *engine = rows_cell(&u->r->rows, 0, "ENGINE"),
-               *type = rows_cell(&u->r->rows, 0, "TABLE_TYPE");
-    t->has_primary_index = strtol(rows_cell(&u->r->rows, 0, "Parts"), NULL, 10) > 0;
+    const char *engine = run_cell(u->r, 0, "ENGINE"), *type = run_cell(u->r, 0, "TABLE_TYPE");
+    t->has_primary_index = strtol(run_cell(u->r, 0, "Parts"), NULL, 10) > 0;
     if (!strcasecmp(type, "SYSTEM VERSIONED")) {
         table_note_refusal(t, "engine",
                            "%s is system-versioned. Its old rows are in SELECT ... FOR SYSTEM_TIME",

@@ -24,14 +24,15 @@ void triggers_check(struct undo *u, struct table *t)
                buf_cstr(&where));
     t->has_triggers = rows->nrows > 0;
     for (size_t i = 0; i < rows->nrows && run_ok(u->r); i++) {
-        const char *name = rows_cell(rows, i, "TRIGGER_NAME");
-        if (value_is_yes(rows_cell(rows, i, "Copies"))) {
+        const char *name = run_cell_in(u->r, rows, i, "TRIGGER_NAME");
+        if (value_is_yes(run_cell_in(u->r, rows, i, "Copies"))) {
             undo_refuse(
                 u, "schema_change",
                 "an online schema change is copying %s (trigger %s), and its copy would miss the undo.\n"
                 "Stop that tool before it swaps the tables. Drop its triggers, and then its copy. Then repeat the undo, with --table for the tables that remain",
                 t->label, name);
-        } else if (strtoll(rows_cell(rows, i, "Created"), NULL, 10) > (long long)u->first.time) {
+        } else if (strtoll(run_cell_in(u->r, rows, i, "Created"), NULL, 10) >
+                   (long long)u->first.time) {
             report_warn(
                 "the trigger %s on %s is newer than the mistake, and does not fire for the undo. If it keeps another table up to date, correct that table yourself",
                 name, t->label);

@@ -48,9 +48,9 @@ static bool set_up_session(struct undo *u)
     server_ask(
         r, s,
         "SELECT @@lower_case_table_names AS folds, @@max_allowed_packet AS packet, CONNECTION_ID() AS id");
-    u->folds_names = strtol(rows_cell(&r->rows, 0, "folds"), NULL, 10) != 0;
-    u->packet_max = strtoul(rows_cell(&r->rows, 0, "packet"), NULL, 10);
-    u->own_thread = (uint32_t)strtoul(rows_cell(&r->rows, 0, "id"), NULL, 10);
+    u->folds_names = strtol(run_cell(r, 0, "folds"), NULL, 10) != 0;
+    u->packet_max = strtoul(run_cell(r, 0, "packet"), NULL, 10);
+    u->own_thread = (uint32_t)strtoul(run_cell(r, 0, "id"), NULL, 10);
     s->extra_time = STATEMENT_S;
     s->stops_at_signal = true;
     return run_ok(r);
@@ -84,7 +84,7 @@ static bool check_not_replica(struct undo *u)
     bool is_replica;
     if (s->dialect.has_named_connections) { /* SHOW REPLICA STATUS would need another privilege */
         server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Slaves_running'");
-        is_replica = strtol(rows_cell(&r->rows, 0, "Value"), NULL, 10) > 0;
+        is_replica = strtol(run_cell(r, 0, "Value"), NULL, 10) > 0;
     } else {
         is_replica = server_look_at_replication(r, s) && s->channels;
     }

@@ -169,7 +169,7 @@ static uint32_t blame_choose_start(struct comparison *c)
         since = (uint32_t)time(NULL) - age;
         log_time_text(since, text);
         run_sql(c->r, "SHOW BINLOG START SINCE '%s'", text);
-        bytes = strtoull(rows_cell(&c->r->rows, 0, "Bytes_after"), NULL, 10);
+        bytes = strtoull(rows_text(&c->r->rows, 0, START_Bytes_after), NULL, 10);
     }
     c->searched_bytes += bytes;
     return since;

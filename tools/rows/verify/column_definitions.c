@@ -47,20 +47,20 @@ static void column_definitions_put_members(const char *printed, bool is_set, str
 bool column_definitions_read(struct run *r, struct server *s, const struct result *columns,
                              size_t i, struct buf *values)
 {
-    const char *type = rows_cell(columns, i, "DATA_TYPE");
+    const char *type = run_cell_in(r, columns, i, "DATA_TYPE");
     LOCAL_BUF(database, RUN_TEXT_MAX);
     LOCAL_BUF(table, RUN_TEXT_MAX);
     LOCAL_BUF(column, RUN_TEXT_MAX);
     if (!run_ok(r)) {
         return false;
     }
-    sql_name(&database, "", rows_cell(columns, i, "TABLE_SCHEMA"));
+    sql_name(&database, "", run_cell_in(r, columns, i, "TABLE_SCHEMA"));
     buf_str(&table, buf_cstr(&database));
-    sql_name(&table, ".", rows_cell(columns, i, "TABLE_NAME"));
-    sql_name(&column, "", rows_cell(columns, i, "COLUMN_NAME"));
+    sql_name(&table, ".", run_cell_in(r, columns, i, "TABLE_NAME"));
+    sql_name(&column, "", run_cell_in(r, columns, i, "COLUMN_NAME"));
     struct attempt attempt = run_attempt(r);
     if (!strcmp(type, "float")) {
-        bool needs_row = !value_is_yes(rows_cell(columns, i, "IS_NULLABLE"));
+        bool needs_row = !value_is_yes(run_cell_in(r, columns, i, "IS_NULLABLE"));
         server_ask(r, s, "SELECT DEFAULT(t.%s) * 1e0 FROM %s%s t %s", buf_cstr(&column),
                    needs_row ? "" : "(SELECT 1) one LEFT JOIN ", buf_cstr(&table),
                    needs_row ? "LIMIT 1" : "ON FALSE");
@@ -70,8 +70,8 @@ bool column_definitions_read(struct run *r, struct server *s, const struct resul
         if (strstr(type, "char")) {
             buf_str(&rows, "(holdfast_row) VALUES (0)");
         } else {
-            column_definitions_put_members(rows_cell(columns, i, "printed"), !strcmp(type, "set"),
-                                           &rows);
+            column_definitions_put_members(run_cell_in(r, columns, i, "printed"),
+                                           !strcmp(type, "set"), &rows);
         }
         server_ask(r, s, "SET SESSION sql_log_bin = OFF");
         server_ask(r, s, "DROP TEMPORARY TABLE IF EXISTS %s", probe);
@@ -84,7 +84,7 @@ bool column_definitions_read(struct run *r, struct server *s, const struct resul
     }
     if (!run_ok(r)) {
         if (r->failure.number && s->conn) {
-            run_recover(r, attempt, rows_cell(columns, i, "what"));
+            run_recover(r, attempt, run_cell_in(r, columns, i, "what"));
         }
         return false;
     }
@@ -106,11 +106,11 @@ static size_t column_definitions_count_marks(const void *text, size_t n)
     return marks;
 }
 
-bool column_definitions_is_lost(const struct server *s, const struct result *columns, size_t i,
-                                struct buf *values)
+bool column_definitions_is_lost(struct run *r, const struct server *s, const struct result *columns,
+                                size_t i, struct buf *values)
 {
-    const char *type = rows_cell(columns, i, "DATA_TYPE"),
-               *printed = rows_cell(columns, i, "printed");
+    const char *type = run_cell_in(r, columns, i, "DATA_TYPE"),
+               *printed = run_cell_in(r, columns, i, "printed");
     if (!strcmp(type, "float")) {
         return (float)strtod(printed, NULL) != (float)strtod(buf_cstr(values), NULL);
     }

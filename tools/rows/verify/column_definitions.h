@@ -17,7 +17,7 @@ bool column_definitions_list(struct run *r, struct server *s, struct result *col
 bool column_definitions_read(struct run *r, struct server *s, const struct result *columns,
                              size_t i, struct buf *values);
 /* Would a dump of this server change these values? */
-bool column_definitions_is_lost(const struct server *s, const struct result *columns, size_t i,
-                                struct buf *values);
+bool column_definitions_is_lost(struct run *r, const struct server *s, const struct result *columns,
+                                size_t i, struct buf *values);
 
 #endif

@@ -138,8 +138,8 @@ static void proof_each_table(struct proof *p, const char *sql,
     server_query(p->r, p->replica, sql, &list);
     for (size_t i = 0; i < list.nrows && run_ok(p->r) && !p->differing; i++) {
         LOCAL_TABLE(t);
-        table_init(&t, rows_cell(&list, i, "TABLE_SCHEMA"), rows_cell(&list, i, "TABLE_NAME"),
-                   result_get(&list, i, "part"));
+        table_init(&t, run_cell_in(p->r, &list, i, "TABLE_SCHEMA"),
+                   run_cell_in(p->r, &list, i, "TABLE_NAME"), result_get(&list, i, "part"));
         visit(p, &t);
     }
 }
@@ -152,9 +152,9 @@ static void proof_check_table(struct proof *p, struct table *t)
     if (!server_ask(p->r, p->replica, "CHECK TABLE %s", t->quoted)) {
         return;
     }
-    const char *type = rows_cell(rows, rows->nrows - 1, "Msg_type"),
-               *last = rows_cell(rows, rows->nrows - 1, "Msg_text"),
-               *first = rows_cell(rows, 0, "Msg_text");
+    const char *type = run_cell_in(p->r, rows, rows->nrows - 1, "Msg_type"),
+               *last = run_cell_in(p->r, rows, rows->nrows - 1, "Msg_text"),
+               *first = run_cell_in(p->r, rows, 0, "Msg_text");
     p->is_corrupt = !strcasecmp(last, "Corrupt");
     if (p->is_corrupt) {
         run_fail(

@@ -54,7 +54,7 @@ static bool cut_load(struct run *r, uint32_t server_id, uint64_t change, struct 
         return false;
     }
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *hex = rows_cell(&r->rows, i, "Part");
+        const char *hex = rows_text(&r->rows, i, CUT_Part);
         uint8_t *bytes = buf_extend(stored, strlen(hex) / 2);
         if (!bytes || !hex_read(hex, bytes, strlen(hex) / 2)) {
             return false;

@@ -198,7 +198,7 @@ static bool definitions_read(struct listing *l, enum side side, struct lines *li
     bool is_complete = true;
     if (c->answers[side].warnings && server_ask(c->r, c->servers[side], "SHOW WARNINGS")) {
         for (size_t i = 0; i < warnings->nrows; i++) {
-            unsigned long code = strtoul(rows_cell(warnings, i, "Code"), NULL, 10);
+            unsigned long code = strtoul(run_cell_in(c->r, warnings, i, "Code"), NULL, 10);
             is_complete = is_complete && code != LOCK_WAIT_TIMEOUT && code != DEADLOCK &&
                           code != SKIPPED_FOR_DDL;
         }
@@ -229,7 +229,7 @@ static bool definitions_round_was_quiet(struct listing *l, const struct log_plac
         "SELECT LEFT(INFO, 2000) AS text FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND "
         "LEFT(INFO, 2000) REGEXP '(^|[*]/|\\n)[[:space:]]*(ALTER|CREATE|DROP|RENAME|GRANT|REVOKE|SET PASSWORD|SET DEFAULT|XA)[[:space:]]'");
     for (size_t i = 0; i < c->r->rows.nrows; i++) {
-        buf_printf(&l->statements, "%s\n", rows_cell(&c->r->rows, i, "text"));
+        buf_printf(&l->statements, "%s\n", run_cell(c->r, i, "text"));
     }
     return window_read(c, begin, definitions_visit_window, l) && l->statements.len == before &&
            !l->statements.err;
@@ -468,7 +468,7 @@ void definitions_compare_prepared_xa(struct comparison *c)
 static void definitions_compare_unprinted(struct comparison *c, const struct result *columns,
                                           size_t i)
 {
-    const char *what = rows_cell(columns, i, "what");
+    const char *what = run_cell_in(c->r, columns, i, "what");
     LOCAL_BUF(wanted, RUN_TEXT_MAX);
     LOCAL_BUF(found, RUN_TEXT_MAX);
     for (unsigned round = 0; round < ROUNDS; round++) {
@@ -520,8 +520,8 @@ void definitions_compare(struct comparison *c, bool thoroughly)
         column_definitions_list(c->r, &c->source, &columns);
     }
     for (size_t i = 0; i < columns.nrows && pair_continues(c); i++) {
-        if (pattern_matches(c->pass->tables, rows_cell(&columns, i, "TABLE_SCHEMA"),
-                            rows_cell(&columns, i, "TABLE_NAME"))) {
+        if (pattern_matches(c->pass->tables, run_cell_in(c->r, &columns, i, "TABLE_SCHEMA"),
+                            run_cell_in(c->r, &columns, i, "TABLE_NAME"))) {
             definitions_compare_unprinted(c, &columns, i);
         }
     }

@@ -9,19 +9,19 @@
 enum { QUIET_MOMENT_S = 2 /* time to look for a moment at which no commit is under way */ };
 
 /* `row` is the column's row in `columns`, or beyond the end if the catalog does not list it. */
-static void lossless_add(struct exact_table *t, const char *name, enum exact_kind kind,
-                         const struct result *columns, size_t row)
+static void lossless_add(struct run *r, struct exact_table *t, const char *name,
+                         enum exact_kind kind, const struct result *columns, size_t row)
 {
     LOCAL_BUF(quoted, RUN_TEXT_MAX);
     sql_name(&quoted, "", name);
     t->columns = mem_grow(t->columns, t->n + 1, sizeof *t->columns);
-    t->columns[t->n++] =
-        (struct exact_column){.name = mem_str(buf_cstr(&quoted)),
-                              .plain_name = mem_str(name),
-                              .type = mem_str(rows_cell(columns, row, "DATA_TYPE")),
-                              .charset = mem_str(rows_cell(columns, row, "CHARACTER_SET_NAME")),
-                              .collation = mem_str(rows_cell(columns, row, "COLLATION_NAME")),
-                              .kind = kind};
+    t->columns[t->n++] = (struct exact_column){
+        .name = mem_str(buf_cstr(&quoted)),
+        .plain_name = mem_str(name),
+        .type = mem_str(run_cell_in(r, columns, row, "DATA_TYPE")),
+        .charset = mem_str(run_cell_in(r, columns, row, "CHARACTER_SET_NAME")),
+        .collation = mem_str(run_cell_in(r, columns, row, "COLLATION_NAME")),
+        .kind = kind};
 }
 
 bool lossless_describe(struct run *r, struct server *s, const char *database, const char *table,
@@ -40,20 +40,19 @@ bool lossless_describe(struct run *r, struct server *s, const char *database, co
         "FROM information_schema.COLUMNS %s AND EXTRA NOT LIKE '%%VIRTUAL%%' ORDER BY ORDINAL_POSITION",
         EXACT_NUMBER, EXACT_REAL, EXACT_JSON, EXACT_BYTES, EXACT_TEXT, buf_cstr(&where));
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *name = rows_cell(&r->rows, i, "COLUMN_NAME"),
-                   *expression = rows_cell(&r->rows, i, "GENERATION_EXPRESSION");
+        const char *name = run_cell(r, i, "COLUMN_NAME"),
+                   *expression = run_cell(r, i, "GENERATION_EXPRESSION");
         bool is_end = !strcmp(expression, "ROW END");
         if (!is_end && strcmp(expression, "ROW START") != 0) {
-            lossless_add(t, name,
-                         (enum exact_kind)strtoul(rows_cell(&r->rows, i, "kind"), NULL, 10),
+            lossless_add(r, t, name, (enum exact_kind)strtoul(run_cell(r, i, "kind"), NULL, 10),
                          &r->rows, i);
             t->columns[t->n - 1].is_computed = expression[0];
             continue;
         }
         names_period = true;
-        t->has_history = !strcmp(rows_cell(&r->rows, i, "DATA_TYPE"), "timestamp");
+        t->has_history = !strcmp(run_cell(r, i, "DATA_TYPE"), "timestamp");
         if (t->has_history) {
-            lossless_add(t, name, is_end ? EXACT_ROW_END : EXACT_TEXT, &r->rows, i);
+            lossless_add(r, t, name, is_end ? EXACT_ROW_END : EXACT_TEXT, &r->rows, i);
         }
     }
     /* Unless the table's definition names these two columns, the catalog does not list them. */
@@ -62,8 +61,8 @@ bool lossless_describe(struct run *r, struct server *s, const char *database, co
             r, s, "SELECT 1 FROM information_schema.TABLES %s AND TABLE_TYPE = 'SYSTEM VERSIONED'",
             buf_cstr(&where))[0]) {
         t->has_history = true;
-        lossless_add(t, "row_start", EXACT_TEXT, &r->rows, r->rows.nrows);
-        lossless_add(t, "row_end", EXACT_ROW_END, &r->rows, r->rows.nrows);
+        lossless_add(r, t, "row_start", EXACT_TEXT, &r->rows, r->rows.nrows);
+        lossless_add(r, t, "row_end", EXACT_ROW_END, &r->rows, r->rows.nrows);
     }
     return run_ok(r);
 }
@@ -109,11 +108,11 @@ struct gtid_set *lossless_begin_unlocked_snapshot(struct run *r, struct server *
         LOCAL_BUF(file, RUN_TEXT_MAX);
         server_ask(r, source, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
         server_ask(r, source, "SHOW STATUS LIKE 'binlog\\_snapshot\\_%%'");
-        const char *name = rows_find(&r->rows, "binlog_snapshot_", "file"),
-                   *position = rows_find(&r->rows, "binlog_snapshot_", "position");
-        sql_literal(&file, "", name ? name : "");
+        const char *name = run_variable(r, &r->rows, "binlog_snapshot_", "file"),
+                   *position = run_variable(r, &r->rows, "binlog_snapshot_", "position");
+        sql_literal(&file, "", name);
         text = mem_str(server_value(r, source, "SELECT BINLOG_GTID_POS(%s, %llu)", buf_cstr(&file),
-                                    strtoull(position ? position : "", NULL, 10)));
+                                    strtoull(position, NULL, 10)));
     }
     /* BINLOG_GTID_POS returns NULL if it cannot tell, and "" for a server without transactions. */
     if (run_ok(r) &&

@@ -206,18 +206,19 @@ static void pass_compare_tables(struct comparison *c)
     c->answers[SOURCE] = rows_new();
     pass->bytes_done = pass->bytes_total = 0;
     for (size_t i = 0; i < list.nrows; i++) {
-        if (pattern_matches(pass->tables, rows_cell(&list, i, "TABLE_SCHEMA"),
-                            rows_cell(&list, i, "TABLE_NAME"))) {
-            pass->bytes_total += strtoull(rows_cell(&list, i, "DATA_LENGTH"), NULL, 10);
+        if (pattern_matches(pass->tables, run_cell_in(c->r, &list, i, "TABLE_SCHEMA"),
+                            run_cell_in(c->r, &list, i, "TABLE_NAME"))) {
+            pass->bytes_total += strtoull(run_cell_in(c->r, &list, i, "DATA_LENGTH"), NULL, 10);
         }
     }
     for (size_t i = 0; i < list.nrows && pair_continues(c); i++) {
         LOCAL_TABLE(t);
-        table_init(&t, rows_cell(&list, i, "TABLE_SCHEMA"), rows_cell(&list, i, "TABLE_NAME"),
-                   NULL);
-        struct table_progress p = {.id = rows_cell(&list, i, "id"),
-                                   .bytes_before = pass->bytes_done,
-                                   .bytes = strtoull(rows_cell(&list, i, "DATA_LENGTH"), NULL, 10)};
+        table_init(&t, run_cell_in(c->r, &list, i, "TABLE_SCHEMA"),
+                   run_cell_in(c->r, &list, i, "TABLE_NAME"), NULL);
+        struct table_progress p = {
+            .id = run_cell_in(c->r, &list, i, "id"),
+            .bytes_before = pass->bytes_done,
+            .bytes = strtoull(run_cell_in(c->r, &list, i, "DATA_LENGTH"), NULL, 10)};
         if (!pattern_matches(pass->tables, t.database, t.name)) {
             continue;
         }

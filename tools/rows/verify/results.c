@@ -23,11 +23,11 @@ bool results_read(struct run *r, uint32_t server_id, struct verification *v, uin
 {
     *v = (struct verification){0};
     if (run_sql(r, "SHOW VERIFICATION %" PRIu32, server_id) &&
-        !verification_read_hex(rows_cell(&r->rows, 0, "Record"), v)) {
+        !verification_read_hex(rows_text(&r->rows, 0, VERIFICATION_Record), v)) {
         run_fail_version(r, "Record");
     }
     v->server_id = server_id;
-    *now = strtoull(rows_cell(&r->rows, 0, "Now"), NULL, 10);
+    *now = strtoull(rows_text(&r->rows, 0, VERIFICATION_Now), NULL, 10);
     return run_ok(r);
 }
 

@@ -112,20 +112,21 @@ static bool table_ask(struct comparison *c, const struct table *t, const char *s
     return server_ask(c->r, &c->source, "%s WHERE %s %s", select, buf_cstr(&where), rest);
 }
 
-/* Adds a row of STATISTICS to the key. False: this index cannot serve as a key. */
-static bool table_add_key_part(struct table *t, const struct result *rows, size_t i)
+/* Adds a row of STATISTICS to the key. False: this index cannot serve as a key.
+ * IS_VISIBLE exists since MySQL 8.0, and IGNORED since MariaDB 10.6. */
+static bool table_add_key_part(struct run *r, struct table *t, const struct result *rows, size_t i)
 {
-    if (rows_cell(rows, i, "SUB_PART")[0] || rows_cell(rows, i, "NULLABLE")[0] ||
-        strcmp(rows_cell(rows, i, "INDEX_TYPE"), "BTREE") != 0 ||
-        !strcmp(rows_cell(rows, i, "IS_VISIBLE"), "NO") ||
-        value_is_yes(rows_cell(rows, i, "IGNORED"))) {
+    if (run_cell_in(r, rows, i, "SUB_PART")[0] || run_cell_in(r, rows, i, "NULLABLE")[0] ||
+        strcmp(run_cell_in(r, rows, i, "INDEX_TYPE"), "BTREE") != 0 ||
+        !strcmp(rows_cell_or(rows, i, "IS_VISIBLE", ""), "NO") ||
+        value_is_yes(rows_cell_or(rows, i, "IGNORED", ""))) {
         return false;
     }
     for (size_t at = 0; at < t->exact.n && t->n_key < KEY_PARTS_MAX; at++) {
         const struct exact_column *column = &t->exact.columns[at];
-        if (!strcmp(column->plain_name, rows_cell(rows, i, "COLUMN_NAME"))) {
+        if (!strcmp(column->plain_name, run_cell_in(r, rows, i, "COLUMN_NAME"))) {
             t->key[t->n_key++] = (struct key_part){column,
-                                                   rows_cell(rows, i, "COLLATION")[0] == 'D'};
+                                                   run_cell_in(r, rows, i, "COLLATION")[0] == 'D'};
             return table_literal_of(column) != LITERAL_NONE;
         }
     }
@@ -139,10 +140,10 @@ static void table_choose_key(struct comparison *c, struct table *t)
         c, t, "SELECT * FROM information_schema.STATISTICS",
         "AND NON_UNIQUE = 0 ORDER BY INDEX_NAME <> 'PRIMARY', CAST(INDEX_NAME AS BINARY), SEQ_IN_INDEX");
     for (size_t i = 0; i < rows->nrows;) {
-        const char *index = rows_cell(rows, i, "INDEX_NAME");
+        const char *index = run_cell_in(c->r, rows, i, "INDEX_NAME");
         bool is_usable = true;
-        for (; i < rows->nrows && !strcmp(rows_cell(rows, i, "INDEX_NAME"), index); i++) {
-            is_usable = is_usable && table_add_key_part(t, rows, i);
+        for (; i < rows->nrows && !strcmp(run_cell_in(c->r, rows, i, "INDEX_NAME"), index); i++) {
+            is_usable = is_usable && table_add_key_part(c->r, t, rows, i);
         }
         if (is_usable) {
             sql_name(&t->from, " FORCE INDEX (", index);
@@ -197,10 +198,10 @@ bool table_describe(struct comparison *c, struct table *t)
     table_ask(c, t, "SELECT ENGINE, TABLE_ROWS, DATA_LENGTH FROM information_schema.TABLES",
               "AND " IS_COMPARED);
     bool is_listed = r->rows.nrows;
-    t->is_innodb = !strcmp(rows_cell(&r->rows, 0, "ENGINE"), "InnoDB");
-    t->estimated_rows = strtoull(rows_cell(&r->rows, 0, "TABLE_ROWS"), NULL, 10);
+    t->is_innodb = !strcmp(run_cell(r, 0, "ENGINE"), "InnoDB");
+    t->estimated_rows = strtoull(run_cell(r, 0, "TABLE_ROWS"), NULL, 10);
     t->is_small = t->estimated_rows <= SMALL_ROWS &&
-                  strtoull(rows_cell(&r->rows, 0, "DATA_LENGTH"), NULL, 10) <= SMALL_BYTES;
+                  strtoull(run_cell(r, 0, "DATA_LENGTH"), NULL, 10) <= SMALL_BYTES;
     lossless_describe(r, &c->source, t->database, t->name, &t->exact);
     if (!is_listed || !t->exact.n) {
         return run_fail_numbered(r, ERROR_comparison_incomplete, NO_TABLE,
@@ -231,7 +232,8 @@ static void table_add_parents(struct comparison *c, struct lines *parents, const
     server_query(c->r, &c->source, buf_cstr(&sql), &rows);
     for (size_t i = 0; i < rows.nrows; i++) {
         LOCAL_TABLE(parent);
-        table_init(&parent, rows_cell(&rows, i, "db"), rows_cell(&rows, i, "name"), NULL);
+        table_init(&parent, run_cell_in(c->r, &rows, i, "db"), run_cell_in(c->r, &rows, i, "name"),
+                   NULL);
         if (!lines_have(parents, parent.quoted)) {
             lines_add(parents, parent.quoted);
             lines_sort(parents);

@@ -26,8 +26,8 @@ static bool time_zone_expression_depends(const char *expression, const struct bu
 static void time_zone_put_of_table(struct run *r, struct server *s, const struct result *tables,
                                    size_t row, bool with_stored, struct buf *names)
 {
-    const char *database = rows_cell(tables, row, "TABLE_SCHEMA"),
-               *table = rows_cell(tables, row, "TABLE_NAME");
+    const char *database = run_cell_in(r, tables, row, "TABLE_SCHEMA"),
+               *table = run_cell_in(r, tables, row, "TABLE_NAME");
     const struct result *rows = &r->rows;
     LOCAL_BUF(where, RUN_TEXT_MAX);
     LOCAL_BUF(zoned, RUN_TEXT_MAX);
@@ -41,17 +41,17 @@ static void time_zone_put_of_table(struct run *r, struct server *s, const struct
         "FROM information_schema.COLUMNS %s ORDER BY IFNULL(GENERATION_EXPRESSION, '') NOT IN ('', 'ROW START', 'ROW END'), ORDINAL_POSITION",
         buf_cstr(&where), buf_cstr(&where));
     for (size_t i = 0; i < rows->nrows; i++) {
-        const char *column = rows_cell(rows, i, "COLUMN_NAME"),
-                   *expression = rows_cell(rows, i, "expression");
-        if (strcmp(rows_cell(rows, i, "DATA_TYPE"), "timestamp") != 0 &&
+        const char *column = run_cell_in(r, rows, i, "COLUMN_NAME"),
+                   *expression = run_cell_in(r, rows, i, "expression");
+        if (strcmp(run_cell_in(r, rows, i, "DATA_TYPE"), "timestamp") != 0 &&
             !time_zone_expression_depends(expression, &zoned)) {
             continue;
         }
         sql_name(&zoned, "", column);
         buf_u8(&zoned, 0);
-        bool is_virtual = strstr(rows_cell(rows, i, "EXTRA"), "VIRTUAL");
+        bool is_virtual = strstr(run_cell_in(r, rows, i, "EXTRA"), "VIRTUAL");
         if (expression[0] &&
-            (is_virtual ? value_is_yes(rows_cell(rows, i, "is_indexed")) : with_stored)) {
+            (is_virtual ? value_is_yes(run_cell_in(r, rows, i, "is_indexed")) : with_stored)) {
             buf_printf(names, "the %s %s.%s.%s%c", is_virtual ? "index on" : "column", database,
                        table, column, 0);
         }
@@ -62,9 +62,9 @@ static void time_zone_put_of_table(struct run *r, struct server *s, const struct
     server_ask(r, s, "SELECT INDEX_NAME, EXPRESSION FROM information_schema.STATISTICS %s",
                buf_cstr(&where));
     for (size_t i = 0; i < rows->nrows; i++) {
-        if (time_zone_expression_depends(rows_cell(rows, i, "EXPRESSION"), &zoned)) {
-            buf_printf(names, "the index %s of %s.%s%c", rows_cell(rows, i, "INDEX_NAME"), database,
-                       table, 0);
+        if (time_zone_expression_depends(run_cell_in(r, rows, i, "EXPRESSION"), &zoned)) {
+            buf_printf(names, "the index %s of %s.%s%c", run_cell_in(r, rows, i, "INDEX_NAME"),
+                       database, table, 0);
         }
     }
 }

@@ -19,15 +19,15 @@ enum {
 
 static struct log_place window_place(const char *file, const char *offset)
 {
-    struct log_place place = {.offset = strtoull(offset ? offset : "", NULL, 10)};
-    snprintf(place.file, sizeof place.file, "%s", file ? file : "");
+    struct log_place place = {.offset = strtoull(offset, NULL, 10)};
+    snprintf(place.file, sizeof place.file, "%s", file);
     return place;
 }
 
 struct log_place window_end(struct comparison *c)
 {
     server_ask(c->r, &c->source, "%s", c->source.dialect.show_binlog_status);
-    return window_place(rows_cell(&c->r->rows, 0, "File"), rows_cell(&c->r->rows, 0, "Position"));
+    return window_place(run_cell(c->r, 0, "File"), run_cell(c->r, 0, "Position"));
 }
 
 /* The end of the binlog would not do. A transaction that waits for its ACK is in the binlog, and
@@ -37,8 +37,8 @@ struct log_place window_begin(struct comparison *c)
     struct run *r = c->r;
     if (c->source.dialect.has_binlog_snapshot) {
         server_ask(r, &c->source, "SHOW STATUS LIKE 'binlog\\_snapshot\\_%%'");
-        return window_place(rows_find(&r->rows, "binlog_snapshot_", "file"),
-                            rows_find(&r->rows, "binlog_snapshot_", "position"));
+        return window_place(run_variable(r, &r->rows, "binlog_snapshot_", "file"),
+                            run_variable(r, &r->rows, "binlog_snapshot_", "position"));
     }
     struct log_place place = window_end(c);
     struct waiting w = run_begin_wait(r, COMMIT_S);
@@ -54,9 +54,9 @@ bool window_await_log(struct run *r, struct log_place *end)
 {
     struct waiting w = {.began = clock_seconds(), .timeout = ARRIVAL_S};
     while (run_sql(r, "SHOW BINLOG START AT END")) {
-        struct log_place held = window_place(rows_cell(&r->rows, 0, "Log_name"),
-                                             rows_cell(&r->rows, 0, "Pos"));
-        end->era = held.era = strtoull(rows_cell(&r->rows, 0, "Era"), NULL, 10);
+        struct log_place held = window_place(rows_text(&r->rows, 0, START_Log_name),
+                                             rows_text(&r->rows, 0, START_Pos));
+        end->era = held.era = strtoull(rows_text(&r->rows, 0, START_Era), NULL, 10);
         if (log_place_compare(&held, end) >= 0) {
             break;
         }

@@ -67,12 +67,9 @@ bool check_report_load(struct run *r, uint32_t server_id, struct check_report *r
     run_sql(r, "SHOW SERVER CONDITIONS");
     for (struct row_reader row = {.rows = &r->rows}; run_ok(r) && row.row < r->rows.nrows;
          row.row++) {
-        const struct check_row *check = check_find(row_text(&row, "Name"));
-        if (row_number(&row, "Server_id") == server_id && check) {
-            snprintf(report->text[check->id], FINDING_SIZE, "%s", row_text(&row, "Text"));
-        }
-        if (row.bad) {
-            run_fail_version(r, row.bad);
+        const struct check_row *check = check_find(row_text(&row, CONDITION_Name));
+        if (row_number(&row, CONDITION_Server_id) == server_id && check) {
+            snprintf(report->text[check->id], FINDING_SIZE, "%s", row_text(&row, CONDITION_Text));
         }
     }
     return run_ok(r);

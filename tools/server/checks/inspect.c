@@ -201,8 +201,9 @@ struct gtid_set *inspect_errant(struct run *r, const struct server *s)
     if (s->dialect.has_gtid_sets && !gtid_set_is_empty(own) && run_sql(r, "SHOW REPLICA STATUS")) {
         char all[GTID_TEXT_SIZE];
         snprintf(all, sizeof all, "%.36s:1-%" PRIu64,
-                 s->channels && s->source_id == source_id ? s->source_uuid
-                                                          : rows_cell(&r->rows, 0, "Source_UUID"),
+                 s->channels && s->source_id == source_id
+                     ? s->source_uuid
+                     : run_either(r, &r->rows, "Source_UUID", "Master_UUID"),
                  GTID_GNO_MAX);
         (void)gtid_set_parse(of_source, all, strlen(all), NULL);
     }
@@ -355,7 +356,7 @@ static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
 {
     struct check_report stored;
     if (r->options.unattended && run_sql(r, "SHOW DURABILITY") &&
-        !value_is_yes(rows_cell(&r->rows, 0, "Scan_is_due"))) {
+        !value_is_yes(rows_text(&r->rows, 0, DURABILITY_Scan_is_due))) {
         check_report_load(r, s->server_id, &stored);
         buf_str(fault, stored.text[CHECK_innodb_only]);
         return;
@@ -403,7 +404,7 @@ static void ask_gtid_domain(struct question *q)
     LOCAL_STR(own) = mem_str(server_value(q->r, q->s, "%s", sql));
     bool is_known = q->in->source ? server_ask(q->r, q->in->source, "%s", sql)
                                   : run_sql(q->r, "%s", sql);
-    const char *wanted = is_known ? rows_cell(&q->r->rows, 0, "Domain") : own;
+    const char *wanted = is_known ? run_cell(q->r, 0, "Domain") : own;
     if (strcmp(own, wanted) != 0) {
         found_two(q, FOUND_OTHER_DOMAIN, own, wanted);
     }
@@ -434,7 +435,7 @@ static void ask_plugin(struct question *q)
 static void ask_one_ack(struct question *q)
 {
     if (semi_sync_acks_wanted(q->r, q->s) > 1) {
-        found(q, FOUND_MANY_ACKS, rows_cell(&q->r->rows, 0, "Variable_name"));
+        found(q, FOUND_MANY_ACKS, run_cell(q->r, 0, "Variable_name"));
     }
 }
 
@@ -446,7 +447,7 @@ bool inspect_has_semi_sync_replicas(struct run *r, struct server *s, uint64_t ex
     if (clients <= expected || !run_sql(r, "SHOW REPLICA STATUS")) {
         return false;
     }
-    sql_literal(&ours, "", rows_either(&r->rows, "Source_User", "Master_User"));
+    sql_literal(&ours, "", run_either(r, &r->rows, "Source_User", "Master_User"));
     return value_is_yes(
         server_value(r, s,
                      "SELECT SUM(USER <> %s) > %" PRIu64 " AND SUM(USER = %s) < %" PRIu64
@@ -530,7 +531,7 @@ static void ask_cluster_account(struct question *q)
     }
     run_sql(r, "SHOW REPLICA STATUS");
     buf_reset(&sql);
-    sql_literal(&sql, "", rows_either(&r->rows, "Source_User", "Master_User"));
+    sql_literal(&sql, "", run_either(r, &r->rows, "Source_User", "Master_User"));
     if (!server_value(r, q->s, "SELECT 1 FROM mysql.user WHERE Repl_slave_priv = 'Y' AND User = %s",
                       buf_cstr(&sql))[0]) {
         found(q, FOUND_MAY_NOT_REPLICATE, buf_cstr(&sql));
@@ -549,7 +550,7 @@ static void ask_closed_login(struct question *q)
         !run_sql(q->r, "SHOW REPLICA STATUS")) {
         return;
     }
-    LOCAL_STR(account) = mem_str(rows_either(&q->r->rows, "Source_User", "Master_User"));
+    LOCAL_STR(account) = mem_str(run_either(q->r, &q->r->rows, "Source_User", "Master_User"));
     LOCAL_BUF(user, RUN_TEXT_MAX);
     sql_literal(&user, "", account);
     const char *limited = server_value(
@@ -801,7 +802,7 @@ static void ask_administrators(struct question *q)
     LOCAL_STR(allowed) = mem_printf("%s,%s,%s,%s", run_setting(r, "administrators"),
                                     run_status(r, STATUS_failover_user),
                                     r->options.user ? r->options.user : "root",
-                                    rows_either(&r->rows, "Source_User", "Master_User"));
+                                    run_either(r, &r->rows, "Source_User", "Master_User"));
     buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
     put_administrators(q->s, true, &sql);
     /* While the failover account is being replaced, there are two. */

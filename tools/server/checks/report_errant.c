@@ -86,12 +86,12 @@ static bool examine_take_event(void *arg, const struct own_event *e)
 /* ---- events from the last files ---- */
 
 /* Reads the GTID from a row of SHOW BINLOG EVENTS. False: no transaction begins in this row. */
-static bool examine_read_gtid(const struct server *s, const struct result *r, size_t row,
-                              struct gtid *gtid)
+static bool examine_read_gtid(struct run *r, const struct server *s, const struct result *events,
+                              size_t row, struct gtid *gtid)
 {
-    const char *type = rows_cell(r, row, "Event_type");
+    const char *type = run_cell_in(r, events, row, "Event_type");
     const char *before = s->dialect.gtid_info_prefix;
-    const char *at = strstr(rows_cell(r, row, "Info"), before);
+    const char *at = strstr(run_cell_in(r, events, row, "Info"), before);
     char text[GTID_TEXT_SIZE];
     if (!at || strncasecmp(type, "Gtid", 4) != 0 || strcasecmp(type, "Gtid_list") == 0) {
         return false;
@@ -114,12 +114,14 @@ static void examine_list_file(struct listing *l, const char *file)
     }
     l->errant = false;
     for (size_t i = 0; i < r.nrows && l->left; i++) {
-        const char *type = rows_cell(&r, i, "Event_type"), *info = rows_cell(&r, i, "Info");
+        const char *type = run_cell_in(l->r, &r, i, "Event_type"),
+                   *info = run_cell_in(l->r, &r, i, "Info");
         bool of_file = !strcasecmp(type, "Rotate") || !strcasecmp(type, "Stop");
-        l->errant = examine_read_gtid(l->d->server, &r, i, &gtid) ? examine_is_errant(l, &gtid)
-                                                                  : l->errant && !of_file;
+        l->errant = examine_read_gtid(l->r, l->d->server, &r, i, &gtid)
+                        ? examine_is_errant(l, &gtid)
+                        : l->errant && !of_file;
         if (l->errant) {
-            examine_list_event(l, file, rows_cell(&r, i, "Pos"), type, info, strlen(info));
+            examine_list_event(l, file, run_cell_in(l->r, &r, i, "Pos"), type, info, strlen(info));
         }
     }
 }
@@ -167,7 +169,7 @@ static bool examine_has_source_uuid(struct run *r, const struct difference *d)
     LOCAL_GTIDS(of_source) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
     run_sql(r, "SHOW REPLICA STATUS");
-    LOCAL_STR(one) = mem_printf("%s:1", rows_either(&r->rows, "Source_UUID", "Master_UUID"));
+    LOCAL_STR(one) = mem_printf("%s:1", run_either(r, &r->rows, "Source_UUID", "Master_UUID"));
     return gtid_set_parse(of_source, one, strlen(one), NULL) ||
            gtid_set_keep_related(related, of_source) || !gtid_set_is_empty(related);
 }

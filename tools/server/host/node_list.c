@@ -56,9 +56,9 @@ size_t node_list_addresses(const char *list, struct env_addr addrs[NODE_ADDRS_MA
 
 static void list_put_node(const struct result *rows, size_t row, const char *list, struct buf *next)
 {
-    const char *address = rows_cell(rows, row, "Address"),
-               *certificate = rows_cell(rows, row, "Certificate");
-    LOCAL_STR(line) = mem_printf(NODE_LINE "%s ", rows_cell(rows, row, "Node"));
+    const char *address = rows_text(rows, row, CERTIFICATE_Address),
+               *certificate = rows_text(rows, row, CERTIFICATE_Certificate);
+    LOCAL_STR(line) = mem_printf(NODE_LINE "%s ", rows_text(rows, row, CERTIFICATE_Node));
     const char *known = strstr(list, line);
     if (certificate[0] && address[0]) {
         buf_printf(next, "%s%s\n%s", line, address, certificate);
@@ -76,7 +76,7 @@ bool node_list_fetch(struct node *node, const char *list, struct buf *next)
     buf_printf(next, "%.*s", list_part_length(list), list);
     /* The rows come in the order of the members' answers. The file must not change with that. */
     unsigned long long id = 0;
-    for (size_t row; (row = rows_next_by_number(&rows, "Node", &id)) < rows.nrows;) {
+    for (size_t row; (row = rows_next_by_number(&rows, CERTIFICATE_Node, &id)) < rows.nrows;) {
         list_put_node(&rows, row, list, next);
     }
     return true;
