@@ -98,7 +98,7 @@ def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     settings = [(f"{word}_exec_mode", "IDEMPOTENT"), (f"{word}_type_conversions", "ALL_NON_LOSSY,ALL_LOSSY")]
     for name, value in settings + [("slave_run_triggers_for_rbr", "YES")] * heir.is_mariadb:
         heir.sql(f"SET GLOBAL {name} = '{value}'")
-        topology.refused(name, "switchover", heir, "--yes")
+        topology.refused(f"skips: {name}", "switchover", heir, "--yes")
         heir.sql(f"SET GLOBAL {name} = DEFAULT")
 
     topology.refused("filtered", "switchover", heir, "--yes")

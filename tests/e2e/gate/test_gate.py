@@ -272,7 +272,7 @@ def test_an_init_file_that_writes_does_not_keep_the_source_from_starting(world):
     assert source.gtids() == gtids
 
     cluster.holdfast("source", "release", "--db-user", "ops")
-    cluster.refused("not_protected: SET sql_log_bin = 0", "source", "protect", plain.address, "--db-user", "ops")
+    cluster.refused("fact_not_confirmed: SET sql_log_bin = 0", "source", "protect", plain.address, "--db-user", "ops")
 
 
 @flavours(full=[MYSQL, MARIADB, MYSQL_5_7], soak=ALL)
@@ -387,6 +387,7 @@ def test_a_source_that_a_lock_keeps_writable_stops_in_order(world):
         assert source.stop() == 0
 
 
+@pytest.mark.background
 @flavours(full=MARIADB)
 def test_status_says_if_the_cluster_could_not_open_a_crashed_source(world):
     cluster, source = lone_source(world)

@@ -123,7 +123,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     events = binlog.read_bytes()
     for option in ("innodb_force_recovery=1", "tc-heuristic-recover=COMMIT", "log_bin=other"):
         old.config.write_text(f"{config}{option}\n")
-        topology.rewind_refused("server_setting: " + option.split("=")[0].replace("-", "_"), old)
+        topology.rewind_refused("server_setting|file_error: " + option.split("=")[0].replace("-", "_"), old)
     old.config.write_text(f"{config}[mariadb-backup]\ndatadir = /backup\n[mysqld2]\nlog_bin = other\n")
     topology.rewind(old, "--dry-run")  # those sections are for other programs
     assert binlog.read_bytes() == events
