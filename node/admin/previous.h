@@ -14,4 +14,11 @@ void previous_put_server_cells(struct table *table, const struct record_server *
 #define PREVIOUS_MARKS "unfinished"
 void previous_set_marks(struct record_server *server, uint32_t value);
 
+/* Reads the sentence of ALTER SERVER CONDITION 'name' 'text'. */
+void previous_read_sentence(struct sql_call *call, struct check_findings *found);
+
+/* A member discards an answer to SHOW PROBLEMS LOCAL whose columns are not its own, and version 0.3
+ * has no column Code. Frees `problems`, and returns its rows without that last column. */
+struct table *previous_problems(struct table *problems);
+
 #endif

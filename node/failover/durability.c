@@ -38,21 +38,28 @@ static const char *const SYNC_REASON_TEXTS[SYNC_REASONS] = {
 
 /* ---- the facts ---- */
 
-static const char *durability_finding(const struct state *state, enum check_id check)
+static bool durability_find_failed(const struct state *state, enum check_id check,
+                                   struct failed_check *failed)
 {
-    struct failed_check failed;
-    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
-        if (failed.server.server_id == servers_source_id(state) && failed.row->id == check) {
-            return failed.text;
+    for (size_t at = 0; servers_next_failed(state, &at, failed);) {
+        if (failed->server.server_id == servers_source_id(state) && failed->row->id == check) {
+            return true;
         }
     }
-    return "";
+    return false;
 }
 
-static const char *durability_recovery_fault(const struct state *state)
+static bool durability_find_recovery_fault(const struct state *state, struct failed_check *failed)
 {
-    const char *fault = durability_finding(state, CHECK_recovery);
-    return fault[0] ? fault : durability_finding(state, CHECK_innodb_only);
+    return durability_find_failed(state, CHECK_recovery, failed) ||
+           durability_find_failed(state, CHECK_innodb_only, failed);
+}
+
+static struct finding_text durability_recovery_fault(const struct state *state)
+{
+    struct failed_check failed;
+    return durability_find_recovery_fault(state, &failed) ? failed_check_text(&failed)
+                                                          : (struct finding_text){""};
 }
 
 bool durability_recovers_from_log(const struct control *control)
@@ -115,15 +122,17 @@ static struct durability_facts durability_collect(const struct control *control)
     const char *fault;
     f.holds_all_commits = failover_holds_all_commits(control->failover) &&
                           failover_fence(control->failover, &fault) != FENCE_NONE;
-    f.fails_recovery_check = durability_recovery_fault(state)[0];
-    f.is_outside_profile = failover_profile_fault(state);
+    struct failed_check failed;
+    f.fails_recovery_check = durability_find_recovery_fault(state, &failed);
+    f.is_outside_profile = failover_find_profile_fault(state, &failed);
     f.standby = durability_best_standby(state);
-    f.has_unknown_checks = durability_finding(state, CHECK_reachable)[0] ||
+    f.has_unknown_checks = durability_find_failed(state, CHECK_reachable, &failed) ||
                            failover_job_error(control->failover, LANE_CHECK);
     f.is_rechecked = !w->disturbed_at || checked_at > w->disturbed_at;
     f.leading_s = durability_seconds_since(control, 0);
     f.unready_s = durability_seconds_since(control, w->ready_at);
-    bool has_gate = servers_has_gate(state, id) && !durability_finding(state, CHECK_gate)[0];
+    bool has_gate = servers_has_gate(state, id) &&
+                    !durability_find_failed(state, CHECK_gate, &failed);
     f.unguarded_s = has_gate ? durability_seconds_since(control, w->guarded_at) : UINT64_MAX;
     f.unchecked_s = durability_seconds_since(control, checked_at);
     f.calm_s = (now - w->disturbed_at) / ENV_S;
@@ -196,6 +205,7 @@ struct durability_report durability_get_report(const struct control *control)
                                                        ? "recovery"
                                                        : "rebuild"};
     const char *text = SYNC_REASON_TEXTS[reason], *detail = "";
+    struct finding_text fault;
     if (!cluster_leading(control->cluster) || record.state == SYNC_LOST ||
         (reason == SYNCS_BY_SETTING && record.state == SYNC_DURABLE)) {
         return report;
@@ -204,7 +214,8 @@ struct durability_report durability_get_report(const struct control *control)
         text = "the source's guard has not relaxed it";
         detail = record.note;
     } else if (reason == SYNCS_NO_RECOVERY) {
-        detail = durability_recovery_fault(state);
+        fault = durability_recovery_fault(state);
+        detail = fault.text;
     } else if (reason == SYNCS_NOT_FENCED) {
         detail = failover_rewind_risk(control->failover);
     }
@@ -225,7 +236,7 @@ void sql_show_durability(struct sql_call *call)
     struct table *table = table_for(ANSWER_DURABILITY);
     TABLE_ROW(table, setting_text(state, SETTING_ID_durability), SYNC_STATE_NAMES[report.state],
               report.way_back, is_checking ? "yes" : "no",
-              is_checked ? durability_recovery_fault(state) : "",
+              is_checked ? durability_recovery_fault(state).text : "",
               env_now(control->loop) >= control->failover->durability.next_scan_at ? "yes" : "no");
     reply_rows(call->reply, table);
 }

@@ -52,17 +52,17 @@ static bool failover_has_candidates(const struct failover *f)
 }
 
 /* A finding about gtid_strict_mode is stale within seconds, because the next check sets it. */
-const char *failover_profile_fault(const struct state *state)
+bool failover_find_profile_fault(const struct state *state, struct failed_check *failed)
 {
     struct policy policy = state_policy(state);
-    struct failed_check failed;
-    for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
-        if (failed.server.server_id == servers_source_id(state) &&
-            policy_excludes(&policy, failed.row->id) && failed.row->id != CHECK_gtid_strict_mode) {
-            return failed.text;
+    for (size_t at = 0; servers_next_failed(state, &at, failed);) {
+        if (failed->server.server_id == servers_source_id(state) &&
+            policy_excludes(&policy, failed->row->id) &&
+            failed->row->id != CHECK_gtid_strict_mode) {
+            return true;
         }
     }
-    return NULL;
+    return false;
 }
 
 #define MANAGE_COMMAND "holdfast source manage --db-user USER"
@@ -87,13 +87,15 @@ static const struct failover_obstacle OBSTACLES[] = {
 static struct failover_obstacle failover_obstacle(struct failover *f)
 {
     const struct state *state = failover_state(f);
-    const char *fence_fault, *profile_fault = failover_profile_fault(state);
+    const char *fence_fault;
+    struct failed_check fault;
+    bool is_outside_profile = failover_find_profile_fault(state, &fault);
     enum failover_blocker blocker = decide_failover(
         &(struct failover_facts){.mode = failover_mode(f),
                                  .source = failover_source_status(f).state,
                                  .fence = failover_fence(f, &fence_fault),
                                  .is_lost = failover_is_silent(f) || failover_is_stalled(f),
-                                 .is_outside_profile = profile_fault,
+                                 .is_outside_profile = is_outside_profile,
                                  .has_candidates = failover_has_candidates(f),
                                  .has_unfinished_change = source_change_unfinished(state),
                                  .is_following = state->source.running,
@@ -104,7 +106,8 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
     } else if (blocker == BLOCKER_PROFILE || blocker == BLOCKER_GATE) {
         snprintf(f->obstacle, sizeof f->obstacle, "the source %s is outside the server profile: %s",
                  failover_source(f).address,
-                 blocker == BLOCKER_PROFILE && profile_fault ? profile_fault : NO_GATE_FINDING);
+                 blocker == BLOCKER_PROFILE && is_outside_profile ? failed_check_text(&fault).text
+                                                                  : NO_GATE_FINDING);
         obstacle.text = f->obstacle;
     }
     CHECK(!obstacle.text == (blocker == BLOCKER_NONE));
@@ -125,12 +128,11 @@ struct failover_obstacle failover_unready(struct failover *f)
     }
     for (size_t at = 0; (s = servers_next(state, &at));) {
         if (s->candidate && s->server_id != servers_source_id(state)) {
-            const char *reason;
-            if (servers_fitness(state, s->server_id, &reason) == FIT_NOW) {
+            if (servers_fitness(state, s->server_id) == FIT_NOW) {
                 return obstacle;
             }
             snprintf(f->obstacle, sizeof f->obstacle, "no candidate is ready; %s: %s", s->address,
-                     reason);
+                     servers_unfitness_text(state, s->server_id).text);
         }
     }
     return (struct failover_obstacle){f->obstacle, "See why each candidate is not ready",

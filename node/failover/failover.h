@@ -110,8 +110,9 @@ bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
 /* `result`: the error or the final message of the job, which is only shown. */
 void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
 
-/* Returns the finding that puts the source outside the server profile; NULL: there is none. */
-const char *failover_profile_fault(const struct state *state);
+/* Finds a failed check that puts the source outside the server profile. */
+struct failed_check;
+bool failover_find_profile_fault(const struct state *state, struct failed_check *failed);
 
 /* When the last successful JOB_CHECK began, by the loop's clock; 0: never. */
 uint64_t failover_checked_at(const struct failover *f);

@@ -196,7 +196,7 @@ enum fence failover_fence(struct failover *f, const char **reason)
                  last.no_failover);
     } else if (has_other) {
         snprintf(f->obstacle, sizeof f->obstacle, "two sources could commit, because of %s: %s",
-                 other.server.address, other.text);
+                 other.server.address, failed_check_text(&other).text);
     } else {
         *reason = "the source's semi-sync timeout is not infinite, so two sources could commit";
     }

@@ -26,11 +26,10 @@ static uint64_t flow_control_max_lag(const struct control *control)
 static bool flow_control_watches(const struct control *control, const struct sighting *s)
 {
     const struct state *state = cluster_state(control->cluster);
-    const char *reason;
     return flow_control_max_lag(control) && cluster_leading(control->cluster) && state->executed &&
            (s->state == REPLICATION_RUNS || s->state == REPLICATION_CLOSED) && !s->delay &&
            s->server_id != servers_source_id(state) && servers_get(state, s->server_id).candidate &&
-           servers_fitness(state, s->server_id, &reason) >= FIT_LATER;
+           servers_fitness(state, s->server_id) >= FIT_LATER;
 }
 
 static void flow_control_renew(struct control *control)

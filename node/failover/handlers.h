@@ -15,6 +15,7 @@ void sql_report_progress(struct sql_call *call);
 /* sql_servers.c */
 void sql_show_servers(struct sql_call *call);
 void sql_show_checks(struct sql_call *call);
+void sql_show_findings(struct sql_call *call);
 void sql_check_server(struct sql_call *call);
 void sql_check_filtered(struct sql_call *call);
 void sql_alter_server(struct sql_call *call);

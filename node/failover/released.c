@@ -18,16 +18,17 @@ enum { RELEASED_FILE_MAX = 64 }; /* bytes */
 
 static struct record released_record(uint32_t server_id)
 {
-    return (struct record){
-        .kind = RECORD_CHECK,
-        .check = {.server_id = server_id, .name = "released", .text = RELEASED_FINDING}};
+    return (struct record){.kind = RECORD_CHECK,
+                           .check = {.server_id = server_id,
+                                     .name = "released",
+                                     .found = {1, {finding_of(FOUND_released, "", "")}}}};
 }
 
 static bool released_is_stored(const struct failover *f, uint32_t server_id)
 {
     struct record wanted = released_record(server_id);
     const struct record *stored = records_find(&failover_state(f)->records, &wanted);
-    return stored && stored->check.text[0];
+    return stored && stored->check.found.n;
 }
 
 /* ---- the node that was told ---- */

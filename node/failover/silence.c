@@ -109,11 +109,10 @@ bool failover_is_stalled(const struct failover *f)
                                      : monitor_get_proof(f->monitor).stalled_s;
     uint64_t factor = !is_changing && silence_is_in_pause(f) ? PAUSE_FACTOR : 1;
     const struct record_server *s;
-    const char *reason;
     bool has_ready = false;
     for (size_t at = 0; stalled_s && (s = servers_next(state, &at));) {
         has_ready |= s->candidate && s->server_id != servers_source_id(state) &&
-                     servers_fitness(state, s->server_id, &reason) == FIT_NOW;
+                     servers_fitness(state, s->server_id) == FIT_NOW;
     }
     return decide_stall_failover(
         stalled_s, factor * setting_number(state, SETTING_ID_failover_stall), has_ready);

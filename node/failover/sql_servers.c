@@ -168,21 +168,46 @@ void sql_show_servers(struct sql_call *call)
     reply_rows(call->reply, table);
 }
 
-/* Lists all stored checks, also those of a server's earlier role: a check has to clear them. */
+/* Includes the checks of a server's earlier role, because the next check has to clear them. The
+ * gate may have been installed since the last check. */
+static bool check_is_listed(const struct state *state, const struct record *r)
+{
+    return r->kind == RECORD_CHECK && r->check.found.n &&
+           !(!strcmp(r->check.name, CHECK_ROWS[CHECK_gate].name) &&
+             servers_has_gate(state, r->check.server_id));
+}
+
 void sql_show_checks(struct sql_call *call)
 {
-    const struct records *records = &cluster_state(call->control->cluster)->records;
+    const struct state *state = cluster_state(call->control->cluster);
     if (!sql_majority_confirms(call)) {
         return;
     }
     struct table *table = table_for(ANSWER_CONDITION);
-    for (size_t i = 0; i < records->n; i++) {
-        const struct record_check *c = &records->all[i].check;
-        /* The gate may have been installed since the last check. */
-        if (records->all[i].kind == RECORD_CHECK && c->text[0] &&
-            !(!strcmp(c->name, CHECK_ROWS[CHECK_gate].name) &&
-              servers_has_gate(cluster_state(call->control->cluster), c->server_id))) {
-            TABLE_ROW(table, c->server_id, c->name, c->text);
+    for (size_t i = 0; i < state->records.n; i++) {
+        const struct record_check *c = &state->records.all[i].check;
+        if (check_is_listed(state, &state->records.all[i])) {
+            struct record_server server = servers_get(state, c->server_id);
+            struct finding_text found = check_findings_text(
+                &c->found, c->name, server.address[0] ? server.address : "HOST");
+            TABLE_ROW(table, c->server_id, c->name, found.text);
+        }
+    }
+    reply_rows(call->reply, table);
+}
+
+void sql_show_findings(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    if (!sql_majority_confirms(call)) {
+        return;
+    }
+    struct table *table = table_for(ANSWER_FINDING);
+    for (size_t i = 0; i < state->records.n; i++) {
+        const struct record_check *c = &state->records.all[i].check;
+        for (size_t k = 0; check_is_listed(state, &state->records.all[i]) && k < c->found.n; k++) {
+            const struct finding *f = &c->found.all[k];
+            TABLE_ROW(table, c->server_id, c->name, f->code, f->values[0], f->values[1]);
         }
     }
     reply_rows(call->reply, table);
@@ -547,13 +572,32 @@ static void read_assignment(struct sql_call *call, struct server_change *change)
     }
 }
 
+/* An unknown code is accepted, because the command may be newer than this node. */
+static void read_findings(struct sql_call *call, struct check_findings *found)
+{
+    do {
+        struct finding f = {.code = ""};
+        if (sql_read_text(call, "FOUND", f.code, sizeof f.code) &&
+            sql_read_text(call, "FOUND", f.values[0], sizeof f.values[0]) &&
+            sql_read_text(call, "FOUND", f.values[1], sizeof f.values[1])) {
+            check_findings_add(found, f);
+        }
+    } while (!call->failed && sql_take_mark(call, ","));
+}
+
 static void read_check(struct sql_call *call, struct server_change *change)
 {
     struct record_check *c = &change->check;
     c->server_id = change->with.server_id;
-    if (sql_read_text(call, "CONDITION", c->name, sizeof c->name) &&
-        sql_read_text(call, "CONDITION", c->text, sizeof c->text) && !check_find(c->name)) {
+    if (!sql_read_text(call, "CONDITION", c->name, sizeof c->name)) {
+        return;
+    }
+    if (!check_find(c->name)) {
         sql_fail(call, ERROR_invalid_argument, "unknown check '%s'", c->name);
+    } else if (sql_take_word(call, "FOUND")) {
+        read_findings(call, &c->found);
+    } else if (!sql_take_word(call, "PASSED")) {
+        previous_read_sentence(call, &c->found);
     }
 }
 

@@ -9,6 +9,7 @@
 #define HOLDFAST_NODE_MONITOR_PROBLEM_LIST_H
 
 #include "protocol/admin/problem_kinds.h"
+#include "protocol/policy/findings.h"
 
 #include <stddef.h>
 #include <stdint.h>
@@ -29,6 +30,8 @@ struct problem {
     const char *action; /* what to do: a constant that begins with a capital, without a full stop */
     char *command;      /* the command or statement that the action refers to; NULL: none */
     uint64_t alarm;     /* id of the stored alarm that this problem shows; 0: none */
+    char code[FINDING_CODE_SIZE]; /* of the first finding, if it shows a stored check; otherwise ""
+                                   */
     enum problem_detail detail;
     struct problem *cause; /* the problem of which this one is a consequence; NULL: none */
 };

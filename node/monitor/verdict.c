@@ -147,11 +147,9 @@ static void advise_failover(struct problem *p, const struct state *state)
     enum { HOSTS_MAX = 150 }; /* bytes */
     LOCAL_BUF(hosts, HOSTS_MAX + 2 * MEMBER_ADDRESS_SIZE);
     const struct record_server *s;
-    const char *reason;
     int best = 0;
     for (size_t at = 0; (s = servers_next(state, &at));) {
-        enum fitness fitness = s->address[0] ? servers_fitness(state, s->server_id, &reason)
-                                             : FIT_NEVER;
+        enum fitness fitness = s->address[0] ? servers_fitness(state, s->server_id) : FIT_NEVER;
         int rank = fitness < promotion_needs(SOURCE_CHANGE_FAILOVER) ? -1 : s->candidate;
         if (rank > best) {
             buf_reset(&hosts);

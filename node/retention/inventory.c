@@ -174,7 +174,8 @@ void inventory_free(struct inventory *inventory)
     mem_free(inventory->plans);
 }
 
-const char *inventory_refusal(const struct control *control, uint32_t server_id)
+const char *inventory_refusal(const struct control *control, uint32_t server_id,
+                              struct finding_text *room)
 {
     const struct state *state = cluster_state(control->cluster);
     struct record_server server = servers_get(state, server_id);
@@ -197,8 +198,9 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id)
     }
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
         if (failed.server.server_id == server_id &&
-            (!strcmp(failed.row->name, "errant") || !strcmp(failed.row->name, "filtered"))) {
-            return failed.text;
+            (failed.row->id == CHECK_errant || failed.row->id == CHECK_filtered)) {
+            *room = failed_check_text(&failed);
+            return room->text;
         }
     }
     return NULL;

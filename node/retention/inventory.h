@@ -36,8 +36,10 @@ void inventory_note_term(struct control *control); /* starts the leases of a new
 void inventory_renew(struct control *control, uint32_t slot);
 /* Is a backup of this server under way? */
 bool inventory_is_copying(const struct control *control, uint32_t server_id);
-/* Returns why the records forbid a backup of this server; NULL: they do not. */
-const char *inventory_refusal(const struct control *control, uint32_t server_id);
+/* Returns why the records forbid a backup of this server; NULL: they do not. The text may be in
+ * `room`. */
+const char *inventory_refusal(const struct control *control, uint32_t server_id,
+                              struct finding_text *room);
 /* The server whose backups an account with this name may make; 0: none. */
 uint32_t inventory_server_of(const char *user);
 void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t random);

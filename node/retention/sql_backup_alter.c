@@ -101,17 +101,19 @@ static bool backup_new_record(struct backup_change *c)
 
 static bool backup_check_server(struct backup_change *c, uint32_t server_id)
 {
-    const char *why = inventory_refusal(c->control, server_id);
+    struct finding_text room;
+    const char *why = inventory_refusal(c->control, server_id, &room);
     return !why || reply_fail(c->reply, ERROR_step_refused,
                               "cannot back up server %" PRIu32 ": %.400s", server_id, why);
 }
 
 static bool backup_expects_replica(const struct backup_change *c)
 {
+    struct finding_text room;
     for (size_t i = 0; i < c->state->n_users; i++) {
         uint32_t id = inventory_server_of(c->state->users[i].name);
         if (id && id != servers_source_id(c->state) && c->state->users[i].roles & ROLE_BACKUP &&
-            !inventory_refusal(c->control, id) && !backup_last_failure(c->set, id)) {
+            !inventory_refusal(c->control, id, &room) && !backup_last_failure(c->set, id)) {
             return true;
         }
     }
@@ -186,8 +188,10 @@ static bool backup_apply_fail(struct backup_change *c)
 /* A refusal matters only if the cluster is waiting for a backup, and would accept this server's. */
 static bool backup_apply_refuse(struct backup_change *c)
 {
+    struct finding_text room;
     if (c->old || !state_archive(c->state)->running || !decide_backup_due(c->set) ||
-        inventory_refusal(c->control, (uint32_t)c->step->server_id) || !backup_new_record(c)) {
+        inventory_refusal(c->control, (uint32_t)c->step->server_id, &room) ||
+        !backup_new_record(c)) {
         return false;
     }
     const struct base_backup *last = backup_last_failure(c->set, c->b->server_id);

@@ -253,9 +253,9 @@ const char *table_cell_text(const struct table *table, size_t row, size_t column
 void table_copy_row(struct table *to, const struct table *from, size_t row)
 {
     table_begin_row(to);
-    for (size_t i = 0; i < table_columns(from); i++) {
+    for (size_t i = 0; i < table_columns(to); i++) {
         size_t n = 0;
-        const char *text = table_cell(from, row, i, &n);
+        const char *text = i < table_columns(from) ? table_cell(from, row, i, &n) : NULL;
         table_bytes(to, text, n);
     }
 }

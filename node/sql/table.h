@@ -111,7 +111,8 @@ enum table_type table_type(const struct table *table, size_t column);
 const char *table_cell(const struct table *table, size_t row, size_t column, size_t *n);
 /* Like table_cell, but "" for the SQL value NULL. */
 const char *table_cell_text(const struct table *table, size_t row, size_t column);
-/* Appends a row of another table, which has the same columns. */
+/* Appends a row of another table, which begins with the same columns. Those that it does not have
+ * become NULL. */
 void table_copy_row(struct table *to, const struct table *from, size_t row);
 
 /* reply_ok, reply_error and reply_rows overwrite the reply, but keep its notes. The reply must be

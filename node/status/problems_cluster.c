@@ -391,6 +391,34 @@ static void find_read_only_source(const struct control *control, const struct so
     }
 }
 
+static struct problem *add_failed_check(const struct failed_check *failed,
+                                        struct problem_list *list)
+{
+    const char *address = failed->server.address;
+    struct finding_text found = failed_check_text(failed);
+    char subject[MEMBER_ADDRESS_SIZE + 64];
+    struct problem *p;
+    if (failed->row->id == CHECK_second_source) {
+        p = problem_add(list, PROBLEM_second_source, address, "%s: %s", address, found.text);
+        problem_advise(
+            p,
+            "Run SET GLOBAL read_only = ON there immediately. Then list what only that server has",
+            "holdfast check %s --db-user USER", address);
+    } else if (failed->row->id == CHECK_administrators) {
+        p = problem_add(list, PROBLEM_privileged_account, "cluster", "%s", found.text);
+        problem_advise(
+            p,
+            "Revoke the privilege on the source. If the accounts belong to operators, add them to the current list",
+            "holdfast setting set administrators=NAME,...");
+    } else {
+        snprintf(subject, sizeof subject, "%s %s", address, failed->row->name);
+        p = problem_add(list, PROBLEM_server_condition, subject, "%s: %s", address, found.text);
+        problem_advise(p, "See why it matters and what to do, and check the servers again",
+                       "holdfast check --db-user USER");
+    }
+    return p;
+}
+
 static void find_server_problems(const struct state *state, struct problem_list *list)
 {
     struct failed_check failed;
@@ -401,28 +429,7 @@ static void find_server_problems(const struct state *state, struct problem_list 
         }
     }
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
-        char subject[MEMBER_ADDRESS_SIZE + 64];
-        if (failed.row == &CHECK_ROWS[CHECK_second_source]) {
-            problem_advise(
-                problem_add(list, PROBLEM_second_source, failed.server.address, "%s: %s",
-                            failed.server.address, failed.text),
-                "Run SET GLOBAL read_only = ON there immediately. Then list what only that server "
-                "has",
-                "holdfast check %s --db-user USER", failed.server.address);
-            continue;
-        }
-        if (failed.row->id == CHECK_administrators) {
-            problem_advise(
-                problem_add(list, PROBLEM_privileged_account, "cluster", "%s", failed.text),
-                "Revoke the privilege on the source. If the accounts belong to operators, add them to the current list",
-                "holdfast setting set administrators=NAME,...");
-            continue;
-        }
-        snprintf(subject, sizeof subject, "%s %s", failed.server.address, failed.row->name);
-        problem_advise(problem_add(list, PROBLEM_server_condition, subject, "%s: %s",
-                                   failed.server.address, failed.text),
-                       "See why it matters and what to do, and check the servers again",
-                       "holdfast check --db-user USER");
+        memcpy(add_failed_check(&failed, list)->code, failed.found->all[0].code, FINDING_CODE_SIZE);
     }
 }
 

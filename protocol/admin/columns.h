@@ -22,6 +22,7 @@
     A(DURABILITY, "SHOW DURABILITY") \
     A(EVENT, "SHOW BINLOG EVENTS") \
     A(FILE_CHECK, "CHECK BINARY LOGS") \
+    A(FINDING, "SHOW SERVER FINDINGS") \
     A(HOLD, "ALTER DURABILITY HOLD") \
     A(LOCAL_REPLICA, "SHOW CLUSTER REPLICAS LOCAL") \
     A(LOG, "SHOW ALL BINARY LOGS") \
@@ -102,6 +103,9 @@
 #define COLUMNS_OF_FILE_CHECK(C, O, a) \
     C(a, Log_name, TEXT) C(a, Era, NUMBER) C(a, Size, NUMBER) C(a, Events, NUMBER) \
     C(a, State, TEXT) C(a, What, TEXT)
+#define COLUMNS_OF_FINDING(C, O, a) \
+    C(a, Server_id, NUMBER) C(a, Name, TEXT) C(a, Code, TEXT) C(a, First_value, TEXT) \
+    C(a, Second_value, TEXT)
 #define COLUMNS_OF_HOLD(C, O, a) \
     C(a, State, TEXT)
 /* For Needs_era and Needs_file, see node/replicas/needs.h; NULL: unknown. */
@@ -136,7 +140,8 @@
     C(a, Trial_key_file, TEXT) C(a, Backup_to_check, TEXT) C(a, Backup_to_delete, TEXT)
 #define COLUMNS_OF_PROBLEM(C, O, a) \
     C(a, Kind, TEXT) C(a, Severity, TEXT) C(a, Subject, TEXT) C(a, Since, TEXT) C(a, Text, TEXT) \
-    C(a, Action, TEXT) C(a, Command, TEXT) C(a, Node, NUMBER) C(a, Alarm, NUMBER)
+    C(a, Action, TEXT) C(a, Command, TEXT) C(a, Node, NUMBER) C(a, Alarm, NUMBER) \
+    O(a, Code, TEXT)
 #define COLUMNS_OF_PURGED(C, O, a) \
     C(a, Gtids, TEXT)
 #define COLUMNS_OF_READINESS(C, O, a) \

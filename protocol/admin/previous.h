@@ -4,6 +4,7 @@
 #define HOLDFAST_PROTOCOL_ADMIN_PREVIOUS_H
 
 #include "protocol/admin/states.h"
+#include "protocol/policy/findings.h"
 
 /* Version 0.3 packs a server's channel notes and its pending demotion into `unfinished`. */
 enum {
@@ -31,6 +32,16 @@ static inline void previous_unpack(uint32_t packed, uint32_t *unfinished,
                                       .is_stopped = packed & PREVIOUS_STOPPED,
                                       .delay = packed >> PREVIOUS_DELAY_SHIFT & PREVIOUS_DELAY_MAX};
     *demotion_pending = packed >> PREVIOUS_DEMOTION_SHIFT;
+}
+
+/* Version 0.3 stores one sentence for a failed check, and "" for one that has passed. */
+static inline struct check_findings previous_findings(const char *sentence)
+{
+    struct check_findings found = {.n = 0};
+    if (sentence[0]) {
+        check_findings_add(&found, finding_of_text(FOUND_text, sentence));
+    }
+    return found;
 }
 
 #endif

@@ -135,11 +135,6 @@ enum {
 
 /* clang-format on */
 
-/* The finding of the check `released`. Both a node and a procedure store it. */
-#define RELEASED_FINDING "holdfast source release has run without a majority"
-
-#define NO_GATE_FINDING "it has no gate"
-
 enum check_id {
 #define CHECK_ENUM(name, ...) CHECK_##name,
     CHECKS(CHECK_ENUM)

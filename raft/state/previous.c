@@ -75,10 +75,44 @@ static int old_server_get(struct cur *c, struct record *record)
     return old.starts_read_only && !old.gate && s->address[0] ? E_OBSOLETE : 0;
 }
 
+/* ---- RECORD_CHECK: the findings are one sentence ---- */
+
+struct old_check {
+    uint32_t server_id;
+    char name[48];
+    struct finding_text found;
+};
+
+#define F(type, name) FIELD(type, struct old_check, name)
+static const struct field old_check_fields[] = {F(u32, server_id), F(text, name),
+                                                F(text, found.text)};
+#undef F
+
+/* The server's address is not known here. At this level the commands send whole sentences. */
+static void old_check_put(struct buf *b, const struct record *record)
+{
+    const struct record_check *c = &record->check;
+    struct old_check old = {.server_id = c->server_id,
+                            .found = check_findings_text(&c->found, c->name, "HOST")};
+    memcpy(old.name, c->name, sizeof old.name);
+    fields_put(b, &old, FIELDS(old_check_fields));
+}
+
+static int old_check_get(struct cur *c, struct record *record)
+{
+    struct old_check old = {0};
+    fields_get(c, &old, FIELDS(old_check_fields));
+    record->check.server_id = old.server_id;
+    memcpy(record->check.name, old.name, sizeof old.name);
+    record->check.found = previous_findings(old.found.text);
+    return 0;
+}
+
 /* ---- all kinds of records ---- */
 
 static const struct previous_layout LAYOUTS[RECORD_KIND_COUNT] = {
     [RECORD_SERVER] = {old_server_put, old_server_get},
+    [RECORD_CHECK] = {old_check_put, old_check_get},
 };
 
 const struct previous_layout *previous_layout(enum record_kind kind, uint32_t level)

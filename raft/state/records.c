@@ -39,7 +39,12 @@ static const struct field record_server_fields[] = {
     F(flag, channel.is_stopped), F(u32, channel.delay), F(flag, demotion_pending)};
 #undef F
 #define F(type, name) FIELD(type, struct record_check, name)
-static const struct field record_check_fields[] = {F(u32, server_id), F(text, name), F(text, text)};
+#define FINDING(i) F(text, found.all[i].code), F(text, found.all[i].values[0]), F(text, found.all[i].values[1])
+static const struct field record_check_fields[] = {
+    F(u32, server_id), F(text, name), F(u8, found.n),
+    FINDING(0), FINDING(1), FINDING(2), FINDING(3), FINDING(4), FINDING(5), FINDING(6)};
+_Static_assert(CHECK_FINDINGS_MAX == 7, "each finding is listed");
+#undef FINDING
 #undef F
 #define F(type, name) FIELD(type, struct record_cut_rows, name)
 static const struct field record_cut_rows_fields[] = {F(u32, server_id), F(u32, part), F(u32, length), F(bytes, bytes)};
@@ -190,6 +195,9 @@ static int record_get_fields(struct cur *c, uint8_t kind, uint32_t level, struct
     const struct base_backup *b = &record->base_backup;
     if (kind == RECORD_BASE_BACKUP &&
         (b->slot >= BASE_BACKUPS_MAX || b->state >= BACKUP_STATES || b->method >= BACKUP_METHODS)) {
+        cur_fail(c);
+    }
+    if (kind == RECORD_CHECK && record->check.found.n > CHECK_FINDINGS_MAX) {
         cur_fail(c);
     }
     if (kind == RECORD_DURABILITY && record->durability.state >= SYNC_STATES) {

@@ -18,6 +18,7 @@
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/policy/backups.h"
 #include "protocol/policy/durability.h"
+#include "protocol/policy/findings.h"
 #include "protocol/policy/server_state.h"
 #include "protocol/policy/verification.h"
 #include "protocol/wire/seal.h"
@@ -89,7 +90,7 @@ struct record_server {
 struct record_check {
     uint32_t server_id;
     char name[48];
-    char text[400]; /* what was found; "": the check has passed since */
+    struct check_findings found; /* none: the check has passed since */
 };
 
 /* A part of the rows that a rewind has cut from a server: see tools/rows/verify/cut.h. */
@@ -199,7 +200,8 @@ struct record_token {
     uint64_t finished; /* bit i: the member or the account of used_by[i] was created */
 };
 
-/* The account with which the nodes check and change the database servers: see node/failover/jobs.c. */
+/* The account with which the nodes check and change the database servers: see node/failover/jobs.c.
+ */
 struct record_failover_account {
     char user[97];                       /* "": there is none */
     char password[SOURCE_PASSWORD_SIZE]; /* encrypted like that of the source */

@@ -156,11 +156,11 @@ bool servers_next_failed(const struct state *s, size_t *at, struct failed_check 
     for (const struct record *r; (r = servers_next_record(s, RECORD_CHECK, at));) {
         failed->server = servers_get(s, r->check.server_id);
         failed->row = check_find(r->check.name);
-        failed->text = r->check.text;
+        failed->found = &r->check.found;
         unsigned is = failed->server.server_id == servers_source_id(s) ? OF_SOURCE
                       : failed->server.candidate                       ? OF_CANDIDATE
                                                                        : OF_OTHER;
-        if (failed->text[0] && failed->server.address[0] && failed->row &&
+        if (failed->found->n && failed->server.address[0] && failed->row &&
             failed->row->servers & is && servers_check_applies(s, failed)) {
             return true;
         }
@@ -168,42 +168,60 @@ bool servers_next_failed(const struct state *s, size_t *at, struct failed_check 
     return false;
 }
 
-static struct promotion servers_promotion(const struct state *s, uint32_t server_id,
-                                          const char **reason)
+struct finding_text failed_check_text(const struct failed_check *failed)
 {
-    const char *texts[CHECK_COUNT] = {[CHECK_gate] = NO_GATE_FINDING,
-                                      [CHECK_filtered] = "it may be missing rows",
-                                      [CHECK_differs] = "it differs from the source"};
+    return check_findings_text(failed->found, failed->row->name, failed->server.address);
+}
+
+static struct promotion servers_promotion(const struct state *s, uint32_t server_id)
+{
     struct policy policy = state_policy(s);
-    struct server_status status = servers_status(s, server_id);
     struct check_set set = {0};
     struct failed_check failed;
     for (size_t at = 0; servers_next_failed(s, &at, &failed);) {
-        if (failed.server.server_id == server_id) {
-            set.has[failed.row->id] = true;
-            texts[failed.row->id] = failed.text;
-        }
+        set.has[failed.row->id] |= failed.server.server_id == server_id;
     }
-    struct promotion p = decide_promotion(&policy, status, &set);
-    *reason = status.is_unsynced     ? SERVER_IS_UNSYNCED
-              : p.by_state < FIT_NOW ? SERVER_STATE_MEANINGS[status.state]
-                                     : NULL;
-    for (enum check_id id = 0; id < CHECK_COUNT && !*reason; id++) {
-        *reason = p.by_check[id] < FIT_NOW ? texts[id] : NULL;
-    }
-    CHECK((p.fitness == FIT_NOW) == !*reason);
-    return p;
+    return decide_promotion(&policy, servers_status(s, server_id), &set);
 }
 
-enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason)
+enum fitness servers_fitness(const struct state *s, uint32_t server_id)
 {
-    return servers_promotion(s, server_id, reason).fitness;
+    return servers_promotion(s, server_id).fitness;
+}
+
+struct finding_text servers_unfitness_text(const struct state *s, uint32_t server_id)
+{
+    /* These checks can also fail by the server's status, without a stored finding. */
+    static const char *const BY_STATUS[CHECK_COUNT] = {
+        [CHECK_gate] = NO_GATE_FINDING,
+        [CHECK_filtered] = "it may be missing rows",
+        [CHECK_differs] = "it differs from the source"};
+    struct server_status status = servers_status(s, server_id);
+    struct promotion p = servers_promotion(s, server_id);
+    struct failed_check failed;
+    struct finding_text result;
+    const char *reason = status.is_unsynced     ? SERVER_IS_UNSYNCED
+                         : p.by_state < FIT_NOW ? SERVER_STATE_MEANINGS[status.state]
+                                                : NULL;
+    for (enum check_id id = 0; id < CHECK_COUNT && !reason; id++) {
+        if (p.by_check[id] == FIT_NOW) {
+            continue;
+        }
+        for (size_t at = 0; servers_next_failed(s, &at, &failed);) {
+            if (failed.server.server_id == server_id && failed.row->id == id) {
+                return failed_check_text(&failed);
+            }
+        }
+        reason = BY_STATUS[id];
+    }
+    CHECK(reason);
+    snprintf(result.text, sizeof result.text, "%s", reason);
+    return result;
 }
 
 uint64_t servers_rank(const struct state *s, const struct record_server *server)
 {
-    const char *reason;
-    struct promotion p = servers_promotion(s, server->server_id, &reason);
+    struct promotion p = servers_promotion(s, server->server_id);
     bool is_ready = server->candidate && server->address[0] &&
                     server->server_id != servers_source_id(s) && p.fitness == FIT_NOW;
     return is_ready ? promotion_rank(p, server->priority) : 0;

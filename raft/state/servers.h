@@ -49,14 +49,18 @@ struct source_settings servers_login(const struct state *s,
 struct failed_check {
     struct record_server server;
     const struct check_row *row;
-    const char *text;
+    const struct check_findings *found;
 };
+
+struct finding_text failed_check_text(const struct failed_check *failed);
 
 /* Gives one after the other. Begin with *at = 0. Leaves out servers that were removed, and
  * checks that are waived or do not apply to a server's present role. */
 bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed);
-/* decide_promotion with the stored checks. *reason: why the fitness is not FIT_NOW, or NULL. */
-enum fitness servers_fitness(const struct state *s, uint32_t server_id, const char **reason);
+/* decide_promotion with the stored checks. */
+enum fitness servers_fitness(const struct state *s, uint32_t server_id);
+/* Says why that is not FIT_NOW. */
+struct finding_text servers_unfitness_text(const struct state *s, uint32_t server_id);
 /* Its promotion_rank as of the last check; 0: it is no candidate, or not ready. */
 uint64_t servers_rank(const struct state *s, const struct record_server *server);
 

@@ -274,7 +274,12 @@ static void put_record_entry(struct cur *in, struct buf *b)
     case RECORD_CHECK:
         r.check.server_id = cur_u8(in);
         fuzz_text(in, r.check.name, sizeof r.check.name);
-        fuzz_text(in, r.check.text, sizeof r.check.text);
+        r.check.found.n = cur_u8(in) % (CHECK_FINDINGS_MAX + 1);
+        for (struct finding *f = r.check.found.all; f < r.check.found.all + r.check.found.n; f++) {
+            fuzz_text(in, f->code, sizeof f->code);
+            fuzz_text(in, f->values[0], sizeof f->values[0]);
+            fuzz_text(in, f->values[1], sizeof f->values[1]);
+        }
         break;
     case RECORD_EVENTS: fuzz_text(in, r.events.list, sizeof r.events.list); break;
     case RECORD_VARIABLE: fuzz_text(in, r.variable.name, sizeof r.variable.name); break;

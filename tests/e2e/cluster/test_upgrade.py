@@ -3,13 +3,14 @@
 HOLDFAST_PREVIOUS is the directory with the programs of that release.
 """
 import contextlib
+import json
 import os
 import shutil
 from pathlib import Path
 
 import pytest
 
-from harness import BOTH, Unattended, Uploads, check_times, flavours, now, programs, wait_for, wait_until
+from harness import BOTH, MARIADB, Topology, Unattended, Uploads, check_times, flavours, now, programs, wait_for, wait_until
 from harness.backups import create_backup
 from harness.impostor import Impostor
 from harness.restores import empty_server, into
@@ -138,3 +139,64 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     with world.allow_checks():
         wait_until(lambda: len(impostor.users) > 2)
     assert not impostor.passwords
+
+
+@flavours(full=MARIADB)
+def test_a_finding_is_stored_once_and_keeps_blocking_during_an_upgrade(world):
+    previous = Previous(world)
+    with previous.programs():
+        topology = Topology(world, account=False)  # so only this test runs the check
+        topology.ops("set", "--candidate", topology.heir, topology.third)
+    cluster, errant = topology.cluster, topology.third
+    errant.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'errant')")
+    errant.sql("SET GLOBAL log_output = 'TABLE', GLOBAL general_log = ON")
+
+    def work():
+        """How often the finding was stored, and how often the server's binlog was read."""
+        node = cluster.leader()
+        log = "".join(node.holdfast("debug", path, quiet=True).out for path in (node.dir / "data/raft").glob("wal-*"))
+        return (log.count(f'record=check server_id={errant.port} name="errant"'),
+                errant.value("SELECT COUNT(*) FROM mysql.general_log WHERE command_type = 'Binlog Dump'"))
+
+    def check():
+        result = topology.ops("check", "--format", "json", check=False)
+        assert result.status == 1
+        return [c.get("codes") for s in json.loads(result.out)["servers"] for c in s["conditions"] if c["name"] == "errant"]
+
+    def codes_in_status(node):
+        problems = json.loads(node.holdfast("status", "--format", "json", check=False).out)["problems"]
+        assert "no_leader" not in [p["kind"] for p in problems]
+        return [p.get("code") for p in problems if p["subject"] == f"{errant.address} errant"]
+
+    def upgrade(node):
+        node.stop()
+        node.start()
+        wait_until(cluster.leader)
+
+    with previous.programs():
+        assert check() == [None]
+    once = work()
+    assert once[0] == 1 and once[1]
+
+    # The new command runs under an old leader, and then under a new one.
+    first, second, last = *cluster.followers(), cluster.leader()
+    upgrade(first)
+    assert check() == [["errant"]] and work() == once
+    assert codes_in_status(first) == [None]
+    cluster.holdfast("member", "lead", first.id)
+    wait_until(lambda: cluster.leader() is first)
+    assert check() == [["errant"]] and work() == once
+    assert codes_in_status(last) == [None]
+
+    upgrade(second)
+    upgrade(last)
+    cluster.wait_variable("feature_level", "^3$")
+    wait_for(lambda: codes_in_status(last), ["text"])
+    check()
+    converted = work()
+    assert converted[0] == 2
+    wait_for(lambda: codes_in_status(last), ["errant"])
+    check()
+    with previous.programs():
+        check()
+    assert work() == converted

@@ -14,6 +14,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_MYSQLD_MISSING_ROWS_H
 #define HOLDFAST_TOOLS_COMMON_MYSQLD_MISSING_ROWS_H
 
+#include "protocol/policy/findings.h"
 #include "tools/common/procedure/known_servers.h"
 
 enum missing_rows {
@@ -38,15 +39,11 @@ bool missing_rows_check_before_move(struct run *r, struct server *s);
 void missing_rows_mark_replicas_of(struct run *r, struct server *old);
 /* MariaDB: has the source logged old GTIDs again, and no new one since? Needs the status. */
 bool missing_rows_gtids_went_back(struct run *r, const struct server *s);
-#define MISSING_ROWS_GTIDS_WENT_BACK \
-    "the source's GTIDs have gone back, as in the replay of a binlog or by DELETE_DOMAIN_ID, so they do not show what a replica is missing"
 /* MySQL: the GTIDs that a source has got without logging them. The caller frees the set. Needs the
  * status. */
 struct gtid_set *missing_rows_imported(struct run *r);
 /* Does the server lack imported GTIDs? Then appends them. */
 bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *gtids);
-#define MISSING_ROWS_IMPORTED \
-    "is missing GTIDs that the source has imported, and that are in no binlog"
 /* Has the server itself a filter, or a setting that skips changes, at present? */
 bool missing_rows_has_cause(struct run *r, struct server *s);
 /* The same, but also true if it reads through a limited account, or through another replica. */
@@ -57,8 +54,6 @@ bool missing_rows_reads_from_node(struct run *r, const struct server *s);
 /* Has the server, or its source, the mark of missing_rows.h? Then it must be neither a candidate
  * nor a donor, and nothing is restored to it. */
 bool missing_rows_is_marked(struct run *r, const struct server *s);
-#define KNOWN_SERVER_FILTERED \
-    "it may be missing changes, because it has replicated only some tables or through another replica, was set to skip changes, may have skipped those with its own server_id, has crashed without durable commits, or has come from a backup"
 /* Has it replication filters that would apply to a new channel? */
 bool missing_rows_has_global_filters(struct run *r, struct server *s);
 /* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.

@@ -14,6 +14,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_MYSQLD_OWN_SERVER_ID_H
 #define HOLDFAST_TOOLS_COMMON_MYSQLD_OWN_SERVER_ID_H
 
+#include "protocol/policy/findings.h"
 #include "tools/common/procedure/server.h"
 
 enum own_id_gap {
@@ -26,8 +27,6 @@ enum own_id_gap {
  * works without a leader. */
 bool own_id_prepare(struct run *r, struct server *s);
 
-#define OWN_ID_WOULD_SKIP_TEXT \
-    "is missing transactions that have its own server_id, and as a replica it would skip them without an error"
 #define OWN_ID_MAY_HAVE_SKIPPED_TEXT \
     "may have skipped transactions that have its own server_id, because its binlog never had them"
 

@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <stdlib.h>
 #include <string.h>
 
 bool previous_check_level(struct run *r)
@@ -37,4 +38,23 @@ bool previous_store_marks(struct run *r, struct attempt attempt, const struct kn
                            previous_pack(k->unfinished, k->channel, k->demotion_pending));
     }
     return run_ok(r);
+}
+
+bool previous_stores_sentences(struct run *r)
+{
+    enum { LEVEL_WITH_CODES = 3 };
+    const char *level = rows_find(&r->status, "", STATUS_NAMES[STATUS_feature_level]);
+    return !level || strtoul(level, NULL, 10) < LEVEL_WITH_CODES;
+}
+
+struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum check_id check,
+                                      const struct check_findings *found)
+{
+    struct known_server k = known_server_find(r, server_id);
+    return check_findings_text(found, CHECK_ROWS[check].name, k.address);
+}
+
+struct finding previous_read_finding(const struct row_reader *row)
+{
+    return finding_of_text(FOUND_text, row_text(row, CONDITION_Text));
 }

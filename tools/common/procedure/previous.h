@@ -4,6 +4,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_PROCEDURE_PREVIOUS_H
 #define HOLDFAST_TOOLS_COMMON_PROCEDURE_PREVIOUS_H
 
+#include "protocol/policy/findings.h"
 #include "tools/common/procedure/known_servers.h"
 
 /* Fails if the cluster has not finished its upgrade from 0.2 to 0.3. Needs the status. */
@@ -13,5 +14,13 @@ bool previous_check_level(struct run *r);
 bool previous_read_marks(const struct result *rows, size_t row, struct known_server *k);
 /* Stores the same, if the statement since `attempt` has failed because the leader runs 0.3. */
 bool previous_store_marks(struct run *r, struct attempt attempt, const struct known_server *k);
+
+/* Until the feature level has risen, the cluster stores one sentence for a failed check instead of
+ * its findings. Nodes of every version accept that, so it also applies if the level is unknown. */
+bool previous_stores_sentences(struct run *r);
+struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum check_id check,
+                                      const struct check_findings *found);
+/* Reads a row of SHOW SERVER CONDITIONS. */
+struct finding previous_read_finding(const struct row_reader *row);
 
 #endif

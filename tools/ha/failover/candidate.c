@@ -71,7 +71,8 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     /* The candidate shows that the source was released without a majority. Store that in the
      * cluster at once: it forbids an automatic failover, and a rewind of the old source. */
     if (in.found.failed.has[CHECK_released]) {
-        known_server_alter_text(r, s->server_id, "CONDITION 'released'", RELEASED_FINDING);
+        struct check_findings found = check_report_get(&in.found, CHECK_released);
+        check_store(r, s->server_id, CHECK_released, &found);
     }
     enum fitness fitness = promotion_of(r, s, &in).fitness,
                  needed = promotion_needs(planned ? SOURCE_CHANGE_SWITCHOVER

@@ -67,13 +67,11 @@ static void switchover_check_old(struct run *r, struct server *s)
     LOCAL_BUF(against, RUN_TEXT_MAX);
     struct causes causes = {.n = 0};
     struct inspection in = {.as = OF_SOURCE, .policy = run_policy(r), .planned = true};
-    struct check_report report;
     inspect_server(r, s, &in);
-    findings_describe(&in.found, s->name, &report);
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         if (in.found.failed.has[id] && policy_effect(&in.policy, id) >= CHECK_DELAYS) {
             causes_add(&causes, CHECK_ROWS[id].name);
-            switchover_object(&against, report.text[id]);
+            switchover_object(&against, check_report_text(&in.found, id, s->name).text);
             buf_printf(&against, " [%s]", CHECK_ROWS[id].name);
         }
     }

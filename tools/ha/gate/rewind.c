@@ -17,6 +17,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "protocol/policy/checks.h"
+#include "protocol/policy/findings.h"
 #include "tools/common/client/input.h"
 #include "tools/rows/verify/cut.h"
 #include "tools/common/mysqld/server_config.h"

@@ -18,7 +18,7 @@ static void preflight_list(struct preflight *p, const char *server, enum check_i
                            const char *text)
 {
     buf_printf(&p->obstacles, "\n%s: %s [%s]\n  Fix: ", server, text, CHECK_ROWS[id].name);
-    findings_put_remedy(id, server, &p->obstacles);
+    check_put_remedy(id, server, &p->obstacles);
     causes_add(&p->causes, CHECK_ROWS[id].name);
     p->may_waive.waived.has[id] = check_is_in_profile(id) && check_may_be_waived(id) &&
                                   !check_doubts_data(id);
@@ -161,8 +161,6 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
     struct inspection *in = &e->inspection;
     struct promotion promotion = promotion_of(r, s, in);
     enum fitness needed = promotion_needs(SOURCE_CHANGE_AUTO);
-    struct check_report report;
-    findings_describe(&in->found, s->name, &report);
     if (e != p->source && e->is_open && promotion.by_state < needed) {
         causes_add(&p->causes, error_name_text(ERROR_not_rejoined));
         buf_printf(&p->obstacles, "\n%s: %s\n  Fix: Run holdfast replica rejoin %s", s->name,
@@ -179,9 +177,10 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
             id == CHECK_non_innodb_restart ||
             (id == CHECK_administrators && p->includes_candidates) ||
             (id == CHECK_closed_login && in->found.failed.has[CHECK_gate])) {
-            preflight_list(p, s->name, id, report.text[id]);
+            preflight_list(p, s->name, id, check_report_text(&in->found, id, s->name).text);
         } else {
-            report_warn("%s: %s (%s) [%s]", s->name, report.text[id], CHECK_ROWS[id].why,
+            report_warn("%s: %s (%s) [%s]", s->name,
+                        check_report_text(&in->found, id, s->name).text, CHECK_ROWS[id].why,
                         CHECK_ROWS[id].name);
         }
     }

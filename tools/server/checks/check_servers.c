@@ -24,8 +24,7 @@
 static void check_note_unreachable(struct run *r, struct attempt attempt, uint32_t server_id,
                                    struct check_report *report)
 {
-    char why[FINDING_SIZE];
-    snprintf(why, sizeof why, "%.*s", FINDING_SIZE - 1, r->failure.text);
+    struct finding why = finding_of_text(FOUND_unreachable, r->failure.text);
     run_recover(r, attempt, NULL);
     struct policy policy = run_policy(r);
     bool is_source = known_server_find(r, server_id).status.state == STATE_SOURCE;
@@ -33,10 +32,11 @@ static void check_note_unreachable(struct run *r, struct attempt attempt, uint32
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         if (!check_has(&CHECK_ROWS[id], DANGER_TWO_SOURCES, CHECK_BLOCKS) &&
             !(is_source && policy_excludes(&policy, id))) {
-            report->text[id][0] = 0;
+            check_report_drop(report, id);
         }
     }
-    memcpy(report->text[CHECK_reachable], why, sizeof why);
+    check_report_drop(report, CHECK_reachable);
+    check_report_add(report, CHECK_reachable, why);
 }
 
 /* A server without GTIDs cannot be inspected, but it is certainly outside the profile. */
@@ -47,9 +47,9 @@ static void check_note_gtid_mode(struct run *r, struct server *s, struct check_r
                            ? server_value(r, s, "SELECT @@GLOBAL.gtid_mode")
                            : "";
     if (!run_recover(r, attempt, NULL) && mode[0] && strcmp(mode, "ON") != 0) {
-        snprintf(report->text[CHECK_gtid_mode], FINDING_SIZE, "its gtid_mode is %.20s, not ON",
-                 mode);
-        report->text[CHECK_reachable][0] = 0;
+        check_report_drop(report, CHECK_gtid_mode);
+        check_report_add(report, CHECK_gtid_mode, finding_of(FOUND_wrong_value, mode, "ON"));
+        check_report_drop(report, CHECK_reachable);
     }
 }
 
@@ -82,7 +82,7 @@ static void check_settle_harmless(struct run *r, struct server *s, struct check_
         errant_fill(r, &source, own);
     }
     if (!run_recover(r, attempt, "cannot settle the harmless transactions")) {
-        report->text[CHECK_harmless_errant][0] = 0;
+        check_report_drop(report, CHECK_harmless_errant);
     }
 }
 
@@ -119,7 +119,7 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         (in->as == OF_SOURCE || s->running) &&
         policy_excludes(&in->policy, CHECK_gtid_strict_mode) && !server_is_claimed(r, s) &&
         strict_gtids_apply(r, s, in->policy)) {
-        report->text[CHECK_gtid_strict_mode][0] = 0;
+        check_report_drop(report, CHECK_gtid_strict_mode);
     }
     if (in->as == OF_SOURCE) {
         bool awaits_reopen = server_start_time(r, s) != k.checked_start &&
@@ -182,19 +182,26 @@ static unsigned check_say(struct run *r, const struct known_server *k,
         const struct check_row *row = &CHECK_ROWS[id];
         enum check_effect effect = policy_effect(&policy, id);
         LOCAL_BUF(remedy, RUN_TEXT_MAX);
-        if (!report->text[id][0] || (effect == CHECK_IGNORED && !policy.waived.has[id])) {
+        if (!report->failed.has[id] || (effect == CHECK_IGNORED && !policy.waived.has[id])) {
             continue;
         }
-        findings_put_remedy(id, k->address, &remedy);
+        struct check_findings found = check_report_get(report, id);
+        struct finding_text sentence = check_findings_text(&found, row->name, k->address);
+        check_put_remedy(id, k->address, &remedy);
         n++;
         blocking += effect == CHECK_BLOCKS;
-        run_say(r, "  %s (%s): %s", row->name, CHECK_EFFECT_NAMES[effect], report->text[id]);
+        run_say(r, "  %s (%s): %s", row->name, CHECK_EFFECT_NAMES[effect], sentence.text);
         run_say(r, "    Why it matters: %s.", row->why);
         run_say(r, "    %s.", buf_cstr(&remedy));
         json_open(&r->json, NULL, '{');
         json_str(&r->json, "name", row->name);
         json_str(&r->json, "effect", CHECK_EFFECT_NAMES[effect]);
-        json_str(&r->json, "text", report->text[id]);
+        json_open(&r->json, "codes", '[');
+        for (size_t i = 0; i < found.n; i++) {
+            json_str(&r->json, NULL, found.all[i].code);
+        }
+        json_close(&r->json, ']');
+        json_str(&r->json, "text", sentence.text);
         json_str(&r->json, "remedy", buf_cstr(&remedy));
         json_close(&r->json, '}');
     }
@@ -254,7 +261,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
     }
     check_await_channel(r, &s);
     if (inspect_server(r, &s, &in)) {
-        findings_describe(&in.found, s.name, &report);
+        report = in.found;
     } else {
         check_note_unreachable(r, attempt, k->server_id, &report);
         if (is_source) {
@@ -271,7 +278,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
     unsigned blocking = check_say(r, k, &report, true);
     for (enum check_id id = 0; is_source && id < CHECK_COUNT; id++) {
         if (CHECK_ROWS[id].asked == ASKED_SETTING && !policy_excludes(&in.policy, id)) {
-            report.text[id][0] = 0; /* the leader's monitor has newer answers */
+            check_report_drop(&report, id); /* the leader's monitor has newer answers */
         }
     }
     check_report_store(r, k->server_id, &report);

@@ -52,7 +52,7 @@ struct question {
 static void found_two(struct question *q, enum finding_code code, const char *first,
                       const char *second)
 {
-    findings_add(&q->in->found, q->check, code, first, second);
+    check_report_add(&q->in->found, q->check, finding_of(code, first, second));
 }
 
 static void found(struct question *q, enum finding_code code, const char *value)
@@ -75,10 +75,10 @@ static void ask_reachable(struct question *q)
 static void ask_rejoined(struct question *q)
 {
     if (q->known.unfinished & UNFINISHED_BUILD) {
-        found(q, FOUND_NOT_BUILT, "");
+        found(q, FOUND_not_built, "");
     } else if (!q->known.status.replaced_by && q->known.status.state != STATE_REFUSED &&
                !q->known.demotion_pending && read_only_is_closed(q->r, q->s)) {
-        found(q, FOUND_CLOSED, "");
+        found(q, FOUND_closed, "");
     }
 }
 
@@ -86,14 +86,14 @@ static void ask_server_uuid(struct question *q)
 {
     const struct known_server *twin = known_server_with_same_uuid(q->r, q->s);
     if (twin) {
-        found(q, FOUND_SAME_UUID, twin->address);
+        found(q, FOUND_same_uuid, twin->address);
     }
 }
 
 static void ask_waiting_commits(struct question *q)
 {
     if (semi_sync_count(q->r, q->s).waiting) {
-        found(q, q->s->applies && q->s->read_only ? FOUND_APPLIER_WAITS : FOUND_COMMITS_WAIT, "");
+        found(q, q->s->applies && q->s->read_only ? FOUND_applier_waits : FOUND_commits_wait, "");
     }
 }
 
@@ -108,20 +108,20 @@ static void ask_replication(struct question *q)
     const struct server *s = q->s;
     if (s->has_named_channel || s->delay || s->filters) {
         found(q,
-              s->has_named_channel ? FOUND_NAMED_CHANNEL
-              : s->delay           ? FOUND_DELAYED
-                                   : FOUND_CHANNEL_FILTERS,
+              s->has_named_channel ? FOUND_named_channel
+              : s->delay           ? FOUND_delayed
+                                   : FOUND_channel_filters,
               "");
     }
     /* Filters of the configuration would also apply to a channel that a failover makes. */
     if (!s->channels && missing_rows_has_global_filters(q->r, q->s)) {
-        found(q, FOUND_GLOBAL_FILTERS, "");
+        found(q, FOUND_global_filters, "");
     }
     if (s->apply_failed && !applier_is_repairable(s)) {
-        found(q, FOUND_APPLIER_FAILED, s->stop_error);
+        found(q, FOUND_applier_failed, s->stop_error);
     }
     if (own_id_find_gap(q->r, q->s) == OWN_ID_WOULD_SKIP) {
-        found(q, FOUND_WOULD_SKIP_OWN, "");
+        found(q, FOUND_would_skip_own, "");
     }
 }
 
@@ -131,23 +131,23 @@ static void ask_skips(struct question *q)
     LOCAL_BUF(settings, RUN_TEXT_MAX);
     if ((!has_failed(q, CHECK_replication) || q->in->policy.waived.has[CHECK_replication]) &&
         server_put_skipping(q->r, q->s, false, &settings)) {
-        found(q, FOUND_SKIPS, buf_cstr(&settings));
+        found(q, FOUND_skips, buf_cstr(&settings));
     }
 }
 
 static void ask_filtered(struct question *q)
 {
     if (q->missed == MISSING_ROWS_MARKED) {
-        found(q, FOUND_SUSPECT, "");
+        found(q, FOUND_suspect, "");
     } else if (q->missed == MISSING_ROWS_UNKNOWN) {
-        found(q, FOUND_UNKNOWN_UPSTREAM, q->s->source);
+        found(q, FOUND_unknown_upstream, q->s->source);
     }
 }
 
 static void ask_differs(struct question *q)
 {
     if (q->known.status.match == MATCH_DIFFERS) {
-        found(q, FOUND_DIFFERS, q->known.differences);
+        found(q, FOUND_differs, q->known.differences);
     }
 }
 
@@ -157,7 +157,7 @@ static void ask_replicates(struct question *q)
     const struct server *s = q->s;
     if ((!s->apply_failed || applier_is_repairable(s)) &&
         !(q->in->urgent ? s->applies : s->running)) {
-        found(q, s->stop_error[0] ? FOUND_STOPPED_BY_ERROR : FOUND_STOPPED, s->stop_error);
+        found(q, s->stop_error[0] ? FOUND_stopped_by_error : FOUND_stopped, s->stop_error);
     }
 }
 
@@ -175,9 +175,9 @@ static void ask_lag(struct question *q)
             LOCAL_STR(seconds) = mem_printf("%d", LAG_S);
             const struct dialect *d = &q->s->dialect;
             if (value_is_yes(server_value(q->r, q->s, "SELECT %s", d->single_applier_test))) {
-                found_two(q, FOUND_LAGS_WITH_ONE_APPLIER, seconds, d->parallel_applier_advice);
+                found_two(q, FOUND_lags_with_one_applier, seconds, d->parallel_applier_advice);
             } else {
-                found(q, FOUND_LAGS, seconds);
+                found(q, FOUND_lags, seconds);
             }
             return;
         }
@@ -235,12 +235,10 @@ static bool own_would_spread(const struct server *s, const struct gtid_set *own)
  * that are known to change data. */
 static bool finding_is_stored(struct question *q, enum finding_code code, const char *gtids)
 {
-    struct findings one = {.n = 0};
-    struct check_report same, stored;
-    findings_add(&one, q->check, code, gtids, "");
-    findings_describe(&one, q->s->name, &same);
+    struct check_findings one = {1, {finding_of(code, gtids, "")}};
+    struct check_report stored;
     return check_report_load(q->r, q->s->server_id, &stored) &&
-           !strcmp(stored.text[q->check], same.text[q->check]);
+           check_is_stored(q->r, q->s->server_id, &stored, q->check, &one);
 }
 
 static void ask_errant(struct question *q)
@@ -253,7 +251,7 @@ static void ask_errant(struct question *q)
     LOCAL_BUF(named, RUN_TEXT_MAX);
     cut = cut ? cut : changes_find_cut(&r->changes, s->received, r->held);
     if (cut) {
-        found(q, FOUND_HAS_CUT, "");
+        found(q, FOUND_has_cut, "");
         return;
     }
     /* On MariaDB only an operator can tell the load of a dump from a later local write. */
@@ -267,18 +265,18 @@ static void ask_errant(struct question *q)
         return;
     }
     errant_put_gtids(s, own, NAMED_MAX, &named);
-    enum finding_code code = spreads ? FOUND_ERRANT : FOUND_OLD_ERRANT;
+    enum finding_code code = spreads ? FOUND_errant : FOUND_old_errant;
     struct errmsg why = {""};
     enum errant_kind kind = finding_is_stored(q, code, buf_cstr(&named))
                                 ? ERRANT_CHANGES_DATA
                                 : errant_classify(r, s, own, accepted, &why);
     if (kind == ERRANT_HARMLESS) {
-        findings_add(&q->in->found, CHECK_harmless_errant, FOUND_HARMLESS_ERRANT, buf_cstr(&named),
-                     "");
+        check_report_add(&q->in->found, CHECK_harmless_errant,
+                         finding_of(FOUND_harmless_errant, buf_cstr(&named), ""));
     } else {
         found(q, code, buf_cstr(&named));
         if (kind == ERRANT_UNKNOWN) {
-            found(q, FOUND_ERRANT_UNREAD, why.text);
+            found(q, FOUND_errant_unread, why.text);
         }
     }
 }
@@ -294,7 +292,7 @@ static void ask_harmless_errant(struct question *q)
 static void ask_durability(struct question *q)
 {
     if (q->s->dialect.gtids_can_outlive_rows && known_server_skips_syncs(q->r, q->s)) {
-        found(q, FOUND_RELAXED, "");
+        found(q, FOUND_relaxed, "");
     }
 }
 
@@ -302,12 +300,12 @@ static void ask_restart(struct question *q)
 {
     bool is_unwatched = !q->known.checked_start && q->known.status.startup != STARTUP_GATE;
     if (missing_rows_may_lack_rows(q->r, q->s)) {
-        found(q, FOUND_RELAXED_RESTART, "");
+        found(q, FOUND_relaxed_restart, "");
     } else if (q->in->urgent && is_unwatched && q->s->dialect.gtids_can_outlive_rows &&
                known_server_skips_syncs(q->r, q->s)) {
-        found(q, FOUND_RELAXED_UNWATCHED, "");
+        found(q, FOUND_relaxed_unwatched, "");
     } else if (q->known.status.data == DATA_CRASHED && compare_has_unsafe_tables(q->r, q->s)) {
-        found(q, FOUND_UNSAFE_RESTART, "");
+        found(q, FOUND_unsafe_restart, "");
     }
 }
 
@@ -316,7 +314,7 @@ static void ask_non_innodb_restart(struct question *q)
 {
     if (!has_failed(q, CHECK_restart) && missing_rows_may_have_crashed(q->r, q->s) &&
         compare_has_unsafe_tables(q->r, q->s)) {
-        found(q, FOUND_UNSAFE_RESTART, "");
+        found(q, FOUND_unsafe_restart, "");
     }
 }
 
@@ -336,7 +334,7 @@ static void ask_for_faults(struct question *q, enum finding_code code,
 static void ask_syncs(struct question *q)
 {
     if (q->s->dialect.recovers_from_log) {
-        ask_for_faults(q, FOUND_SKIPS_SYNCS, durability_put_skipped_syncs);
+        ask_for_faults(q, FOUND_skips_syncs, durability_put_skipped_syncs);
     }
 }
 
@@ -345,9 +343,9 @@ static void ask_syncs(struct question *q)
 static void ask_recovery(struct question *q)
 {
     if (q->s->dialect.recovers_from_log) {
-        ask_for_faults(q, FOUND_UNRECOVERABLE, durability_put_recovery_faults);
+        ask_for_faults(q, FOUND_unrecoverable, durability_put_recovery_faults);
     } else {
-        found(q, FOUND_CANNOT_BE_RELAXED, DURABILITY_UNSUPPORTED);
+        found(q, FOUND_cannot_be_relaxed, DURABILITY_UNSUPPORTED);
     }
 }
 
@@ -358,15 +356,17 @@ static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
     if (r->options.unattended && run_sql(r, "SHOW DURABILITY") &&
         !value_is_yes(rows_text(&r->rows, 0, DURABILITY_Scan_is_due))) {
         check_report_load(r, s->server_id, &stored);
-        buf_str(fault, stored.text[CHECK_innodb_only]);
+        buf_str(fault, check_report_get(&stored, CHECK_innodb_only).all[0].values[0]);
         return;
     }
     double began = clock_seconds();
     privileges_need_to_see(r, s, false);
     durability_put_other_engine(r, s, fault);
     double took = clock_seconds() - began;
+    struct check_findings scanned = {fault->len > 0,
+                                     {finding_of(FOUND_not_innodb, buf_cstr(fault), "")}};
     if (r->options.unattended && check_report_load(r, s->server_id, &stored) &&
-        !strcmp(stored.text[CHECK_innodb_only], buf_cstr(fault))) {
+        check_is_stored(r, s->server_id, &stored, CHECK_innodb_only, &scanned)) {
         run_sql(r, "ALTER DURABILITY SCANNED %.0f", took * 1000);
     }
 }
@@ -374,7 +374,7 @@ static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
 static void ask_innodb_only(struct question *q)
 {
     if (q->s->dialect.recovers_from_log) {
-        ask_for_faults(q, FOUND_NOT_INNODB, put_other_engine);
+        ask_for_faults(q, FOUND_not_innodb, put_other_engine);
     }
 }
 
@@ -383,14 +383,14 @@ static void ask_innodb_only(struct question *q)
 static void ask_log_bin(struct question *q)
 {
     if (!value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.log_bin"))) {
-        found_two(q, FOUND_WRONG_VALUE, "OFF", "ON");
+        found_two(q, FOUND_wrong_value, "OFF", "ON");
     }
 }
 
 static void ask_log_updates(struct question *q)
 {
     if (!server_logs_updates(q->r, q->s)) {
-        found(q, FOUND_NO_LOG_UPDATES, q->s->dialect.log_replica_updates);
+        found(q, FOUND_no_log_updates, q->s->dialect.log_replica_updates);
     }
 }
 
@@ -406,14 +406,14 @@ static void ask_gtid_domain(struct question *q)
                                   : run_sql(q->r, "%s", sql);
     const char *wanted = is_known ? run_cell(q->r, 0, "Domain") : own;
     if (strcmp(own, wanted) != 0) {
-        found_two(q, FOUND_OTHER_DOMAIN, own, wanted);
+        found_two(q, FOUND_other_domain, own, wanted);
     }
 }
 
 static void ask_gtid_order(struct question *q)
 {
     if (missing_rows_gtids_went_back(q->r, q->s)) {
-        found(q, FOUND_GTIDS_WENT_BACK, run_status(q->r, STATUS_gtid_peak));
+        found(q, FOUND_gtids_went_back, run_status(q->r, STATUS_gtid_peak));
     }
 }
 
@@ -421,21 +421,21 @@ static void ask_imported(struct question *q)
 {
     LOCAL_BUF(gtids, RUN_TEXT_MAX);
     if (missing_rows_put_imported(q->r, q->s, &gtids)) {
-        found(q, FOUND_LACKS_IMPORTED, buf_cstr(&gtids));
+        found(q, FOUND_lacks_imported, buf_cstr(&gtids));
     }
 }
 
 static void ask_plugin(struct question *q)
 {
     if (!q->s->plugin) {
-        found(q, FOUND_NO_PLUGIN, "");
+        found(q, FOUND_no_plugin, "");
     }
 }
 
 static void ask_one_ack(struct question *q)
 {
     if (semi_sync_acks_wanted(q->r, q->s) > 1) {
-        found(q, FOUND_MANY_ACKS, run_cell(q->r, 0, "Variable_name"));
+        found(q, FOUND_many_acks, run_cell(q->r, 0, "Variable_name"));
     }
 }
 
@@ -458,7 +458,7 @@ bool inspect_has_semi_sync_replicas(struct run *r, struct server *s, uint64_t ex
 static void ask_semi_sync_clients(struct question *q)
 {
     if (inspect_has_semi_sync_replicas(q->r, q->s, 0)) {
-        found(q, FOUND_HAS_SEMI_SYNC_REPLICA, "");
+        found(q, FOUND_has_semi_sync_replica, "");
     }
 }
 
@@ -481,7 +481,7 @@ static void ask_privileges(struct question *q)
         const char *first = buf_cstr(&lines);
         if (first[0]) {
             LOCAL_STR(names) = mem_printf("%.*s", (int)strcspn(first, "\n"), first);
-            found_two(q, FOUND_NO_PRIVILEGE, user, names);
+            found_two(q, FOUND_no_privilege, user, names);
         }
         return;
     }
@@ -501,7 +501,7 @@ static void ask_privileges(struct question *q)
                       {"XA_RECOVER_ADMIN", s->dialect.has_dynamic_privileges && planned}};
     for (size_t i = 0; i < sizeof privileges / sizeof *privileges; i++) {
         if (privileges[i].needed && !privileges_have(&r->rows, privileges[i].name)) {
-            found_two(q, FOUND_NO_PRIVILEGE, user, privileges[i].name);
+            found_two(q, FOUND_no_privilege, user, privileges[i].name);
         }
     }
 }
@@ -510,7 +510,7 @@ static void ask_failover_account(struct question *q)
 {
     LOCAL_BUF(faults, RUN_TEXT_MAX);
     if (!q->in->urgent && failover_account_put_faults(q->r, q->s, &faults) && faults.len) {
-        found(q, FOUND_FAULTY_ACCOUNT, buf_cstr(&faults));
+        found(q, FOUND_faulty_account, buf_cstr(&faults));
     }
 }
 
@@ -526,7 +526,7 @@ static void ask_cluster_account(struct question *q)
     /* The statement changes nothing, so it is repeated if the lead has just moved. */
     if (run_ok(r) && !run_try(r, buf_cstr(&sql)) &&
         (r->node->error_number != ERROR_outcome_unknown || !run_try(r, buf_cstr(&sql)))) {
-        found(q, FOUND_LOGIN_FAILS, r->node->error);
+        found(q, FOUND_login_fails, r->node->error);
         return;
     }
     run_sql(r, "SHOW REPLICA STATUS");
@@ -534,11 +534,11 @@ static void ask_cluster_account(struct question *q)
     sql_literal(&sql, "", run_either(r, &r->rows, "Source_User", "Master_User"));
     if (!server_value(r, q->s, "SELECT 1 FROM mysql.user WHERE Repl_slave_priv = 'Y' AND User = %s",
                       buf_cstr(&sql))[0]) {
-        found(q, FOUND_MAY_NOT_REPLICATE, buf_cstr(&sql));
+        found(q, FOUND_may_not_replicate, buf_cstr(&sql));
     }
     struct attempt attempt = run_attempt(r);
     if (run_ok(r) && !replica_find_node(r, q->s, NULL, &node)) {
-        found(q, FOUND_NO_NODE_ADDRESS, r->failure.text);
+        found(q, FOUND_no_node_address, r->failure.text);
         run_recover(r, attempt, NULL);
     }
 }
@@ -558,10 +558,10 @@ static void ask_closed_login(struct question *q)
         "SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User = %s AND User <> '' AND Repl_client_priv = 'N'",
         buf_cstr(&user));
     if (limited[0]) {
-        found_two(q, FOUND_CANNOT_MONITOR, q->s->dialect.semi_sync_privilege, limited);
+        found_two(q, FOUND_cannot_monitor, q->s->dialect.semi_sync_privilege, limited);
     }
     if (read_only_check_cluster_login(q->r, q->s, account, " ", &remedy) && remedy.len) {
-        found(q, FOUND_LOCKED_OUT, buf_cstr(&remedy));
+        found(q, FOUND_locked_out, buf_cstr(&remedy));
     }
 }
 
@@ -573,7 +573,7 @@ static void ask_backup_lock(struct question *q)
             q->r, q->s,
             "SELECT 1 FROM performance_schema.metadata_locks WHERE OBJECT_TYPE = 'BACKUP LOCK' AND LOCK_TYPE = 'SHARED' AND LOCK_STATUS = 'GRANTED'")
             [0]) {
-        found(q, FOUND_BACKUP_LOCK, "");
+        found(q, FOUND_backup_lock, "");
     }
 }
 
@@ -589,7 +589,7 @@ static void ask_read_lock(struct question *q)
                    : "SET STATEMENT max_statement_time = 0.3 FOR SELECT");
     if (!run_ok(r) &&
         (r->failure.number == MYSQL_TIMEOUT || r->failure.number == MARIADB_TIMEOUT)) {
-        found(q, FOUND_READ_LOCK, "");
+        found(q, FOUND_read_lock, "");
     }
 }
 
@@ -602,7 +602,7 @@ static void ask_version(struct question *q)
         if (k->server_id != q->s->server_id && k->address[0] && k->version &&
             dialect_is_older_series(&other, &q->s->dialect)) {
             LOCAL_STR(version) = mem_printf("%u.%u", ours / 100, ours % 100);
-            found_two(q, FOUND_NEWER, version, k->address);
+            found_two(q, FOUND_newer, version, k->address);
         }
     }
 }
@@ -610,7 +610,7 @@ static void ask_version(struct question *q)
 static void ask_untested(struct question *q)
 {
     if (!q->s->dialect.is_tested) {
-        found(q, FOUND_UNTESTED, server_value(q->r, q->s, "SELECT @@GLOBAL.version"));
+        found(q, FOUND_untested, server_value(q->r, q->s, "SELECT @@GLOBAL.version"));
     }
 }
 
@@ -619,14 +619,14 @@ static void ask_by_gtid(struct question *q)
     const struct server *s = q->s;
     if (s->dialect.has_gtid_domains && s->channels && !s->by_gtid &&
         missing_rows_reads_from_node(q->r, s)) {
-        found(q, FOUND_BY_POSITION, "");
+        found(q, FOUND_by_position, "");
     }
 }
 
 static void ask_tls(struct question *q)
 {
     if (q->s->lacks_tls) {
-        found(q, FOUND_NO_TLS, "");
+        found(q, FOUND_no_tls, "");
     }
 }
 
@@ -635,7 +635,7 @@ static void ask_tls(struct question *q)
 static void ask_gate(struct question *q)
 {
     if (q->known.status.startup != STARTUP_GATE || known_server_has_bypassed_gate(q->r, q->s)) {
-        found(q, FOUND_NO_GATE, "");
+        found(q, FOUND_no_gate, "");
     }
 }
 
@@ -648,12 +648,12 @@ static void ask_guard(struct question *q)
     }
     if (!s->dialect.has_offline_mode && !server_has_passed_gate(r, s) &&
         value_is_yes(server_value(r, s, "SELECT @@GLOBAL.max_user_connections = 0"))) {
-        found(q, FOUND_CANNOT_CLOSE, "it was started with max_user_connections=0");
+        found(q, FOUND_cannot_close, "it was started with max_user_connections=0");
     } else if (value_is_yes(
                    server_value(r, s,
                                 "SELECT COUNT(*) = 0 FROM mysql.user WHERE User = '" GATE_LOCAL_USER
                                 "' AND Process_priv = 'Y'"))) {
-        found(q, FOUND_CANNOT_CLOSE,
+        found(q, FOUND_cannot_close,
               "the account " GATE_LOCAL_USER " is missing or lacks its privileges");
     }
 }
@@ -662,7 +662,7 @@ static void ask_gtid_strict_mode(struct question *q)
 {
     if (q->s->dialect.has_gtid_domains && !strict_gtids_are_on(q->r, q->s) &&
         (q->in->as == OF_SOURCE || !strict_gtids_are_unsafe(q->r, q->s))) {
-        found_two(q, FOUND_WRONG_VALUE, "OFF", "ON");
+        found_two(q, FOUND_wrong_value, "OFF", "ON");
     }
 }
 
@@ -677,7 +677,7 @@ static void ask_one_domain(struct question *q)
         buf_printf(&domains, "%s%lu", domains.len ? ", " : "", strtoul(at, NULL, 10));
     }
     if (strchr(position, ',')) {
-        found(q, FOUND_SEVERAL_DOMAINS, buf_cstr(&domains));
+        found(q, FOUND_several_domains, buf_cstr(&domains));
     }
 }
 
@@ -685,7 +685,7 @@ static void ask_binlog_alter_two_phase(struct question *q)
 {
     const char *sql = q->s->dialect.select_two_phase_alter;
     if (sql && value_is_yes(server_value(q->r, q->s, "%s", sql))) {
-        found_two(q, FOUND_WRONG_VALUE, "ON", "OFF");
+        found_two(q, FOUND_wrong_value, "ON", "OFF");
     }
 }
 
@@ -693,7 +693,7 @@ static void ask_thread_handling(struct question *q)
 {
     const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.thread_handling");
     if (!strcmp(value, "pool-of-threads")) {
-        found_two(q, FOUND_WRONG_VALUE, value, "one-thread-per-connection");
+        found_two(q, FOUND_wrong_value, value, "one-thread-per-connection");
     }
 }
 
@@ -702,7 +702,7 @@ static void ask_init_connect(struct question *q)
     if (value_is_yes(server_value(
             q->r, q->s,
             "SELECT UPPER(@@GLOBAL.init_connect) REGEXP 'INSERT|REPLACE|UPDATE[[:space:]]|DELETE|CALL'"))) {
-        found(q, FOUND_WRITING_LOGIN, "");
+        found(q, FOUND_writing_login, "");
     }
 }
 
@@ -710,7 +710,7 @@ static void ask_binlog_checksum(struct question *q)
 {
     const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.binlog_checksum");
     if (strcmp(value, "CRC32") != 0) {
-        found_two(q, FOUND_WRONG_VALUE, value, "CRC32");
+        found_two(q, FOUND_wrong_value, value, "CRC32");
     }
 }
 
@@ -725,7 +725,7 @@ static void ask_upstream(struct question *q)
         !(s->source_id ? missing_rows_reads_from_node(q->r, s)
                        : !strcmp(s->source_user, account) ||
                              (nodes_read(q->r, s, &nodes) && nodes_find(&nodes, s->source)))) {
-        found(q, FOUND_NOT_FROM_NODE, s->source);
+        found(q, FOUND_not_from_node, s->source);
     }
 }
 
@@ -733,7 +733,7 @@ static void ask_large_non_innodb(struct question *q)
 {
     const char *tables = compare_find_blocking_tables(q->r, q->s);
     if (tables[0]) {
-        found(q, FOUND_LARGE_NON_INNODB, tables);
+        found(q, FOUND_large_non_innodb, tables);
     }
 }
 
@@ -747,7 +747,7 @@ static void ask_semi_sync_replica(struct question *q)
          s->acknowledges && s->channels && i < q->r->n_servers && !has_failed(q, q->check); i++) {
         const struct known_server *k = &q->r->servers[i];
         if (k->server_id == s->source_id || !strcmp(k->address, s->source)) {
-            found(q, FOUND_ACKNOWLEDGES, k->address);
+            found(q, FOUND_acknowledges, k->address);
         }
     }
 }
@@ -815,7 +815,7 @@ static void ask_administrators(struct question *q)
     const char *accounts = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
     if (accounts[0]) {
         LOCAL_STR(some) = mem_printf("%.*s", NAMED_MAX, accounts);
-        found_two(q, FOUND_ADMINISTRATORS, some, q->s->dialect.read_only_privilege);
+        found_two(q, FOUND_administrators, some, q->s->dialect.read_only_privilege);
     }
 }
 
@@ -835,7 +835,7 @@ static void ask_definers(struct question *q)
         "(SELECT BINARY CONCAT_WS('@', User, NULLIF(Host, '')) FROM (%s) a)",
         buf_cstr(&accounts));
     if (routines[0]) {
-        found(q, FOUND_DEFINERS, routines);
+        found(q, FOUND_definers, routines);
     }
 }
 
@@ -843,28 +843,28 @@ static void ask_transaction_read_only(struct question *q)
 {
     const char *name = q->s->dialect.oldest_transaction_read_only;
     if (value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.%s", name))) {
-        found(q, FOUND_READ_ONLY_TRANSACTIONS, name);
+        found(q, FOUND_read_only_transactions, name);
     }
 }
 
 static void ask_released(struct question *q)
 {
     if (release_mark_is_on(q->r, q->s)) {
-        found(q, FOUND_RELEASED, "");
+        found(q, FOUND_released, "");
     }
 }
 
 static void ask_second_source(struct question *q)
 {
     if (q->known.status.replaced_by && !q->s->read_only && !q->s->semi_sync_on) {
-        found(q, FOUND_SECOND_SOURCE, "");
+        found(q, FOUND_second_source, "");
     }
 }
 
 static void ask_writable(struct question *q)
 {
     if (!q->s->read_only && !has_failed(q, CHECK_second_source)) {
-        found(q, FOUND_WRITABLE, "");
+        found(q, FOUND_writable, "");
     }
 }
 
@@ -875,14 +875,14 @@ static void ask_offline(struct question *q)
                                ? demotion_obstacle(q->r, q->s)
                                : NULL;
     if (obstacle) {
-        found(q, FOUND_OFFLINE, obstacle);
+        found(q, FOUND_offline, obstacle);
     }
 }
 
 static void ask_prepared_xa(struct question *q)
 {
     if (demotion_has_prepared_xa(q->r, q->s)) {
-        found(q, FOUND_PREPARED_XA, "");
+        found(q, FOUND_prepared_xa, "");
     }
 }
 
@@ -894,7 +894,7 @@ static void ask_stays_read_only(struct question *q)
             q->r, q->s,
             "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME IN ('read_only', 'super_read_only') AND VARIABLE_VALUE IN ('ON', '1')")
             [0]) {
-        found(q, FOUND_PERSISTED_READ_ONLY, "");
+        found(q, FOUND_persisted_read_only, "");
     }
 }
 
@@ -906,7 +906,7 @@ static void ask_missing_events(struct question *q)
     unsigned missing = is_filtered_above || q->in->urgent ? 0 : events_count_missing(q->r, q->s);
     if (missing) {
         LOCAL_STR(count) = mem_printf("%u", missing);
-        found(q, FOUND_MISSING_EVENTS, count);
+        found(q, FOUND_missing_events, count);
     }
 }
 
@@ -916,7 +916,7 @@ static void ask_events(struct question *q)
         q->r, q->s,
         "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED'");
     if (event[0]) {
-        found(q, FOUND_IDLE_EVENT, event);
+        found(q, FOUND_idle_event, event);
     }
 }
 
@@ -949,9 +949,9 @@ bool inspect_settings(struct run *r, struct server *s, struct inspection *in)
     for (size_t i = 0; i < checks.n; i++) {
         const struct check_result *c = &checks.results[i];
         if (c->state > GRADE_OK) {
-            findings_add(&in->found, c->id, FOUND_WRONG_VALUE, c->value, c->wanted);
+            check_report_add(&in->found, c->id, finding_of(FOUND_wrong_value, c->value, c->wanted));
         } else if (check_is_missing(c, ~0u) && !in->found.failed.has[CHECK_log_bin]) {
-            findings_add(&in->found, c->id, FOUND_UNKNOWN_VALUE, c->value, "");
+            check_report_add(&in->found, c->id, finding_of(FOUND_unknown_value, c->value, ""));
         }
     }
     return run_ok(r);
@@ -1049,7 +1049,6 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
                                        [CHECK_non_innodb_restart] = true}};
     struct inspection in = {.as = OF_CANDIDATE, .only = &checks};
     struct known_server k = known_server_find(r, s->server_id);
-    struct check_report report;
     if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
         run_fail(r, ERROR_not_rejoined, "%s: %s", s->name, SERVER_STATE_MEANINGS[k.status.state]);
     }
@@ -1063,11 +1062,11 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
     struct attempt attempt = run_attempt(r);
     missing_rows_store(r, in.suspect);
     run_recover(r, attempt, NULL); /* the role `backup` may not mark a server */
-    findings_describe(&in.found, s->name, &report);
-    for (size_t i = 0; i < CHECK_COUNT; i++) {
+    for (enum check_id i = 0; i < CHECK_COUNT; i++) {
         if (checks.has[i] && in.found.failed.has[i]) {
             struct causes causes = {{CHECK_ROWS[i].name}, 1};
-            run_fail_because(r, ERROR_checks_failed, causes, "%s: %s", s->name, report.text[i]);
+            run_fail_because(r, ERROR_checks_failed, causes, "%s: %s", s->name,
+                             check_report_text(&in.found, i, s->name).text);
         }
     }
     return run_ok(r);

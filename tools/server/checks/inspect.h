@@ -5,7 +5,7 @@
 #define HOLDFAST_TOOLS_SERVER_CHECKS_INSPECT_H
 
 #include "tools/common/mysqld/missing_rows.h"
-#include "tools/server/checks/findings.h"
+#include "tools/server/checks/check_report.h"
 #include "tools/common/procedure/known_servers.h"
 
 struct inspection {
@@ -23,7 +23,7 @@ struct inspection {
     /* The future source, if the cluster does not follow it yet; otherwise NULL. */
     struct server *source;
 
-    struct findings found;
+    struct check_report found;
     uint32_t suspect; /* for missing_rows_store */
 };
 

@@ -15,8 +15,6 @@ void promotion_put_reasons(const struct run *r, const struct server *s, const st
 {
     struct known_server k = known_server_find(r, s->server_id);
     struct promotion p = promotion_of(r, s, in);
-    struct check_report report;
-    findings_describe(&in->found, s->name, &report);
     if (p.by_state < needed) {
         causes_add(causes, error_name_text(k.status.is_unsynced ? ERROR_needs_recovery
                                                                 : ERROR_not_rejoined));
@@ -30,21 +28,20 @@ void promotion_put_reasons(const struct run *r, const struct server *s, const st
                    SERVER_STATE_MEANINGS[k.status.state], s->name);
     }
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
-        if (p.by_check[id] < needed && report.text[id][0]) {
+        if (p.by_check[id] < needed && in->found.failed.has[id]) {
             causes_add(causes, CHECK_ROWS[id].name);
-            buf_printf(reasons, "%s%s [%s]", reasons->len ? "; " : "", report.text[id],
-                       CHECK_ROWS[id].name);
+            buf_printf(reasons, "%s%s [%s]", reasons->len ? "; " : "",
+                       check_report_text(&in->found, id, s->name).text, CHECK_ROWS[id].name);
         }
     }
 }
 
 void promotion_warn(const struct server *s, const struct inspection *in)
 {
-    struct check_report report;
-    findings_describe(&in->found, s->name, &report);
     for (enum check_id id = 0; id < CHECK_COUNT; id++) {
         if (in->found.failed.has[id] && policy_effect(&in->policy, id) != CHECK_IGNORED) {
-            report_warn("%s: %s (%s) [%s]", s->name, report.text[id], CHECK_ROWS[id].why,
+            report_warn("%s: %s (%s) [%s]", s->name,
+                        check_report_text(&in->found, id, s->name).text, CHECK_ROWS[id].why,
                         CHECK_ROWS[id].name);
         }
     }

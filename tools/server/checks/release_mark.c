@@ -129,10 +129,11 @@ void release_mark_remove(struct run *r, struct server *source)
     for (size_t i = 0; i < r->n_servers; i++) {
         struct check_report stored;
         if (check_report_load(r, r->servers[i].server_id, &stored) &&
-            stored.text[CHECK_released][0]) {
+            stored.failed.has[CHECK_released]) {
             marked = true;
             /* The check would not clear it for a server that is down. */
-            known_server_alter(r, r->servers[i].server_id, "CONDITION 'released' ''");
+            check_store(r, r->servers[i].server_id, CHECK_released,
+                        &(struct check_findings){.n = 0});
         }
     }
     if (marked) {

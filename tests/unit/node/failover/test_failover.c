@@ -274,6 +274,11 @@ static void stored_conditions_decide_whether_a_failover_is_ready(void)
     status_says("ready");
     ask("ALTER SERVER 2 CONDITION 'backup_lock' 'a backup runs'", "OK");
     status_says("not possible: no candidate is ready; db2:3306: a backup runs");
+    ask("ALTER SERVER 2 CONDITION 'backup_lock' PASSED", "OK");
+    status_says("ready");
+    ask("ALTER SERVER 2 CONDITION 'backup_lock' FOUND 'closed' '' '', 'lags' '3' ''", "OK");
+    status_says(
+        "db2:3306: it is closed to clients (holdfast replica rejoin db2:3306); it lags by more than 3 s");
     ask("ALTER SERVER 3 SET address = 'db3:3306'", "OK");
     ask("ALTER SERVER 3 CONDITION 'semi_sync_replica' 'it acknowledges'", "OK");
     sim_crash(w.db, SIM_KILL);

@@ -1,5 +1,6 @@
 /* test_previous.c: the formats of version 0.3. The samples of tests/e2e/cluster/test_releases.py
  * show that these are the bytes that 0.3 really writes. */
+#include "protocol/admin/previous.h"
 #include "protocol/base/err.h"
 #include "raft/core/message.h"
 #include "raft/state/previous.h"
@@ -135,6 +136,58 @@ static void the_setting_protect_changes_the_mode_as_in_0_3(void)
     state_free(s);
 }
 
-UNIT_MAIN("previous", UNIT_TEST(every_reachable_status_survives_the_old_layout),
+/* Stores the findings for the server 8, and returns them as they come out of a snapshot. */
+static struct check_findings stored_at(uint32_t level, struct check_findings found)
+{
+    struct record r = {.kind = RECORD_CHECK, .check = {8, "errant", found}};
+    struct state *s = state_at(level), *back = NULL;
+    LOCAL_BUF(entry, ENTRY_MAX);
+    LOCAL_BUF(snapshot, ENTRY_MAX);
+    entry_put_record(&entry, &r);
+    UNIT_INT(apply_at(s, &entry, level), 0);
+    state_encode(s, &snapshot);
+    struct cur c = cur_of(snapshot.data, snapshot.len);
+    UNIT_INT(state_decode(&c, &back), 0);
+    found = records_find(&back->records, &r)->check.found;
+    UNIT_TRUE(check_findings_equal(&found, &records_find(&s->records, &r)->check.found));
+    state_free(s);
+    state_free(back);
+    return found;
+}
+
+static void findings_are_one_sentence_until_the_level_has_risen(void)
+{
+    struct check_findings found = {.n = 0};
+    UNIT_INT(stored_at(LEVEL_PREVIOUS, found).n, 0);
+    check_findings_add(&found, finding_of(FOUND_wrong_value, "a", "b"));
+    check_findings_add(&found, (struct finding){"of_a_later_version", {"c", "d"}});
+    struct check_findings old = stored_at(LEVEL_PREVIOUS, found);
+    UNIT_INT(old.n, 1);
+    UNIT_STR(old.all[0].code, "text");
+    UNIT_STR(old.all[0].values[0], "its errant is a, not b; of_a_later_version ('c', 'd')");
+
+    for (int i = 0; i < CHECK_FINDINGS_MAX; i++) {
+        check_findings_add(&found, finding_of(FOUND_lags, "3", ""));
+    }
+    struct check_findings present = stored_at(FEATURE_LEVEL, found);
+    UNIT_TRUE(check_findings_equal(&present, &found));
+    UNIT_STR(present.all[CHECK_FINDINGS_MAX - 1].code, "too_many");
+}
+
+static void the_longest_sentence_survives_at_each_level(void)
+{
+    struct finding_text longest = {""};
+    memset(longest.text, 'x', sizeof longest.text - 1);
+    memcpy(longest.text, "$H", 2);
+    for (uint32_t level = LEVEL_PREVIOUS; level <= FEATURE_LEVEL; level++) {
+        struct check_findings found = stored_at(level, previous_findings(longest.text));
+        struct finding_text back = check_findings_text(&found, "errant", "db2");
+        UNIT_STR(back.text, longest.text);
+    }
+}
+
+UNIT_MAIN("previous", UNIT_TEST(findings_are_one_sentence_until_the_level_has_risen),
+          UNIT_TEST(the_longest_sentence_survives_at_each_level),
+          UNIT_TEST(every_reachable_status_survives_the_old_layout),
           UNIT_TEST(marks_survive_at_each_level), UNIT_TEST(what_depends_on_0_2_is_refused),
           UNIT_TEST(the_setting_protect_changes_the_mode_as_in_0_3))
