@@ -17,6 +17,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NODE_CANNOT_LOG_IN \
+    "node %s cannot log in to the source. If it becomes the leader, commits stop.\n" \
+    "Allow its address on the source now: holdfast source protect HOST --db-user USER"
+#define MSG_LEFT_ON_MACHINE \
+    "Nothing was deleted. This is left on its machine: its service, its configuration file (the one with id = %s and the address %s), and the secret and the data directory that this file names.\n"
+/* clang-format on */
+
 enum {
     COME_S = 60,              /* wait this long for a node that has not connected yet */
     LOGIN_S = 3,              /* within this time a new voter has tried to log in to the source */
@@ -103,9 +111,7 @@ void cli_check_new_voter(struct cli *cli, const char *id)
     }
     for (double begin = clock_seconds(); clock_seconds() - begin < LOGIN_S; clock_nap()) {
         if (member_cannot_reach_source(cli, id)) {
-            report_warn(
-                "node %s cannot log in to the source. If it becomes the leader, commits stop.\nAllow its address on the source now: holdfast source protect HOST --db-user USER",
-                id);
+            report_warn(MSG_NODE_CANNOT_LOG_IN, id);
             return;
         }
     }
@@ -186,10 +192,7 @@ static void member_tell_remains(struct cli *cli, const char *address)
             return;
         }
     }
-    buf_printf(
-        &cli->out,
-        "Nothing was deleted. This is left on its machine: its service, its configuration file (the one with id = %s and the address %s), and the secret and the data directory that this file names.\n",
-        cli->words[0], address);
+    buf_printf(&cli->out, MSG_LEFT_ON_MACHINE, cli->words[0], address);
 }
 
 static int member_change(struct cli *cli, struct member_change change)

@@ -6,6 +6,12 @@
 #include <string.h>
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_DURABILITY_RELAXED \
+    "The setting is changed; holdfast status shows when the source has stopped syncing.\n" \
+    "If its host crashes, a candidate takes over, and the old source is recovered from the cluster's binlog."
+/* clang-format on */
+
 int cmd_setting_list(struct cli *cli)
 {
     return cli_list(cli, "SHOW SETTINGS", "This node has no settings.");
@@ -37,9 +43,7 @@ static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
                         "the source has to keep syncing, because %s. Correct that, and repeat this command",
                         rows_text(&r, 0, DURABILITY_Recovery_fault));
     }
-    return cli_done(
-        cli, rv,
-        "The setting is changed; holdfast status shows when the source has stopped syncing.\nIf its host crashes, a candidate takes over, and the old source is recovered from the cluster's binlog.");
+    return cli_done(cli, rv, MSG_DURABILITY_RELAXED);
 }
 
 /* Setting the mode is the last resort of an emergency release, so it is never refused. */

@@ -18,6 +18,15 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NEEDS_ROW_FORMAT \
+    "the source has binlog_format=%s. The account gets no statement texts, so its readers stop at the first change of their tables that is logged as a statement. Set binlog_format=ROW there"
+#define MSG_FOREIGN_KEY_OUTSIDE_LIST \
+    "%s.%s has a foreign key to %s.%s, which is not in the list. A server that reads through this account needs both: the binlog does not have the rows that a cascade changes"
+#define MSG_REPLICAS_HAVE_OLD_PASSWORD \
+    "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast server list shows %s)"
+/* clang-format on */
+
 enum { SQL_MAX = 16 << 10, USER_NAME_MAX = 32 };
 
 static const struct {
@@ -166,9 +175,7 @@ static void user_warn_of_statements(struct cli *cli)
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SELECT @@binlog_format", &r);
     if (r.nrows && strcmp(rows_single(&r), "ROW") != 0) {
-        report_note(
-            "the source has binlog_format=%s. The account gets no statement texts, so its readers stop at the first change of their tables that is logged as a statement. Set binlog_format=ROW there",
-            rows_single(&r));
+        report_note(MSG_NEEDS_ROW_FORMAT, rows_single(&r));
     }
 }
 
@@ -186,9 +193,7 @@ static void user_warn_of_foreign_keys(struct cli *cli, const char *tables)
                    *parent = result_value(&r, i, 3, NULL);
         if (db && table && parent_db && parent && pattern_matches(tables, db, table) &&
             !pattern_matches(tables, parent_db, parent)) {
-            report_note(
-                "%s.%s has a foreign key to %s.%s, which is not in the list. A server that reads through this account needs both: the binlog does not have the rows that a cascade changes",
-                db, table, parent_db, parent);
+            report_note(MSG_FOREIGN_KEY_OUTSIDE_LIST, db, table, parent_db, parent);
         }
     }
 }
@@ -286,9 +291,7 @@ static void user_warn_replicas(struct cli *cli, const struct account_name *accou
              replica_status_is_connected(state);
     }
     if (n) {
-        report_note(
-            "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast server list shows %s)",
-            n, n == 1 ? "" : "s", n == 1 ? "it" : "them");
+        report_note(MSG_REPLICAS_HAVE_OLD_PASSWORD, n, n == 1 ? "" : "s", n == 1 ? "it" : "them");
     }
 }
 

@@ -15,6 +15,11 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_MEMBER_OF_OTHER_CLUSTER \
+    "the node in %s has the address that the cluster expects, but is a member of another cluster; remove it there, or add the new member with another address"
+/* clang-format on */
+
 struct joining {
     struct env_addr member;
     struct token token;
@@ -121,10 +126,7 @@ static int join_check_cluster(const struct new_node *n, struct node *node, const
     LOCAL_RESULT(r);
     int rv = node_query(node, "SHOW STATUS LIKE 'Holdfast_cluster_id'", &r);
     if (!rv && strcmp(status_shown(&r, STATUS_cluster_id), cluster_id) != 0) {
-        return report_error(
-            ERROR_other_cluster,
-            "the node in %s has the address that the cluster expects, but is a member of another cluster; remove it there, or add the new member with another address",
-            n->cluster->config);
+        return report_error(ERROR_other_cluster, MSG_MEMBER_OF_OTHER_CLUSTER, n->cluster->config);
     }
     return rv;
 }

@@ -20,6 +20,14 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_START_OTHER_NODES \
+    "the node is running, but %s has no leader without a majority of its %u voters. Start the other nodes too: repeat their holdfast init or holdfast join"
+#define MSG_NOT_READY_YET \
+    "the node of %s is not ready yet (%s). It continues automatically; repeat this command to wait for it.\n" \
+    "%sDoes a firewall let the members reach port %u here? See: %s"
+/* clang-format on */
+
 enum {
     STALLED_S = 60,  /* time limit without any progress, unless --wait is given */
     LOOK_US = 20000, /* pause between two questions to the node */
@@ -135,9 +143,7 @@ static int wait_for_role(const struct new_node *n, struct node *node)
         if (!has_advised && now - begin > ELECTION_S && n->result->existed &&
             lacks_leader(n, node)) {
             has_advised = true;
-            report_warn(
-                "the node is running, but %s has no leader without a majority of its %u voters. Start the other nodes too: repeat their holdfast init or holdfast join",
-                n->cluster->name, (unsigned)n->result->voters);
+            report_warn(MSG_START_OTHER_NODES, n->cluster->name, (unsigned)n->result->voters);
         }
         if (!node->conn && !service_runs(&n->result->service)) {
             return report_error(ERROR_node_exited, "the node of %s exited; for the reason see: %s",
@@ -149,11 +155,9 @@ static int wait_for_role(const struct new_node *n, struct node *node)
         }
         progress_show(0, 0, "%s", state);
         if (n->options->wait ? now - begin > n->options->wait : now - changed > STALLED_S) {
-            return report_error(
-                ERROR_timeout,
-                "the node of %s is not ready yet (%s). It continues automatically; repeat this command to wait for it.\n%sDoes a firewall let the members reach port %u here? See: %s",
-                n->cluster->name, state, has_advised ? "Do the other nodes run? " : "",
-                (unsigned)n->cluster->raft.port, log);
+            return report_error(ERROR_timeout, MSG_NOT_READY_YET, n->cluster->name, state,
+                                has_advised ? "Do the other nodes run? " : "",
+                                (unsigned)n->cluster->raft.port, log);
         }
         usleep(LOOK_US);
     }

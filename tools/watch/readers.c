@@ -13,6 +13,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_LAG_NOT_MEASURED \
+    "no: the lag of one reader is not measured; see holdfast server list. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n"
+/* clang-format on */
+
 enum { DEFAULT_LAG_S = 5, LAG_DIGITS_MAX = 9, TOPOLOGY_VALID_MS = 200 };
 
 static const struct topology_item *readers_find(const struct topology *t, const char *name)
@@ -75,9 +80,7 @@ static int readers_judge_all(const struct topology *t, uint64_t allowed, const c
             continue;
         }
         if (!item->known) {
-            buf_str(
-                text,
-                "no: the lag of one reader is not measured; see holdfast server list. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n");
+            buf_str(text, MSG_LAG_NOT_MEASURED);
             return HTTP_UNAVAILABLE;
         }
         if (readers_judge(item, allowed, text) != HTTP_OK) {

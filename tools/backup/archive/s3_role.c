@@ -19,6 +19,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NO_CREDENTIALS \
+    "credentials for S3 are missing; give --credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The instance metadata service supplied none"
+/* clang-format on */
+
 enum {
     ANSWER_MAX = 64 << 10, /* bytes of an answer, or of a token file */
     LOCAL_CONNECT_S = 1,   /* outside a cloud, nothing answers at the metadata address */
@@ -311,8 +316,7 @@ static int role_fetch(struct s3_credentials *out, time_t *expires, struct errmsg
         failure = "cannot get credentials for S3 from the container's agent";
         rv = role_ask_agent(agent, &answer, em);
     } else {
-        failure =
-            "credentials for S3 are missing; give --credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The instance metadata service supplied none";
+        failure = MSG_NO_CREDENTIALS;
         rv = role_ask_instance(&answer, em);
     }
     if (!rv &&

@@ -12,6 +12,11 @@
 #include "protocol/base/mem.h"
 #include "tools/backup/copy/inserts.h"
 
+/* clang-format off */
+#define MSG_JSON_NOT_DUMPABLE \
+    "no dump can copy %s exactly: it has a JSON document with a value that text cannot represent, such as a date or a DECIMAL. Build the replica with XtraBackup"
+/* clang-format on */
+
 enum { TABLE_WAIT_S = 600 }; /* timeout for a table that another session has locked */
 
 #define TABLES_WITH_ROWS \
@@ -74,10 +79,7 @@ static void dump_on_statement(void *arg, struct buf *sql)
 static bool dump_on_inexact(void *arg)
 {
     struct copy *c = ((struct dumped_table *)arg)->c;
-    return run_fail(
-        c->r, ERROR_dump_inexact,
-        "no dump can copy %s exactly: it has a JSON document with a value that text cannot represent, such as a date or a DECIMAL. Build the replica with XtraBackup",
-        c->locked_table);
+    return run_fail(c->r, ERROR_dump_inexact, MSG_JSON_NOT_DUMPABLE, c->locked_table);
 }
 
 void dump_table(struct copy *c, struct dumping *g, struct server *reader, const char *database,

@@ -13,6 +13,11 @@
 #include "tools/server/checks/inspect.h"
 #include "tools/common/procedure/consent.h"
 
+/* clang-format off */
+#define MSG_COPY_WOULD_STOP_COMMITS \
+    "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or use a backup: set backup_from_source=on, run holdfast backup create on the source, and then this command on the new server, with -h NODE -u ADMINISTRATOR"
+/* clang-format on */
+
 #define MEMORY_TABLES \
     "FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA" IS_USER_SCHEMA
 
@@ -65,10 +70,7 @@ static bool donor_objects(struct copy *c)
         run_fail(r, ERROR_wrong_server_version, "%s has version %s, and %s has %s", d->name,
                  conn_version(d->conn), s->name, conn_version(s->conn));
     } else if (c->from_source && c->has_unsafe_tables) {
-        run_fail(
-            r, ERROR_not_innodb,
-            "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or use a backup: set backup_from_source=on, run holdfast backup create on the source, and then this command on the new server, with -h NODE -u ADMINISTRATOR",
-            d->name);
+        run_fail(r, ERROR_not_innodb, MSG_COPY_WOULD_STOP_COMMITS, d->name);
     }
     if (!c->from_source) {
         inspect_check_copyable(r, d, true);

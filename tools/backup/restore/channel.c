@@ -30,6 +30,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_TEMPORARY_TABLES_LOST \
+    "sessions on the source had temporary tables at the recovery target, which %s now loses.\n" \
+    "Do not continue from here to a later target: load the backup again for that"
+#define MSG_CHANNEL_LEFT \
+    "%s cannot go past the recovery target, but it still has the channel and the settings of the restore. Repeating the command resumes the restore, and then removes them"
+#define MSG_CRASHED_DURING_RESTORE \
+    "%s has crashed during a restore (or, if it has no binlog, was restarted), while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n" \
+    "Load the backup again, after STOP %s and RESET %s ALL%s"
+#define MSG_CANNOT_APPLY \
+    "%s cannot apply a transaction: %s\n" \
+    "Does its backup have all tables, and the right GTID position? Does it have an account or a table that the log creates?"
+/* clang-format on */
+
 #define USER_PREFIX "restore_"
 
 enum {
@@ -118,9 +132,7 @@ static void warn_of_temporary_tables(struct run *r, struct server *s)
 {
     if (server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%%\\_open\\_temp\\_tables'") &&
         strtoull(run_cell(r, 0, "Value"), NULL, 10) > 0) {
-        report_warn(
-            "sessions on the source had temporary tables at the recovery target, which %s now loses.\nDo not continue from here to a later target: load the backup again for that",
-            s->name);
+        report_warn(MSG_TEMPORARY_TABLES_LOST, s->name);
     }
 }
 
@@ -154,7 +166,7 @@ void channel_close(struct restore *x)
     run_explain(
         r,
         x->has_channel
-            ? "%s cannot go past the recovery target, but it still has the channel and the settings of the restore. Repeating the command resumes the restore, and then removes them"
+            ? MSG_CHANNEL_LEFT
             : "%s keeps what it has applied, and its settings have been restored. Repeat the command to continue",
         s->name);
 }
@@ -183,10 +195,8 @@ bool channel_close_leftover(struct restore *x)
     bool may_accept = s->dialect.gtids_can_outlive_rows; /* see also fast_log_flush */
     if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(
-            r, ERROR_crashed_in_restore,
-            "%s has crashed during a restore (or, if it has no binlog, was restarted), while its syncing was relaxed. Its GTIDs may name transactions that its tables have lost.\n"
-            "Load the backup again, after STOP %s and RESET %s ALL%s",
-            s->name, s->dialect.replica, s->dialect.replica,
+            r, ERROR_crashed_in_restore, MSG_CRASHED_DURING_RESTORE, s->name, s->dialect.replica,
+            s->dialect.replica,
             may_accept
                 ? ". If only the server crashed, and its host kept running, nothing is lost: give --accept-crash"
                 : "");
@@ -356,10 +366,7 @@ static void watch_find_node(struct restore *x, struct watch *w, const char *pass
 
 static void fail_to_apply(struct run *r, struct server *s)
 {
-    run_fail(
-        r, ERROR_replication_stopped,
-        "%s cannot apply a transaction: %s\nDoes its backup have all tables, and the right GTID position? Does it have an account or a table that the log creates?",
-        s->name, appliers_read_error(r, s));
+    run_fail(r, ERROR_replication_stopped, MSG_CANNOT_APPLY, s->name, appliers_read_error(r, s));
 }
 
 static bool channel_await_point(struct restore *x, struct watch *w, const char *password)

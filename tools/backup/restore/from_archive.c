@@ -24,6 +24,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+/* clang-format off */
+#define MSG_WHICH_ERA \
+    "use --era N to specify which history the backup belongs to. The archive has one for each source reset: eras %s.\n" \
+    "holdfast archive list shows their times"
+/* clang-format on */
+
 struct from_archive {
     struct archive *archive;
     struct archive_name *names; /* those that were not described yet, in the order of the log */
@@ -130,10 +136,7 @@ static void choose_history(struct restore *x)
         }
     }
     if (wanted ? !n : histories > 1 && !x->usual_era) {
-        run_fail_usage(
-            x->r,
-            "use --era N to specify which history the backup belongs to. The archive has one for each source reset: eras %s.\nholdfast archive list shows their times",
-            buf_cstr(&eras));
+        run_fail_usage(x->r, MSG_WHICH_ERA, buf_cstr(&eras));
     } else if (n) {
         memmove(f->names, f->names + chosen, n * sizeof *f->names);
         f->n_names = n;

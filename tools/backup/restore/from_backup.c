@@ -23,6 +23,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* clang-format off */
+#define MSG_SOURCE_WAS_UPGRADED \
+    "backup %s is from version %s, but the source had been upgraded to %s as of the recovery target. The older server may apply that binlog differently, for example with other default collations"
+/* clang-format on */
+
 enum { UPLOAD_S = 60 }; /* for the archive to catch up, in addition to archive_interval */
 
 struct backup_restore {
@@ -139,10 +144,8 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
     const char *version = run_ok(r) && x->point.lacking ? from_archive_version_at_point(x) : "";
     struct dialect writer = dialect_of_greeting(version);
     if (version[0] && dialect_is_older_series(&b->planned.dialect, &writer)) {
-        consent_fact(
-            r, FACT_INEXACT_OK, "Is an inexact result sufficient?",
-            "backup %s is from version %s, but the source had been upgraded to %s as of the recovery target. The older server may apply that binlog differently, for example with other default collations",
-            m->id, m->server_version, version);
+        consent_fact(r, FACT_INEXACT_OK, "Is an inexact result sufficient?",
+                     MSG_SOURCE_WAS_UPGRADED, m->id, m->server_version, version);
     }
     return run_ok(r);
 }

@@ -29,6 +29,20 @@
 #include <time.h>
 #include <unistd.h>
 
+/* clang-format off */
+#define MSG_BINLOG_GAP \
+    "the binlog has a gap: %s is an incident, at which the source did not log some changes, or a transaction without a GTID.\n" \
+    "Restore to a target before the gap, or load a backup taken after it"
+#define MSG_SLAVE_POS_MAY_BE_STALE \
+    "the gtid_slave_pos of %s may be stale: %.*s is exactly where the source changed, and every later physical backup of the new source has that value.\n" \
+    "The true position is in the backup's file mariadb_backup_binlog_info or xtrabackup_binlog_info; set it with SET GLOBAL gtid_slave_pos"
+#define MSG_TIMES_OUT_OF_ORDER \
+    "the timestamps in the binlog are out of order: %s has %s UTC, but %u of the next %u transactions are not later than --until.\n" \
+    "Find the recovery target with holdfast log find, and give it with --before-gtid or --until-gtid"
+#define MSG_EARLIER_TIMES_LEFT_OUT \
+    "%u transactions after %s are not later than --until, and are not restored. They were committed after it, but the source logs when a statement began"
+/* clang-format on */
+
 enum { LOOK_AHEAD = 1000 /* transactions */, GTIDS_SHOWN = 500 /* bytes */ };
 
 struct walk {
@@ -140,10 +154,7 @@ static bool backup_has(struct restore *x, const struct gtid *gtid)
 static void walk_check_complete(struct walk *w)
 {
     if (w->hole[0]) {
-        run_fail(
-            w->x->r, ERROR_binlog_gap,
-            "the binlog has a gap: %s is an incident, at which the source did not log some changes, or a transaction without a GTID.\nRestore to a target before the gap, or load a backup taken after it",
-            w->hole);
+        run_fail(w->x->r, ERROR_binlog_gap, MSG_BINLOG_GAP, w->hole);
     }
 }
 
@@ -315,11 +326,8 @@ static void point_check_not_stale(struct walk *w)
     run_recover(x->r, attempt, NULL); /* a gap may follow the point */
     if (w->follows_change) {
         gtid_set_print(x->backup, &text);
-        consent_fact(
-            x->r, FACT_EXACT_POSITION, "Was the backup really made at this position?",
-            "the gtid_slave_pos of %s may be stale: %.*s is exactly where the source changed, and every later physical backup of the new source has that value.\n"
-            "The true position is in the backup's file mariadb_backup_binlog_info or xtrabackup_binlog_info; set it with SET GLOBAL gtid_slave_pos",
-            x->server->name, GTIDS_SHOWN, buf_cstr(&text));
+        consent_fact(x->r, FACT_EXACT_POSITION, "Was the backup really made at this position?",
+                     MSG_SLAVE_POS_MAY_BE_STALE, x->server->name, GTIDS_SHOWN, buf_cstr(&text));
     }
 }
 
@@ -338,14 +346,9 @@ static void point_check_times_rise(struct walk *w)
     log_txn_name(&w->x->point.next, name);
     log_time_text(w->x->point.next.time, time);
     if (earlier > 1 && earlier > seen / 2) {
-        run_fail(
-            r, ERROR_times_out_of_order,
-            "the timestamps in the binlog are out of order: %s has %s UTC, but %u of the next %u transactions are not later than --until.\nFind the recovery target with holdfast log find, and give it with --before-gtid or --until-gtid",
-            name, time, earlier, seen);
+        run_fail(r, ERROR_times_out_of_order, MSG_TIMES_OUT_OF_ORDER, name, time, earlier, seen);
     } else if (earlier) {
-        report_warn(
-            "%u transactions after %s are not later than --until, and are not restored. They were committed after it, but the source logs when a statement began",
-            earlier, name);
+        report_warn(MSG_EARLIER_TIMES_LEFT_OUT, earlier, name);
     }
 }
 

@@ -21,6 +21,12 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_PREPARED_XA \
+    "%zu XA transactions were prepared but not yet committed at the recovery target. They hold their locks on %s.\n" \
+    "XA RECOVER lists them; end each with XA COMMIT or XA ROLLBACK"
+/* clang-format on */
+
 enum { IDLE_MAX_S = 2147483 }; /* the highest wait_timeout that all servers accept */
 
 static bool restore_check_options(struct run *r, const struct restore_options *o)
@@ -112,9 +118,7 @@ void restore_warn_of_leftovers(struct restore *x)
         json_u64(&r->json, "prepared_xa", r->rows.nrows);
     }
     if (r->rows.nrows) {
-        report_warn(
-            "%zu XA transactions were prepared but not yet committed at the recovery target. They hold their locks on %s.\nXA RECOVER lists them; end each with XA COMMIT or XA ROLLBACK",
-            r->rows.nrows, s->name);
+        report_warn(MSG_PREPARED_XA, r->rows.nrows, s->name);
     }
     if (server_value(
             r, s,

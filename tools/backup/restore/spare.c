@@ -14,6 +14,12 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_UUID_OF_SOURCE \
+    "%s has the server_uuid of a source, so its own writes could not be distinguished from that source's.\n" \
+    "If it is a copy, start it without the file auto.cnf"
+/* clang-format on */
+
 bool spare_check_unknown(struct restore *x)
 {
     struct run *r = x->r;
@@ -123,10 +129,7 @@ bool spare_read_backup(struct restore *x)
     }
     gtid_set_print(r->held, &text);
     if (s->uuid[0] && strstr(buf_cstr(&text), s->uuid)) {
-        return run_fail(
-            r, ERROR_same_server_uuid,
-            "%s has the server_uuid of a source, so its own writes could not be distinguished from that source's.\nIf it is a copy, start it without the file auto.cnf",
-            s->name);
+        return run_fail(r, ERROR_same_server_uuid, MSG_UUID_OF_SOURCE, s->name);
     }
     LOCAL_GTIDS(related) = gtid_set_copy(x->backup);
     (void)gtid_set_keep_related(related, r->held);

@@ -10,6 +10,12 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_TOKEN_NOT_ACCEPTED \
+    "%s does not accept the token (%s)\n" \
+    "The token is mistyped, revoked, expired or from another cluster, or this is not the members' port. On a member run: holdfast token create"
+/* clang-format on */
+
 /* A new token may take this many seconds to reach a follower. */
 enum { UNKNOWN_S = 1 };
 
@@ -114,10 +120,7 @@ int token_try_redeem(const struct env_addr *member, const struct token *token,
             return OUTCOME_FAILED;
         }
         if (rv == E_TLS && spent > UNKNOWN_S) {
-            (void)err_set(
-                why, E_DENIED,
-                "%s does not accept the token (%s)\nThe token is mistyped, revoked, expired or from another cluster, or this is not the members' port. On a member run: holdfast token create",
-                name, em.text);
+            (void)err_set(why, E_DENIED, MSG_TOKEN_NOT_ACCEPTED, name, em.text);
             return OUTCOME_FAILED;
         }
         if (rv == E_REFUSED || rv == E_NOTFOUND || (rv && spent > seconds)) {

@@ -26,6 +26,13 @@
 #include <signal.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_DAMAGED_AND_PURGED \
+    "the replication files of %s are damaged, and the cluster has purged transactions that it has not applied. Rebuild it: holdfast replica add %s --replace"
+#define MSG_DAMAGED_RELAY_LOG_NEEDED \
+    "the replication files of %s are damaged, and %s. holdfast replica rejoin %s resets them, but its relay log may have transactions that the cluster is missing"
+/* clang-format on */
+
 enum { CHANGE_S = 60 }; /* timeout of the statements between STOP and START, which write to disk */
 
 /* Error numbers of the servers. Since 8.0, MySQL's replica status has numbers of its own. */
@@ -208,18 +215,13 @@ static bool channel_can_refetch(struct run *r, const struct server *s)
 static bool channel_check_reset(struct run *r, const struct server *s, struct channel_notes notes)
 {
     if (!channel_can_refetch(r, s)) {
-        run_fail(
-            r, ERROR_binlog_purged,
-            "the replication files of %s are damaged, and the cluster has purged transactions that it has not applied. Rebuild it: holdfast replica add %s --replace",
-            s->name, s->name);
+        run_fail(r, ERROR_binlog_purged, MSG_DAMAGED_AND_PURGED, s->name, s->name);
     }
     if (!run_ok(r) || channel_reads_from_node(r, s, notes)) {
         return run_ok(r);
     }
     return consent_loss(
-        r,
-        "the replication files of %s are damaged, and %s. holdfast replica rejoin %s resets them, but its relay log may have transactions that the cluster is missing",
-        s->name,
+        r, MSG_DAMAGED_RELAY_LOG_NEEDED, s->name,
         s->channels
             ? "it does not read from a node by GTID"
             : "its source, account, TLS options and filters by server or domain id are lost",

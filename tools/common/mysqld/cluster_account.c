@@ -16,6 +16,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_ACCOUNT_EXISTS \
+    "%s already has an account '%s', and the cluster does not know its password. If you know it, set it:\n" \
+    "holdfast source set host=%s port=%u user=%s password=-\n" \
+    "If it belongs to a cluster that is permanently lost, disable semi-sync on the source, and run there:\n" \
+    "DROP USER %s;\n" \
+    "Then run this command again"
+/* clang-format on */
+
 #define OWN_USER "holdfast"
 
 static bool account_exists(struct run *r, struct server *s, const char *user)
@@ -39,11 +48,8 @@ bool cluster_account_choose(struct run *r, struct server *s, const char *used,
             r, s,
             "SELECT GROUP_CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User = '" OWN_USER
             "'"));
-        run_fail(
-            r, ERROR_account_exists,
-            "%s already has an account '%s', and the cluster does not know its password. If you know it, set it:\nholdfast source set host=%s port=%u user=%s password=-\n"
-            "If it belongs to a cluster that is permanently lost, disable semi-sync on the source, and run there:\nDROP USER %s;\nThen run this command again",
-            s->name, a->user, s->addr.host, (unsigned)s->addr.port, a->user, accounts);
+        run_fail(r, ERROR_account_exists, MSG_ACCOUNT_EXISTS, s->name, a->user, s->addr.host,
+                 (unsigned)s->addr.port, a->user, accounts);
     }
     return run_ok(r);
 }

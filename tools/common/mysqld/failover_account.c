@@ -25,6 +25,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_CANDIDATES_NEED_ACCOUNT \
+    "%s\n" \
+    "Every candidate must receive the new failover account, or the cluster could no longer log in there. If one is permanently lost: holdfast replica remove HOST"
+/* clang-format on */
+
 enum {
     ARRIVAL_S = 60,             /* timeout for a candidate to replicate the new account */
     ER_NONEXISTING_GRANT = 1141 /* the answer to SHOW GRANTS for an unknown account */
@@ -338,10 +344,8 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
     char password[64] = "";
     /* A server that comes back may need the leader before it replicates again. */
     if (old[0] && all->unreachable.len) {
-        run_fail(
-            r, ERROR_account_not_replicated,
-            "%s\nEvery candidate must receive the new failover account, or the cluster could no longer log in there. If one is permanently lost: holdfast replica remove HOST",
-            buf_cstr(&all->unreachable));
+        run_fail(r, ERROR_account_not_replicated, MSG_CANDIDATES_NEED_ACCOUNT,
+                 buf_cstr(&all->unreachable));
     }
     account_find_hosts(r, source, &hosts);
     LOCAL_STR(user) = account_choose_user(r, source, old);

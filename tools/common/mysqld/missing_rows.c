@@ -10,6 +10,11 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NO_LOG_UPDATES \
+    "%s runs with log_slave_updates = OFF, so a replica that reads from it gets nothing more. Run holdfast replica rejoin for each such replica before you change that setting"
+/* clang-format on */
+
 bool missing_rows_is_marked(struct run *r, const struct server *s)
 {
     if (known_server_find(r, s->server_id).status.data == DATA_SUSPECT) {
@@ -200,9 +205,7 @@ void missing_rows_mark_replicas_of(struct run *r, struct server *old)
     if (!old->dialect.has_gtid_domains || server_logs_updates(r, old) || !run_ok(r)) {
         return;
     }
-    report_warn(
-        "%s runs with log_slave_updates = OFF, so a replica that reads from it gets nothing more. Run holdfast replica rejoin for each such replica before you change that setting",
-        old->name);
+    report_warn(MSG_NO_LOG_UPDATES, old->name);
     bool was_quick = r->connect_quickly;
     r->connect_quickly = true;
     for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {

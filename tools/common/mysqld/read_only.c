@@ -10,6 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_APPLIER_WAITS_FOR_LOCK \
+    "the applier of %s is waiting for a lock, which a prepared XA transaction may hold. Run XA RECOVER there, and roll back any that did not come from the source"
+/* clang-format on */
+
 enum { SESSIONS_TEXT_MAX = 16 << 20 }; /* max bytes of the ids of all sessions */
 enum { ER_NO_SUCH_THREAD = 1094 };
 
@@ -117,9 +122,7 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
     }
     struct attempt attempt = run_attempt(r);
     if (server_ask(r, s, "XA RECOVER") && r->rows.nrows) {
-        report_warn(
-            "the applier of %s is waiting for a lock, which a prepared XA transaction may hold. Run XA RECOVER there, and roll back any that did not come from the source",
-            s->name);
+        report_warn(MSG_APPLIER_WAITS_FOR_LOCK, s->name);
     }
     run_recover(r, attempt, NULL);
     server_ask(r, s, OTHER_ACCOUNTS);

@@ -16,6 +16,16 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_BINLOG_AHEAD_OF_POSITION \
+    "the binlog of %s is ahead of its gtid_slave_pos, so it is unknown which transactions it has.\n" \
+    "If it is a copy of a source, with that source's binlog, run there: %s\n" \
+    "If its gtid_slave_pos is right, run RESET MASTER there"
+#define MSG_OLDER_GTIDS_MISSING \
+    "%s reads by file and position, and its gtid_executed is missing older transactions, so by GTID it might apply them twice.\n" \
+    "If it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first"
+/* clang-format on */
+
 bool replica_start(struct run *r, struct server *s)
 {
     return server_change(r, s, "START %s", s->dialect.replica);
@@ -183,10 +193,8 @@ static bool replica_check_position_is_clear(struct run *r, const struct server *
         if (newest && is_ahead && !has_written_since) {
             LOCAL_BUF(sql, RUN_TEXT_MAX);
             replica_put_position(s, NULL, &sql);
-            return run_fail(
-                r, ERROR_position_unknown,
-                "the binlog of %s is ahead of its gtid_slave_pos, so it is unknown which transactions it has.\nIf it is a copy of a source, with that source's binlog, run there: %s\nIf its gtid_slave_pos is right, run RESET MASTER there",
-                s->name, buf_cstr(&sql));
+            return run_fail(r, ERROR_position_unknown, MSG_BINLOG_AHEAD_OF_POSITION, s->name,
+                            buf_cstr(&sql));
         }
     }
     return true;
@@ -218,10 +226,7 @@ static bool replica_check_gtids_complete(struct run *r, const struct server *s)
     }
     LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, NULL);
     if (gtid_set_equal(lacking, r->held) || gtid_lacking_is_gap(lacking, s->has)) {
-        run_fail(
-            r, ERROR_would_apply_twice,
-            "%s reads by file and position, and its gtid_executed is missing older transactions, so by GTID it might apply them twice.\nIf it has their rows, add them to its gtid_purged. Otherwise switch it to GTIDs first",
-            s->name);
+        run_fail(r, ERROR_would_apply_twice, MSG_OLDER_GTIDS_MISSING, s->name);
     }
     return run_ok(r);
 }

@@ -21,6 +21,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NODE_NOT_UNDERSTOOD \
+    "cannot understand the node: %s is missing, or has an unknown value.\n" \
+    "Do holdfast and holdfastd have the same version? After an upgrade, restart the nodes"
+/* clang-format on */
+
 enum {
     FIRST_LEADER_S = 3, /* seconds to wait for a leader, until a majority has answered once */
     LEADER_S = 15,      /* seconds to wait for a leader after that */
@@ -166,10 +172,7 @@ void run_cleanup_end(struct run *r, const struct cleanup *cleanup)
 
 bool run_fail_version(struct run *r, const char *what)
 {
-    return run_fail(
-        r, ERROR_invalid_answer,
-        "cannot understand the node: %s is missing, or has an unknown value.\nDo holdfast and holdfastd have the same version? After an upgrade, restart the nodes",
-        what);
+    return run_fail(r, ERROR_invalid_answer, MSG_NODE_NOT_UNDERSTOOD, what);
 }
 
 /* ---- output ---- */

@@ -22,6 +22,12 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_MAY_HAVE_MORE_COMMITS \
+    "%s. It may have commits that the cluster is missing, and the new source would be missing them too.\n" \
+    "Make sure that %s is down, and cannot restart or be reached by clients"
+/* clang-format on */
+
 enum {
     CATCH_UP_S = 600, /* for a candidate to apply all that it lacks */
     DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
@@ -77,10 +83,7 @@ static void failover_confirm_unfenced(struct failover_run *p)
             "the new source will be protected: its commits will wait for the cluster, with sync_binlog = 1");
     }
     if (!p->fenced) {
-        consent_loss(
-            r,
-            "%s. It may have commits that the cluster is missing, and the new source would be missing them too.\nMake sure that %s is down, and cannot restart or be reached by clients",
-            reason, p->from);
+        consent_loss(r, MSG_MAY_HAVE_MORE_COMMITS, reason, p->from);
     } else if (may_return && run_ok(r)) {
         report_warn(
             "%s has no gate, so you must keep clients away from it. After a restart it may accept writes, and the new source will not have them",

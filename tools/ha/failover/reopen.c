@@ -23,6 +23,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_STAYS_READ_ONLY \
+    "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel"
+/* clang-format on */
+
 static bool reopen_is_read_only(struct run *r, struct server *s)
 {
     return dialect_is_read_only(server_value(r, s, "SELECT @@GLOBAL.read_only"));
@@ -83,11 +88,8 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
         if (k->server_id != s->server_id && k->address[0] &&
             !(server_open(r, &other, k->address) && other.channels)) {
             run_recover(r, attempt, NULL);
-            run_fail(
-                r, ERROR_is_replica,
-                "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel",
-                s->name, k->address,
-                run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address);
+            run_fail(r, ERROR_is_replica, MSG_STAYS_READ_ONLY, s->name, k->address,
+                     run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address);
         }
     }
 }

@@ -35,6 +35,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+/* clang-format off */
+#define MSG_NOT_STARTED \
+    "The server was not started, because %s. To start it once anyway, closed to ordinary accounts, run this and start it again:\n" \
+    "holdfast gate override --data-dir %s"
+/* clang-format on */
+
 enum {
     DYING_S = 10,        /* a killed server keeps its locks until its memory has been freed */
     REPLICA_WAIT_S = 3,  /* without a majority, a server starts after this time, */
@@ -168,11 +174,10 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
         return;
     }
     r->failure = refusal;
-    run_explain(
-        r,
-        "The server was not started, because %s. To start it once anyway, closed to ordinary accounts, run this and start it again:\nholdfast gate override --data-dir %s",
-        g->mark.stage ? "its data may be incomplete" : "a start would commit these transactions",
-        g->s->dir);
+    run_explain(r, MSG_NOT_STARTED,
+                g->mark.stage ? "its data may be incomplete"
+                              : "a start would commit these transactions",
+                g->s->dir);
 }
 
 /* ---- a server that has lost writes ---- */

@@ -28,6 +28,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_DISK_MAY_MISS_COMMITS \
+    "the disk of %s may be missing commits, which only its gate can restore. Start the server if it is down, and first run: holdfast setting set durability=server"
+/* clang-format on */
+
 #define NOT_RUNNING "no server is running on %s. Start it first"
 
 /* ---- checks ---- */
@@ -281,10 +286,7 @@ static void uninstall_remove(struct run *r, const struct installation *in)
                                         GATE_NEWS_FILE, GATE_STRICT_FILE};
     LOCAL_STR(mark) = server_config_path(in->data_dir, GATE_UNSYNCED_FILE, "");
     if (!access(mark, F_OK)) {
-        run_fail(
-            r, ERROR_needs_recovery,
-            "the disk of %s may be missing commits, which only its gate can restore. Start the server if it is down, and first run: holdfast setting set durability=server",
-            in->unit);
+        run_fail(r, ERROR_needs_recovery, MSG_DISK_MAY_MISS_COMMITS, in->unit);
         return;
     }
     run_say(r, "Remove the gate from %s:", in->unit);

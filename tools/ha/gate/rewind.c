@@ -36,6 +36,22 @@
 #include <time.h>
 #include <unistd.h>
 
+/* clang-format off */
+#define MSG_INDEX_UNREADABLE \
+    "cannot read the binlog's index %s.\n" \
+    "If log_bin was changed in the server's configuration, change it back: the server has to find this binlog at its next start"
+#define MSG_STILL_THE_SOURCE \
+    "this server is still the source: no other one was promoted. If it is down, just start it; the cluster then takes its last transactions and acknowledges them"
+#define MSG_SERVER_IS_RUNNING \
+    "a server is running on %s.\n" \
+    "If it is an old source whose commits hang, kill it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\n" \
+    "If it has been restarted, try: holdfast replica rejoin HOST"
+#define MSG_UNSEEN_PAST_TIMEOUT \
+    "cannot rewind: the cluster has not seen the server for longer than its semi-sync timeout, so these commits may have returned without an ACK." REBUILD
+#define MSG_NONE_PROMOTED \
+    "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them"
+/* clang-format on */
+
 enum {
     TEXT_MAX = 64 << 20, /* max bytes of a binlog index */
     LOCK_WAIT_S = 3,     /* seconds to wait for the locks of a dying server */
@@ -185,10 +201,8 @@ static bool rewind_read_index(struct rewind *w)
 {
     rewind_find_index(w);
     if (!w->index_path || input_read_path(w->index_path, &w->index)) {
-        return run_fail(
-            w->r, ERROR_file_error,
-            "cannot read the binlog's index %s.\nIf log_bin was changed in the server's configuration, change it back: the server has to find this binlog at its next start",
-            w->index_path ? w->index_path : "");
+        return run_fail(w->r, ERROR_file_error, MSG_INDEX_UNREADABLE,
+                        w->index_path ? w->index_path : "");
     }
     LOCAL_STR(lines) = mem_str(buf_cstr(&w->index));
     for (char *rest = lines, *line; (line = strsep(&rest, "\n")) && line[0];) {
@@ -232,9 +246,7 @@ static bool rewind_find_change(struct rewind *w)
                         em.text);
     }
     if (h.server_id == strtoul(run_status(w->r, STATUS_source_server_id), NULL, 10)) {
-        return run_fail(
-            w->r, ERROR_is_source,
-            "this server is still the source: no other one was promoted. If it is down, just start it; the cluster then takes its last transactions and acknowledges them");
+        return run_fail(w->r, ERROR_is_source, MSG_STILL_THE_SOURCE);
     }
     w->change = changes_that_replaced(&w->r->changes, h.server_id);
     if (!w->change) {
@@ -254,10 +266,7 @@ static bool rewind_find_change(struct rewind *w)
             w->change->from);
     }
     if (w->running) {
-        return run_fail(
-            w->r, ERROR_server_running,
-            "a server is running on %s.\nIf it is an old source whose commits hang, kill it with SIGKILL: SIGTERM would commit them. If you have just killed it, wait until the process is gone.\nIf it has been restarted, try: holdfast replica rejoin HOST",
-            w->dir);
+        return run_fail(w->r, ERROR_server_running, MSG_SERVER_IS_RUNNING, w->dir);
     }
     return !w->change->doubt[0] ||
            run_fail(
@@ -350,9 +359,7 @@ static bool rewind_read_tail(struct rewind *w)
     /* The server may have kept running after the cluster last saw it. If its semi-sync timeout can
      * have passed since then, the waiting commits may have returned to their clients. */
     if (w->tail.found && (uint64_t)time(NULL) >= w->change->fenced_until) {
-        run_fail(
-            w->r, ERROR_rewind_would_lose_commits,
-            "cannot rewind: the cluster has not seen the server for longer than its semi-sync timeout, so these commits may have returned without an ACK." REBUILD);
+        run_fail(w->r, ERROR_rewind_would_lose_commits, MSG_UNSEEN_PAST_TIMEOUT);
     }
     return run_ok(w->r);
 }
@@ -538,9 +545,7 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
                                .locks = {-1, -1}, .index.max = TEXT_MAX);
     tail_init(&w->tail, r->held);
     if (!r->changes.n) {
-        run_fail(
-            r, ERROR_not_replaced,
-            "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them");
+        run_fail(r, ERROR_not_replaced, MSG_NONE_PROMOTED);
     }
     if (rewind_become_server_user(w) && rewind_io(w, !access(w->dir, W_OK), "write to", w->dir)) {
         rewind_check_options(w);

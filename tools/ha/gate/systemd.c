@@ -20,6 +20,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+/* clang-format off */
+#define MSG_SHARED_SECTION \
+    "the configuration has the section %s, so the gate's options would also reach another server. Give each server its own file, and name it with --server-config FILE"
+/* clang-format on */
+
 enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
 
 #define SERVICE ".service"
@@ -137,10 +142,7 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
             "systemd is not running here. Give --dir DIR, and put the gate around the server's command");
     }
     if (s->config.instance_group[0]) {
-        return run_fail(
-            r, ERROR_service_setup,
-            "the configuration has the section %s, so the gate's options would also reach another server. Give each server its own file, and name it with --server-config FILE",
-            s->config.instance_group);
+        return run_fail(r, ERROR_service_setup, MSG_SHARED_SECTION, s->config.instance_group);
     }
     if (!name || strchr(name, '/') || strlen(name) >= sizeof in->unit) {
         return run_fail(r, ERROR_service_setup,

@@ -32,6 +32,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NO_LOG_UPDATES \
+    "%s runs with log_slave_updates=OFF. If its binlog contains the load of a dump, the cluster cannot follow it as a source.\n" \
+    "Choose a server that has it ON, if there is one"
+/* clang-format on */
+
 enum {
     CELL_MAX = 60,   /* max bytes of GTIDs in a cell of a table */
     CATCH_UP_S = 600 /* seconds to wait for the server without --wait */
@@ -164,9 +170,7 @@ static void compensate_check_unlogged(struct run *r, struct server *s)
         }
     }
     if (run_ok(r)) {
-        report_warn(
-            "%s runs with log_slave_updates=OFF. If its binlog contains the load of a dump, the cluster cannot follow it as a source.\nChoose a server that has it ON, if there is one",
-            s->name);
+        report_warn(MSG_NO_LOG_UPDATES, s->name);
     }
 }
 

@@ -12,6 +12,12 @@
 
 #include <inttypes.h>
 
+/* clang-format off */
+#define MSG_ERRANT_NOT_FILLED \
+    "%s has errant transactions, and %s. Nothing was changed.\n" \
+    "holdfast check %s lists them. After you have reverted their changes, run: holdfast replica rejoin %s --allow-errant"
+/* clang-format on */
+
 enum { READ_S = 600 }; /* an operator waits longer than a failover does */
 
 static void fill_judge_server(struct run *r, const char *address, struct server *source,
@@ -25,10 +31,8 @@ static void fill_judge_server(struct run *r, const char *address, struct server 
     }
     LOCAL_GTIDS(own) = gtid_lacking(s.has, source->has, NULL);
     if (errant_classify(r, &s, own, NULL, &why) != ERRANT_HARMLESS) {
-        run_fail(
-            r, ERROR_errant_transactions,
-            "%s has errant transactions, and %s. Nothing was changed.\nholdfast check %s lists them. After you have reverted their changes, run: holdfast replica rejoin %s --allow-errant",
-            s.name, why.text, s.name, s.name);
+        run_fail(r, ERROR_errant_transactions, MSG_ERRANT_NOT_FILLED, s.name, why.text, s.name,
+                 s.name);
     }
     run_say(r, "%s has %" PRIu64 " errant transaction%s%s", s.name, gtid_set_count(own),
             gtid_set_count(own) == 1 ? "" : "s",

@@ -38,6 +38,23 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_SLAVE_POS_BEHIND \
+    "the gtid_slave_pos of %s is behind its position, so it would apply transactions twice.\n" \
+    "Stop its replication, and set it to BINLOG_GTID_POS() of that position on the source. That is currently '%s'"
+#define MSG_MISSING_GTIDS_UNREADABLE \
+    "the gtid_executed of %s is missing transactions that cannot be read on the source: %s\n" \
+    "If they are from before its position, it would apply them twice. In that case, add them to its gtid_purged"
+#define MSG_OLDER_THAN_BINLOG \
+    "%s has not applied transactions that are older than the binlog of %s (%s).\n" \
+    "Move it when it has applied them. If it cannot, rebuild it: holdfast replica add %s --replace"
+#define MSG_RECEIVED_MORE \
+    "%s has received transactions that %s is missing (%s).\n" \
+    "If the cluster is still catching up, try again later. After a failover: holdfast replica rejoin %s"
+#define MSG_KEEPS_RELAY_LOG \
+    "%s keeps its relay log, because the oldest transactions in it have been purged on the source or the nodes. Move it again when it has applied them: then it can also get the list of the nodes"
+/* clang-format on */
+
 enum {
     CONNECT_S = 15,  /* for the replica to connect to its target */
     AHEAD_S = 5,     /* for the target to get what the replica has received */
@@ -230,10 +247,8 @@ static void moving_check_position(struct moving *m)
         gtid_set_print(there, &text);
         for (size_t at = 0; gtid_set_next(there, &at, &wanted, NULL);) {
             if (!gtid_set_newest(s->applied, wanted.domain, &applied) || applied.gno < wanted.gno) {
-                run_fail(
-                    r, ERROR_would_apply_twice,
-                    "the gtid_slave_pos of %s is behind its position, so it would apply transactions twice.\nStop its replication, and set it to BINLOG_GTID_POS() of that position on the source. That is currently '%s'",
-                    s->name, buf_cstr(&text));
+                run_fail(r, ERROR_would_apply_twice, MSG_SLAVE_POS_BEHIND, s->name,
+                         buf_cstr(&text));
             }
         }
         return;
@@ -247,10 +262,7 @@ static void moving_check_position(struct moving *m)
     (void)errant_read(r, m->source, lacking, s->has, moving_note_place, &first, &em);
     int order = strverscmp(first.file, file);
     if (!first.file[0]) {
-        run_fail(
-            r, ERROR_would_apply_twice,
-            "the gtid_executed of %s is missing transactions that cannot be read on the source: %s\nIf they are from before its position, it would apply them twice. In that case, add them to its gtid_purged",
-            s->name, em.text);
+        run_fail(r, ERROR_would_apply_twice, MSG_MISSING_GTIDS_UNREADABLE, s->name, em.text);
     } else if (order < 0 || (order == 0 && first.end <= position)) {
         run_fail(
             r, ERROR_would_apply_twice,
@@ -329,10 +341,8 @@ static void moving_check_not_behind(struct moving *m)
     gtid_lacking_print(needed, s->has, NAMED_MAX, &named);
     m->keeps_relay_log = moving_can_keep_relay_log(s, needed);
     if (!m->keeps_relay_log) {
-        run_fail(
-            r, ERROR_binlog_purged,
-            "%s has not applied transactions that are older than the binlog of %s (%s).\nMove it when it has applied them. If it cannot, rebuild it: holdfast replica add %s --replace",
-            s->name, moving_target_name(m), buf_cstr(&named), s->name);
+        run_fail(r, ERROR_binlog_purged, MSG_OLDER_THAN_BINLOG, s->name, moving_target_name(m),
+                 buf_cstr(&named), s->name);
     }
 }
 
@@ -376,10 +386,8 @@ static void moving_check_not_ahead(struct moving *m)
         if (cut || clock_seconds() >= end) {
             LOCAL_GTIDS(ahead) = gtid_lacking(got, there, NULL);
             gtid_lacking_print(ahead, there, NAMED_MAX, &named);
-            run_fail(
-                r, ERROR_ahead_of_cluster,
-                "%s has received transactions that %s is missing (%s).\nIf the cluster is still catching up, try again later. After a failover: holdfast replica rejoin %s",
-                s->name, moving_target_name(m), buf_cstr(&named), s->name);
+            run_fail(r, ERROR_ahead_of_cluster, MSG_RECEIVED_MORE, s->name, moving_target_name(m),
+                     buf_cstr(&named), s->name);
         }
         clock_nap();
     }
@@ -677,9 +685,7 @@ static void moving_report(struct moving *m)
                     s->name);
     }
     if (m->keeps_relay_log) {
-        report_warn(
-            "%s keeps its relay log, because the oldest transactions in it have been purged on the source or the nodes. Move it again when it has applied them: then it can also get the list of the nodes",
-            s->name);
+        report_warn(MSG_KEEPS_RELAY_LOG, s->name);
     }
 }
 

@@ -38,6 +38,12 @@
 #include <stdio.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_TABLES_DIFFER \
+    "%s has transactions that %s (%s), so its tables differ from the source's.\n" \
+    "holdfast check %s lists them. Rebuild it after you have saved what you need: holdfast replica add %s --replace"
+/* clang-format on */
+
 enum {
     CATCH_UP_S = 3600,
     NAMED_MAX = 300 /* max bytes of GTIDs in a message */
@@ -114,11 +120,9 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, const struct gti
                 "Rebuild it if that is not possible: holdfast replica add %s --replace",
                 s->name, buf_cstr(&named), s->name, s->name, s->name);
         }
-        run_fail(
-            r, ERROR_cut_transactions,
-            "%s has transactions that %s (%s), so its tables differ from the source's.\nholdfast check %s lists them. Rebuild it after you have saved what you need: holdfast replica add %s --replace",
-            s->name, cut ? "were cut from the old source" : "the cluster does not hold",
-            buf_cstr(&named), s->name, s->name);
+        run_fail(r, ERROR_cut_transactions, MSG_TABLES_DIFFER, s->name,
+                 cut ? "were cut from the old source" : "the cluster does not hold",
+                 buf_cstr(&named), s->name, s->name);
     }
     return run_ok(r);
 }

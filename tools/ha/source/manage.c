@@ -22,6 +22,12 @@
 #include <inttypes.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_NO_LONGER_MANAGED \
+    "The cluster is in %s mode: if the source is lost, an operator has to run holdfast failover.\n" \
+    "Installed gates keep working until holdfast gate uninstall removes them. On MariaDB, gtid_strict_mode stays on until a server restarts; if it stops a replica, run holdfast replica rejoin."
+/* clang-format on */
+
 static bool manage_read_cluster(struct run *r)
 {
     return run_connect(r) && run_read_changes(r) && known_servers_read(r) && run_read_settings(r) &&
@@ -239,10 +245,8 @@ void unmanage_source(struct run *r)
         run_set(r, "mode", MODE_NAMES[MODE_PROTECTED]);
     }
     if (run_read_settings(r) && !r->options.dry_run) {
-        run_done(
-            r,
-            "The cluster is in %s mode: if the source is lost, an operator has to run holdfast failover.\nInstalled gates keep working until holdfast gate uninstall removes them. On MariaDB, gtid_strict_mode stays on until a server restarts; if it stops a replica, run holdfast replica rejoin.",
-            MODE_NAMES[run_mode(r) == MODE_COPY ? MODE_COPY : MODE_PROTECTED]);
+        run_done(r, MSG_NO_LONGER_MANAGED,
+                 MODE_NAMES[run_mode(r) == MODE_COPY ? MODE_COPY : MODE_PROTECTED]);
     }
 }
 

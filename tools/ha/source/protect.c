@@ -39,6 +39,15 @@
 #include <string.h>
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_INIT_FILE \
+    "%s has the init_file %s. A write there would wait for an ACK before the cluster can connect, so the server would not start.\n" \
+    "If the file writes, put SET sql_log_bin = 0; into its first line"
+#define MSG_RELAXED_SOURCE \
+    "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\n" \
+    "This command sets %s to 1, which costs a sync to disk for each group of commits"
+/* clang-format on */
+
 enum {
     LOCK_WAIT_S = 5,   /* a statement of ours may wait this long for a lock */
     LOGIN_S = 15,      /* give up if the cluster's connection to the server fails for this long */
@@ -205,9 +214,7 @@ static void protect_confirm_init_file(struct protection *p)
         return;
     }
     LOCAL_STR(file) = mem_str(server_value(r, s, "SELECT @@GLOBAL.init_file"));
-    LOCAL_STR(danger) = mem_printf(
-        "%s has the init_file %s. A write there would wait for an ACK before the cluster can connect, so the server would not start.\nIf the file writes, put SET sql_log_bin = 0; into its first line",
-        s->name, file);
+    LOCAL_STR(danger) = mem_printf(MSG_INIT_FILE, s->name, file);
     if (file[0] && r->options.dry_run) {
         report_warn("%s", danger);
     } else if (file[0]) {
@@ -238,12 +245,8 @@ static void protect_ask_durable(struct protection *p)
         return;
     }
     struct attempt attempt = run_attempt(p->r);
-    p->durable =
-        p->for_managed ||
-        consent_continue(
-            p->r,
-            "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\nThis command sets %s to 1, which costs a sync to disk for each group of commits",
-            buf_cstr(&relaxed), p->s->name, them);
+    p->durable = p->for_managed ||
+                 consent_continue(p->r, MSG_RELAXED_SOURCE, buf_cstr(&relaxed), p->s->name, them);
     run_recover(p->r, attempt, NULL);
     if (!p->durable) {
         report_warn(

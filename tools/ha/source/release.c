@@ -26,6 +26,38 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_GATES_REMAIN \
+    "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there, and the source must not have it.\n" \
+    "Without the nodes they start read-only, or after a crash not at all.\n" \
+    "Before you stop the nodes permanently, run on each of these machines: holdfast gate uninstall\n" \
+    "Without systemd, take holdfast gate run out of the command that starts the server, and restart it"
+#define MSG_RELEASED \
+    "Released: commits on the source no longer wait, and the cluster no longer follows it. New commits there are not protected.\n" \
+    "If its configuration file enables semi-sync, remove that. To protect it again: holdfast source protect HOST"
+#define MSG_NO_MAJORITY \
+    "no majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\n" \
+    "They may also do that later, if they return without this node and this command cannot reach the candidates now. New commits would then be missing on the new source.\n" \
+    "Make sure that no replica has become the source"
+#define MSG_SOURCE_UNKNOWN \
+    "nothing was changed: the cluster has no leader, so it cannot tell whether %s is its source.\n" \
+    "It follows %s: run holdfast source release --db-user USER without a host"
+#define MSG_NOT_MARKED \
+    "the release is not marked on %s. If the other nodes return without this one, and do not reach the source, they may promote such a server. It would be missing the new commits.\n" \
+    "So keep this node running, and start the other nodes where they reach it"
+#define MSG_RELEASED_WITHOUT_LEADER \
+    "Commits on %s no longer wait, and are not protected.\n" \
+    "The cluster has no leader. When it has one again and finds a mark, it follows the source, but does not fail over automatically.\n" \
+    "Then protect the source again: holdfast source protect HOST --db-user USER\n" \
+    "Or run this command once more, to make the cluster stop following."
+#define MSG_SEMI_SYNC_UNKNOWN \
+    "Semi-sync on %s may be off or on, so the cluster no longer fails over automatically.\n" \
+    "Run this command again, or protect the source: holdfast source protect HOST"
+#define MSG_IF_NO_LOGIN_WORKS \
+    "If no login works there, first prevent a failover: holdfast setting set mode=copy\n" \
+    "Then make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)"
+/* clang-format on */
+
 /* Warns about the connected replicas. They stay connected and look up to date, while the source
  * continues without them. */
 static void release_name_replicas(struct run *r)
@@ -83,9 +115,7 @@ static void release_name_gates(struct run *r)
         }
     }
     if (run_ok(r) && names.len) {
-        report_warn(
-            "these servers still start through the gate: %s. From now on each starts as its own configuration says, so a replica needs read_only there, and the source must not have it.\nWithout the nodes they start read-only, or after a crash not at all.\nBefore you stop the nodes permanently, run on each of these machines: holdfast gate uninstall\nWithout systemd, take holdfast gate run out of the command that starts the server, and restart it",
-            buf_cstr(&names));
+        report_warn(MSG_GATES_REMAIN, buf_cstr(&names));
     }
 }
 
@@ -97,9 +127,7 @@ static void release_stop_following(struct run *r)
     json_bool(&r->json, "still_followed", false);
     if (!r->options.dry_run) {
         failover_account_say_left(r);
-        run_done(
-            r,
-            "Released: commits on the source no longer wait, and the cluster no longer follows it. New commits there are not protected.\nIf its configuration file enables semi-sync, remove that. To protect it again: holdfast source protect HOST");
+        run_done(r, MSG_RELEASED);
     }
 }
 
@@ -113,9 +141,7 @@ static bool release_check_no_other_source(struct run *r)
         run_read_changes(r);
         run_check_no_change(r);
     } else if (!r->options.dry_run) {
-        consent_loss(
-            r,
-            "no majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\nThey may also do that later, if they return without this node and this command cannot reach the candidates now. New commits would then be missing on the new source.\nMake sure that no replica has become the source");
+        consent_loss(r, MSG_NO_MAJORITY);
     }
     return has_majority;
 }
@@ -129,10 +155,7 @@ static void release_check_is_source(struct run *r, struct server *s, bool has_le
     /* Only the leader knows the server_id of the source. Without one, compare the addresses. */
     if (!has_leader) {
         if (run_read_own_status(r) && strcmp(run_status(r, STATUS_source), s->name) != 0) {
-            run_fail(
-                r, ERROR_no_leader,
-                "nothing was changed: the cluster has no leader, so it cannot tell whether %s is its source.\nIt follows %s: run holdfast source release --db-user USER without a host",
-                s->name, run_status(r, STATUS_source));
+            run_fail(r, ERROR_no_leader, MSG_SOURCE_UNKNOWN, s->name, run_status(r, STATUS_source));
         }
         return;
     }
@@ -176,17 +199,12 @@ static void release_without_majority(struct run *r, struct server *s)
     release_mark_source(r, s);
     json_bool(&r->json, "still_followed", true);
     if (run_ok(r) && unmarked.len) {
-        report_warn(
-            "the release is not marked on %s. If the other nodes return without this one, and do not reach the source, they may promote such a server. It would be missing the new commits.\nSo keep this node running, and start the other nodes where they reach it",
-            buf_cstr(&unmarked));
+        report_warn(MSG_NOT_MARKED, buf_cstr(&unmarked));
     }
     if (r->options.dry_run) {
         run_done(r, "The cluster has no leader, so it would learn of the release later.");
     } else {
-        run_done(
-            r,
-            "Commits on %s no longer wait, and are not protected.\nThe cluster has no leader. When it has one again and finds a mark, it follows the source, but does not fail over automatically.\nThen protect the source again: holdfast source protect HOST --db-user USER\nOr run this command once more, to make the cluster stop following.",
-            s->name);
+        run_done(r, MSG_RELEASED_WITHOUT_LEADER, s->name);
     }
 }
 
@@ -211,10 +229,7 @@ static void release_with_majority(struct run *r, struct server *s)
         release_open_source(r, s);
         release_stop_following(r);
     } else if (was_sent && !r->failure.number) {
-        run_explain(
-            r,
-            "Semi-sync on %s may be off or on, so the cluster no longer fails over automatically.\nRun this command again, or protect the source: holdfast source protect HOST",
-            s->name);
+        run_explain(r, MSG_SEMI_SYNC_UNKNOWN, s->name);
     } else if (before != MODE_COPY) {
         struct cleanup cleanup = run_cleanup_begin(r);
         run_set_mode(r, before);
@@ -255,9 +270,7 @@ static void release_by_cluster(struct run *r)
         run_explain(
             r,
             "Use an account with the required privileges: holdfast source release --db-user USER");
-        run_explain(
-            r,
-            "If no login works there, first prevent a failover: holdfast setting set mode=copy\nThen make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)");
+        run_explain(r, MSG_IF_NO_LOGIN_WORKS);
     }
     run_read_status(r);
     run_set_mode(r, MODE_COPY);

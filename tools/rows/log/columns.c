@@ -15,6 +15,11 @@
 #include <string.h>
 #include <xxhash.h>
 
+/* clang-format off */
+#define MSG_OLD_TIME_FORMAT \
+    "%s.%s has times in the format of MariaDB 5.3. If they have fractions of a second, its rows are misread: the binlog is missing the sizes of these columns, and %s"
+/* clang-format on */
+
 enum {
     BUCKETS = 1024,
     RETRY_S = 10,     /* seconds until a source that has failed is asked again */
@@ -260,9 +265,7 @@ static void warn_of_table(const struct table_map *map, const char *why)
                     map->db, map->table, why);
     }
     if (table_map_lacks_old_digits(map)) {
-        report_warn(
-            "%s.%s has times in the format of MariaDB 5.3. If they have fractions of a second, its rows are misread: the binlog is missing the sizes of these columns, and %s",
-            map->db, map->table, why);
+        report_warn(MSG_OLD_TIME_FORMAT, map->db, map->table, why);
     }
 }
 

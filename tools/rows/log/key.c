@@ -9,6 +9,11 @@
 #include <string.h>
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_NOT_SEARCHED \
+    "--key: %" PRIu64 " transactions could not be searched, from %s to %s: the binlog is missing the names or the values of these columns. A position, such as --key @1=42, needs no name"
+/* clang-format on */
+
 enum { PARTS_MAX = 32 }; /* columns of a key, as in MariaDB */
 
 struct key_part {
@@ -256,10 +261,7 @@ void row_key_report(const struct row_key *key)
     if (key->missed) {
         log_txn_name(&key->first_missed, first);
         log_txn_name(&key->last_missed, last);
-        report_warn(
-            "--key: %" PRIu64
-            " transactions could not be searched, from %s to %s: the binlog is missing the names or the values of these columns. A position, such as --key @1=42, needs no name",
-            key->missed, first, last);
+        report_warn(MSG_NOT_SEARCHED, key->missed, first, last);
     } else if (key->has_seen_rows && !key->has_seen_columns) {
         report_warn("--key: none of the tables that were searched has these columns");
     }

@@ -9,6 +9,12 @@
 
 #include <openssl/evp.h>
 
+/* clang-format off */
+#define MSG_NEEDS_FULL_IMAGE \
+    "%s has generated columns, which need binlog_row_image=FULL while row events are applied, and the account may not set that for its session.\n" \
+    "Set it globally for the duration of the undo, or use --sql"
+/* clang-format on */
+
 enum {
     STATEMENT_BYTES = 512 << 10, /* of the events of one statement, unless a row is larger */
     TIME_BYTES = 8               /* most bytes of a DATETIME or TIMESTAMP in a row image */
@@ -355,11 +361,7 @@ static void check_row_image(struct undo *u)
     for (const struct table *t = u->tables; t && !is_full; t = t->next) {
         for (size_t i = 0; i < t->map.n; i++) {
             if (t->columns[i].role == ROLE_DERIVED) {
-                undo_refuse(
-                    u, "setting",
-                    "%s has generated columns, which need binlog_row_image=FULL while row events are applied, and the account may not set that for its session.\n"
-                    "Set it globally for the duration of the undo, or use --sql",
-                    t->label);
+                undo_refuse(u, "setting", MSG_NEEDS_FULL_IMAGE, t->label);
             }
         }
     }

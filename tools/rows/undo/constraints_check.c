@@ -11,6 +11,11 @@
  * are repeated until a round finds nothing new. */
 #include "tools/rows/undo/undo_impl.h"
 
+/* clang-format off */
+#define MSG_LONG_CHAIN \
+    "a long chain of rows block each other through a unique key or a foreign key. Resolve the first conflict that is listed, and run the command again"
+/* clang-format on */
+
 enum { ROUNDS_MAX = 20 };
 
 /* A sorted set of hashes. */
@@ -327,9 +332,7 @@ bool constraints_check(struct undo *u, struct range range, bool lock)
         has_new = u->n_conflicts > before && c->has_relied;
     }
     if (has_new) {
-        undo_refuse(
-            u, "constraint",
-            "a long chain of rows block each other through a unique key or a foreign key. Resolve the first conflict that is listed, and run the command again");
+        undo_refuse(u, "constraint", MSG_LONG_CHAIN);
     }
     for (size_t i = 0; i < (size_t)CHUNK_ROWS * KEY_COLUMNS_MAX; i++) {
         buf_free(&c->probes[i / KEY_COLUMNS_MAX].values[i % KEY_COLUMNS_MAX].text);

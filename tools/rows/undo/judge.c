@@ -4,6 +4,13 @@
  * So changes that were never logged, by a cascade or with sql_log_bin=0, are found too. */
 #include "tools/rows/undo/undo_impl.h"
 
+/* clang-format off */
+#define MSG_GENERATED_VALUE_DIFFERS \
+    "the server computes a different value for the generated column %s of %s than the original. Was the row written in a time zone other than the server's default?"
+#define MSG_ROW_NOT_RESTORED \
+    "%s accepted the row events, but a row of %s does not have its old values. Replication filters and slave_skip_errors also apply to row events. Remove them, or use --sql"
+/* clang-format on */
+
 uint64_t effect_key(const struct table *t, bool old)
 {
     uint64_t hash = t->number;
@@ -165,10 +172,8 @@ static bool is_restored(struct undo *u, const struct chunk *chunk, size_t i)
         if (c->is_verified && c->is_changed) {
             chunk_value(chunk, i, column, &u->scratch);
             if (!value_equal(&u->scratch, &c->old)) {
-                return undo_refuse(
-                    u, "constraint",
-                    "the server computes a different value for the generated column %s of %s than the original. Was the row written in a time zone other than the server's default?",
-                    t->schema.columns[column].name, t->label);
+                return undo_refuse(u, "constraint", MSG_GENERATED_VALUE_DIFFERS,
+                                   t->schema.columns[column].name, t->label);
             }
         }
     }
@@ -192,10 +197,7 @@ static void read_back(struct undo *u, struct table *t, struct range range)
         chunk_fetch(u, chunk, " FOR UPDATE");
         for (size_t i = 0; i < chunk->n && run_ok(u->r); i++) {
             if (!is_restored(u, chunk, i)) {
-                undo_refuse(
-                    u, "setting",
-                    "%s accepted the row events, but a row of %s does not have its old values. Replication filters and slave_skip_errors also apply to row events. Remove them, or use --sql",
-                    u->source.name, t->label);
+                undo_refuse(u, "setting", MSG_ROW_NOT_RESTORED, u->source.name, t->label);
             }
         }
         goes_on = u->skips_errors || t->sends_generated;

@@ -13,6 +13,12 @@
 
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_KEY_MAY_HAVE_CASCADED \
+    "%s gave a row of %s a %s that another row had. ON UPDATE CASCADE may have done the same to primary keys of %s, and the binlog does not show that.\n" \
+    "holdfast log show prints the old rows"
+/* clang-format on */
+
 enum { FREED_BITS = 1 << 26 };
 
 /* Watches the columns from which a cascade reaches this one, also through several tables. */
@@ -81,10 +87,8 @@ static void follow_row(struct undo *u, const struct table *t, const struct log_i
         }
         if (is_update && (before[i].state == CELL_ABSENT || u->freed[to / 8] >> to % 8 & 1)) {
             log_txn_name(item->txn, name);
-            undo_refuse(
-                u, "cascade",
-                "%s gave a row of %s a %s that another row had. ON UPDATE CASCADE may have done the same to primary keys of %s, and the binlog does not show that.\nholdfast log show prints the old rows",
-                name, t->label, t->schema.columns[i].name, t->moves[i]->label);
+            undo_refuse(u, "cascade", MSG_KEY_MAY_HAVE_CASCADED, name, t->label,
+                        t->schema.columns[i].name, t->moves[i]->label);
         }
         u->parent_key_changed = u->parent_key_changed || is_update;
         u->freed[from / 8] |= (uint8_t)(1 << from % 8);

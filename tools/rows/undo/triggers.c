@@ -8,6 +8,14 @@
  * the wrong values are back. */
 #include "tools/rows/undo/undo_impl.h"
 
+/* clang-format off */
+#define MSG_ONLINE_SCHEMA_CHANGE \
+    "an online schema change is copying %s (trigger %s), and its copy would miss the undo.\n" \
+    "Stop that tool before it swaps the tables. Drop its triggers, and then its copy. Then repeat the undo, with --table for the tables that remain"
+#define MSG_NEWER_TRIGGER \
+    "the trigger %s on %s is newer than the mistake, and does not fire for the undo. If it keeps another table up to date, correct that table yourself"
+/* clang-format on */
+
 /* the trigger names of pt-online-schema-change, LHM, OnlineSchemaChange and oak-online-alter-table
  */
 #define SCHEMA_CHANGE_TRIGGERS "^(pt_osc_|rt_pt_osc_|lhmt_|__osc_)|_oak$"
@@ -26,16 +34,10 @@ void triggers_check(struct undo *u, struct table *t)
     for (size_t i = 0; i < rows->nrows && run_ok(u->r); i++) {
         const char *name = run_cell_in(u->r, rows, i, "TRIGGER_NAME");
         if (value_is_yes(run_cell_in(u->r, rows, i, "Copies"))) {
-            undo_refuse(
-                u, "schema_change",
-                "an online schema change is copying %s (trigger %s), and its copy would miss the undo.\n"
-                "Stop that tool before it swaps the tables. Drop its triggers, and then its copy. Then repeat the undo, with --table for the tables that remain",
-                t->label, name);
+            undo_refuse(u, "schema_change", MSG_ONLINE_SCHEMA_CHANGE, t->label, name);
         } else if (strtoll(run_cell_in(u->r, rows, i, "Created"), NULL, 10) >
                    (long long)u->first.time) {
-            report_warn(
-                "the trigger %s on %s is newer than the mistake, and does not fire for the undo. If it keeps another table up to date, correct that table yourself",
-                name, t->label);
+            report_warn(MSG_NEWER_TRIGGER, name, t->label);
         }
     }
     if (!t->has_triggers && !account_has(u, "TRIGGER", t->db)) {

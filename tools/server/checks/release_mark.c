@@ -8,6 +8,12 @@
 
 #include <string.h>
 
+/* clang-format off */
+#define MSG_OTHER_WAS_PROMOTED \
+    "%s is not released, because the other nodes seem to have promoted %s, or to be doing so.\n" \
+    "Only if that is certainly wrong, run on %s: SET GLOBAL %s_enabled = OFF"
+/* clang-format on */
+
 #define ACCOUNT "'" RELEASED_USER "'@'localhost'"
 
 enum { LOCK_WAIT_S = 2 }; /* a backup on a candidate must not delay the release for longer */
@@ -69,10 +75,8 @@ static void check_none_is_promoted(struct run *r, const struct server *source)
 {
     for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
         if (may_be_promoted(&r->servers[i], source) && seems_promoted(r, &r->servers[i])) {
-            run_fail(
-                r, ERROR_source_changing,
-                "%s is not released, because the other nodes seem to have promoted %s, or to be doing so.\nOnly if that is certainly wrong, run on %s: SET GLOBAL %s_enabled = OFF",
-                source->name, r->servers[i].address, source->name, source->plugin);
+            run_fail(r, ERROR_source_changing, MSG_OTHER_WAS_PROMOTED, source->name,
+                     r->servers[i].address, source->name, source->plugin);
         }
     }
 }

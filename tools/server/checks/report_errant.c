@@ -24,6 +24,16 @@
 #include <string.h>
 #include <strings.h>
 
+/* clang-format off */
+#define MSG_MAY_BE_DUMP \
+    "The errant transactions were made on this server itself. If it was built from a dump, they are the load of that dump, and harmless. If it became the source, the others would not get them."
+#define MSG_COMMITS_WAIT \
+    "%" PRIu64 " commit%s on %s wait%s for an ACK that will not arrive, and no other server has %s.\n" \
+    "Do not disable semi-sync there: the clients would be told that their commits succeeded.\n" \
+    "Keep clients away from this server, and kill it with SIGKILL.\n" \
+    "If holdfast failover has replaced it, run holdfast gate rewind on its machine before it starts. Otherwise start it again, and run this command once more"
+/* clang-format on */
+
 enum {
     FILES_LISTED = 3,          /* without a dump, list the events of this many binlog files */
     EVENTS_LISTED = 200,       /* list at most this many events */
@@ -268,9 +278,7 @@ static void examine_say_may_rejoin(const struct run *r, const struct difference 
         return;
     }
     if (d->server->dialect.has_gtid_domains) {
-        run_say(
-            r,
-            "The errant transactions were made on this server itself. If it was built from a dump, they are the load of that dump, and harmless. If it became the source, the others would not get them.");
+        run_say(r, MSG_MAY_BE_DUMP);
     } else {
         run_say(
             r,
@@ -330,14 +338,8 @@ static void examine_refuse_waiting(struct run *r, struct server *s)
     struct semi_sync_counters counters = semi_sync_count(r, s);
     bool one = counters.waiting == 1;
     if (counters.waiting && !counters.clients) {
-        run_fail(
-            r, ERROR_commits_wait,
-            "%" PRIu64
-            " commit%s on %s wait%s for an ACK that will not arrive, and no other server has %s.\n"
-            "Do not disable semi-sync there: the clients would be told that their commits succeeded.\n"
-            "Keep clients away from this server, and kill it with SIGKILL.\n"
-            "If holdfast failover has replaced it, run holdfast gate rewind on its machine before it starts. Otherwise start it again, and run this command once more",
-            counters.waiting, one ? "" : "s", s->name, one ? "s" : "", one ? "it" : "them");
+        run_fail(r, ERROR_commits_wait, MSG_COMMITS_WAIT, counters.waiting, one ? "" : "s", s->name,
+                 one ? "s" : "", one ? "it" : "them");
     }
 }
 

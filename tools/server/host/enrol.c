@@ -22,6 +22,11 @@
 #include <string.h>
 #include <sys/random.h>
 
+/* clang-format off */
+#define MSG_SERVER_NOT_IDENTIFIED \
+    "The server on this machine could not be identified as a server of the cluster %s. Is the token from the right cluster? A delayed replica may not have the failover account yet."
+/* clang-format on */
+
 #define UNFINISHED ".new" /* ends the name of a file that the gate does not use yet */
 
 enum { LOGIN_S = 2 }; /* a new account may take this long to reach the node's workers */
@@ -85,10 +90,7 @@ bool enrol_prove(struct run *r, struct server *session, struct enrolment *e)
     struct token_request request = e->holder;
     LOCAL_STR(name) = mem_str(e->cluster.name);
     if (local_server_take_lock(r, session, request.lock) && !enrol_send(r, e, &request)) {
-        run_explain(
-            r,
-            "The server on this machine could not be identified as a server of the cluster %s. Is the token from the right cluster? A delayed replica may not have the failover account yet.",
-            name);
+        run_explain(r, MSG_SERVER_NOT_IDENTIFIED, name);
     }
     return run_ok(r);
 }

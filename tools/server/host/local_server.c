@@ -18,6 +18,12 @@
 #include <sys/random.h>
 #include <sys/syscall.h>
 
+/* clang-format off */
+#define MSG_DATA_DIRECTORY_UNUSABLE \
+    "cannot use the data directory %s: %s.\n" \
+    "Run this command as root or as the server's user, and name the server's configuration file with --server-config FILE"
+/* clang-format on */
+
 enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
 
 /* ---- files ---- */
@@ -223,10 +229,7 @@ static char *local_innodb_path(const struct local_server *s)
 
 static bool local_fail_directory(struct run *r, const char *dir)
 {
-    return run_fail(
-        r, ERROR_file_error,
-        "cannot use the data directory %s: %s.\nRun this command as root or as the server's user, and name the server's configuration file with --server-config FILE",
-        dir, strerror(errno));
+    return run_fail(r, ERROR_file_error, MSG_DATA_DIRECTORY_UNUSABLE, dir, strerror(errno));
 }
 
 static bool local_find_directory(struct run *r, struct local_server *s)
