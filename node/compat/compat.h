@@ -35,8 +35,8 @@ void sql_ask_source(struct sql_request *request);
 bool sql_asks_columns(struct sql_call *call);
 bool sql_columns_of_binlog(struct sql_call *call);
 
-/* tool_guards.c. True: the statement would mislead a tool, and has got an error. */
-bool sql_guard_select(struct sql_call *call);
-bool sql_guard_set(struct sql_call *call, const char *name); /* `name`: a session variable */
+/* tool_refusals.c. True: the statement would mislead a tool, and has got an error. */
+bool sql_refuse_tool_select(struct sql_call *call);
+bool sql_refuse_tool_set(struct sql_call *call, const char *name); /* `name`: a session variable */
 
 #endif

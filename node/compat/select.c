@@ -78,7 +78,7 @@ static bool reads_table(const struct sql_call *call)
 void sql_select(struct sql_call *call)
 {
     uint64_t from, count;
-    if (sql_guard_select(call)) {
+    if (sql_refuse_tool_select(call)) {
         return;
     }
     if (sql_names_schema(call)) {
@@ -163,7 +163,7 @@ static bool set_user_variable(struct sql_call *call)
 static bool set_session_variable(struct sql_call *call, const char *name, enum sql_scope scope)
 {
     const struct sql_variable *variable = sql_variable_find(call, name);
-    if (sql_guard_set(call, name)) {
+    if (sql_refuse_tool_set(call, name)) {
         return false;
     }
     if (!variable) {

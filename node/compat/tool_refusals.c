@@ -1,4 +1,4 @@
-/* tool_guards.c: errors that keep a DBA's tools from crashing, and from doing harm, when they
+/* tool_refusals.c: errors that keep a DBA's tools from crashing, and from doing harm, when they
  * connect to a node. docs/tools.md describes the user-visible behaviour.
  *
  * A replica names a node as its source, so tools reach a node without being told to. */
@@ -43,7 +43,7 @@ static bool refuse_performance_schema(struct sql_call *call)
     return false;
 }
 
-bool sql_guard_select(struct sql_call *call)
+bool sql_refuse_tool_select(struct sql_call *call)
 {
     return refuse_server_id(call) || refuse_performance_schema(call);
 }
@@ -51,7 +51,7 @@ bool sql_guard_select(struct sql_call *call)
 /* Each of Percona's tools sets sql_quote_show_create after its login. The name of the program is
  * not reliable: some drivers do not send it. pt-table-sync and pt-table-checksum go on to set
  * binlog_format on the server that they take for the source. */
-bool sql_guard_set(struct sql_call *call, const char *name)
+bool sql_refuse_tool_set(struct sql_call *call, const char *name)
 {
     call->session->is_percona_toolkit |= !call->dry && !strcasecmp(name, "sql_quote_show_create");
     return call->session->is_percona_toolkit && !strcasecmp(name, "binlog_format") &&
