@@ -75,8 +75,8 @@ struct daemon {
     struct env_timer admit_timer;
     bool view_stale, settings_changed;
     bool leading;
-    bool source_is_lost; /* as the link was last told */
-    bool gtids_off;      /* the value of view.gtids_off that the workers were last sent */
+    bool source_is_unrecovered; /* as the link was last told */
+    bool gtids_off;             /* the value of view.gtids_off that the workers were last sent */
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -106,12 +106,12 @@ static bool gtids_off(const struct state *state)
 }
 
 /* A server that has lost writes replays them with its gate's account (tools/ha/gate/recovery.c). */
-static void let_lost_servers_read(const struct state *state, struct view *view)
+static void let_unrecovered_servers_read(const struct state *state, struct view *view)
 {
     const struct record_server *s;
     for (size_t at = 0; (s = servers_next(state, &at));) {
-        bool is_lost = servers_durability(state, s->server_id).state == SYNC_LOST;
-        for (size_t i = 0; is_lost && i < view->n_users; i++) {
+        bool is_unrecovered = servers_durability(state, s->server_id).state == SYNC_UNRECOVERED;
+        for (size_t i = 0; is_unrecovered && i < view->n_users; i++) {
             char gate[32];
             snprintf(gate, sizeof gate, GATE_USER_FORMAT, s->server_id);
             view->users[i].roles |= strcmp(view->users[i].name, gate) ? 0 : ROLE_REPLICA;
@@ -138,7 +138,7 @@ static struct view *new_view(const struct daemon *d)
     LOCAL_BUF(cuts, ENTRY_MAX);
     source_changes_put_cuts(state, &cuts);
     view->cuts = cuts.len ? mem_str(buf_cstr(&cuts)) : NULL;
-    let_lost_servers_read(state, view);
+    let_unrecovered_servers_read(state, view);
     view->seal_key = *cluster_seal_key(d->cluster);
     return view;
 }
@@ -170,9 +170,9 @@ static void apply_changes(struct env_msg *msg)
             serve_stop_turning_away(d->serve);
         }
     }
-    bool source_is_lost = servers_source_is_lost(cluster_state(d->cluster));
-    if (d->settings_changed || source_is_lost != d->source_is_lost) {
-        d->source_is_lost = source_is_lost;
+    bool source_is_unrecovered = servers_source_is_unrecovered(cluster_state(d->cluster));
+    if (d->settings_changed || source_is_unrecovered != d->source_is_unrecovered) {
+        d->source_is_unrecovered = source_is_unrecovered;
         d->settings_changed = false;
         source_settings_changed(d->source);
         monitor_settings_changed(d->monitor);

@@ -206,7 +206,7 @@ struct durability_report durability_get_report(const struct control *control)
                                                        : "rebuild"};
     const char *text = SYNC_REASON_TEXTS[reason], *detail = "";
     struct finding_text fault;
-    if (!cluster_leading(control->cluster) || record.state == SYNC_LOST ||
+    if (!cluster_leading(control->cluster) || record.state == SYNC_UNRECOVERED ||
         (reason == SYNCS_BY_SETTING && record.state == SYNC_DURABLE)) {
         return report;
     }

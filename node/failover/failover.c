@@ -163,7 +163,7 @@ bool failover_awaits_recovery(struct failover *f)
         RESTARTS_MAX = 1     /* within one wait; more are a crash loop */
     };
     const struct recovery *r = failover_recovery(f);
-    return env_wall(f->loop) < r->until && !servers_source_is_lost(failover_state(f)) &&
+    return env_wall(f->loop) < r->until && !servers_source_is_unrecovered(failover_state(f)) &&
            env_now(f->loop) - r->heard_at < GUARD_SILENT_S * ENV_S &&
            failover_source(f).starts - r->starts <= RESTARTS_MAX;
 }

@@ -81,7 +81,7 @@ bool failover_is_silent(const struct failover *f)
     if (!f->ticking || !silence_is_watched(f)) {
         return false;
     }
-    if (servers_source_is_lost(failover_state(f)) ||
+    if (servers_source_is_unrecovered(failover_state(f)) ||
         (silence_process_has_ended(f) && failover_source_status(f).startup == STARTUP_GATE)) {
         return true;
     }

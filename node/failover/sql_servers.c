@@ -363,7 +363,7 @@ static bool admit_start(struct control *control, const struct server_change *cha
     }
     /* The wait is not extended. Otherwise a source that crashes at each start would never be
      * replaced. */
-    if (role == SERVER_SOURCE && !servers_source_is_lost(state) &&
+    if (role == SERVER_SOURCE && !servers_source_is_unrecovered(state) &&
         env_wall(control->loop) >= s->recovery_until) {
         s->recovery_until = env_wall(control->loop) +
                             setting_number(state, SETTING_ID_recovery_wait) * 1000000;

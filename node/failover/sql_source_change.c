@@ -44,7 +44,7 @@ void sql_put_doubt(struct table *table, const struct control *control, uint32_t 
     const struct source_change *change =
         source_change_find(state, servers_status(state, server_id).replaced_by);
     struct era_end end = {.doubt = "the cluster does not know how its time as the source ended"};
-    if (servers_durability(state, server_id).state != SYNC_LOST) {
+    if (servers_durability(state, server_id).state != SYNC_UNRECOVERED) {
         end.doubt[0] = 0;
     } else if (change) {
         end = change->end;

@@ -181,7 +181,7 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id,
     struct record_server server = servers_get(state, server_id);
     struct server_status status = servers_status(state, server_id);
     struct failed_check failed;
-    if (servers_durability(state, server_id).state == SYNC_LOST) {
+    if (servers_durability(state, server_id).state == SYNC_UNRECOVERED) {
         return SERVER_IS_UNSYNCED;
     }
     if (status.match == MATCH_WAIVED &&

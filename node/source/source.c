@@ -191,7 +191,7 @@ static bool source_is_wanted(const struct source *s)
 {
     const struct state *state = cluster_state(s->cluster);
     return s->leading && state->has_source && state->source.running && state->source.host[0] &&
-           !servers_source_is_lost(state);
+           !servers_source_is_unrecovered(state);
 }
 
 struct pending_noop {

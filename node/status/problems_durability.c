@@ -82,7 +82,7 @@ void problems_find_of_durability(const struct control *control, struct problem_l
         if (d.state == SYNC_RELAXED && is_source) {
             find_source_staying_relaxed(control, s->address, d.note, list);
         }
-        if (d.state != SYNC_LOST || !s->address[0]) {
+        if (d.state != SYNC_UNRECOVERED || !s->address[0]) {
             continue;
         }
         const char *why = s->refusal[0] ? s->refusal : d.note;

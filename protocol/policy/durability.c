@@ -3,7 +3,14 @@
 
 #include <string.h>
 
+#include <string.h>
+
 const char *const SYNC_STATE_NAMES[SYNC_STATES] = {"durable", "relaxed", "lost"};
+
+const char *sync_state_shown(const char *word)
+{
+    return word && !strcmp(word, SYNC_STATE_NAMES[SYNC_UNRECOVERED]) ? "unrecovered" : word;
+}
 
 bool sync_state_may_follow(enum sync_state state, enum sync_state next)
 {
@@ -42,7 +49,7 @@ enum sync_reason decide_durability(const struct durability_facts *f)
     if (f->is_changing) {
         return SYNCS_CHANGING;
     }
-    if (!f->is_open || f->state == SYNC_LOST) {
+    if (!f->is_open || f->state == SYNC_UNRECOVERED) {
         return SYNCS_NOT_OPEN;
     }
     if (!f->is_protected && !(is_relaxed && f->leading_s < TAKEOVER_S)) {

@@ -7,12 +7,16 @@
 
 /* What a server's disk is known to hold. Only its gate reports a change.
  *
- *     durable -> relaxed   before the server stops syncing
- *     relaxed -> durable   after it syncs again, and its file systems have been synced
- *     relaxed -> lost      its machine has crashed, so its data and GTIDs are not trusted
- *     lost    -> durable   it was recovered or rebuilt */
-enum sync_state { SYNC_DURABLE, SYNC_RELAXED, SYNC_LOST, SYNC_STATES };
+ *     durable     -> relaxed       before the server stops syncing
+ *     relaxed     -> durable       after it syncs again, and its file systems have been synced
+ *     relaxed     -> unrecovered   its machine has crashed, so its data and GTIDs are not trusted
+ *     unrecovered -> durable       it was recovered or rebuilt */
+enum sync_state { SYNC_DURABLE, SYNC_RELAXED, SYNC_UNRECOVERED, SYNC_STATES };
+/* These are the words in SQL. The last one is still "lost", because the gates of 0.3 send and
+ * expect that. */
 extern const char *const SYNC_STATE_NAMES[SYNC_STATES];
+/* Returns the name that commands print for one of those words. */
+const char *sync_state_shown(const char *word);
 
 bool sync_state_may_follow(enum sync_state state, enum sync_state next);
 

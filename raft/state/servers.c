@@ -104,15 +104,15 @@ struct record_durability servers_durability(const struct state *s, uint32_t serv
     return found ? found->durability : key.durability;
 }
 
-bool servers_source_is_lost(const struct state *s)
+bool servers_source_is_unrecovered(const struct state *s)
 {
     return state_mode(s) == MODE_MANAGED && !source_change_owns_source(s) &&
-           servers_durability(s, servers_source_id(s)).state == SYNC_LOST;
+           servers_durability(s, servers_source_id(s)).state == SYNC_UNRECOVERED;
 }
 
 enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server)
 {
-    return server->address[0] && servers_durability(s, server->server_id).state != SYNC_LOST
+    return server->address[0] && servers_durability(s, server->server_id).state != SYNC_UNRECOVERED
                ? decide_rejoin(state_mode(s), servers_status(s, server->server_id),
                                server->candidate, servers_account(s))
                : REJOIN_BY_NOBODY;
@@ -121,7 +121,7 @@ enum rejoining_by servers_rejoining(const struct state *s, const struct record_s
 bool servers_is_guarded(const struct state *s, const struct record_server *server)
 {
     struct policy policy = state_policy(s);
-    return servers_durability(s, server->server_id).state != SYNC_LOST &&
+    return servers_durability(s, server->server_id).state != SYNC_UNRECOVERED &&
            decide_guarding(
                &policy, &(struct guard_facts){
                             .state = servers_status(s, server->server_id).state,

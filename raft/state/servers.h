@@ -26,7 +26,7 @@ enum server_role servers_role(const struct state *s, uint32_t server_id);
 
 struct record_durability servers_durability(const struct state *s, uint32_t server_id);
 /* Has the server at the source's address lost unsynced writes? It then counts as dead. */
-bool servers_source_is_lost(const struct state *s);
+bool servers_source_is_unrecovered(const struct state *s);
 
 enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server);
 bool servers_is_guarded(const struct state *s, const struct record_server *server);

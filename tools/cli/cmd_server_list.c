@@ -187,7 +187,7 @@ static void listing_json_record(struct json *j, const struct server_listing *l,
 {
     json_str(j, "state", RECORD(SERVER_State));
     json_str(j, "data", RECORD(SERVER_Data));
-    json_str(j, "durability", RECORD(SERVER_Durability));
+    json_str(j, "durability", sync_state_shown(RECORD(SERVER_Durability)));
     json_bool(j, "candidate", value_is_yes(RECORD(SERVER_Candidate)));
     json_number(j, "priority", RECORD(SERVER_Priority));
     json_bool(j, "gate", value_is_yes(RECORD(SERVER_Gate)));

@@ -3,7 +3,7 @@ import time
 
 import pytest
 
-from harness import MARIADB, MARIADB_11, flavours, holds_for, limit, wait_until
+from harness import MARIADB, MARIADB_11, flavours, holds_for, limit, wait_for, wait_until
 from harness.backups import host_config
 from harness.relaxed import Powered, relaxed_by_previous_release
 
@@ -82,7 +82,7 @@ def test_damaged_candidates_stay_offline_until_the_printed_restore(world, tears)
     cut_all(topology, without_channel=[topology.heir])
     wait_until(lambda: set(damaged(topology)) == set(victims), limit(60))
     if len(victims) == 2:
-        topology.cluster.wait_variable("source_durability", "lost")
+        wait_for(lambda: topology.cluster.json("status")["source"]["durability"], "unrecovered")
         assert topology.record(topology.heir)["Stays_offline"] == "yes"
     else:
         topology.cluster.wait_variable("source", topology.third.address)

@@ -34,7 +34,7 @@ static void each_requirement_restores_the_syncs(void)
     EXPECT_REASON(NOT_MANAGED, f.mode = MODE_PROTECTED);
     EXPECT_REASON(CHANGING, f.is_changing = true);
     EXPECT_REASON(NOT_OPEN, f.is_open = false);
-    EXPECT_REASON(NOT_OPEN, f.state = SYNC_LOST);
+    EXPECT_REASON(NOT_OPEN, f.state = SYNC_UNRECOVERED);
     EXPECT_REASON(UNPROTECTED, f.is_protected = false);
     EXPECT_REASON(NOT_FENCED, f.holds_all_commits = false);
     EXPECT_REASON(NO_CANDIDATE, f.standby = STANDBY_NONE);

@@ -2,6 +2,8 @@
  * source show` prints it too. docs/json.md documents the keys. */
 #include "tools/common/client/status.h"
 
+#include "protocol/policy/durability.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -92,7 +94,8 @@ static void source_put_changes(const struct lines *l)
     source_line_with_reason(l, "rewindable", VALUE(source_rewindable),
                             VALUE(source_rewindable_reason));
     source_line_with_reason(l, "failover", VALUE(failover), VALUE(failover_reason));
-    source_line_with_reason(l, "durability", VALUE(source_durability), VALUE(durability_reason));
+    source_line_with_reason(l, "durability", sync_state_shown(VALUE(source_durability)),
+                            VALUE(durability_reason));
     source_line(l, "gate", VALUE(gate));
     snprintf(text, sizeof text, "%s, %s from %s to %s at %s: %s", VALUE(change_number),
              VALUE(change_kind), VALUE(change_from), VALUE(change_to), VALUE(change_since),
@@ -173,7 +176,8 @@ static void source_json_changes(struct json *j, const struct result *status)
     STRING("rewindable_reason", source_rewindable_reason);
     STRING("failover", failover);
     STRING("failover_reason", failover_reason);
-    STRING("durability", source_durability);
+    const char *durability = status_shown(status, STATUS_source_durability);
+    json_str(j, "durability", durability[0] ? sync_state_shown(durability) : NULL);
     STRING("durability_reason", durability_reason);
     STRING("way_back", durability_way_back);
     if (!status_shown(status, STATUS_change_number)[0]) {

@@ -89,7 +89,7 @@ static void put_durability_line(struct buf *b, const struct result *status)
 {
     const char *reason = VALUE(durability_reason);
     int state = state_name_find(SYNC_STATE_NAMES, SYNC_STATES, VALUE(source_durability));
-    if (state == SYNC_LOST) {
+    if (state == SYNC_UNRECOVERED) {
         put_line(b, "durability: the source has lost its unsynced writes");
     } else if (state == SYNC_RELAXED) {
         put_line(b, "durability: only the nodes sync%s%s", reason[0] ? ", although " : "", reason);

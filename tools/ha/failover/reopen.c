@@ -124,7 +124,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
                                    ? REOPEN_WRITES
                                    : decide_reopening(run_mode(r), startup, may_open,
                                                       s->dialect.starts_without_semi_sync);
-    if (k.durability == SYNC_LOST ||
+    if (k.durability == SYNC_UNRECOVERED ||
         (k.durability == SYNC_RELAXED && server_start_time(r, s) != k.checked_start)) {
         return run_fail(
             r, ERROR_needs_recovery,

@@ -31,8 +31,8 @@ struct standing {
     enum sync_state durability;
     char note[400]; /* the last one of ask_tell_durability */
     bool may_relax;
-    char
-        doubt[256]; /* why a lost server may have commits that the cluster lacks; "": it has none */
+    char doubt[256]; /* why an unrecovered server may have commits that the cluster lacks; "": it
+                        has none */
 };
 
 struct asker {

@@ -65,7 +65,7 @@ struct gate {
     char not_rebuilt[1024]; /* why */
     struct start start;
     struct unsynced mark; /* unless it is UNSYNCED_NONE, the server has lost writes */
-    double lost_at;       /* when the cluster had recorded that; 0: not yet */
+    double recorded_at;   /* when the cluster had recorded that; 0: not yet */
 };
 
 /* Reads the binlog only if the answer is needed, and only once. */
@@ -182,19 +182,19 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
 
 /* ---- a server that has lost writes ---- */
 
-#define LOST "its host crashed while it was not syncing its commits"
+#define HOST_CRASHED "its host crashed while it was not syncing its commits"
 
 /* Returns why the server cannot be recovered from the log; "": it can. */
 static char *gate_judge_loss(const struct gate *g, const struct standing *state,
                              struct recovery_facts *facts)
 {
-    const char *doubt = state->durability == SYNC_LOST ? state->doubt
-                                                       : "the cluster has no record of that";
+    const char *doubt = state->durability == SYNC_UNRECOVERED ? state->doubt
+                                                              : "the cluster has no record of that";
     *facts = (struct recovery_facts){
         .role = state->role,
         .can_replay = g->mark.is_recoverable && g->mark.stage < UNSYNCED_FAILED,
         .may_have_only_copy = doubt[0] || g->mark.stage == UNSYNCED_DIVERGED,
-        .has_waited_long = clock_seconds() >= g->lost_at + SOURCE_WAIT_S};
+        .has_waited_long = clock_seconds() >= g->recorded_at + SOURCE_WAIT_S};
     if (doubt[0]) {
         return mem_printf("it may have commits that the cluster is missing: %s", doubt);
     }
@@ -203,8 +203,8 @@ static char *gate_judge_loss(const struct gate *g, const struct standing *state,
                                        : "this server version cannot be recovered from the log");
 }
 
-/* Obeys `gate override`. A source stays lost unless the operator has accepted a loss of data. Any
- * other server only becomes suspect. Returns true if that decides the start. */
+/* Obeys `gate override`. A source stays unrecovered unless the operator has accepted a loss of
+ * data. Any other server only becomes suspect. Returns true if that decides the start. */
 static bool gate_override_loss(struct gate *g, bool may_be_source)
 {
     if (may_be_source && local_marker_read(g->s) != MARKER_WRITABLE) {
@@ -229,8 +229,8 @@ static bool gate_wait_after_loss(struct gate *g, const char *awaited, const char
     }
     if (clock_seconds() >= g->next_line_at) {
         g->next_line_at = clock_seconds() + PROGRESS_S;
-        run_say(g->r, "The server cannot start yet, because " LOST ". Waiting for %s%s%s", awaited,
-                reason[0] ? ": " : ".", reason);
+        run_say(g->r, "The server cannot start yet, because " HOST_CRASHED ". Waiting for %s%s%s",
+                awaited, reason[0] ? ": " : ".", reason);
     }
     return false;
 }
@@ -239,7 +239,8 @@ static bool gate_report_loss(struct gate *g, struct standing *state)
 {
     return ask_state(g->asker, state) &&
            (state->durability != SYNC_RELAXED ||
-            (ask_tell_durability(g->asker, NULL, SYNC_LOST, "") && ask_state(g->asker, state)));
+            (ask_tell_durability(g->asker, NULL, SYNC_UNRECOVERED, "") &&
+             ask_state(g->asker, state)));
 }
 
 /* Returns false if there is no decision yet. */
@@ -250,7 +251,7 @@ static bool gate_decide_after_loss(struct gate *g)
     if (!gate_report_loss(g, &state)) {
         return gate_wait_after_loss(g, "a majority of the nodes", g->asker->error);
     }
-    g->lost_at = g->lost_at > 0 ? g->lost_at : clock_seconds();
+    g->recorded_at = g->recorded_at > 0 ? g->recorded_at : clock_seconds();
     LOCAL_STR(obstacle) = gate_judge_loss(g, &state, &facts);
     enum recovery_action action = decide_recovery(&facts);
     ask_tell_durability(g->asker, &state, state.durability, obstacle);
@@ -272,7 +273,7 @@ static bool gate_decide_after_loss(struct gate *g)
     local_marker_set(g->r, g->s, MARKER_NONE);
     if (!(action == RECOVERY_REPLAYS
               ? recovery_prepare(g->r, g->s)
-              : run_fail(g->r, ERROR_needs_recovery, LOST ", and %s", obstacle))) {
+              : run_fail(g->r, ERROR_needs_recovery, HOST_CRASHED ", and %s", obstacle))) {
         gate_report_refusal(g, attempt);
     }
     g->start = (struct start){.mode = START_CLOSED, .recovers = true};

@@ -114,7 +114,7 @@ static enum sync_state relax_state(const struct local_server *s, pid_t server,
     return mark.stage == UNSYNCED_NONE            ? SYNC_DURABLE
            : !mark.binlog[0]                      ? known->durability
            : unsynced_is_cached(s, &mark, server) ? SYNC_RELAXED
-                                                  : SYNC_LOST;
+                                                  : SYNC_UNRECOVERED;
 }
 
 static void relax_take_step(struct asker *a, const struct local_server *s,
@@ -175,7 +175,7 @@ static bool relax_is_settled(const struct relax_worker *w, const struct local_se
     case UNSYNCED_RELAXED:
         return state && state->may_relax && state->durability == SYNC_RELAXED && w->has_relaxed;
     case UNSYNCED_RECOVERING: return !state || state->must_end;
-    default: return state && state->durability == SYNC_LOST;
+    default: return state && state->durability == SYNC_UNRECOVERED;
     }
 }
 

@@ -42,13 +42,13 @@ enum { NAMED_MAX = 300 }; /* max bytes of names, or of GTIDs, in a question */
 
 /* Has a relaxed source lost its data, or its whole machine? A backup and the cluster's binlog are
  * then the only reference, and the recipient may have to become the source. */
-static bool add_source_is_lost(struct run *r)
+static bool add_source_is_unrecovered(struct run *r)
 {
     LOCAL_SERVER(source);
     uint32_t id = (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
     enum sync_state state = known_server_find(r, id).durability;
     if (state != SYNC_RELAXED || run_source_phase(r) == SOURCE_STREAMING) {
-        return state == SYNC_LOST;
+        return state == SYNC_UNRECOVERED;
     }
     struct attempt attempt = run_attempt(r);
     server_open(r, &source, run_status(r, STATUS_source));
@@ -61,7 +61,7 @@ static void add_check_not_source(struct run *r, struct server *s)
     if (server_is_source(r, s)) {
         run_fail(r, ERROR_is_source,
                  "%s is the source, or has its server_id. The source is never replaced", s->name);
-    } else if (run_check_no_change(r) && !add_source_is_lost(r) &&
+    } else if (run_check_no_change(r) && !add_source_is_unrecovered(r) &&
                server_open(r, &source, run_status(r, STATUS_source)) &&
                server_is_same(r, s, &source)) {
         run_fail(r, ERROR_is_source, "%s is the source %s. The source is never replaced", s->name,
@@ -461,7 +461,7 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     if (!run_ok(r)) {
         return;
     }
-    if (run_read_cluster(r) && add_source_is_lost(r)) {
+    if (run_read_cluster(r) && add_source_is_unrecovered(r)) {
         run_say(r, "The source is lost, so %s cannot be compared with it.", s->name);
         rejoin.no_checksum = true;
     }
@@ -491,7 +491,7 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
 static bool add_can_clone(struct run *r, const struct server *s)
 {
     LOCAL_SERVER(source);
-    return s->dialect.has_clone && !add_source_is_lost(r) &&
+    return s->dialect.has_clone && !add_source_is_unrecovered(r) &&
            server_open(r, &source, run_status(r, STATUS_source)) &&
            !compare_has_unsafe_tables(r, &source);
 }

@@ -179,7 +179,7 @@ static void rejoin_check_cluster(struct run *r, const struct server *s)
                  s->channels ? ", or has its server_id" : "");
     }
     run_check_no_change(r);
-    if (known_server_find(r, s->server_id).durability == SYNC_LOST) {
+    if (known_server_find(r, s->server_id).durability == SYNC_UNRECOVERED) {
         run_fail(r, ERROR_needs_recovery,
                  "%s lost writes when its host crashed, and its gate has not recovered it yet",
                  s->name);

@@ -1052,7 +1052,7 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
     if (k.status.replaced_by || k.status.state == STATE_REFUSED) {
         run_fail(r, ERROR_not_rejoined, "%s: %s", s->name, SERVER_STATE_MEANINGS[k.status.state]);
     }
-    if (k.durability == SYNC_LOST) {
+    if (k.durability == SYNC_UNRECOVERED) {
         run_fail(r, ERROR_needs_recovery, "%s: " SERVER_IS_UNSYNCED, s->name);
     }
     if (k.differences[0] && !k.differs_harmlessly) {
