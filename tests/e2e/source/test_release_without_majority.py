@@ -34,7 +34,7 @@ def release_and_crash(world, down=()):
 def check_no_failover(topology):
     topology.cluster.wait_variable("failover_reason", RELEASED)
     holds_for(lambda: topology.cluster.variable("source") == topology.source.address, 8)
-    topology.refused("released", "failover", topology.heir)
+    topology.refused("loss_not_accepted: holdfast source release", "failover", topology.heir)
 
 
 @flavours(full=BOTH)
@@ -66,7 +66,7 @@ def test_a_replica_that_was_never_prepared_is_marked_too(protected):
     cluster[2].start()
     cluster[3].start()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    protected.refused("released", "failover", protected.heir)
+    protected.refused("loss_not_accepted: holdfast source release", "failover", protected.heir)
 
 
 @flavours(full=MARIADB)
