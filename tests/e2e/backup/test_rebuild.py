@@ -205,7 +205,7 @@ def test_replica_add_uses_the_newest_backup_on_the_new_servers_machine(world, to
     new = world.server("db4", config="read_only = ON")
     new.add_admin()
     local = ["replica", "add", new.address, "--db-user", "ops", "--server-config", host_config(new)]
-    adding = world.background(cluster.refused, "a client wrote", *local)
+    adding = world.background(cluster.refused, "errant_transactions", *local)
     wait_until((new.dir / "data/mysql/.holdfast").exists)
     new.sql("CREATE USER late")
     adding.result(120)

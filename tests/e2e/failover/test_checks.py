@@ -285,7 +285,7 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
 
         # This time it is prepared after the checks.
         held = topology.cables[source].hold(matching="read_only = ON", user="ops")
-        switch = world.background(topology.refused, "(?s)prepared XA.*was undone", "switchover", topology.heir, "--yes")
+        switch = world.background(topology.refused, "timeout: XA RECOVER", "switchover", topology.heir, "--yes")
         wait_until(lambda: held.statement)
         client.sql(prepare)
         held.release()

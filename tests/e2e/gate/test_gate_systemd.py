@@ -150,7 +150,7 @@ def site(world):
 def install(site):
     machine = site.machine
     command = ["holdfast", "gate", "install", site.gate_token()]
-    check_refusal(machine.run(*command, "--format", "json", check=False), "no_failover_account|token_refused")
+    check_refusal(machine.run(*command, "--format", "json", check=False), "token_refused")
 
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")

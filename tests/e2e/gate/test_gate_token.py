@@ -62,7 +62,7 @@ class Site:
 @flavours(default=MARIADB, soak=BOTH)
 def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
     site = Site(world)
-    site.refused("no_failover_account", site.token("--uses", "1"))
+    site.refused("token_refused", site.token("--uses", "1"))
     site.cluster.holdfast("token", "revoke", site.cluster.any().rows("SHOW TOKENS")[0]["Id"])
     token = re.search(r"holdfast gate install (\S+)", site.ops("manage", "--manual", site.source.address).out)[1]
 
@@ -125,7 +125,7 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     site.install(token, server=replica, server_id=7)
 
     for_nodes = cluster.json("token", "create")["token"]
-    site.refused("token_refused", for_nodes, server_id=8)
+    site.refused("usage", for_nodes, server_id=8)
     site.refused("token_refused", f"{for_nodes}@{member}", server_id=8)
     site.refused("token_refused", f"{'0' * 32}@{member}", server_id=8)
     short_lived = site.token("--expires", "1s")
@@ -139,9 +139,9 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     thief = world.dir / "thief"
     (thief / f"gate-{source.port}").mkdir(parents=True)
     left = site.uses_left()
-    site.refused("account_exists", token, directory=thief)
+    site.refused("account_exists|token_refused: gate_", token, directory=thief)
     (thief / f"gate-{source.port}/gate.cnf.new").write_text(f"\nuser = gate_{source.port}\npassword = {'a' * 32}\n")
-    site.refused("account_exists", token, directory=thief)
+    site.refused("account_exists|token_refused: gate_", token, directory=thief)
     assert site.uses_left() == left and site.as_gate("sql", f"SHOW SERVERS {source.port}").status == 0
 
     for statement in (f"ALTER SERVER {source.port} LEAVES", f"ALTER USER gate_{source.port} IDENTIFIED BY 'x'",

@@ -7,6 +7,8 @@ from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
 
+pytestmark = pytest.mark.background
+
 INSERT = "INSERT INTO hf_load.commits VALUES (1, 0, REPEAT('confidential', 100))"
 
 
@@ -57,7 +59,6 @@ def test_a_write_on_a_replica_takes_it_offline(topology):
     assert not topology.heir.closed
 
 
-@pytest.mark.background
 @flavours(full=BOTH)
 def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topology):
     source, lagging, replica = topology.source, topology.heir, topology.third
@@ -248,7 +249,6 @@ def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
     assert second.value("SELECT @@GLOBAL.max_user_connections") == 77
 
 
-@pytest.mark.background
 @flavours(full=MYSQL, soak=BOTH)
 def test_an_old_source_stays_offline_until_its_xa_transactions_are_resolved(topology):
     old = topology.source

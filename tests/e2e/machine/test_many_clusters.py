@@ -466,7 +466,7 @@ def test_a_restart_says_that_the_node_has_ended_again(world):
     first, second, third = make_clusters(world, "shop")
     for host in (first, second, third):
         host.kill("shop")
-    restart = world.background(first.refused, "exited again", "restart")
+    restart = world.background(first.refused, "node_exited", "restart")
     holds_for(lambda: not restart.done(), 1)
     wait_until(lambda: first.holdfast("member", "list", check=False).status == 0)
     first.kill("shop")
