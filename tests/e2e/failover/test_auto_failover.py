@@ -48,6 +48,7 @@ def test_a_failover_takes_little_longer_than_failover_after(world, topology):
     check_times("from SIGKILL to the next commit, with failover_after=5", kill_sources(world, topology, 3), median=8)
 
 
+@pytest.mark.background
 @pytest.mark.alone
 @pytest.mark.timeout(1200)
 @flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_4, MARIADB_11])

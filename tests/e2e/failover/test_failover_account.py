@@ -147,6 +147,7 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     drill(topology)
 
 
+@pytest.mark.background
 @flavours(full=MARIADB, soak=MYSQL)
 def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(world, topology):
     cluster, heir, name = topology.cluster, topology.heir, topology.failover_user
@@ -281,6 +282,7 @@ def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
     cluster.refused("password_unreadable", "sql", "CHECK FAILOVER ACCOUNT")
 
 
+@pytest.mark.background
 @flavours(full=MYSQL_5_7)
 def test_a_candidate_with_a_newer_version_gets_the_privileges_of_that_version(world):
     topology = Topology(world, flavours=(MYSQL_5_7, MYSQL_8_0, MYSQL_5_7))

@@ -323,6 +323,7 @@ def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(protect
     protected.ops("protect", replica, "--yes")
 
 
+@pytest.mark.background
 @flavours(full=MYSQL)
 def test_a_source_that_was_promoted_by_hand_takes_writes_after_a_restart(protected):
     old, new, _ = protected.servers

@@ -49,6 +49,7 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
     assert count(topology.third) == 2
 
 
+@pytest.mark.background
 @pytest.mark.parametrize("visible", [False, True], ids=["unseen", "seen"])
 @flavours(full=MYSQL, soak=MYSQL_8_4)
 def test_a_backup_on_the_best_candidate_does_not_delay_a_failover(world, topology, visible):

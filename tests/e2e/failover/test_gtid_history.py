@@ -179,6 +179,7 @@ def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_othe
         wait_for(old.content, new.content())
 
 
+@pytest.mark.background
 @flavours(full=MYSQL)
 def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dump(world):
     def load_dump(server):

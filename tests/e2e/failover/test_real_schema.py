@@ -1,6 +1,8 @@
 """A real application's schema needs no changes for managed mode."""
 import gzip
 
+import pytest
+
 from harness import BOTH, MARIADB, Topology, flavours, wait_for, wait_until
 from harness.programs import need
 
@@ -15,6 +17,7 @@ ADDITIONS = """
     END"""
 
 
+@pytest.mark.background
 @flavours(full=MARIADB, soak=BOTH)
 def test_zabbix_survives_a_switchover_and_a_failover(world):
     files = need("zabbix")

@@ -1,4 +1,6 @@
 """When gtid_strict_mode stops MariaDB's parallel appliers, later transactions may commit without the stopped one."""
+import pytest
+
 from harness import MARIADB, MARIADB_11, Unattended, flavours, wait_for, wait_until
 from harness.topology import PARALLEL_APPLIERS
 
@@ -41,6 +43,7 @@ def test_only_the_source_is_strict_and_maintenance_on_a_candidate_loses_nothing(
     assert modes(topology) == [1, 0, 0]
 
 
+@pytest.mark.background
 @flavours(full=MARIADB)
 def test_parallel_appliers_that_were_stopped_make_a_candidate_suspect(topology):
     topology.set("waive=gtid_strict_mode")

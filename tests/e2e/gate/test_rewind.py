@@ -275,6 +275,7 @@ def check_noticed(topology, refusal, *words):
     rejoin_manually(topology)
     result = topology.rewind(old, "--format", "json", check=False)
     if result.status == 0:
+        assert list(old.dir.glob("binlog/cut-*"))
         old.start()
         if not has_row(old):  # the row was rolled back, and is in the saved tail
             topology.ops("rejoin", old)

@@ -221,6 +221,7 @@ def test_the_error_of_an_applier_does_not_reveal_the_binlog(topology, statement,
     assert "private" not in shown() + topology.cluster.log_text()
 
 
+@pytest.mark.background
 @flavours(full=MARIADB)
 def test_an_event_with_the_same_checksum_does_not_silently_disable_another(topology):
     assert topology.source.value("SELECT CRC32('hf_load.plumless') = CRC32('hf_load.buckeroo')")

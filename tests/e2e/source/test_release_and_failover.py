@@ -1,4 +1,6 @@
 """The nodes have lost the source, but an operator reaches it. A release and a failover must not both happen."""
+import pytest
+
 from harness import MARIADB, Topology, check_refusal, flavours, holds_for, wait_until
 from harness.cable import Cable
 
@@ -52,6 +54,7 @@ def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
     check_source_stays(topology, locks)
 
 
+@pytest.mark.background
 @flavours(full=MARIADB)
 def test_a_new_protection_does_not_rely_on_what_the_release_says_to_remove(topology):
     topology.enable_failover()

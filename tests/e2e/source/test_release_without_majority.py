@@ -69,6 +69,7 @@ def test_a_replica_that_was_never_prepared_is_marked_too(protected):
     protected.refused("loss_not_accepted: holdfast source release", "failover", protected.heir)
 
 
+@pytest.mark.background
 @flavours(full=MARIADB)
 def test_the_node_remembers_the_release_and_tells_the_cluster(world):
     topology = release_and_crash(world, down=(1, 2))
