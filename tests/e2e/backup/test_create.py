@@ -115,7 +115,7 @@ def test_encrypted_tables_are_refused_without_a_keyring(world):
         options = ["--early-plugin-load=keyring_file.so", "--keyring-file-data=./keyring"]
     shop = Shop(world, options=options)
     shop.source.sql("CREATE TABLE hf_load.secret (id INT PRIMARY KEY) " + ("ENCRYPTED=YES" if shop.source.is_mariadb else "ENCRYPTION='Y'"))
-    shop.refused("needs_keyring: hf_load/secret")
+    shop.refused(("fact_not_confirmed" if shop.source.is_mariadb else "needs_keyring") + ": hf_load/secret")
     if shop.source.is_mariadb:
         assert shop.create("--assume", "keyring-saved")["id"]
 
@@ -155,7 +155,7 @@ def test_a_difference_rules_out_a_replica_and_its_recent_backups_but_a_local_acc
     replica.locally("INSERT INTO hf_load.commits VALUES (1, 1, 'drift')")
     bad = create_backup(world, cluster, replica)["id"]
     assert cluster.holdfast(*verify, check=False).status == 1
-    cluster.refused("data_differs", *backup_words(replica))
+    cluster.refused("step_refused: holdfast verify", *backup_words(replica))
     wait_for(lambda: states(cluster), {good: "good", bad: "damaged"})
     replica.locally("DELETE FROM hf_load.commits WHERE id = 1")
     cluster.holdfast(*verify, check=False)

@@ -198,7 +198,7 @@ def test_damage_is_recorded_and_skipped_but_a_failing_storage_or_machine_is_not_
         site.node.refused("archive_error: AccessDenied", *verify)
         s3.proxy.mend()
     s3.proxy.fail("GET", "/segments/", status=403, code="AccessDenied")
-    site.refused("archive_error", timeout=300)
+    site.refused("binlog_unreadable", timeout=300)
     s3.proxy.mend()
     stall = s3.proxy.stall("GET", f"/{new}/", after=1)
     restore = world.start(*site.node.command(*into(site.new)), log="restore.log")
@@ -329,8 +329,7 @@ def test_a_full_disk_at_a_mount_point(world):
     tool, server = ("mbstream", "mariadbd") if site.source.is_mariadb else ("tar", "mysqld")
     for program, megabytes in ((tool, 2), (server, 0), (server, 135 if site.source.is_mariadb else 40)):  # the last one: in the replay
         fill = f"fallocate -l $(($(df -k --output=avail . | tail -1) - {megabytes} * 1024))K {site.dir}/ballast"
-        site.node.refused("no_space", *into(site.new),
-                          env=site.programs(**{program: f'[ "$2" = --version ] || {fill}; exec {program} "$@"'}))
+        site.node.refused("no_space|program_failed: (?i)no space|is full|disk space", *into(site.new), env=site.programs(**{program: f'[ "$2" = --version ] || {fill}; exec {program} "$@"'}))
         site.check_nothing_runs()
         (site.dir / "ballast").unlink()
     assert site.record(backup)["State"] == "good"

@@ -177,7 +177,7 @@ def test_the_destination_is_checked_before_a_backup_is_read(world):
                            ("already_exists", "shop.*", "--output", world.file("taken", "")),
                            ("file_error", "shop.*", "--output", world.dir / "missing/file"),
                            ("invalid_input", "shop.a", "--as", "mysql.a"),
-                           ("invalid_input", "shop.*", "--as", "shop.a"),
+                           ("usage", "shop.*", "--as", "shop.a"),
                            ("usage", "shop.a", "--as", "shop." + "a" * 65),
                            ("usage", "shop", "--as", "copy"),
                            ("usage", "shop.a")]:

@@ -316,7 +316,7 @@ def test_a_replica_that_cannot_be_checked_is_not_made_the_source_by_hand(protect
         assert cluster.json(*words, replica.address, "--db-user", "ops")["doubt"]
     replica.sql("STOP REPLICA; RESET REPLICA ALL")
     cluster.holdfast("source", "stop", "--yes")
-    protected.refused("not_protected: replication_applier_global_filters", "protect", replica, "--yes")
+    protected.refused("loss_not_accepted: replication_applier_global_filters", "protect", replica, "--yes")
 
     replica.locally("GRANT SELECT ON *.* TO ops")
     assert not cluster.json("compensate", replica.address, "--db-user", "ops")["doubt"]

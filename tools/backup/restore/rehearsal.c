@@ -70,7 +70,7 @@ static void rehearsal_run(struct run *r, const struct restore_options *o,
     int rv = backup_get_manifest(archive, o->backup, &m, &em);
     bool is_damaged = rv == E_CORRUPT;
     if (rv) {
-        run_fail(r, is_damaged ? ERROR_backup_damaged : ERROR_archive_error, "%s", em.text);
+        run_fail(r, ERROR_archive_error, "%s", em.text);
     } else if (o->is_rehearsal) { /* unpack_backup reports the damage that it finds */
         restore_scratch(r, o, rehearsal_check_tables, &is_damaged);
         is_damaged = is_damaged && !m.is_encrypted; /* a wrong key looks the same */
@@ -82,6 +82,8 @@ static void rehearsal_run(struct run *r, const struct restore_options *o,
         catalog_verified(r, o->backup, o->is_rehearsal, damage);
     }
     if (is_damaged) {
+        run_add_causes(r, &r->failure.causes);
+        r->failure.name = ERROR_backup_damaged;
         run_explain(r, "Backup %s is damaged. Make a new one: holdfast backup create", o->backup);
     }
     json_bool(&r->json, "restored", o->is_rehearsal);
