@@ -139,7 +139,7 @@ static bool check_everything(struct run *r)
 {
     bool blocked = run_connect(r) && check_summarize_source(r);
     known_servers_read(r);
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         if (r->servers[i].address[0]) {
             return check_servers(r) || blocked;
         }

@@ -361,6 +361,7 @@ static void start_cluster(struct fake_node *cluster)
     static const struct fake_answer answers[] = {
         {"SHOW CLUSTER STATUS", HOLDS_117},
         {"SHOW CLUSTER NODES", "Id\tAddress"},
+        {"SHOW SOURCE CHANGES", "Number"},
         {"SHOW LOGIN POLICY",
          "Known\tUses_pins\tTls_key\tRsa_key\tSsl_mode\tSsl_ca\tLock_secret\nyes\tyes\t\t\t\t\t"},
         {"SHOW LOCAL SERVERS", "Server_id"}};

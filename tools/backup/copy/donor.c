@@ -9,6 +9,7 @@
 #include "tools/backup/copy/copy.h"
 
 #include "protocol/base/mem.h"
+#include "tools/common/procedure/known_servers.h"
 #include "tools/rows/verify/compare.h"
 #include "tools/server/checks/inspect.h"
 #include "tools/common/procedure/consent.h"
@@ -127,7 +128,7 @@ bool donor_choose(struct copy *c, const char *named)
         return false;
     }
     r->connect_quickly = !named;
-    for (size_t i = 0; !named && !found && i < r->n_servers; i++) {
+    for (size_t i = 0; !named && !found && i < known_servers_count(r); i++) {
         const struct known_server *k = &r->servers[i];
         found = k->address[0] && k->server_id != c->recipient->server_id &&
                 !known_server_is_source(r, k) && donor_try(c, k->address, &reasons, &causes);
@@ -139,7 +140,7 @@ bool donor_choose(struct copy *c, const char *named)
                                 named ? "that donor cannot be copied" : "there is no donor",
                                 buf_cstr(&reasons));
     }
-    for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
+    for (const struct known_server *k = r->servers; k < r->servers + known_servers_count(r); k++) {
         if (k->status.match == MATCH_SOURCE_ODD) {
             report_warn(
                 "the source appears to be wrong in %s, and the copy will equal the source; see holdfast verify %s",

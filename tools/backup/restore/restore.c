@@ -194,6 +194,7 @@ static bool restore_open(struct restore *x)
     struct run *r = x->r;
     struct server_list named = {&x->options->address, 1};
     if (x->options->from.url) {
+        r->asked_servers = true; /* if no cluster answers, no server is known */
         return server_prepare_login_without_node(r, named) && from_archive_open(x) &&
                restore_open_server(x) && from_archive_check_server(x) && restore_ask_any_cluster(x);
     }

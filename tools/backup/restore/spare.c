@@ -25,7 +25,7 @@ bool spare_check_unknown(struct restore *x)
     struct run *r = x->r;
     const struct server *s = x->server;
     const struct known_server *same = NULL;
-    for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
+    for (const struct known_server *k = r->servers; k < r->servers + known_servers_count(r); k++) {
         if (k->address[0] && (k->server_id == s->server_id || !strcmp(k->address, s->name) ||
                               (s->uuid[0] && !strcmp(k->uuid, s->uuid)))) {
             same = k;

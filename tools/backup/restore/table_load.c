@@ -57,7 +57,7 @@ static bool load_check_source(struct table_restore *x)
 {
     struct run *r = x->r;
     if (run_read_changes(r) && run_read_status(r) &&
-        (changes_unfinished(&r->changes) || !server_is_source(r, &x->source))) {
+        (changes_unfinished(run_changes(r)) || !server_is_source(r, &x->source))) {
         run_fail(
             r, ERROR_source_changing,
             "the source is changing or has changed. Repeat the command when holdfast status shows the new source");

@@ -50,7 +50,7 @@ void cluster_account_create_user(struct run *r, struct server *s, const char *ve
  * options. */
 void cluster_account_put_options(struct run *r, struct server *s, const char *user,
                                  const char *host, struct buf *sql);
-/* Fails if CREATE USER would wait for an ACK that nobody sends. Needs server_find_plugin. */
+/* Fails if CREATE USER would wait for an ACK that nobody sends. */
 bool cluster_account_check_commits_return(struct run *r, struct server *s);
 
 /* ---- only for an account with Holdfast's own name, whose password expires ---- */

@@ -10,8 +10,7 @@ void durability_put_recovery_faults(struct run *r, struct server *s, struct buf 
 void durability_put_other_engine(struct run *r, struct server *s, struct buf *faults);
 
 /* Makes a relaxed source sync its commits again, for the next few seconds. Fails if its guard does
- * not confirm that. A source that the cluster does not reach causes only a warning. Needs the
- * status. */
+ * not confirm that. A source that the cluster does not reach causes only a warning. */
 bool durability_restore_syncs(struct run *r);
 /* The same for an emergency: it waits only briefly, and never fails. */
 void durability_try_restoring_syncs(struct run *r);

@@ -181,7 +181,7 @@ static void servers_open(struct run *r, struct server_list named, struct account
     for (size_t i = 0; i < named.n; i++) {
         servers_add(r, named.addresses[i], all);
     }
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         if (r->servers[i].candidate && !known_server_is_source(r, &r->servers[i])) {
             servers_add(r, r->servers[i].address, all);
         }
@@ -328,7 +328,7 @@ static void account_drop_old(struct run *r, struct server *source, const char *o
         buf_printf(&sql, "%s%s", i ? ", " : "DROP USER IF EXISTS ", name);
     }
     if (run_read_changes(r) && run_read_status(r) &&
-        (changes_unfinished(&r->changes) || !server_is_source(r, source))) {
+        (changes_unfinished(run_changes(r)) || !server_is_source(r, source))) {
         run_fail(r, ERROR_source_changing, "a source change has begun");
     }
     if (sql.len) {

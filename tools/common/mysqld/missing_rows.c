@@ -6,6 +6,7 @@
 #include "protocol/admin/node_id.h"
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/strict_gtids.h"
+#include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/node_addresses.h"
 
 #include <string.h>
@@ -45,8 +46,7 @@ bool missing_rows_may_lack_rows(struct run *r, struct server *s)
     /* MariaDB replicates lost rows again, but silently repeats DDL too. In managed mode no
      * operator would look at such a candidate before its promotion. */
     return missing_rows_may_have_crashed(r, s) && (k.relaxed || known_server_skips_syncs(r, s)) &&
-           (s->dialect.gtids_can_outlive_rows ||
-            ((r->settings.nrows || run_read_settings(r)) && run_mode(r) == MODE_MANAGED));
+           (s->dialect.gtids_can_outlive_rows || run_mode(r) == MODE_MANAGED);
 }
 
 bool missing_rows_has_cause(struct run *r, struct server *s)
@@ -208,7 +208,7 @@ void missing_rows_mark_replicas_of(struct run *r, struct server *old)
     report_warn(MSG_NO_LOG_UPDATES, old->name);
     bool was_quick = r->connect_quickly;
     r->connect_quickly = true;
-    for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
+    for (size_t i = 0; i < known_servers_count(r) && run_ok(r); i++) {
         const struct known_server *k = &r->servers[i];
         LOCAL_SERVER(s);
         if (!k->address[0] || k->server_id == old->server_id || known_server_is_source(r, k)) {

@@ -2,6 +2,7 @@
 #include "tools/common/mysqld/replication.h"
 
 #include "protocol/admin/replica_user.h"
+#include "protocol/base/check.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/gtid_difference.h"
@@ -89,7 +90,7 @@ static bool replica_confirm_relay_log(struct run *r, struct server *s)
     enum { NAMED_MAX = 200, ACK_S = 1 };
     LOCAL_BUF(named, RUN_TEXT_MAX);
     LOCAL_GTIDS(only) = replica_unapplied(s);
-    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->received, r->held);
+    LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s->received, r->held);
     /* A direct replica of a living source is a moment ahead of the cluster. */
     for (double end = clock_seconds() + ACK_S; !cut && !gtid_set_subset(only, r->held) &&
                                                clock_seconds() < end &&
@@ -235,6 +236,7 @@ static bool replica_check_gtids_complete(struct run *r, const struct server *s)
 static bool replica_set_source(struct run *r, struct server *s, const struct env_addr *node,
                                const struct replica_account *account)
 {
+    CHECK(!run_ok(r) || s->asked_replication);
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
     struct replica_account hidden = account ? *account : (struct replica_account){0};
@@ -474,6 +476,7 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
 
 bool replica_drain(struct run *r, struct server *s, struct waiting *w)
 {
+    CHECK(!run_ok(r) || s->asked_replication);
     if (s->receives && s->applies) {
         server_change(r, s, "STOP %s IO_THREAD", s->dialect.replica);
     }

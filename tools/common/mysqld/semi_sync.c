@@ -2,6 +2,7 @@
  * counters. */
 #include "tools/common/mysqld/semi_sync.h"
 
+#include "protocol/base/check.h"
 #include "tools/common/procedure/revert.h"
 
 #include <inttypes.h>
@@ -12,9 +13,20 @@
 enum { FOLLOW_S = 10 };    /* timeout for the cluster to begin following a server */
 enum { HANDSHAKE_S = 40 }; /* the same without an error: a distant leader needs many round trips */
 
-static bool semi_sync_has_plugin(struct run *r, const struct server *s)
+/* Returns s->plugin, and asks for it if nobody has. That overwrites r->rows, as all steps here do.
+ */
+static const char *semi_sync_plugin(struct run *r, struct server *s)
 {
-    return s->plugin || run_fail(r, ERROR_no_semi_sync, "%s has no semi-sync plugin", s->name);
+    if (s->conn && !s->asked_plugin) {
+        server_find_plugin(r, s);
+    }
+    return s->plugin;
+}
+
+static bool semi_sync_has_plugin(struct run *r, struct server *s)
+{
+    return semi_sync_plugin(r, s) ||
+           run_fail(r, ERROR_no_semi_sync, "%s has no semi-sync plugin", s->name);
 }
 
 /* ---- the plugin ---- */
@@ -22,7 +34,7 @@ static bool semi_sync_has_plugin(struct run *r, const struct server *s)
 bool semi_sync_install(struct run *r, struct server *s)
 {
     const char *plugin = s->dialect.semi_sync_plugin;
-    if (s->plugin || !run_ok(r)) {
+    if (semi_sync_plugin(r, s) || !run_ok(r)) {
         return run_ok(r);
     }
     if (s->dialect.has_builtin_semi_sync) {
@@ -71,6 +83,7 @@ bool semi_sync_install(struct run *r, struct server *s)
 
 struct semi_sync_settings semi_sync_protecting(const struct server *s, uint64_t give_up_after)
 {
+    CHECK(!s->conn || s->asked_plugin);
     const char *plugin = s->plugin ? s->plugin : "";
     bool newer = !strcmp(plugin, "rpl_semi_sync_source");
     const char *const endings[SEMI_SYNC_VARIABLES] = {
@@ -105,6 +118,7 @@ bool semi_sync_apply(struct run *r, struct server *s, const struct semi_sync_set
 
 bool semi_sync_switch_on(struct run *r, struct server *s, bool lasting)
 {
+    semi_sync_has_plugin(r, s);
     uint64_t give_up_after = strtoull(run_setting(r, "give_up_after"), NULL, 10);
     struct semi_sync_settings settings = semi_sync_protecting(s, give_up_after);
     return semi_sync_apply(r, s, &settings, lasting);
@@ -114,7 +128,7 @@ bool semi_sync_switch_on(struct run *r, struct server *s, bool lasting)
 
 bool semi_sync_switch_off(struct run *r, struct server *s)
 {
-    if (s->plugin) {
+    if (semi_sync_plugin(r, s)) {
         server_change(r, s, SEMI_SYNC_OFF, s->dialect.lasting_scope, s->plugin);
     }
     return run_ok(r);
@@ -129,7 +143,8 @@ static uint64_t semi_sync_counter(struct run *r, const struct server *s, const c
 
 struct semi_sync_counters semi_sync_count(struct run *r, struct server *s)
 {
-    if (!s->plugin || !server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%s_%%'", s->plugin)) {
+    if (!semi_sync_plugin(r, s) ||
+        !server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%s_%%'", s->plugin)) {
         return (struct semi_sync_counters){0};
     }
     return (struct semi_sync_counters){
@@ -201,6 +216,7 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
  * ask for them, and stops with "Missing magic number". */
 bool semi_sync_stop_acks(struct run *r, struct server *s)
 {
+    CHECK(!run_ok(r) || s->acknowledges);
     if (s->dialect.has_set_persist) {
         server_change(r, s, "RESET PERSIST IF EXISTS %s", s->acknowledges);
     }

@@ -1,5 +1,5 @@
 /* semi_sync.h: the steps that concern semi-sync on a source: the plugin, its settings, its
- * counters. All need server_find_plugin.
+ * counters.
  *
  * Each step can be run again on a server where it has run already, or has run only in part. That is
  * how a second process finishes the work of one that died. */

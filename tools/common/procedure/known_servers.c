@@ -4,6 +4,7 @@
  * role. That is an error, because an empty value would mean "not replaced" or "has not crashed". */
 #include "tools/common/procedure/known_servers.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/policy/checks.h"
 #include "tools/common/procedure/previous.h"
@@ -84,6 +85,7 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
 
 static bool known_servers_read_with(struct run *r, const char *sql)
 {
+    r->asked_servers = true;
     if (!run_sql(r, "%s", sql)) {
         return false;
     }
@@ -121,9 +123,15 @@ bool known_server_read_local(struct run *r, uint32_t server_id, struct known_ser
     return run_ok(r);
 }
 
+size_t known_servers_count(const struct run *r)
+{
+    CHECK(!run_ok(r) || r->asked_servers);
+    return r->n_servers;
+}
+
 struct known_server known_server_find(const struct run *r, uint32_t server_id)
 {
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         if (r->servers[i].server_id == server_id) {
             return r->servers[i];
         }
@@ -133,7 +141,7 @@ struct known_server known_server_find(const struct run *r, uint32_t server_id)
 
 const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s)
 {
-    for (size_t i = 0; s->uuid[0] && i < r->n_servers; i++) {
+    for (size_t i = 0; s->uuid[0] && i < known_servers_count(r); i++) {
         const struct known_server *k = &r->servers[i];
         if (k->server_id != s->server_id && k->address[0] && strcmp(k->address, s->name) != 0 &&
             !strcmp(k->uuid, s->uuid)) {
@@ -278,7 +286,7 @@ void known_candidates_each(struct run *r, struct server_list named,
     for (size_t i = 0; i < named.n && run_ok(r); i++) {
         visit(r, named.addresses[i], arg);
     }
-    for (size_t i = 0; !named.n && i < r->n_servers && run_ok(r); i++) {
+    for (size_t i = 0; !named.n && i < known_servers_count(r) && run_ok(r); i++) {
         struct known_server k = r->servers[i]; /* visit() may read the list again */
         if (k.candidate && k.address[0] && !known_server_is_source(r, &k)) {
             visit(r, k.address, arg);
@@ -314,7 +322,7 @@ const struct known_server *known_server_at(struct run *r, const char *address)
     if (!env_addr_parse(address, SERVER_PORT, &addr, NULL)) {
         env_addr_format(&addr, name, sizeof name);
     }
-    for (size_t i = 0; name[0] && i < r->n_servers; i++) {
+    for (size_t i = 0; name[0] && i < known_servers_count(r); i++) {
         if (!strcmp(r->servers[i].address, name)) {
             return &r->servers[i];
         }

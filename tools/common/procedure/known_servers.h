@@ -38,6 +38,9 @@ bool known_servers_read_local(struct run *r);
 /* Asks for one server, which need not be known. An account with the role `gate` may do that. */
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k);
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k);
+/* The length of r->servers. The procedure must have read the list: only it knows whether a majority
+ * is needed, and which facts have to be newer than the list. */
+size_t known_servers_count(const struct run *r);
 /* Returns a server of r->servers. If it is not known, only its server_id and its role are set. */
 struct known_server known_server_find(const struct run *r, uint32_t server_id);
 /* Returns the server of r->servers at an address that the operator has typed, or fails. */
@@ -47,7 +50,7 @@ const struct known_server *known_server_at(struct run *r, const char *address);
 const struct known_server *known_server_with_same_uuid(const struct run *r, const struct server *s);
 /* Fails if there is such a server. */
 bool known_server_check_uuid(struct run *r, const struct server *s);
-/* Needs the status. The role does not tell this during a source change, or without protection. */
+/* The role does not tell this during a source change, or without protection. */
 bool known_server_is_source(struct run *r, const struct known_server *k);
 
 /* Sends ALTER SERVER with these words, unless this is a dry run. It prints nothing: the statement
@@ -80,7 +83,7 @@ bool known_server_checked(struct run *r, struct server *s);
 void known_candidates_each(struct run *r, struct server_list named,
                            void (*visit)(struct run *r, const char *address, void *arg), void *arg);
 
-/* The mode in which this source is protected again after a release. Needs the settings. */
+/* The mode in which this source is protected again after a release. */
 enum mode known_servers_protected_mode(struct run *r, uint32_t source_id);
 
 #endif

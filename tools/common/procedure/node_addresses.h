@@ -30,7 +30,7 @@ const struct node_place *nodes_find(const struct nodes *nodes, const char *host_
 
 /* Reads the nodes, and chooses one for this server. That node has applied all that this run has
  * changed, such as the server's new account. False: there is none, and *chosen is unchanged; the
- * run does not fail for that. Needs r->servers. */
+ * run does not fail for that. If r->servers was read, the servers are spread over the nodes. */
 bool nodes_choose(struct run *r, const struct server *s, struct nodes *nodes,
                   struct env_addr *chosen);
 

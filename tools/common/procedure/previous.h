@@ -7,7 +7,7 @@
 #include "protocol/policy/findings.h"
 #include "tools/common/procedure/known_servers.h"
 
-/* Fails if the cluster has not finished its upgrade from 0.2 to 0.3. Needs the status. */
+/* Fails if the cluster has not finished its upgrade from 0.2 to 0.3. For run_read_cluster. */
 bool previous_check_level(struct run *r);
 /* Reads a server's unfinished work, channel notes and pending demotion from a row of SHOW SERVERS.
  * False: the row does not have them in the form of version 0.3. */

@@ -451,6 +451,7 @@ bool run_read_changes(struct run *r)
 {
     __attribute__((cleanup(changes_free))) struct changes changes = {.rows = rows_new()};
     struct errmsg em;
+    r->asked_changes = true;
     if (!run_query(r, "SHOW SOURCE CHANGES", &changes.rows)) {
         return false;
     }
@@ -491,9 +492,15 @@ bool run_read_cluster(struct run *r)
     return run_read_status_and_gtids(r) && previous_check_level(r);
 }
 
+const struct changes *run_changes(const struct run *r)
+{
+    CHECK(!run_ok(r) || r->asked_changes);
+    return &r->changes;
+}
+
 bool run_check_no_change(struct run *r)
 {
-    if (changes_unfinished(&r->changes)) {
+    if (changes_unfinished(run_changes(r))) {
         run_fail(r, ERROR_source_changing, "a source change is not finished; see holdfast history");
     }
     return run_ok(r);
@@ -501,6 +508,9 @@ bool run_check_no_change(struct run *r)
 
 const char *run_status(struct run *r, enum status_variable variable)
 {
+    if (!r->status.ncols) {
+        run_read_status(r);
+    }
     const char *value = rows_find(&r->status, "", STATUS_NAMES[variable]);
     if (!value) {
         run_fail_version(r, STATUS_NAMES[variable]);
@@ -532,6 +542,9 @@ enum source_phase run_source_phase(struct run *r)
 
 const char *run_setting(struct run *r, const char *name)
 {
+    if (!r->settings.ncols) {
+        run_read_settings(r);
+    }
     const char *value = rows_find(&r->settings, "", name);
     if (!value) {
         run_fail_version(r, name);
@@ -541,7 +554,7 @@ const char *run_setting(struct run *r, const char *name)
 
 struct policy run_policy(struct run *r)
 {
-    const char *name = rows_find(&r->settings, "", "mode");
+    const char *name = run_setting(r, "mode");
     int mode = state_name_find(MODE_NAMES, MODES, name);
     struct policy policy = {.mode = mode < 0 ? MODE_COPY : (enum mode)mode};
     struct errmsg em;
@@ -568,5 +581,6 @@ bool run_set_mode(struct run *r, enum mode mode)
 
 struct dialect run_dialect(const struct run *r)
 {
+    CHECK(r->held);
     return dialect_of(gtid_set_flavour(r->held), 0);
 }

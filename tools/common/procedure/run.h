@@ -60,11 +60,13 @@ struct run {
 
     /* The last answer of a server or of the cluster. The next statement overwrites it. */
     struct result rows;
-    /* The cluster's answers. Each is replaced, and pointers into it end, when it is read again. */
+    /* The cluster's answers. Each is replaced, and pointers into it end, when it is read again. Use
+     * the accessors: an answer that was never read looks like an empty one. */
     struct result status, settings;
     struct changes changes;
     struct known_server *servers; /* known_servers.h */
     size_t n_servers;
+    bool asked_changes, asked_servers; /* also if the read has failed */
     struct gtid_set
         *held; /* the transactions that the cluster holds; see run_read_status_and_gtids */
     unsigned leader_timeout; /* seconds for which a statement is sent again while no node leads */
@@ -228,10 +230,14 @@ bool run_read_cluster(struct run *r);
 /* The dialect of the cluster's servers, from r->held. Its version is unknown. */
 struct dialect run_dialect(const struct run *r);
 
-/* Fails if r->changes has a source change that is not finished. */
+/* The changes as they were read last. The procedure must have read them: that needs a majority,
+ * and has to precede the reads that are to be current. */
+const struct changes *run_changes(const struct run *r);
+/* Fails if one of them is not finished. */
 bool run_check_no_change(struct run *r);
 
-/* These return what was read last. A name that the node does not report fails the run. */
+/* These return what was read last. If nothing was, they first read the leader's status or the
+ * settings, which leaves r->rows alone. A name that the node does not report fails the run. */
 const char *run_status(struct run *r, enum status_variable variable);
 bool run_status_is_yes(struct run *r, enum status_variable variable);
 /* returns the index of the value in one of the lists of protocol/admin/states.h */
@@ -239,7 +245,7 @@ int run_status_state(struct run *r, enum status_variable variable, const char *c
                      size_t n);
 enum source_phase run_source_phase(struct run *r);
 const char *run_setting(struct run *r, const char *name);
-/* The mode, and the waivers of the cluster and of --waive. Needs the settings. */
+/* The mode, and the waivers of the cluster and of --waive. */
 struct policy run_policy(struct run *r);
 enum mode run_mode(struct run *r);
 

@@ -8,6 +8,8 @@
  * the late answer would be taken for that of the next statement. */
 #include "tools/common/procedure/server.h"
 
+#include "protocol/base/check.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -364,6 +366,7 @@ static void server_read_replica(struct run *r, struct server *s, const struct re
 bool server_look_at_replication(struct run *r, struct server *s)
 {
     LOCAL_RESULT(answer);
+    s->asked_replication = true;
     if (server_query(r, s, s->dialect.show_replica_status, &answer)) {
         server_read_replica(r, s, &answer);
     }
@@ -379,6 +382,7 @@ bool server_look(struct run *r, struct server *s)
 bool server_find_plugin(struct run *r, struct server *s)
 {
     static const char *const plugins[] = {"rpl_semi_sync_source", "rpl_semi_sync_master"};
+    s->asked_plugin = true;
     if (!server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%'")) {
         return false;
     }
@@ -403,6 +407,7 @@ bool server_find_plugin(struct run *r, struct server *s)
 
 bool server_identify(struct run *r, struct server *s)
 {
+    s->asked_identity = true;
     if (server_ask(r, s, "SELECT @@GLOBAL.server_id AS id, %s AS uuid", s->dialect.server_uuid)) {
         s->server_id = (uint32_t)strtoul(run_cell(r, 0, "id"), NULL, 10);
         snprintf(s->uuid, sizeof s->uuid, "%s", run_cell(r, 0, "uuid"));
@@ -444,6 +449,7 @@ bool server_has_passed_gate(struct run *r, struct server *s)
 
 bool server_is_source(struct run *r, const struct server *s)
 {
+    CHECK(!run_ok(r) || !s->conn || s->asked_identity);
     return s->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
 }
 

@@ -34,6 +34,9 @@ struct server {
     bool is_private;        /* it runs only for this command, so its changes are not printed */
     enum tls_mode tls_mode; /* TLS_REQUIRED also if a pin requires it */
     struct dialect dialect;
+    /* Which of the groups below were asked for on this connection, also without success. The others
+     * are zero, which would read as "has no plugin" or "is not a replica". */
+    bool asked_identity, asked_plugin, asked_replication;
     uint32_t server_id;        /* set by server_open and server_identify */
     char uuid[UUID_TEXT_SIZE]; /* set with server_id; MariaDB: "" */
     bool lacks_tls; /* set by server_open: it cannot speak a version of TLS that nodes accept */
@@ -186,7 +189,7 @@ struct gtid_set *server_own_gtids(const struct server *s);
 uint64_t server_start_time(struct run *r, struct server *s);
 /* Has its present process been started through the gate? */
 bool server_has_passed_gate(struct run *r, struct server *s);
-/* Does the cluster count this server as its source? Needs s->server_id. */
+/* Does the cluster count this server as its source? */
 bool server_is_source(struct run *r, const struct server *s);
 /* Are these two connections to one server? Neither the addresses nor the server_id can tell. */
 bool server_is_same(struct run *r, struct server *a, struct server *b);

@@ -56,7 +56,7 @@ static bool change_is_at(const struct change_runner *c, enum source_change_step 
 static const struct change *change_record(const struct run *r)
 {
     static const struct change none = {.from = "", .to = "", .doubt = ""};
-    const struct change *newest = changes_newest(&r->changes);
+    const struct change *newest = changes_newest(run_changes(r));
     return newest ? newest : &none;
 }
 
@@ -189,8 +189,8 @@ static void change_skip_cut_numbers(struct run *r, struct server *s)
 {
     struct gtid first;
     uint64_t last;
-    for (size_t i = 0; s->dialect.has_gtid_domains && i < r->changes.n; i++) {
-        const char *cut = r->changes.list[i].cut;
+    for (size_t i = 0; s->dialect.has_gtid_domains && i < run_changes(r)->n; i++) {
+        const char *cut = run_changes(r)->list[i].cut;
         while (gtid_next_cut(&cut, &first, &last) && first.server == s->server_id &&
                server_look(r, s)) {
             change_log_after(r, s, first.domain, last);
@@ -474,7 +474,7 @@ void change_runner_drive(struct change_runner *c)
 
 void change_runner_choose_number(struct run *r)
 {
-    const struct change *last = changes_newest(&r->changes);
+    const struct change *last = changes_newest(run_changes(r));
     r->change.number = last ? last->number + 1 : 1;
 }
 
@@ -526,7 +526,7 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
 bool change_runner_take(struct change_runner *c)
 {
     struct run *r = c->r;
-    r->change.number = changes_newest(&r->changes)->number;
+    r->change.number = changes_newest(run_changes(r))->number;
     change_choose_runner(r);
     run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " TAKE", r->change.number,
             r->change.runner);

@@ -43,7 +43,7 @@ static bool reopen_is_needed(struct run *r, struct server *s)
     run_read_changes(r);
     run_read_settings(r);
     run_read_status(r);
-    return run_ok(r) && run_mode(r) != MODE_COPY && !changes_unfinished(&r->changes) &&
+    return run_ok(r) && run_mode(r) != MODE_COPY && !changes_unfinished(run_changes(r)) &&
            server_is_source(r, s) &&
            (server_start_time(r, s) != known_server_find(r, s->server_id).checked_start ||
             (!r->options.unattended && reopen_is_read_only(r, s))) &&
@@ -81,7 +81,7 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
         return;
     }
     r->connect_quickly = true;
-    for (size_t i = 0; run_ok(r) && i < r->n_servers; i++) {
+    for (size_t i = 0; run_ok(r) && i < known_servers_count(r); i++) {
         const struct known_server *k = &r->servers[i];
         LOCAL_SERVER(other);
         struct attempt attempt = run_attempt(r);
@@ -167,7 +167,6 @@ void reopen_source(struct run *r)
     LOCAL_SERVER(s);
     server_prepare_login(r, (struct server_list){.n = 0});
     known_servers_read(r); /* before the server is asked: see known_server_checked */
-    run_read_status(r);
     server_connect(r, &s, run_status(r, STATUS_source));
     bool needed = reopen_is_needed(r, &s), opened = needed && reopen_restarted(r, &s);
     json_bool(&r->json, "reopened", needed);

@@ -39,7 +39,7 @@ void resume_change(struct run *r)
     if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_cluster(r)) {
         return;
     }
-    if (changes_unfinished(&r->changes)) {
+    if (changes_unfinished(run_changes(r))) {
         resume_unfinished(r);
     } else {
         json_str(&r->json, "protected", NULL);

@@ -97,7 +97,7 @@ static bool guard_answer_write(struct asker *a, const struct local_server *s, st
     local_server_log_in(r, s, &session);
     server_identify(r, &session);
     server_limit_lock_waits(r, &session, 1);
-    if (server_find_plugin(r, &session) && semi_sync_count(r, &session).waiting) {
+    if (semi_sync_count(r, &session).waiting) {
         return false; /* such a commit has not returned, and KILL would complete it */
     }
     bool has_session = !run_recover(r, attempt, "the guard cannot log in to its server");

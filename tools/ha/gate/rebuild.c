@@ -204,7 +204,7 @@ void rebuild_serve_request(struct run *r, const struct local_server *s, const ch
         run_fail(r, ERROR_rebuild_refused,
                  "this host has no backup configuration; see holdfast backup install");
     }
-    if (run_read_settings(r) && strcmp(run_setting(r, "auto_rebuild"), "on") != 0) {
+    if (strcmp(run_setting(r, "auto_rebuild"), "on") != 0) {
         run_fail(r, ERROR_rebuild_refused, "auto_rebuild is off");
     }
     replacement_restore(r, s, host_dir);

@@ -183,8 +183,8 @@ static void rewind_find_index(struct rewind *w)
     }
     /* The configuration gives no name, so the server has chosen one. Take it from the file names in
      * the cluster's record of source changes. */
-    for (size_t i = 0; i < w->r->changes.n; i++) {
-        LOCAL_STR(base) = mem_str(w->r->changes.list[i].file);
+    for (size_t i = 0; i < run_changes(w->r)->n; i++) {
+        LOCAL_STR(base) = mem_str(run_changes(w->r)->list[i].file);
         char *dot = strrchr(base, '.');
         if (dot) {
             *dot = 0;
@@ -248,7 +248,7 @@ static bool rewind_find_change(struct rewind *w)
     if (h.server_id == strtoul(run_status(w->r, STATUS_source_server_id), NULL, 10)) {
         return run_fail(w->r, ERROR_is_source, MSG_STILL_THE_SOURCE);
     }
-    w->change = changes_that_replaced(&w->r->changes, h.server_id);
+    w->change = changes_that_replaced(run_changes(w->r), h.server_id);
     if (!w->change) {
         return run_fail(
             w->r, ERROR_not_replaced,
@@ -544,7 +544,7 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
     struct rewind *w = MEM_NEW(struct rewind, .r = r, .options = options, .dir = options->data_dir,
                                .locks = {-1, -1}, .index.max = TEXT_MAX);
     tail_init(&w->tail, r->held);
-    if (!r->changes.n) {
+    if (!run_changes(r)->n) {
         run_fail(r, ERROR_not_replaced, MSG_NONE_PROMOTED);
     }
     if (rewind_become_server_user(w) && rewind_io(w, !access(w->dir, W_OK), "write to", w->dir)) {

@@ -11,6 +11,7 @@
  * Failure modes: the cluster stores the progress (enum unfinished_work). A server with such a mark
  * is neither a candidate nor a donor. The next run copies again without --replace, or continues
  * with the proof if the copy was complete. A copy that differs from the source is made again. */
+#include "tools/common/procedure/known_servers.h"
 #include "tools/ha/replica/add.h"
 #include "tools/backup/create/scratch.h"
 #include "tools/rows/verify/compare.h"
@@ -350,7 +351,7 @@ static void add_clean_donors(struct run *r, const struct server *s, const char *
     if (named) {
         add_clean_donor(r, named);
     }
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         const struct known_server *k = &r->servers[i];
         if (k->address[0] && k->server_id != s->server_id &&
             k->unfinished & (UNFINISHED_PLUGIN | UNFINISHED_WRITES)) {

@@ -235,7 +235,7 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
     }
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     bool is_pointed = has_lost_channel ? run_read_cluster(r) && replica_follow_node(r, s)
-                                       : replica_point(r, s, &node);
+                                       : run_read_changes(r) && replica_point(r, s, &node);
     if (is_pointed && (!is_claimed || server_release(r, s)) && !dry &&
         !replica_catch_up(r, s, &w, false)) {
         run_explain(r, "It stays a replica of %s. To keep waiting, run this command again",

@@ -371,7 +371,7 @@ static void moving_check_not_ahead(struct moving *m)
         return;
     }
     LOCAL_GTIDS(got) = moving_replicated(m);
-    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, got, r->held);
+    LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), got, r->held);
     LOCAL_BUF(named, RUN_TEXT_MAX);
     double end = clock_seconds() + AHEAD_S;
     if (gtid_set_is_empty(got)) {

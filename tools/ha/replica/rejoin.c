@@ -67,7 +67,7 @@ static struct gtid_set *rejoin_find_suspects(struct run *r, const struct differe
     struct gtid_set *suspects = gtid_set_new(FLAVOUR_MARIADB);
     for (size_t at = 0; gtid_set_next(d->server->has, &at, &pair, &newest);) {
         if (!gtid_set_contains(r->held, &pair) &&
-            (newest || changes_that_replaced(&r->changes, pair.server) ||
+            (newest || changes_that_replaced(run_changes(r), pair.server) ||
              (is_refused && pair.server == d->server->server_id))) {
             (void)gtid_set_add(suspects, &pair);
         }
@@ -100,7 +100,7 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, const struct gti
     }
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
     LOCAL_GTIDS(suspects) = rejoin_find_suspects(r, &d);
-    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
+    LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s->has, r->held);
     LOCAL_GTIDS(accepted) = rejoin_accepted(r, s, allowed);
     /* A MariaDB server that is not a replica yet would ask for what follows its newest GTID. */
     bool unservable = s->dialect.has_gtid_domains && d.diverges && !s->channels;
@@ -143,8 +143,8 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
         run_recover(r, attempt, "a server was not checked for the cut transactions");
         return;
     }
-    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s.has, r->held);
-    cut = cut ? cut : changes_find_cut(&r->changes, s.received, r->held);
+    LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s.has, r->held);
+    cut = cut ? cut : changes_find_cut(run_changes(r), s.received, r->held);
     if (cut && s.channels && replica_stop(r, &s)) {
         if (rejoin_check_gtids(r, &s, NULL, &differs)) {
             run_fail(
@@ -233,7 +233,7 @@ static struct gtid_set *rejoin_find_allowed(const struct rejoining *j)
 static void rejoin_choose_scope(struct rejoining *j)
 {
     struct run *r = j->r;
-    const struct change *change = changes_that_replaced(&r->changes, j->s->server_id);
+    const struct change *change = changes_that_replaced(run_changes(r), j->s->server_id);
     j->is_filtered = r->options.unattended ? missing_rows_check(r, j->s) == MISSING_ROWS_MARKED
                                            : missing_rows_check_before_move(r, j->s);
     j->may_be_restored = !j->options->no_checksum && !r->options.unattended &&
@@ -395,7 +395,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
                      (s->apply_failed && !channel_is_unreadable(s) && !channel_has_met_leftover(s));
     }
     const struct change *change = j->known.status.replaced_by
-                                      ? changes_that_replaced(&r->changes, s->server_id)
+                                      ? changes_that_replaced(run_changes(r), s->server_id)
                                       : NULL;
     bool rewound = change && change->cut[0];
     if (run_ok(r)) {

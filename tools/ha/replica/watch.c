@@ -295,7 +295,7 @@ static void watchers_renew(struct run *r, struct watcher *watchers)
             (void)kill(w->pid, SIGTERM);
         }
     }
-    for (const struct known_server *k = r->servers; k < r->servers + r->n_servers; k++) {
+    for (const struct known_server *k = r->servers; k < r->servers + known_servers_count(r); k++) {
         struct watcher *free_slot = NULL;
         bool needed = k->address[0] && !known_server_is_source(r, k);
         for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {

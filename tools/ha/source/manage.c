@@ -15,6 +15,7 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"
+#include "tools/common/procedure/known_servers.h"
 #include "tools/ha/replica/procedures.h"
 #include "tools/common/procedure/revert.h"
 #include "tools/ha/source/preflight.h"
@@ -45,7 +46,7 @@ static void manage_say_candidates(struct run *r)
     LOCAL_BUF(list, RUN_TEXT_MAX);
     known_servers_read(r);
     json_open(&r->json, "candidates", '[');
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         if (r->servers[i].candidate) {
             buf_printf(&list, "%s%s", list.len ? ", " : "", r->servers[i].address);
             json_str(&r->json, NULL, r->servers[i].address);
@@ -118,7 +119,8 @@ static void manage_add_candidate(struct run *r, const struct preflight *p,
 {
     struct server *s = &e->server;
     struct known_server k = known_server_find(r, s->server_id);
-    for (size_t i = 0; i < r->n_servers; i++) { /* a server was rebuilt with a new server_id */
+    for (size_t i = 0; i < known_servers_count(r);
+         i++) { /* a server was rebuilt with a new server_id */
         if (e->is_named && r->servers[i].server_id != s->server_id &&
             !strcmp(r->servers[i].address, s->name)) {
             manage_forget(r, &r->servers[i]);

@@ -24,7 +24,7 @@ struct preflight {
 };
 
 /* Fails with the list if it is not empty. Otherwise all servers are open. Needs
- * server_prepare_login, the settings, the status, the changes and the known servers. */
+ * server_prepare_login, the changes and the known servers. */
 bool preflight_run(struct run *r, struct preflight *p, struct server_list named);
 void preflight_close(struct preflight *p);
 

@@ -105,6 +105,7 @@ static void protect_check_server(struct protection *p)
     struct run *r = p->r;
     struct server *s = p->s;
     server_limit_lock_waits(r, s, LOCK_WAIT_S);
+    server_identify(r, s);
     server_find_plugin(r, s);
     protect_read_variables(p);
     if (!value_is_yes(run_variable(p->r, &p->variables, "", "log_bin"))) {
@@ -171,7 +172,7 @@ static void protect_check_is_complete(struct protection *p)
         promotion_find_doubt(r, s, doubt, sizeof doubt);
     }
     p->replaces_source = run_status(r, STATUS_source)[0] && !server_is_source(r, s);
-    p->was_replica = known_server_find(r, s->server_id).address[0] && !server_is_source(r, s);
+    p->was_replica = p->replaces_source && known_server_find(r, s->server_id).address[0];
     if ((p->replaces_source || p->give_up_after) && run_mode(r) == MODE_MANAGED) {
         run_fail(
             r, ERROR_wrong_mode, "%s. To leave that mode: holdfast source unmanage",
@@ -437,7 +438,6 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     /* Before the mode changes: otherwise the leader would take this start of the server for a new
      * one. */
     known_servers_read(r);
-    server_identify(r, p->s);
 
     bool awaits_opening =
         dialect_is_read_only(run_variable(p->r, &p->variables, "", "read_only")) &&

@@ -107,7 +107,7 @@ static void release_open_source(struct run *r, struct server *s)
 static void release_name_gates(struct run *r)
 {
     LOCAL_BUF(names, RUN_TEXT_MAX);
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         const struct known_server *k = &r->servers[i];
         if (k->status.startup == STARTUP_GATE) {
             buf_printf(&names, "%s%s%sserver_id %" PRIu32, names.len ? ", " : "", k->address,
@@ -213,13 +213,14 @@ static void release_without_majority(struct run *r, struct server *s)
  * reads the changes after it has written the setting. So one of the two notices the other. */
 static void release_with_majority(struct run *r, struct server *s)
 {
-    uint64_t last_change = r->changes.n ? changes_newest(&r->changes)->number : 0;
-    enum mode before = run_read_settings(r) ? run_mode(r) : MODE_COPY;
+    uint64_t last_change = run_changes(r)->n ? changes_newest(run_changes(r))->number : 0;
+    enum mode before = run_mode(r);
     durability_try_restoring_syncs(r);
     if (!run_set_mode(r, MODE_COPY)) {
         return;
     }
-    if (run_read_changes(r) && r->changes.n && changes_newest(&r->changes)->number != last_change) {
+    if (run_read_changes(r) && run_changes(r)->n &&
+        changes_newest(run_changes(r))->number != last_change) {
         run_fail(r, ERROR_source_changing,
                  "%s is not released: a source change has just begun; see holdfast history",
                  s->name);

@@ -104,7 +104,7 @@ static bool check_not_replica(struct undo *u)
 /* An administrator's writes get past the read_only with which a switchover stops the old source. */
 static bool check_no_source_change(struct undo *u)
 {
-    if (run_read_changes(u->r) && changes_unfinished(&u->r->changes)) {
+    if (run_read_changes(u->r) && changes_unfinished(run_changes(u->r))) {
         run_fail(u->r, ERROR_source_changing,
                  "a source change is under way. Run the command again when it is done");
     }

@@ -7,6 +7,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/common/client/progress.h"
+#include "tools/common/procedure/known_servers.h"
 #include "tools/rows/verify/pass.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/rows/verify/results.h"
@@ -156,7 +157,7 @@ static bool verify_open(struct verifying *v, const char *address)
     bool was_equal = results_was_equal(r, s->server_id);
     v->pass.independent = 0;
     for (const struct known_server *k = r->servers;
-         k < r->servers + r->n_servers && n < SERVERS_MAX; k++) {
+         k < r->servers + known_servers_count(r) && n < SERVERS_MAX; k++) {
         if (k->address[0] && k->server_id != s->server_id && !known_server_is_source(r, k) &&
             k->status.state == STATE_REPLICA && k->status.data == DATA_TRUSTED &&
             !(k->unfinished & UNFINISHED_BUILD)) {
@@ -280,9 +281,9 @@ static void verify_continue(struct verifying *v)
 
 static uint64_t verify_finished_changes(const struct run *r)
 {
-    return r->changes.n
-               ? changes_newest(&r->changes)->number - (changes_unfinished(&r->changes) != NULL)
-               : 0;
+    return run_changes(r)->n ? changes_newest(run_changes(r))->number -
+                                   (changes_unfinished(run_changes(r)) != NULL)
+                             : 0;
 }
 
 /* Clears the failure of a pass if the source is being replaced or restarted, and waits for that. */
@@ -294,7 +295,7 @@ static bool verify_outlast_source(struct run *r, struct attempt attempt, uint64_
     run_recover(r, attempt, NULL);
     clock_nap(); /* the leader may notice the loss later than we do */
     while (run_check_interrupt(r) && run_read_changes(r) && run_read_status(r) &&
-           (changes_unfinished(&r->changes) || run_source_phase(r) != SOURCE_STREAMING)) {
+           (changes_unfinished(run_changes(r)) || run_source_phase(r) != SOURCE_STREAMING)) {
         has_waited = run_wait(r, &w, "waiting for the source");
     }
     if (!run_ok(r) || (!has_waited && verify_finished_changes(r) == changes)) {
@@ -398,7 +399,7 @@ bool verify_replicas(struct run *r, const struct verify_options *o)
     for (size_t i = 0; i < o->named.n; i++) {
         buf_str_nul(&addresses, o->named.addresses[i]);
     }
-    for (size_t i = 0; !o->named.n && i < r->n_servers; i++) {
+    for (size_t i = 0; !o->named.n && i < known_servers_count(r); i++) {
         if (r->servers[i].address[0] && !known_server_is_source(r, &r->servers[i])) {
             buf_str_nul(&addresses, r->servers[i].address);
         }

@@ -15,6 +15,7 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/strict_gtids.h"
+#include "tools/common/procedure/known_servers.h"
 #include "tools/server/checks/inspect.h"
 
 #include <inttypes.h>
@@ -56,9 +57,9 @@ static void check_note_gtid_mode(struct run *r, struct server *s, struct check_r
 /* The roles that the check went by must still be true. */
 static bool check_roles_are_unchanged(struct run *r)
 {
-    uint64_t before = r->changes.n ? changes_newest(&r->changes)->number : 0;
-    if (run_read_changes(r) && r->changes.n &&
-        (changes_unfinished(&r->changes) || changes_newest(&r->changes)->number != before)) {
+    uint64_t before = run_changes(r)->n ? changes_newest(run_changes(r))->number : 0;
+    if (run_read_changes(r) && run_changes(r)->n &&
+        (changes_unfinished(run_changes(r)) || changes_newest(run_changes(r))->number != before)) {
         run_fail(r, ERROR_source_changing, "the source is being changed; see holdfast history");
     }
     return run_ok(r);
@@ -219,7 +220,7 @@ static unsigned check_say(struct run *r, const struct known_server *k,
  * be. The leader does not: a delayed or filtered replica is not a problem. */
 static bool check_judges_all_replicas(struct run *r)
 {
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         if (r->servers[i].candidate && !known_server_is_source(r, &r->servers[i])) {
             return false;
         }
@@ -302,7 +303,7 @@ bool check_servers(struct run *r)
     }
     r->connect_quickly = true;
     json_open(&r->json, "servers", '[');
-    for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
+    for (size_t i = 0; i < known_servers_count(r) && run_ok(r); i++) {
         if (r->servers[i].address[0]) {
             unsigned n = (is_live ? check_server : check_say_stored)(r, &r->servers[i]);
             if (known_server_is_source(r, &r->servers[i]) || !check_judges_all_replicas(r)) {

@@ -27,7 +27,8 @@ void clear_marks(struct run *r, uint32_t server_id)
     if (!run_read_changes(r) || !run_check_no_change(r) || !known_server_read(r, server_id, &k)) {
         return;
     }
-    for (const struct change *c = r->changes.list; c < r->changes.list + r->changes.n; c++) {
+    for (const struct change *c = run_changes(r)->list;
+         c < run_changes(r)->list + run_changes(r)->n; c++) {
         clear_put_mark(&marks, c->from_id == server_id && c->cut[0], "cut ", c->cut);
     }
     bool has_cuts = marks.len;

@@ -13,6 +13,7 @@
 #include "protocol/policy/durability.h"
 #include "protocol/policy/setting_checks.h"
 #include "tools/common/mysqld/failover_account.h"
+#include "tools/common/procedure/known_servers.h"
 #include "tools/rows/verify/compare.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/demotion.h"
@@ -247,9 +248,9 @@ static void ask_errant(struct question *q)
     struct server *s = q->s;
     LOCAL_GTIDS(own) = inspect_errant(r, s);
     LOCAL_GTIDS(accepted) = gtid_set_new(s->dialect.flavour);
-    LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
+    LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s->has, r->held);
     LOCAL_BUF(named, RUN_TEXT_MAX);
-    cut = cut ? cut : changes_find_cut(&r->changes, s->received, r->held);
+    cut = cut ? cut : changes_find_cut(run_changes(r), s->received, r->held);
     if (cut) {
         found(q, FOUND_has_cut, "");
         return;
@@ -596,7 +597,7 @@ static void ask_read_lock(struct question *q)
 static void ask_version(struct question *q)
 {
     unsigned ours = q->s->dialect.version / 100;
-    for (size_t i = 0; i < q->r->n_servers && !has_failed(q, q->check); i++) {
+    for (size_t i = 0; i < known_servers_count(q->r) && !has_failed(q, q->check); i++) {
         const struct known_server *k = &q->r->servers[i];
         struct dialect other = dialect_of(q->s->dialect.flavour, k->version);
         if (k->server_id != q->s->server_id && k->address[0] && k->version &&
@@ -743,8 +744,9 @@ static void ask_large_non_innodb(struct question *q)
 static void ask_semi_sync_replica(struct question *q)
 {
     const struct server *s = q->s;
-    for (size_t i = 0;
-         s->acknowledges && s->channels && i < q->r->n_servers && !has_failed(q, q->check); i++) {
+    for (size_t i = 0; s->acknowledges && s->channels && i < known_servers_count(q->r) &&
+                       !has_failed(q, q->check);
+         i++) {
         const struct known_server *k = &q->r->servers[i];
         if (k->server_id == s->source_id || !strcmp(k->address, s->source)) {
             found(q, FOUND_acknowledges, k->address);

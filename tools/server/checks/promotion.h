@@ -13,7 +13,7 @@ void promotion_put_reasons(const struct run *r, const struct server *s, const st
 /* Prints a warning for each failed check that is not waived. */
 void promotion_warn(const struct server *s, const struct inspection *in);
 
-/* For a server that another tool promotes: says why it may lack rows, or "". Needs the status and
+/* For a server that another tool promotes: says why it may lack rows, or "". Needs
  * server_look_at_replication, but no leader. A failed query is a warning and a doubt. */
 void promotion_find_doubt(struct run *r, struct server *s, char *doubt, size_t size);
 

@@ -4,6 +4,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/read_only.h"
+#include "tools/common/procedure/known_servers.h"
 #include "tools/server/checks/inspect.h"
 
 #include <string.h>
@@ -73,7 +74,7 @@ static bool seems_promoted(struct run *r, const struct known_server *k)
 
 static void check_none_is_promoted(struct run *r, const struct server *source)
 {
-    for (size_t i = 0; i < r->n_servers && run_ok(r); i++) {
+    for (size_t i = 0; i < known_servers_count(r) && run_ok(r); i++) {
         if (may_be_promoted(&r->servers[i], source) && seems_promoted(r, &r->servers[i])) {
             run_fail(r, ERROR_source_changing, MSG_OTHER_WAS_PROMOTED, source->name,
                      r->servers[i].address, source->name, source->plugin);
@@ -99,7 +100,7 @@ void release_mark_others(struct run *r, const struct server *source, struct buf 
     run_say(r, "Mark the release, so that the nodes do not fail over when they return:");
     run_change(r, "ALTER NODE SOURCE RELEASED");
     run_recover(r, attempt, "the node may forget the release");
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         const struct known_server *k = &r->servers[i];
         if (may_be_promoted(k, source)) {
             mark_candidate(r, k->address);
@@ -130,7 +131,7 @@ bool release_mark_is_on(struct run *r, struct server *s)
 void release_mark_remove(struct run *r, struct server *source)
 {
     bool marked = release_mark_is_on(r, source);
-    for (size_t i = 0; i < r->n_servers; i++) {
+    for (size_t i = 0; i < known_servers_count(r); i++) {
         struct check_report stored;
         if (check_report_load(r, r->servers[i].server_id, &stored) &&
             stored.failed.has[CHECK_released]) {

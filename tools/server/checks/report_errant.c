@@ -194,7 +194,7 @@ static bool examine_is_refused(struct run *r, const struct difference *d)
     struct gtid pair, applied;
     size_t at = 0;
     if (s->dialect.has_gtid_sets) {
-        LOCAL_GTIDS(cut) = changes_find_cut(&r->changes, s->has, r->held);
+        LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s->has, r->held);
         return cut || examine_has_source_uuid(r, d);
     }
     while (gtid_set_next(d->errant, &at, &pair, NULL)) {
@@ -234,7 +234,7 @@ static bool examine_has_tail(const struct run *r, const struct difference *d)
         return gtid_set_keep_related(related, r->held) || !gtid_set_is_empty(related);
     }
     for (size_t at = 0; gtid_set_next(d->errant, &at, &pair, NULL);) {
-        if (changes_that_replaced(&r->changes, pair.server)) {
+        if (changes_that_replaced(run_changes(r), pair.server)) {
             return true;
         }
     }
@@ -361,7 +361,7 @@ void report_errant(struct run *r, char *address)
     difference_say(r, &d);
     difference_put_json(r, &d);
     json_open(&r->json, "events", '[');
-    if (d.n_errant && run_read_changes(r)) {
+    if (!gtid_set_is_empty(d.errant) && run_read_changes(r) && d.n_errant) {
         examine_list_errant(&(struct listing){.r = r, .d = &d, .left = EVENTS_LISTED});
     }
     json_close(&r->json, ']');
