@@ -1,6 +1,8 @@
 /* child.c: starts and stops the node's child processes. */
 #include "node/child/child.h"
 
+#include "protocol/base/check.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -29,6 +31,7 @@ bool child_start(struct child *child, const char *const *argv, char **environmen
     int ends[CHILD_STREAMS][2], opened = 0;
     child->since = env_now(child->loop);
     child->result[0] = '\0';
+    child->is_broken = false;
     while (opened < CHILD_STREAMS && !pipe2(ends[opened], O_CLOEXEC)) {
         opened++;
     }
@@ -111,12 +114,16 @@ bool child_has_ended(struct child *child, bool *ok)
     }
     child->pid = 0;
     *ok = status == 0;
+    child->is_broken = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_INTERNAL_ERROR;
     if (WIFSIGNALED(status)) {
         snprintf(child->result, sizeof child->result, "the program was terminated by signal %d",
                  WTERMSIG(status));
     } else if (!*ok && !child->result[0]) {
         snprintf(child->result, sizeof child->result,
                  "the program exited with status %d; see the leader's log", WEXITSTATUS(status));
+    }
+    if (child->is_broken && child->quiet) {
+        env_log(child->loop, ENV_ERROR, "%s: %s", child->topic, child->result);
     }
     return true;
 }

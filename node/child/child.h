@@ -30,6 +30,7 @@ struct child {
     /* For people: what it wrote to CHILD_RESULT_FD, or how it has ended. Whether it has succeeded
      * depends on its exit status alone. */
     char result[1024];
+    bool is_broken; /* it has ended because a CHECK has failed */
 
     /* private */
     struct child_stream streams[CHILD_STREAMS];

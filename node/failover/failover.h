@@ -109,6 +109,8 @@ bool failover_check_is_routine(const struct failover *f);
 bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
 /* `result`: the error or the final message of the job, which is only shown. */
 void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
+/* The same for a job in which a CHECK has failed. */
+void failover_job_broke(struct failover *f, enum job_lane lane, const char *result);
 
 /* Finds a failed check that puts the source outside the server profile. */
 struct failed_check;

@@ -202,7 +202,10 @@ static uint64_t lane_failed(struct lane *lane, const char *what, const char *res
     return pause;
 }
 
-void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const char *result)
+/* A resume or a short rejoin normally fails because a server is down, which status shows anyway. Of
+ * a bug, status would show nothing. */
+static void job_ended(struct failover *f, enum job_lane which, bool ok, bool is_broken,
+                      const char *result)
 {
     struct lane *lane = &f->lanes[which];
     uint64_t now = env_now(f->loop);
@@ -224,17 +227,30 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
         (void)lane_failed(lane, "check the database servers", result, 0, 0);
     } else if (job != JOB_REJOIN) {
         snprintf(f->refusal, sizeof f->refusal, "%s", job == JOB_FAILOVER ? result : "");
-        lane->next_at =
-            now + lane_failed(lane, job == JOB_REOPEN ? "open the source after its restart" : NULL,
-                              result, RETRY_FIRST_MS * ENV_MS, RETRY_DOUBLINGS);
+        lane->next_at = now + lane_failed(lane,
+                                          job == JOB_REOPEN ? "open the source after its restart"
+                                          : job == JOB_RESUME && is_broken
+                                              ? "finish or undo the source change"
+                                              : NULL,
+                                          result, RETRY_FIRST_MS * ENV_MS, RETRY_DOUBLINGS);
         f->link_seen = 0;
-    } else if (now - lane->began_at >= LONG_REJOIN_S * ENV_S) {
+    } else if (is_broken || now - lane->began_at >= LONG_REJOIN_S * ENV_S) {
         lane->next_at = now + lane_failed(lane, "make a server a replica again", result,
                                           REJOIN_RETRY_S * ENV_S, REJOIN_DOUBLINGS);
     }
     if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
         f->lanes[LANE_CHECK].next_at = 0;
     }
+}
+
+void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const char *result)
+{
+    job_ended(f, which, ok, false, result);
+}
+
+void failover_job_broke(struct failover *f, enum job_lane which, const char *result)
+{
+    job_ended(f, which, false, true, result);
 }
 
 uint64_t failover_checked_at(const struct failover *f)

@@ -51,6 +51,7 @@ static struct {
     uint64_t hook_change;  /* number of the source change for which the hook was last started */
     uint64_t hook_at;      /* earliest time to start the hook again for that change, ns */
     const char *hold_file; /* for tests: no routine check starts while this file exists */
+    char break_at[64];     /* for tests: HOLDFAST_BREAK_AT=..., which the jobs inherit */
 } jobs;
 
 /* Adds the login for the database servers. Its password goes into `variable`, for the child's
@@ -99,7 +100,8 @@ static bool start_runner(struct child *runner, enum failover_job job, const char
     }
     memcpy(line.words + line.n, words[job], sizeof words[job]);
     /* without HOME and the other HOLDFAST_..., so that no options of a person apply */
-    char *environment[] = {(char *)(uintptr_t)buf_cstr(&password), NULL};
+    char *environment[] = {(char *)(uintptr_t)buf_cstr(&password),
+                           jobs.break_at[0] ? jobs.break_at : NULL, NULL};
     bool started = child_start(runner, line.words, environment);
     runner->quiet = job == JOB_CHECK || job == JOB_VERIFY; /* the latter may print rows */
     return started;
@@ -111,7 +113,11 @@ static void tend_runner(struct failover *failover, enum job_lane lane)
     char address[MEMBER_ADDRESS_SIZE];
     bool ok;
     if (runner->pid && child_has_ended(runner, &ok)) {
-        failover_job_ended(failover, lane, ok, runner->result);
+        if (runner->is_broken) {
+            failover_job_broke(failover, lane, runner->result);
+        } else {
+            failover_job_ended(failover, lane, ok, runner->result);
+        }
     }
     if (runner->pid && failover_job_is_obsolete(failover, lane)) {
         child_signal(runner, SIGKILL);
@@ -239,6 +245,10 @@ void jobs_begin(struct env *loop, const struct config *config, struct control *c
     jobs.config = config;
     jobs.control = control;
     jobs.hold_file = getenv("HOLDFAST_HOLD_CHECKS");
+    const char *place = getenv("HOLDFAST_BREAK_AT");
+    if (place) {
+        snprintf(jobs.break_at, sizeof jobs.break_at, "HOLDFAST_BREAK_AT=%s", place);
+    }
     jobs.hook = jobs.verify = jobs.replica_watch = (struct child){.loop = loop,
                                                                   .topic = "failover"};
     for (size_t i = 0; i < JOB_LANES; i++) {

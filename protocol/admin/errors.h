@@ -82,6 +82,7 @@
     E(syntax_error, "the node cannot parse the statement") \
     E(shutting_down, "the node is shutting down, or is not ready yet") \
     E(statement_refused, "the node has refused a statement with one of MySQL's error numbers") \
+    E(internal_error, "the command has found a bug in itself, and has stopped at once (exit status 70)") \
     E(interrupted, "a signal has ended the command") \
     E(timeout, "a wait has reached its deadline") \
     E(not_confirmed, "a warning was not confirmed; see --yes") \

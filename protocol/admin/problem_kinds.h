@@ -88,7 +88,7 @@ enum problem_scope {
     K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \
     K(server_detached, OTHER, CLUSTER, 0, "a source change has left a server behind, and an operator has to make it a replica") \
     K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
-    K(procedure_fails, OTHER, CLUSTER, 15, "the leader keeps failing to check the database servers, to open the source, or to rejoin a server") \
+    K(procedure_fails, OTHER, CLUSTER, 15, "the leader keeps failing to check the database servers, to open the source, to resume a source change, or to rejoin a server") \
     K(server_condition, OTHER, CLUSTER, 15, "a database server fails a check for a safe failover") \
     K(source_differs, OTHER, CLUSTER, 0, "the source's data differs from a replica's, and the log or another replica agrees with that replica") \
     K(replica_differs, OTHER, CLUSTER, 0, "a replica's data differs from the source's, so it is not promoted automatically") \

@@ -6,6 +6,12 @@
 
 _Noreturn void check_failed(const char *what, const char *file, int line);
 
+/* A program that can end in a better way than by abort sets this before it starts a thread. The
+ * function gets the message, which has been printed already, and must not return. */
+extern void (*check_handler)(const char *message);
+
+enum { EXIT_INTERNAL_ERROR = 70 }; /* the exit status of a command in which a CHECK has failed */
+
 #define CHECK(cond) ((cond) ? (void)0 : check_failed(#cond, __FILE__, __LINE__))
 
 /* The struct of this type whose member `member` is at `ptr`. */

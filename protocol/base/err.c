@@ -102,10 +102,17 @@ int err_errno(struct errmsg *em, int errnum, const char *fmt, ...)
     return code_of_errno(errnum);
 }
 
+void (*check_handler)(const char *message);
+
 _Noreturn void check_failed(const char *what, const char *file, int line)
 {
-    fprintf(stderr, "holdfast: internal check failed: %s (%s:%d); please report this\n", what, file,
-            line);
+    char message[512];
+    snprintf(message, sizeof message,
+             "internal check failed: %.300s (%.150s:%d); please report this", what, file, line);
+    fprintf(stderr, "holdfast: %s\n", message);
     fflush(stderr);
+    if (check_handler) {
+        check_handler(message);
+    }
     abort();
 }

@@ -200,6 +200,8 @@ int cli_read_machine(struct cli *cli, const char *command, struct local_clusters
 
 struct run *procedure_begin(struct cli *cli);
 int procedure_end(struct cli *cli, struct run *r); /* returns an enum outcome */
+/* After a failed CHECK, in any command. Returns the result of run_abort. */
+bool procedure_abort(const struct cli *cli, const char *message);
 
 /* ---- cmd_backup_catalog.c ---- */
 

@@ -1,9 +1,9 @@
 /* cmd_procedures.c: the commands that run a procedure. Each checks its
  * arguments, and gives the procedure its options.
  *
- * A node that starts such a command (node/failover/jobs.c) learns from the exit status whether it has
- * succeeded. With --result-fd it also gets one line to show in its status: the error, or the final
- * message. So it never has to search the output for that. */
+ * A node that starts such a command (node/failover/jobs.c) learns from the exit status whether it
+ * has succeeded. With --result-fd it also gets one line to show in its status: the error, or the
+ * final message. So it never has to search the output for that. */
 #include "tools/cli/commands.h"
 
 #include "tools/ha/gate/rebuild.h"
@@ -12,21 +12,32 @@
 #include <stdio.h>
 #include <string.h>
 
+static struct run procedure; /* a process runs only one */
+
 struct run *procedure_begin(struct cli *cli)
 {
-    static struct run run; /* a process runs one procedure */
     cli->options.run.json = cli->json;
-    run_begin(&run, &cli->node, &cli->options.run);
-    return &run;
+    run_begin(&procedure, &cli->node, &cli->options.run);
+    return &procedure;
+}
+
+static void procedure_tell_node(const struct cli *cli, const char *result)
+{
+    if (cli->options.result_fd) {
+        (void)dprintf((int)cli->options.result_fd, "%.*s\n", (int)strcspn(result, "\n"), result);
+    }
 }
 
 int procedure_end(struct cli *cli, struct run *r)
 {
-    const char *result = run_ok(r) ? r->summary : r->failure.text;
-    if (cli->options.result_fd) {
-        (void)dprintf((int)cli->options.result_fd, "%.*s\n", (int)strcspn(result, "\n"), result);
-    }
+    procedure_tell_node(cli, run_ok(r) ? r->summary : r->failure.text);
     return run_end(r, &cli->out);
+}
+
+bool procedure_abort(const struct cli *cli, const char *message)
+{
+    procedure_tell_node(cli, message);
+    return run_abort(&procedure);
 }
 
 static struct server_list procedure_servers(const struct cli *cli)

@@ -9,14 +9,17 @@
 #include "tools/cli/commands.h"
 
 #include "build.h"
+#include "protocol/base/check.h"
 #include "tools/common/client/progress.h"
 
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 enum { OUT_MAX = 256 << 20 }; /* max bytes of the output */
+enum { FAILED_CHECKS_MAX = 3 };
 
 static int main_find_password(struct cli *cli)
 {
@@ -71,27 +74,54 @@ static int main_run_command(struct cli *cli)
     return OUTCOME_OK;
 }
 
+static void main_put_failure(struct cli *cli, int rv)
+{
+    buf_reset(&cli->out);
+    struct json j = json_begin(&cli->out, '{');
+    cli_put_outcome(cli, &j, rv);
+    json_end(&j, '}');
+}
+
+static struct cli main_cli;
+
+/* Exits without a core dump, which would contain passwords. */
+static void main_check_failed(const char *message)
+{
+    static atomic_int failures;
+    /* A last resort may fail in turn, and so may this function. */
+    if (++failures > FAILED_CHECKS_MAX) {
+        _exit(EXIT_INTERNAL_ERROR);
+    }
+    if (procedure_abort(&main_cli, message)) {
+        _exit(OUTCOME_OK);
+    }
+    if (main_cli.json) {
+        report_remember(&(struct error){.name = ERROR_internal_error}, message);
+        main_put_failure(&main_cli, OUTCOME_FAILED);
+        (void)out_print(STDOUT_FILENO, &main_cli.out, NULL);
+    }
+    _exit(main_cli.options.status.check ? CHECK_IS_UNKNOWN : EXIT_INTERNAL_ERROR);
+}
+
 int main(int argc, char **argv)
 {
-    static struct cli cli;
+    struct cli *cli = &main_cli;
+    check_handler = main_check_failed;
     struct errmsg em;
     signal(SIGPIPE, SIG_IGN); /* a reader that closes the pipe early is not a failure */
-    buf_init(&cli.out, OUT_MAX);
-    int rv = main_wrong_usage(&cli, args_parse(&cli, argc, argv));
-    rv = rv ? rv : main_run_command(&cli);
-    if (rv && cli.json && !cli.keep_output && !cli.options.status.check) {
-        buf_reset(&cli.out);
-        struct json j = json_begin(&cli.out, '{');
-        cli_put_outcome(&cli, &j, rv);
-        json_end(&j, '}');
+    buf_init(&cli->out, OUT_MAX);
+    int rv = main_wrong_usage(cli, args_parse(cli, argc, argv));
+    rv = rv ? rv : main_run_command(cli);
+    if (rv && cli->json && !cli->keep_output && !cli->options.status.check) {
+        main_put_failure(cli, rv);
     }
-    if (cli.out.len || cli.out.err) {
-        if (out_print(STDOUT_FILENO, &cli.out, &em) && !rv) {
+    if (cli->out.len || cli->out.err) {
+        if (out_print(STDOUT_FILENO, &cli->out, &em) && !rv) {
             rv = report_error(ERROR_file_error, "%s", em.text);
         }
     }
-    node_close(&cli.node);
-    buf_free(&cli.out);
-    args_free(&cli);
+    node_close(&cli->node);
+    buf_free(&cli->out);
+    args_free(cli);
     return rv;
 }

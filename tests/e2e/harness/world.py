@@ -256,8 +256,9 @@ class World:
     def faults(self):
         gates = [f"the gate of {server} reported: {fault}" for server in self.servers if server.gate_file
                  for fault in FAULT.findall(server.log.read_text(errors="replace"))]
-        return self.command_faults + gates + [fault for node in [*self.nodes, *self.hosts.values()]
-                                              for fault in node.faults()]
+        faults = self.command_faults + gates + [fault for node in [*self.nodes, *self.hosts.values()]
+                                                for fault in node.faults()]
+        return [fault for fault in faults if "broken_by_test" not in fault]  # see HOLDFAST_BREAK_AT
 
     def ends_of_logs(self):
         logs = dict.fromkeys([*(process.log for process in self.processes if process.log),

@@ -37,12 +37,8 @@ void causes_add(struct causes *causes, const char *name)
     causes->names[causes->n++] = name;
 }
 
-int report_failure(const struct error *error, const char *fmt, ...)
+void report_remember(const struct error *error, const char *text)
 {
-    LOCAL_SECRET(message, MESSAGE_MAX);
-    LOCAL_BUF(lines, MESSAGE_MAX * 2);
-    BUF_FORMAT(&message, fmt);
-    const char *text = buf_cstr(&message);
     if (error->name) {
         pthread_mutex_lock(&failure_lock);
         size_t n = strlen(failure.text);
@@ -52,6 +48,15 @@ int report_failure(const struct error *error, const char *fmt, ...)
         }
         pthread_mutex_unlock(&failure_lock);
     }
+}
+
+int report_failure(const struct error *error, const char *fmt, ...)
+{
+    LOCAL_SECRET(message, MESSAGE_MAX);
+    LOCAL_BUF(lines, MESSAGE_MAX * 2);
+    BUF_FORMAT(&message, fmt);
+    const char *text = buf_cstr(&message);
+    report_remember(error, text);
     bool has_newline = text[0] && text[strlen(text) - 1] == '\n';
     buf_printf(&lines, "holdfast: %s%s", text, has_newline ? "" : "\n");
     progress_clear();

@@ -48,5 +48,7 @@ int report_failure(const struct error *error, const char *fmt, ...) PRINTF_LIKE(
 /* The messages of all failures so far, a line each, and the first error among them. */
 const char *report_failure_text(void);
 const struct error *report_first_error(void);
+/* Keeps an error that has been printed already for the JSON output. */
+void report_remember(const struct error *error, const char *text);
 
 #endif

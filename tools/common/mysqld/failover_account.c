@@ -356,6 +356,7 @@ static void account_replace(struct run *r, struct account_servers *all, const ch
                  "cannot generate a password: no random numbers are available");
     }
     run_hold_signals();
+    revert_begin(r);
     run_say(r, "Create a failover account:");
     for (size_t i = 0; i < hosts.n; i++) {
         LOCAL_STR(name) = account_name(user, hosts.patterns[i]);

@@ -7,6 +7,7 @@
  * - A statement is refused. The others are run anyway. */
 #include "tools/common/procedure/revert.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
 struct revert {
@@ -14,6 +15,13 @@ struct revert {
     struct server *server; /* NULL: the cluster */
     char *sql;
 };
+
+void revert_begin(struct run *r)
+{
+    CHECK(!r->reverts && !r->change.has_step);
+    revert_forget(r);
+    r->reverts = true;
+}
 
 void revert_add(struct run *r, struct server *s, const char *fmt, ...)
 {
@@ -33,6 +41,19 @@ void revert_forget(struct run *r)
         mem_free(u->sql);
         mem_free(u);
     }
+}
+
+static void revert_put(const struct revert *u, struct buf *lines)
+{
+    buf_printf(lines, "\n  %s> %s;", u->server ? u->server->name : "holdfast", u->sql);
+}
+
+bool revert_put_pending(const struct run *r, struct buf *lines)
+{
+    for (const struct revert *u = r->revert; r->reverts && u; u = u->older) {
+        revert_put(u, lines);
+    }
+    return lines->len;
 }
 
 /* A server refuses to uninstall a plugin until it has noticed that its replica is gone. So a
@@ -56,6 +77,8 @@ void revert_if_failed(struct run *r)
 {
     LOCAL_BUF(left, RUN_TEXT_MAX);
     bool unreachable = false;
+    CHECK(r->reverts);
+    r->reverts = false;
     if (!r->revert || run_ok(r)) {
         return;
     }
@@ -72,7 +95,7 @@ void revert_if_failed(struct run *r)
             run_change(r, "%s", u->sql);
         }
         if (run_recover(r, attempt, "cannot undo a change") || unreachable) {
-            buf_printf(&left, "\n  %s> %s;", u->server ? u->server->name : "holdfast", u->sql);
+            revert_put(u, &left);
         }
     }
     revert_forget(r);

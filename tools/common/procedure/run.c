@@ -175,6 +175,40 @@ bool run_fail_version(struct run *r, const char *what)
     return run_fail(r, ERROR_invalid_answer, MSG_NODE_NOT_UNDERSTOOD, what);
 }
 
+bool run_abort(struct run *r)
+{
+    void (*last_resort)(struct run *, void *) = r->last_resort;
+    LOCAL_BUF(left, RUN_TEXT_MAX);
+    if (last_resort) {
+        r->last_resort = NULL;
+        (void)run_cleanup_begin(r);
+        last_resort(r, r->last_resort_arg);
+        if (!run_ok(r)) {
+            report_warn("%s", r->failure.text);
+        }
+        return run_ok(r);
+    }
+    /* Nothing is sent any more, because the state of this process cannot be trusted. */
+    if (r->options.dry_run) {
+        return false;
+    }
+    if (r->change.has_step) {
+        report_warn(
+            "the source change is not finished. A leader with a failover account finishes or undoes it; otherwise run: holdfast source resume");
+    } else if (revert_put_pending(r, &left)) {
+        report_warn(
+            "the changes were not undone. Repeat the command, or run these statements, in this order:%s",
+            buf_cstr(&left));
+    }
+    return false;
+}
+
+void run_break_for_test(const char *place)
+{
+    const char *broken_by_test = getenv("HOLDFAST_BREAK_AT");
+    CHECK(!broken_by_test || strcmp(broken_by_test, place) != 0);
+}
+
 /* ---- output ---- */
 
 void run_print(const struct run *r, struct buf *text)
@@ -346,6 +380,7 @@ bool run_record(struct run *r, enum source_change_step step)
 {
     /* For tests: stop after this step, so that they can kill something at exactly that moment. */
     const char *pause = getenv("HOLDFAST_PAUSE_AFTER");
+    run_break_for_test(SOURCE_CHANGE_STEP_NAMES[step]);
     if (run_check_interrupt(r) && run_send_step(r, step)) {
         r->change.has_step = true;
         r->change.step = step;

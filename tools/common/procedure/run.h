@@ -89,6 +89,7 @@ struct run {
 
     /* revert.c */
     struct revert *revert; /* the newest entry of the stack */
+    bool reverts;          /* between revert_begin and revert_if_failed */
     bool may_have_run;     /* the last change was sent, and was not refused */
 
     /* the source change that this process runs */
@@ -104,6 +105,10 @@ struct run {
     void (*tick)(struct run *r, void *arg);
     void *tick_arg;
     bool must_finish; /* signals are ignored: something is being finished or undone */
+    /* Called once after a CHECK has failed, where just exiting would do harm; may be NULL. It must
+     * find its facts anew. If it leaves the run without a failure, the command succeeds. */
+    void (*last_resort)(struct run *r, void *arg);
+    void *last_resort_arg;
 };
 
 void run_begin(struct run *r, struct node *node, const struct run_options *options);
@@ -158,6 +163,12 @@ struct cleanup {
 };
 struct cleanup run_cleanup_begin(struct run *r);
 void run_cleanup_end(struct run *r, const struct cleanup *cleanup);
+
+/* Call it after a CHECK has failed, and then exit. Runs r->last_resort, or else says what the
+ * procedure leaves behind. True: the last resort has done the command's work. */
+bool run_abort(struct run *r);
+/* For tests: a CHECK fails if the environment variable HOLDFAST_BREAK_AT names this place. */
+void run_break_for_test(const char *place);
 
 /* ---- output; nothing is printed after a failure ---- */
 

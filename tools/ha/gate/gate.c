@@ -356,6 +356,42 @@ static bool gate_decide_alone(struct gate *g)
     return true;
 }
 
+static void gate_write_start(struct gate *g)
+{
+    if (password_make(g->s->password)) {
+        run_fail(g->r, ERROR_system_error,
+                 "cannot generate a password: no random numbers are available");
+    }
+    local_news_keep(g->r, g->s, g->role ? NULL : &g->news);
+    start_write(g->r, g->s, g->start);
+}
+
+/* A bug in the gate must not keep a healthy database down. So after a failed CHECK, the server
+ * starts as if no majority had answered: read-only, and only if it cannot need a rewind or a
+ * recovery. A writable marker opens nothing here, because a majority might have objected. */
+static void gate_last_resort(struct run *r, void *arg)
+{
+    struct gate g = {.r = r, .s = arg};
+    gate_read_start(&g);
+    g.start = decide_start(&(struct start_facts){
+        .has_waited_long = true,
+        .crashed = g.crashed,
+        .ends_with_own = gate_ends_with_own(&g),
+        .has_channel = gate_has_channel(&g),
+        .marker = local_marker_read(g.s) == MARKER_NONE ? MARKER_NONE : MARKER_READABLE});
+    if (g.mark.stage || swap_is_interrupted(g.s)) {
+        run_fail(r, ERROR_internal_error,
+                 "the server was not started, because its data may be incomplete");
+    } else if (g.start.waits) {
+        run_fail(
+            r, ERROR_internal_error,
+            "the server was not started, because it may need a rewind. If it is still the source: holdfast gate override --data-dir %s",
+            g.s->dir);
+    }
+    gate_write_start(&g);
+    run_say(r, "The server starts read-only, without a decision of the cluster.");
+}
+
 void gate_pass(struct run *r, struct local_server *s)
 {
     static const char *const how[START_MODES] = {
@@ -369,6 +405,8 @@ void gate_pass(struct run *r, struct local_server *s)
     if (!gate_await_no_server(&g) || !swap_resume(r, s)) {
         return;
     }
+    r->last_resort = gate_last_resort;
+    r->last_resort_arg = s;
     g.began = clock_seconds();
     g.may_rebuild = local_marker_read(s) == MARKER_NONE;
     gate_read_start(&g);
@@ -376,12 +414,9 @@ void gate_pass(struct run *r, struct local_server *s)
                                        : gate_ask_cluster(&g) || gate_decide_alone(&g))) {
         usleep(clock_seconds() < g.began + EAGER_S && !asker.denied ? EAGER_US : PATIENT_US);
     }
-    if (password_make(s->password)) {
-        run_fail(r, ERROR_system_error,
-                 "cannot generate a password: no random numbers are available");
-    }
-    local_news_keep(r, s, g.role ? NULL : &g.news);
-    start_write(r, s, g.start);
+    run_break_for_test("gate");
+    gate_write_start(&g);
+    r->last_resort = NULL;
     json_u64(&r->json, "server_id", s->server_id);
     json_str(&r->json, "role", g.role);
     json_bool(&r->json, "crashed", g.crashed);

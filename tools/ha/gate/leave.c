@@ -103,11 +103,41 @@ static bool leave_is_harmless(const struct local_server *s, const struct standin
     return !may_write && !local_binlog_ends_with_own(s);
 }
 
+struct leaving {
+    const struct local_server *s;
+    const struct local_process *process;
+};
+
+/* SIGTERM follows however this command ends. So after a failed CHECK the commits are stopped as if
+ * no node had answered, and if that fails too, the server is killed. */
+static void leave_kill(struct run *r, void *arg)
+{
+    const struct leaving *l = arg;
+    local_process_kill(r, l->process);
+    local_process_has_ended(l->process, KILLED_MS);
+}
+
+static void leave_last_resort(struct run *r, void *arg)
+{
+    const struct leaving *l = arg;
+    struct attempt attempt = run_attempt(r);
+    r->last_resort = leave_kill;
+    leave_stop_commits(r, l->s);
+    if (run_recover(r, attempt, "cannot stop the server's commits") &&
+        !leave_is_harmless(l->s, NULL)) {
+        leave_kill(r, arg);
+    }
+}
+
 void gate_leave(struct run *r, const struct local_server *s)
 {
     struct standing state;
     LOCAL_PROCESS(p) = local_server_process(r, s);
+    struct leaving leaving = {s, &p};
     if (p.fd >= 0) {
+        r->last_resort = leave_last_resort;
+        r->last_resort_arg = &leaving;
+        run_break_for_test("leave");
         relax_end_now(r, s, p.pid);
     }
     bool known = p.fd >= 0 && leave_tell_cluster(r, s, &state), killed = false;
@@ -128,6 +158,7 @@ void gate_leave(struct run *r, const struct local_server *s)
             r,
             "The server was killed with SIGKILL, because SIGTERM could answer commits that have no ACK.");
     }
+    r->last_resort = NULL;
     json_str(&r->json, "role", known ? SERVER_ROLE_NAMES[state.role] : NULL);
     json_bool(&r->json, "killed", killed);
 }

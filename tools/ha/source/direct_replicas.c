@@ -9,7 +9,6 @@
 
 #include "tools/common/client/input.h"
 #include "tools/ha/replica/procedures.h"
-#include "tools/common/procedure/revert.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -108,7 +107,6 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
     if (!r->options.dry_run && !r->options.json && !r->options.yes &&
         input_confirm("Log in to them, and move them to the nodes?")) {
         r->must_finish = false;
-        revert_forget(r);
         server_allow_login(r, (struct server_list){addresses, left->n});
         move_each_replica(r, &(struct move_options){.named = {addresses, left->n}});
         r->must_finish = true;

@@ -17,7 +17,6 @@
 #include "tools/common/mysqld/strict_gtids.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/replica/procedures.h"
-#include "tools/common/procedure/revert.h"
 #include "tools/ha/source/preflight.h"
 
 #include <inttypes.h>
@@ -81,7 +80,6 @@ static void manage_protect_and_move(struct run *r, struct preflight *p)
         !strcmp(run_status(r, STATUS_source_fence), FENCE_NAMES[FENCE_NONE])) {
         protect_source(r, &(struct protect_options){
                               .address = source, .has_give_up_after = true, .for_managed = true});
-        revert_forget(r);
         r->must_finish = false;
     }
     run_hold_signals();
@@ -96,7 +94,6 @@ static void manage_protect_and_move(struct run *r, struct preflight *p)
             run_say(r, "Move %s to a node, as holdfast replica move does.", address);
         } else {
             move_each_replica(r, &(struct move_options){.named = {&address, 1}});
-            revert_forget(r);
         }
     }
     r->json = json;

@@ -615,6 +615,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         protect_warn_of_other_replicas(&p);
         protect_ask_durable(&p);
         run_hold_signals();
+        revert_begin(r);
         protect_run_steps(&p);
         revert_if_failed(r);
     }
