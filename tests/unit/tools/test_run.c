@@ -2,6 +2,8 @@
 #include "tools/common/procedure/run.h"
 
 #include "tests/unit/unit.h"
+#include "tools/common/mysqld/read_only.h"
+#include "tools/common/procedure/known_servers.h"
 
 static void a_step_recovers_from_its_own_failure(void)
 {
@@ -35,6 +37,47 @@ static void a_cleanup_keeps_the_failure_that_caused_it(void)
     UNIT_STR(r.failure.text, "refused");
 }
 
-UNIT_MAIN("run", UNIT_TEST(a_step_recovers_from_its_own_failure),
+static void use_changes(void *r)
+{
+    run_changes(r);
+}
+
+static void use_servers(void *r)
+{
+    known_server_find(r, 1);
+}
+
+static void what_was_never_read_is_not_taken_for_empty(void)
+{
+    static struct run r;
+    UNIT_TRUE(unit_check_fails(use_changes, &r, "asked_changes"));
+    UNIT_TRUE(unit_check_fails(use_servers, &r, "asked_servers"));
+    run_fail(&r, ERROR_timeout, "refused");
+    UNIT_TRUE(!run_changes(&r)->n && !known_servers_count(&r));
+    UNIT_STR(run_setting(&r, "mode"), ""); /* r.node is NULL, so nothing was sent */
+}
+
+static void record_final(void *r)
+{
+    run_record(r, SOURCE_CHANGE_FINAL);
+}
+
+static void allow_writes(void *r)
+{
+    read_only_allow_writes(r, &(struct server){.was_followed = true});
+}
+
+static void a_source_change_keeps_its_order(void)
+{
+    static struct run r = {.options.dry_run = true};
+    UNIT_TRUE(run_record(&r, SOURCE_CHANGE_BEGUN) && run_record(&r, SOURCE_CHANGE_CLOSED));
+    UNIT_TRUE(unit_check_fails(record_final, &r, "run_may_record"));
+    UNIT_TRUE(run_record(&r, SOURCE_CHANGE_FOLLOWING));
+    UNIT_TRUE(unit_check_fails(allow_writes, &r, "SOURCE_CHANGE_FINAL"));
+}
+
+UNIT_MAIN("run", UNIT_TEST(what_was_never_read_is_not_taken_for_empty),
+          UNIT_TEST(a_source_change_keeps_its_order),
+          UNIT_TEST(a_step_recovers_from_its_own_failure),
           UNIT_TEST(a_step_cannot_clear_an_earlier_failure),
           UNIT_TEST(a_cleanup_keeps_the_failure_that_caused_it))

@@ -1,6 +1,7 @@
 /* read_only.c: stops and allows writes on a server. */
 #include "tools/common/mysqld/read_only.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/procedure/known_servers.h"
@@ -162,6 +163,10 @@ bool read_only_is_opened_by_cluster(struct run *r, const struct server *s)
 
 bool read_only_allow_writes(struct run *r, struct server *s)
 {
+    /* Clients write only where the cluster acknowledges, and only once the source is decided. */
+    CHECK(!run_ok(r) || s->was_followed);
+    CHECK(!run_ok(r) || !r->change.has_step || run_is_at(r, SOURCE_CHANGE_FINAL) ||
+          run_is_at(r, SOURCE_CHANGE_UNDOING));
     read_only_unlock(r, s);
     return server_change(r, s, "SET %s %sread_only = OFF", s->dialect.lasting_scope,
                          s->dialect.has_super_read_only ? "super_read_only = OFF, " : "");

@@ -338,6 +338,9 @@ bool replica_lift_account_limit(struct run *r, const struct server *s)
 
 bool replica_follow_node(struct run *r, struct server *s)
 {
+    /* A source change points the new source before it is followed, and the old one at the end. */
+    CHECK(!run_ok(r) || !r->change.has_step || run_is_at(r, SOURCE_CHANGE_CLOSED) ||
+          run_is_at(r, SOURCE_CHANGE_WRITABLE));
     char user[32], password[64] = "";
     struct env_addr node;
     struct nodes nodes = {.n = 0};

@@ -128,6 +128,9 @@ bool semi_sync_switch_on(struct run *r, struct server *s, bool lasting)
 
 bool semi_sync_switch_off(struct run *r, struct server *s)
 {
+    /* While a source change relies on semi-sync, nothing switches it off. */
+    CHECK(!run_ok(r) ||
+          !(run_is_at(r, SOURCE_CHANGE_FOLLOWING) || run_is_at(r, SOURCE_CHANGE_FINAL)));
     if (semi_sync_plugin(r, s)) {
         server_change(r, s, SEMI_SYNC_OFF, s->dialect.lasting_scope, s->plugin);
     }
@@ -208,6 +211,7 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
         run_wait(r, &w, "the cluster is not following %s yet (%s)", s->name,
                  error[0] ? error : SOURCE_PHASE_NAMES[phase]);
     }
+    s->was_followed = run_ok(r);
     return run_ok(r);
 }
 

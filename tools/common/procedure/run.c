@@ -376,10 +376,24 @@ static bool run_send_step(struct run *r, enum source_change_step step)
     return r->options.dry_run ? run_ok(r) : run_query(r, sql, &answer);
 }
 
+/* The cluster refuses a wrong step too, but only after the work for it has been done. */
+static bool run_may_record(const struct run *r, enum source_change_step step)
+{
+    if (step == SOURCE_CHANGE_UNDOING) {
+        return !r->change.has_step || r->change.step < SOURCE_CHANGE_FINAL || run_is_at(r, step);
+    }
+    if (!r->change.has_step) {
+        return step == SOURCE_CHANGE_BEGUN;
+    }
+    return step == r->change.step + 1 ||
+           (step == SOURCE_CHANGE_DONE && run_is_at(r, SOURCE_CHANGE_FINAL));
+}
+
 bool run_record(struct run *r, enum source_change_step step)
 {
     /* For tests: stop after this step, so that they can kill something at exactly that moment. */
     const char *pause = getenv("HOLDFAST_PAUSE_AFTER");
+    CHECK(!run_ok(r) || run_may_record(r, step));
     run_break_for_test(SOURCE_CHANGE_STEP_NAMES[step]);
     if (run_check_interrupt(r) && run_send_step(r, step)) {
         r->change.has_step = true;

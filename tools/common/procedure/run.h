@@ -214,6 +214,11 @@ bool run_set(struct run *r, const char *setting, const char *value); /* with run
 bool run_set_mode(struct run *r, enum mode mode);
 /* Records a step of r->change in the cluster. */
 bool run_record(struct run *r, enum source_change_step step);
+/* Is this the last step that this process has recorded, or has taken over? */
+static inline bool run_is_at(const struct run *r, enum source_change_step step)
+{
+    return r->change.has_step && r->change.step == step;
+}
 
 /* ---- answers of database servers, and those in which a node imitates one ---- */
 

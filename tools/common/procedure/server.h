@@ -39,8 +39,9 @@ struct server {
     bool asked_identity, asked_plugin, asked_replication;
     uint32_t server_id;        /* set by server_open and server_identify */
     char uuid[UUID_TEXT_SIZE]; /* set with server_id; MariaDB: "" */
-    bool lacks_tls; /* set by server_open: it cannot speak a version of TLS that nodes accept */
-    bool locked;    /* this connection holds FLUSH TABLES WITH READ LOCK */
+    bool lacks_tls;    /* set by server_open: it cannot speak a version of TLS that nodes accept */
+    bool locked;       /* this connection holds FLUSH TABLES WITH READ LOCK */
+    bool was_followed; /* semi_sync_await_cluster has succeeded */
     bool has_lost_clients; /* demotion_end_sessions has run */
     uint64_t claim_term;   /* the Raft term in which a node's job has claimed it; 0: none has */
 

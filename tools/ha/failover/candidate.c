@@ -7,6 +7,7 @@
  * fix all of it in one pass. */
 #include "tools/ha/failover/candidate.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/replication.h"
@@ -181,6 +182,7 @@ bool candidates_find(struct run *r, const struct candidate_options *options, boo
 
 void candidates_remove(struct candidates *list, size_t i, struct server *to)
 {
+    CHECK(i < list->n && (!to || !to->conn));
     if (to) {
         *to = list->all[i].server;
     } else {

@@ -14,6 +14,7 @@
  * failover account runs it automatically. */
 #include "tools/ha/failover/change_runner.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/backup_sessions.h"
@@ -48,7 +49,7 @@ enum {
 
 static bool change_is_at(const struct change_runner *c, enum source_change_step step)
 {
-    return c->r->change.has_step && c->r->change.step == step;
+    return run_is_at(c->r, step);
 }
 
 /* Returns the newest change of the cluster's record. In a dry run, or after a failure, there may be
@@ -68,6 +69,7 @@ static const struct change *change_record(const struct run *r)
 static bool change_reach(struct change_runner *c, struct server *s)
 {
     struct run *r = c->r;
+    CHECK(s == &c->old || s == &c->new);
     bool old = s == &c->old;
     uint32_t wanted = old ? change_record(r)->from_id : change_record(r)->to_id;
     if (!s->conn) {
@@ -108,13 +110,16 @@ static void change_close_era(struct change_runner *c)
         read_only_stop_all_writes(r, &c->old);
         change_await_xa(r, &c->old);
         semi_sync_await_cluster(r, &c->old);
+        CHECK(!run_ok(r) || c->old.dialect.has_super_read_only || c->old.locked);
     }
+    CHECK(!run_ok(r) || !c->planned || c->old.was_followed);
     run_record(r, SOURCE_CHANGE_CLOSED);
 }
 
 static void change_complete_new(struct change_runner *c)
 {
     struct run *r = c->r;
+    CHECK(change_is_at(c, SOURCE_CHANGE_CLOSED));
     struct waiting w = c->planned
                            ? (struct waiting){.began = clock_seconds(), .timeout = LAST_BIT_S}
                            : run_begin_wait(r, CATCH_UP_S);
@@ -151,6 +156,7 @@ static void change_decide(struct change_runner *c)
                  "source release has just run without a majority, so %s may continue to commit",
                  c->from);
     }
+    CHECK(!run_ok(r) || c->new.was_followed);
     run_record(r, SOURCE_CHANGE_FINAL);
 }
 
@@ -224,6 +230,7 @@ bool change_runner_open(struct run *r, struct server *s)
 /* A restart may have started the replication of a server again that has become the source. */
 static void change_open_replica(struct run *r, struct server *s)
 {
+    CHECK(r->must_finish); /* a signal must not leave the cluster without a writable source */
     if (server_look(r, s) && s->channels) {
         replica_stop(r, s);
         server_change(r, s, "RESET %s ALL", s->dialect.replica);
@@ -235,6 +242,7 @@ static void change_open_replica(struct run *r, struct server *s)
 static void change_demote_old(struct change_runner *c)
 {
     struct run *r = c->r;
+    CHECK(c->planned && change_is_at(c, SOURCE_CHANGE_WRITABLE));
     struct server *s = &c->old;
     run_say(r, "Make the old source a replica:");
     if (!r->options.dry_run && semi_sync_check_no_waiting(r, s) &&
@@ -345,6 +353,7 @@ static void change_say_result(struct change_runner *c)
 static void change_restore_old(struct change_runner *c)
 {
     struct run *r = c->r;
+    CHECK(change_is_at(c, SOURCE_CHANGE_UNDOING));
     struct server *s = &c->old;
     if (!c->planned) { /* an earlier, unfinished change left it read-only */
         change_open_replica(r, s);
@@ -361,6 +370,7 @@ static void change_restore_old(struct change_runner *c)
 static void change_restore_new(struct change_runner *c)
 {
     struct run *r = c->r;
+    CHECK(change_is_at(c, SOURCE_CHANGE_UNDOING));
     struct server *s = &c->new;
     semi_sync_check_no_waiting(r, s);
     semi_sync_switch_off(r, s);
@@ -375,6 +385,7 @@ static void change_restore_new(struct change_runner *c)
 void change_runner_undo(struct change_runner *c)
 {
     struct run *r = c->r;
+    CHECK(r->must_finish);
     struct attempt attempt = run_attempt(r);
     run_say(r, "Undo the change:");
     run_record(r, SOURCE_CHANGE_UNDOING);
@@ -446,6 +457,7 @@ void change_runner_drive(struct change_runner *c)
         r->change.has_step = false; /* it has ended, so the cluster expects no sign of life */
         change_say_result(c);
     }
+    CHECK(!run_ok(r) || r->change.step == SOURCE_CHANGE_DONE);
     if (run_ok(r) || r->options.dry_run) {
         return;
     }
@@ -488,6 +500,10 @@ static void change_choose_runner(struct run *r)
 void change_runner_run(struct change_runner *c, enum source_change_kind kind, bool force)
 {
     struct run *r = c->r;
+    CHECK(!r->change.has_step && !r->reverts);
+    CHECK(c->planned == (kind == SOURCE_CHANGE_SWITCHOVER));
+    CHECK(!c->accepts_loss || kind == SOURCE_CHANGE_FAILOVER); /* only an operator accepts a loss */
+    CHECK(!run_ok(r) || c->new.asked_identity);
     LOCAL_BUF(address, RUN_TEXT_MAX);
     snprintf(c->to, sizeof c->to, "%s", c->new.name);
     sql_literal(&address, "", c->to);
@@ -534,7 +550,11 @@ bool change_runner_take(struct change_runner *c)
             r)) { /* the old runner may have recorded another step before it was replaced */
         return false;
     }
-    const struct change *record = change_record(r);
+    const struct change *record = changes_unfinished(run_changes(r));
+    if (!record || record->number != r->change.number) {
+        return run_fail(r, ERROR_step_refused,
+                        "another command has taken over the source change; see holdfast history");
+    }
     run_hold_signals();
     r->change.has_step = true;
     r->change.step = record->step;

@@ -9,6 +9,7 @@
  */
 #include "tools/ha/failover/procedures.h"
 
+#include "protocol/base/check.h"
 #include "tools/backup/copy/copy.h"
 #include "tools/common/mysqld/backup_sessions.h"
 #include "tools/common/mysqld/read_only.h"
@@ -186,6 +187,7 @@ static void failover_unblock_best(struct failover_run *p)
 static bool failover_await_candidate(struct failover_run *p, struct server *chosen)
 {
     struct run *r = p->r;
+    CHECK(p->candidates.n && !r->change.has_step);
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     double ready_since = 0;
     backup_sessions_end(r, &p->candidates.all[0].server);
@@ -229,6 +231,7 @@ static bool failover_attempt(struct failover_run *p)
     if (run_ok(r) || !c.taken_back || !p->candidates.n) {
         return false;
     }
+    CHECK(r->change.step >= SOURCE_CHANGE_UNDOING); /* the first candidate cannot become writable */
     struct failure failure = r->failure;
     run_recover(r, attempt, "trying the next candidate");
     if (!run_check_interrupt(r)) { /* it was a signal */

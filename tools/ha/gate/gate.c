@@ -21,6 +21,7 @@
  *   never be why a healthy database stays down. The guard tells the cluster of that start later. */
 #include "tools/ha/gate/gate.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/ha/gate/ask.h"
 #include "tools/ha/gate/rebuild.h"
@@ -103,6 +104,7 @@ static bool gate_await_no_server(struct gate *g)
 /* Returns false if the cluster did not answer. A refusal is the failure of the run. */
 static bool gate_try_rewind(struct gate *g)
 {
+    CHECK(g->start.rewinds && g->crashed && !g->mark.stage);
     struct run rewind; /* of its own, because it has its own JSON */
     if (local_marker_read(g->s) == MARKER_WRITABLE) {
         run_fail(
@@ -141,6 +143,7 @@ static void gate_read_start(struct gate *g)
 /* Afterwards the decision is made anew, with the new data or the old. */
 static void gate_try_rebuild(struct gate *g, struct standing state)
 {
+    CHECK(g->may_rebuild && state.rebuild != REBUILD_OFF); /* at most once for each start */
     struct attempt attempt = run_attempt(g->r);
     g->may_rebuild = false;
     if (rebuild_server(g->r, g->s, g->asker, state)) {
@@ -330,6 +333,7 @@ static bool gate_ask_cluster(struct gate *g)
 
 static bool gate_decide_alone(struct gate *g)
 {
+    CHECK(!g->role);
     double waited = clock_seconds() - g->began;
     if (waited < REPLICA_WAIT_S) {
         return false;
@@ -356,8 +360,18 @@ static bool gate_decide_alone(struct gate *g)
     return true;
 }
 
+static bool gate_has_role(const struct gate *g, enum server_role role)
+{
+    return g->role && !strcmp(g->role, SERVER_ROLE_NAMES[role]);
+}
+
 static void gate_write_start(struct gate *g)
 {
+    if (run_ok(g->r)) {
+        CHECK(!gate_has_role(g, SERVER_REPLACED) || g->start.mode == START_CLOSED);
+        CHECK(g->start.mode != START_CONFIGURED || gate_has_role(g, SERVER_UNMANAGED));
+        CHECK(g->start.mode != START_WRITABLE || !g->role); /* a majority overrules the marker */
+    }
     if (password_make(g->s->password)) {
         run_fail(g->r, ERROR_system_error,
                  "cannot generate a password: no random numbers are available");

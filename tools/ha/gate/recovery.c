@@ -7,6 +7,7 @@
  * error of the applier that no lock has caused. After any other failure the guard retries. */
 #include "tools/ha/gate/recovery.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/input.h"
 #include "tools/common/mysqld/appliers.h"
@@ -331,6 +332,7 @@ bool recovery_replay(struct run *r, const struct local_server *s)
     /* Reading the changes waits until the node is up to date. */
     if (recovery_remove_channel(&c) && run_read_changes(r) && run_read_status_and_gtids(r) &&
         recovery_read_stored_gtids(&c) && recovery_check_server(&c) && recovery_fill_gaps(&c)) {
+        CHECK(!c.has_diverged); /* a replay would bury the only copy of some commits */
         recovery_repair_schemas(r, s, &session);
         recovery_create_channel(&c);
         recovery_start_channel(&c);

@@ -13,6 +13,7 @@
 #include "tools/ha/gate/rewind.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/base/check.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
@@ -400,6 +401,7 @@ static void rewind_write(struct rewind *w, const char *path, struct buf *content
  * a crashed server. Without that bit the server would not look for transactions to roll back. */
 static void rewind_end_file(struct rewind *w, const struct binlog_file *f, uint64_t size)
 {
+    CHECK(size <= f->n);
     uint8_t flags = f->bytes[FLAGS_OFFSET] | EVENT_FLAG_IN_USE;
     if (run_ok(w->r)) {
         int fd = open(f->path, O_WRONLY | O_CLOEXEC);
@@ -461,6 +463,11 @@ static void rewind_rename_unlisted(struct rewind *w)
 
 static void rewind_cut(struct rewind *w)
 {
+    CHECK(run_ok(w->r) && !w->r->options.dry_run && !w->options->only_proves_unacknowledged);
+    CHECK(w->locks[0] >= 0 && !w->running);
+    CHECK(w->tail.found && !w->change->doubt[0]);
+    CHECK(w->first + w->tail.file < w->n_files);
+    CHECK(w->tail.file > 0 || w->tail.offset >= w->change->position); /* the cluster's end */
     size_t at = w->first + w->tail.file;
     LOCAL_STR(identity) = rewind_path(w, "auto.cnf", "");
     LOCAL_STR(old_identity) = rewind_kept_path(w, identity, "");

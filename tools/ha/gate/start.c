@@ -5,6 +5,7 @@
  * statements, which may fail. */
 #include "tools/ha/gate/start.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/password.h"
@@ -148,6 +149,9 @@ static void start_put_semi_sync(const struct local_server *s, struct start start
 
 bool start_write(struct run *r, const struct local_server *s, struct start start)
 {
+    CHECK(!run_ok(r) || !start.waits);
+    CHECK(!start.recovers || start.mode == START_CLOSED);
+    CHECK(!start.fenced || start.mode <= START_READABLE);
     LOCAL_SECRET(sql, 2 * INIT_FILE_MAX);
     buf_printf(&sql, "-- holdfast gate run writes this file before each start. This start: %s\n",
                START_MODE_NAMES[start.mode]);

@@ -16,6 +16,7 @@
  * stores such a refusal, shows it as a problem, and does not try again. */
 #include "tools/ha/replica/procedures.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/rows/verify/compare.h"
 #include "tools/rows/verify/cut.h"
@@ -385,6 +386,8 @@ static void rejoin_compare(struct rejoining *j, const struct change *change)
 static void rejoin_prove(struct rejoining *j, bool keeps_source)
 {
     struct run *r = j->r;
+    CHECK(!r->options.dry_run);
+    CHECK(!r->options.unattended || j->scope != COMPARE_ALL); /* that would load the source */
     struct server *s = j->s;
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     if (!s->delay && (!keeps_source || j->scope != COMPARE_NOTHING)) {
@@ -491,6 +494,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         cut_erase(r, s->server_id);
     }
     if (j.is_filtered) {
+        CHECK(j.scope == COMPARE_ALL); /* nothing less clears the suspicion */
         own_id_accept(r, s);
         known_server_compared(r, s->server_id);
     }

@@ -15,6 +15,7 @@
  * order. If this program dies, the timeout of one second limits the harm. */
 #include "tools/ha/source/procedures.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/common/mysqld/cluster_account.h"
@@ -80,6 +81,7 @@ struct protection {
     /* The cluster counts on this server's semi-sync already, or may make it writable at any moment.
      * So a failure of this run must not switch semi-sync off, or shorten its timeout. */
     bool stays_protected;
+    bool has_passed_trial; /* commits were acknowledged */
 };
 
 /* ---- before anything is changed ---- */
@@ -334,6 +336,7 @@ static void protect_revert_variable(struct protection *p, const char *name)
 static void protect_switch_on(struct protection *p)
 {
     struct run *r = p->r;
+    CHECK(r->reverts && (!run_ok(r) || p->s->plugin));
     struct semi_sync_settings trial = semi_sync_protecting(p->s, 0);
     const char *enabled = trial.variables[SEMI_SYNC_ENABLED].name;
     char timeout[sizeof trial.variables->value] = "";
@@ -391,6 +394,7 @@ static void protect_watch_acks(struct protection *p)
             (idle || (acked >= ENOUGH_ACKS && took >= WATCH_LEAST_S))) {
             run_say(r, "  %" PRIu64 " commit%s acknowledged, none timed out", acked,
                     acked == 1 ? " was" : "s were");
+            p->has_passed_trial = true;
             return;
         }
         if (took >= WATCH_S) {
@@ -417,6 +421,7 @@ static void protect_watch_acks(struct protection *p)
 static void protect_raise_timeout(struct protection *p, const struct semi_sync_settings *final)
 {
     struct run *r = p->r;
+    CHECK(!run_ok(r) || r->options.dry_run || p->has_passed_trial);
     const char *name = final->variables[SEMI_SYNC_TIMEOUT].name;
     if (p->give_up_after) {
         run_say(r, "From now on each commit waits for an ACK, and returns without it after %lu s:",

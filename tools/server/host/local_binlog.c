@@ -5,6 +5,7 @@
  * would gain nothing. */
 #include "tools/server/host/local_server.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "tools/common/client/input.h"
@@ -271,6 +272,7 @@ void local_binlog_cut_torn_end(struct run *r, const struct local_server *s, cons
     if (tail_find_intact_end(w.bytes, w.n, held, &end, &em)) {
         run_fail(r, ERROR_binlog_damaged, "cannot check the end of %s: %s", w.path, em.text);
     } else if (end < w.n && torn_check_unacked(r, s, acked_file, acked_position)) {
+        CHECK(end >= held);
         torn_truncate(r, &w, end);
     }
 }

@@ -1,6 +1,7 @@
 /* unsynced.c: stores the mark of a relaxed server, and identifies and syncs its file systems. */
 #include "tools/server/host/unsynced.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/input.h"
 
@@ -56,6 +57,7 @@ struct unsynced unsynced_read(const struct local_server *s)
 
 bool unsynced_write(struct run *r, const struct local_server *s, const struct unsynced *mark)
 {
+    CHECK(mark->stage != UNSYNCED_NONE); /* such a file would count as damaged */
     LOCAL_BUF(text, RUN_TEXT_MAX);
     buf_printf(&text, "%" PRIu32 "\n%s\n%d\n%d\n%s\n%s\n%s\n", s->server_id,
                STAGE_NAMES[mark->stage], (int)mark->pid, mark->is_recoverable, mark->cache,
@@ -66,6 +68,7 @@ bool unsynced_write(struct run *r, const struct local_server *s, const struct un
 bool unsynced_give_up(struct run *r, const struct local_server *s, enum unsynced_stage stage,
                       const char *reason)
 {
+    CHECK(stage >= UNSYNCED_FAILED);
     struct unsynced mark = unsynced_read(s);
     mark.stage = stage;
     snprintf(mark.reason, sizeof mark.reason, "%.*s", (int)strcspn(reason, "\n"), reason);
