@@ -204,6 +204,7 @@ def test_an_address_that_moves_with_the_role_does_not_demote_the_new_source(worl
     insert(new, 1)
 
 
+@pytest.mark.background
 @flavours(full=MYSQL, soak=NEWEST)
 def test_scheduled_events_run_after_a_failover_as_before(world, topology):
     old = topology.source
@@ -226,6 +227,7 @@ def test_scheduled_events_run_after_a_failover_as_before(world, topology):
     wait_until(lambda: new.value("SELECT COUNT(*) FROM hf_load.ticks") > ticks, 10)
 
 
+@pytest.mark.background
 @flavours(full=MARIADB, soak=BOTH)
 def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabled(world):
     cluster, old = world.cluster(), world.server("db1")
@@ -253,6 +255,7 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
     assert new.sql("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'") == [("later",)]
 
 
+@pytest.mark.background
 @flavours(full=MYSQL)
 def test_the_list_of_events_is_kept_after_a_restart_of_the_source(topology):
     topology.source.restart()
