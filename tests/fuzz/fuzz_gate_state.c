@@ -5,8 +5,8 @@
 #include "protocol/base/mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/scratch_dir.h"
-#include "tools/server/host/node_list.h"
 #include "tools/ha/gate/start.h"
+#include "tools/server/host/node_list.h"
 
 static const char *const NAMES[] = {GATE_LAST_FILE, GATE_MARKER_FILE,  GATE_NEWS_FILE,
                                     "nodes.pem",    "mysqld-auto.cnf", "own.sql",

@@ -1,6 +1,6 @@
 /* cmd_setting.c: `holdfast setting …`: the settings of the cluster. */
-#include "tools/cli/cli.h"
 #include "protocol/base/mem.h"
+#include "tools/cli/cli.h"
 #include "tools/common/mysqld/durability.h"
 
 #include <string.h>

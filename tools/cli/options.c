@@ -3,8 +3,8 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/rows/log/when.h"
 #include "tools/common/procedure/consent.h"
+#include "tools/rows/log/when.h"
 
 #include <limits.h>
 #include <stddef.h>

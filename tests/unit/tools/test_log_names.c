@@ -3,8 +3,8 @@
 #include "tools/rows/log/names.h"
 
 #include "protocol/base/mem.h"
-#include "tests/unit/unit.h"
 #include "protocol/binlog/pattern.h"
+#include "tests/unit/unit.h"
 #include "tools/rows/log/summary.h"
 #include "tools/rows/log/when.h"
 

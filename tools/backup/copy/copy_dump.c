@@ -22,11 +22,11 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/progress.h"
+#include "tools/common/mysqld/privileges.h"
+#include "tools/common/mysqld/read_only.h"
 #include "tools/rows/verify/column_definitions.h"
 #include "tools/rows/verify/lossless_read.h"
 #include "tools/rows/verify/time_zone_columns.h"
-#include "tools/common/mysqld/privileges.h"
-#include "tools/common/mysqld/read_only.h"
 
 #include <string.h>
 

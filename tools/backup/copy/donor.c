@@ -9,10 +9,10 @@
 #include "tools/backup/copy/copy.h"
 
 #include "protocol/base/mem.h"
+#include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/rows/verify/compare.h"
 #include "tools/server/checks/inspect.h"
-#include "tools/common/procedure/consent.h"
 
 /* clang-format off */
 #define MSG_COPY_WOULD_STOP_COMMITS \

@@ -19,9 +19,9 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/procedure/consent.h"
 #include "tools/rows/log/find.h"
 #include "tools/rows/log/names.h"
-#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

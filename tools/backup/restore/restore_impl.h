@@ -4,9 +4,9 @@
 #define HOLDFAST_TOOLS_BACKUP_RESTORE_RESTORE_IMPL_H
 
 #include "tools/backup/create/unpack.h"
-#include "tools/rows/log/reader.h"
 #include "tools/backup/restore/restore.h"
 #include "tools/common/procedure/server.h"
+#include "tools/rows/log/reader.h"
 
 #include <limits.h>
 #include <unistd.h>

@@ -12,9 +12,9 @@
 
 #include "protocol/binlog/pattern.h"
 #include "tools/common/client/progress.h"
+#include "tools/common/procedure/consent.h"
 #include "tools/rows/verify/column_definitions.h"
 #include "tools/rows/verify/time_zone_columns.h"
-#include "tools/common/procedure/consent.h"
 
 #include <sys/stat.h>
 

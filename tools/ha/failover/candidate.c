@@ -11,8 +11,8 @@
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/replication.h"
-#include "tools/server/checks/promotion.h"
 #include "tools/common/procedure/consent.h"
+#include "tools/server/checks/promotion.h"
 
 #include <inttypes.h>
 #include <string.h>

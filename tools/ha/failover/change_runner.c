@@ -16,8 +16,8 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/backup_sessions.h"
+#include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/read_only.h"
@@ -25,9 +25,9 @@
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"
-#include "tools/server/checks/release_mark.h"
 #include "tools/common/procedure/cluster_verdict.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/server/checks/release_mark.h"
 
 #include <inttypes.h>
 #include <stdio.h>

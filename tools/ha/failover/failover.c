@@ -15,9 +15,9 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/semi_sync.h"
+#include "tools/common/procedure/consent.h"
 #include "tools/ha/failover/candidate.h"
 #include "tools/ha/failover/change_runner.h"
-#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <stdio.h>

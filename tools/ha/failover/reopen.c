@@ -12,12 +12,12 @@
 #include "tools/ha/failover/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/rows/verify/compare.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/ha/failover/change_runner.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/ha/failover/change_runner.h"
+#include "tools/rows/verify/compare.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,9 +9,9 @@
 #include "tools/common/mysqld/errant.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
+#include "tools/common/procedure/consent.h"
 #include "tools/ha/failover/candidate.h"
 #include "tools/ha/failover/change_runner.h"
-#include "tools/common/procedure/consent.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,8 +3,8 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
-#include "tools/server/host/node_list.h"
 #include "tools/ha/gate/start.h"
+#include "tools/server/host/node_list.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -17,9 +17,9 @@
 #include "tools/common/client/file.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/ha/gate/ask.h"
-#include "tools/server/host/enrol.h"
 #include "tools/ha/gate/start.h"
 #include "tools/ha/gate/systemd.h"
+#include "tools/server/host/enrol.h"
 
 #include <errno.h>
 #include <glob.h>

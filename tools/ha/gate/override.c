@@ -8,11 +8,11 @@
 #include "tools/ha/gate/gate.h"
 
 #include "tools/common/mysqld/semi_sync.h"
+#include "tools/common/procedure/consent.h"
 #include "tools/ha/gate/ask.h"
 #include "tools/ha/gate/relax.h"
 #include "tools/ha/gate/start.h"
 #include "tools/server/host/unsynced.h"
-#include "tools/common/procedure/consent.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -9,10 +9,10 @@
 
 #include "protocol/base/mem.h"
 #include "tools/backup/create/host.h"
+#include "tools/backup/restore/replacement.h"
 #include "tools/common/client/input.h"
 #include "tools/ha/gate/rewind.h"
 #include "tools/server/host/unsynced.h"
-#include "tools/backup/restore/replacement.h"
 
 #include <errno.h>
 #include <fcntl.h>

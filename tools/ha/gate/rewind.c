@@ -20,11 +20,11 @@
 #include "protocol/policy/checks.h"
 #include "protocol/policy/findings.h"
 #include "tools/common/client/input.h"
-#include "tools/rows/verify/cut.h"
 #include "tools/common/mysqld/server_config.h"
+#include "tools/common/procedure/known_servers.h"
+#include "tools/rows/verify/cut.h"
 #include "tools/server/checks/release_mark.h"
 #include "tools/server/host/local_server.h"
-#include "tools/common/procedure/known_servers.h"
 
 #include <errno.h>
 #include <fcntl.h>

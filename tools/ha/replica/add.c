@@ -11,16 +11,17 @@
  * Failure modes: the cluster stores the progress (enum unfinished_work). A server with such a mark
  * is neither a candidate nor a donor. The next run copies again without --replace, or continues
  * with the proof if the copy was complete. A copy that differs from the source is made again. */
+#include "tools/backup/create/scratch.h"
+#include "tools/common/mysqld/errant.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/replica/add.h"
-#include "tools/backup/create/scratch.h"
-#include "tools/rows/verify/compare.h"
-#include "tools/common/mysqld/errant.h"
 #include "tools/ha/replica/from_backup.h"
 #include "tools/ha/replica/procedures.h"
+#include "tools/rows/verify/compare.h"
 
 #include "protocol/base/mem.h"
 #include "tools/backup/copy/copy.h"
+#include "tools/backup/restore/replacement.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/own_server_id.h"
@@ -29,9 +30,8 @@
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/server/checks/inspect.h"
-#include "tools/backup/restore/replacement.h"
 #include "tools/common/procedure/consent.h"
+#include "tools/server/checks/inspect.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

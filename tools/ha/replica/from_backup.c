@@ -4,12 +4,12 @@
 #include "protocol/base/mem.h"
 #include "protocol/policy/backups.h"
 #include "tools/backup/copy/copy.h"
-#include "tools/ha/gate/systemd.h"
-#include "tools/server/host/swap.h"
-#include "tools/server/host/systemctl.h"
 #include "tools/backup/restore/replacement.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/ha/gate/systemd.h"
+#include "tools/server/host/swap.h"
+#include "tools/server/host/systemctl.h"
 
 #include <string.h>
 

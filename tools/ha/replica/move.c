@@ -27,11 +27,11 @@
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/server/checks/inspect.h"
 #include "tools/common/procedure/cluster_verdict.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/revert.h"
+#include "tools/server/checks/inspect.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -18,8 +18,6 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/rows/verify/compare.h"
-#include "tools/rows/verify/cut.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/demotion.h"
@@ -33,6 +31,8 @@
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/rows/verify/compare.h"
+#include "tools/rows/verify/cut.h"
 #include "tools/rows/verify/results.h"
 
 #include <inttypes.h>

@@ -18,8 +18,8 @@
 #include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/read_only.h"
-#include "tools/ha/replica/auto_move.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/ha/replica/auto_move.h"
 
 #include <inttypes.h>
 #include <signal.h>

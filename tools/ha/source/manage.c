@@ -9,9 +9,9 @@
 #include "tools/ha/source/procedures.h"
 
 #include "protocol/base/mem.h"
-#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/client/redeem.h"
 #include "tools/common/mysqld/durability.h"
+#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"

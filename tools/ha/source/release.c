@@ -13,13 +13,13 @@
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/ha/source/procedures.h"
 
-#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/durability.h"
+#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/server/checks/release_mark.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/server/checks/release_mark.h"
 
 #include <inttypes.h>
 #include <stdio.h>

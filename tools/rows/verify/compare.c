@@ -14,9 +14,9 @@
 #include "tools/rows/verify/compare.h"
 
 #include "tools/common/client/progress.h"
-#include "tools/rows/verify/compare_impl.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/replication.h"
+#include "tools/rows/verify/compare_impl.h"
 
 #include <string.h>
 #include <strings.h>

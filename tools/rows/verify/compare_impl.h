@@ -9,11 +9,11 @@
 #define HOLDFAST_TOOLS_ROWS_VERIFY_COMPARE_IMPL_H
 
 #include "protocol/base/mem.h"
+#include "tools/rows/log/reader.h"
+#include "tools/rows/log/schema.h"
 #include "tools/rows/verify/lines.h"
 #include "tools/rows/verify/lossless_read.h"
 #include "tools/rows/verify/pass.h"
-#include "tools/rows/log/reader.h"
-#include "tools/rows/log/schema.h"
 
 enum {
     COMPARE_SCAN_S = 86400,     /* timeout for reading a whole table, or the catalog */

@@ -10,8 +10,8 @@
 
 #include "protocol/base/check.h"
 #include "protocol/binlog/pattern.h"
-#include "tools/rows/verify/time_zone_columns.h"
 #include "tools/common/mysqld/privileges.h"
+#include "tools/rows/verify/time_zone_columns.h"
 
 #include <inttypes.h>
 #include <stdio.h>

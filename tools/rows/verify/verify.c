@@ -7,9 +7,9 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/common/client/progress.h"
+#include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/rows/verify/pass.h"
-#include "tools/common/mysqld/missing_rows.h"
 #include "tools/rows/verify/results.h"
 
 #include <inttypes.h>

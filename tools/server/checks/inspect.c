@@ -12,13 +12,11 @@
 #include "protocol/base/mem.h"
 #include "protocol/policy/durability.h"
 #include "protocol/policy/setting_checks.h"
-#include "tools/common/mysqld/failover_account.h"
-#include "tools/common/procedure/known_servers.h"
-#include "tools/rows/verify/compare.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/own_server_id.h"
@@ -28,6 +26,8 @@
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/mysqld/strict_gtids.h"
+#include "tools/common/procedure/known_servers.h"
+#include "tools/rows/verify/compare.h"
 #include "tools/server/checks/release_mark.h"
 
 #include <inttypes.h>

@@ -5,8 +5,8 @@
 #define HOLDFAST_TOOLS_SERVER_CHECKS_INSPECT_H
 
 #include "tools/common/mysqld/missing_rows.h"
-#include "tools/server/checks/check_report.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/server/checks/check_report.h"
 
 struct inspection {
     /* The caller sets these. */

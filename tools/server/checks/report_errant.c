@@ -14,9 +14,9 @@
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/server/checks/promotion.h"
 #include "tools/common/procedure/advice.h"
 #include "tools/common/procedure/node_addresses.h"
+#include "tools/server/checks/promotion.h"
 
 #include <inttypes.h>
 #include <stdio.h>
