@@ -10,8 +10,8 @@
  * recover_finish writes to the log what follows from the decision: a configuration with this node
  * alone, with a new incarnation. If the process crashes before that, the next start does it.
  *
- * Owner: node/offline/force_new_cluster.c, and raft/cluster.c for recover_finish. All calls block. They are
- * made on the loop env before it runs. */
+ * Owner: node/offline/force_new_cluster.c, and raft/cluster.c for recover_finish. All calls block.
+ * They are made on the loop env before it runs. */
 #ifndef HOLDFAST_RAFT_NEW_CLUSTER_H
 #define HOLDFAST_RAFT_NEW_CLUSTER_H
 

@@ -1,7 +1,7 @@
 /* seed.h: the file from which a temporary node takes its initial state, so that it serves an
  * archive without ever having followed a source. `holdfast restore --from` writes it into an empty
- * data directory, together with the newest binlog file; node/offline/seed.c reads it. Both programs belong
- * to the same installation, and the file lives only as long as they run. */
+ * data directory, together with the newest binlog file; node/offline/seed.c reads it. Both programs
+ * belong to the same installation, and the file lives only as long as they run. */
 #ifndef HOLDFAST_STORAGE_SEED_H
 #define HOLDFAST_STORAGE_SEED_H
 

@@ -43,9 +43,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     MUST(local_marker_set(&r, &s, marker) && local_marker_read(&s) == marker);
     struct start_news news = local_news_read(&s);
     MUST(local_news_keep(&r, &s, &news));
-    if (start_write(
-            &r, &s,
-            (struct start){.mode = (enum start_mode)(size % START_MODES), .fenced = size % 2})) {
+    struct start start = {.mode = (enum start_mode)(size % START_MODES)};
+    start.fenced = start.mode <= START_READABLE && size / START_MODES % 2;
+    if (start_write(&r, &s, start)) {
         struct start_news kept = local_news_read(&s);
         MUST(local_server_is_remembered(&s));
         MUST(kept.untold && kept.crashed == news.crashed && kept.new_data == news.new_data);

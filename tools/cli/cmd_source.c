@@ -97,7 +97,7 @@ static int source_read_keys(const struct cli *cli, const char *values[NKEYS])
 {
     for (size_t i = 0; i < cli->nwords; i++) {
         size_t key = 0;
-        const char *value;
+        const char *value = "";
         int rv = source_find_key(cli->words[i], &key, &value);
         if (!rv && values[key]) {
             rv = report_usage("source set: %s is given twice", KEYS[key].key);

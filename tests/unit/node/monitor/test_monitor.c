@@ -40,7 +40,7 @@ struct canned_source {
     size_t n;
 };
 
-static const char *answer_to(const struct canned_source *source, const char *sql)
+static const char *canned_answer(const struct canned_source *source, const char *sql)
 {
     for (size_t i = 0; i < source->n; i++) {
         if (!strcasecmp(source->answers[i].sql, sql)) {
@@ -110,7 +110,7 @@ static void ask_all(struct setting_checks *c, const struct canned_source *source
     unsigned asked = 0;
     result_init(&r, 1 << 20);
     while ((sql = setting_checks_query(c)) && asked++ < 100) {
-        int status = read_answer(answer_to(source, sql), &r);
+        int status = read_answer(canned_answer(source, sql), &r);
         setting_checks_answer(c, status, &r);
     }
     UNIT_TRUE(asked < 100);
