@@ -50,6 +50,7 @@ void services_renew(struct control *control)
     roster_store_addresses(control);
     holds_renew(control);
     roster_renew(control);
+    errant_renew(control);
 }
 
 void services_asked(struct control *control, struct view *view, uint64_t from, uint64_t ticket,

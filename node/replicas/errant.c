@@ -310,6 +310,35 @@ static void judge_here(struct control *control, const struct judge_case *what, j
     }
 }
 
+static void judged_unasked(void *arg, const struct judge_verdict *verdict)
+{
+    (void)arg;
+    (void)verdict;
+}
+
+/* A switchover fills in a replica's errant GTIDs and disconnects the replica moments later. The new
+ * source never reconnects, so its alarm has to end without it. */
+void errant_renew(struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
+    if (!control->errant || control->errant->stopped || !cluster_leading(control->cluster) ||
+        !state->executed) {
+        return;
+    }
+    for (const struct alarm *a = state->alarms; a < state->alarms + state->n_alarms; a++) {
+        LOCAL_GTIDS(named) = gtid_set_new(FLAVOUR_MYSQL); /* only MySQL's GTIDs can be filled in */
+        if (a == judge_alarm(control, a->source) && a->from[0] &&
+            !gtid_set_parse(named, a->from, strlen(a->from), NULL) &&
+            gtid_set_flavour(state->executed) == FLAVOUR_MYSQL &&
+            gtid_set_subset(named, state->executed)) {
+            struct judge_case what = {.set = named};
+            snprintf(what.name, sizeof what.name, "%s", a->source);
+            judge_here(control, &what, judged_unasked, NULL);
+            return; /* the list of alarms may have changed */
+        }
+    }
+}
+
 /* ---- between nodes ---- */
 
 static void put_gtid_set(struct buf *b, const struct gtid_set *set)
@@ -560,19 +589,12 @@ static void ask_about_suspect(struct errant *e, struct suspect *s)
     judge_replica(e->control, &what, suspect_judged, e);
 }
 
-/* A switchover fills in a replica's errant GTIDs and disconnects the replica moments later. The new
- * source does not reconnect, so this is the last chance to end its alarm. */
 void errant_left(struct control *control, uint32_t connection_id)
 {
-    struct errant *e = control->errant;
-    struct suspect **at = find_suspect(e, connection_id);
-    if (!*at) {
-        return;
+    struct suspect **at = find_suspect(control->errant, connection_id);
+    if (*at) {
+        remove_suspect(at);
     }
-    if (!e->asking && has_caught_up(e, *at) && is_accused(e, *at)) {
-        ask_about_suspect(e, *at); /* with nothing ahead, no verdict can remove the suspect */
-    }
-    remove_suspect(at);
 }
 
 /* ---- every second ---- */

@@ -33,6 +33,8 @@ void errant_replica(struct control *control, const struct serve_replica *replica
                     struct gtid_set *ahead);
 /* The replica with this connection has disconnected, so it needs no judgement any more. */
 void errant_left(struct control *control, uint32_t connection_id);
+/* Called every second. The leader ends an alarm whose transactions the cluster holds by now. */
+void errant_renew(struct control *control);
 
 /* ---- the leader's part ---- */
 

@@ -116,14 +116,13 @@ def test_a_flush_in_a_replicas_own_domain_needs_no_rebuild(protected):
 
 
 @flavours(full=MYSQL)
-def test_the_alarm_ends_although_the_replica_disconnects_right_after_the_fill(world):
+def test_the_alarm_ends_although_the_replica_is_gone_before_the_fill(world):
     cluster = world.cluster()
     source = world.protected_source(cluster)
     replica = world.replica(cluster.leader())
     replica.sql("STOP REPLICA")
-    for n in range(1, 4):  # the node's check of every second may come first by chance
-        commit_locally(replica, "FLUSH PRIVILEGES; START REPLICA")
-        wait_until(lambda: any(row["errant"] for row in cluster.json("server", "list")))
-        source.sql(f"SET GTID_NEXT = '{replica.value('SELECT @@server_uuid')}:{n}'; BEGIN; COMMIT")
-        replica.sql("STOP REPLICA")
-        wait_until(lambda: not any(row["errant"] for row in cluster.json("server", "list")), 10)
+    commit_locally(replica, "FLUSH PRIVILEGES; START REPLICA")
+    wait_until(lambda: any(row["errant"] for row in cluster.json("server", "list")))
+    replica.sql("STOP REPLICA")
+    source.sql(f"SET GTID_NEXT = '{replica.value('SELECT @@server_uuid')}:1'; BEGIN; COMMIT")
+    wait_until(lambda: not any(row["errant"] for row in cluster.json("server", "list")), 10)
