@@ -49,7 +49,7 @@ static int check_configuration(const struct local_cluster *cluster)
     int status = 1;
     struct errmsg em;
     if (local_cluster_check(cluster, &em)) {
-        return report_error(ERROR_unsafe_owner, "%s; no node was restarted", em.text);
+        return report_error(ERROR_invalid_configuration, "%s; no node was restarted", em.text);
     }
     pid_t pid = fork();
     if (!pid) {

@@ -78,6 +78,7 @@ def test_a_source_with_unacknowledged_ddl_becomes_a_verified_replica(world):
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.on_disk  # in memory, the DDL may end before the kill
 @flavours(full=[MARIADB], soak=[MARIADB_11])
 def test_a_source_that_is_killed_in_the_middle_of_ddl_becomes_a_verified_replica(world):
     """Its binlog could be rewound, but its recovery would log a DROP of the tables that are gone."""

@@ -127,7 +127,7 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     old_password = password_of(cluster[1], name)
 
     topology.third.sql("STOP REPLICA SQL_THREAD")
-    topology.refused("account_not_replicated", "account", "--renew", "--wait", "7")
+    topology.refused("timeout", "account", "--renew", "--wait", "7")
     assert accounts(topology.source) == [f"{name}@127.0.0.1"]
     topology.third.sql("START REPLICA SQL_THREAD")
     topology.cables[topology.third].cut()

@@ -6,6 +6,7 @@ from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, PAS
 from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
+from harness.topology import PARALLEL_APPLIERS
 
 pytestmark = pytest.mark.background
 
@@ -90,7 +91,8 @@ def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topolog
 
 
 @flavours(full=BOTH)
-def test_the_replica_stays_offline_until_it_is_rebuilt(topology):
+def test_the_replica_stays_offline_until_it_is_rebuilt(world):
+    topology = Topology(world, gates=True, config=PARALLEL_APPLIERS).prepare()  # strict MariaDB would stop replicating
     replica = topology.third
     topology.source.add_admin("builder")
     topology.set("administrators=ops,builder")

@@ -480,8 +480,8 @@ def test_a_node_whose_file_has_an_invalid_name_is_not_overlooked(world):
     (host.dir / "shop.conf").rename(host.dir / "shop.prod.conf")
     assert list(overview(host)) == ["shop.prod"]
     assert states(host, "drain", status=1) == {"shop.prod": "unknown"}
-    for words in (["drain"], ["restart", "--all"], ["status"]):
-        host.refused("usage", *words)
+    for error, *words in ("node_needed", "drain"), ("invalid_configuration", "restart", "--all"), ("usage", "status"):
+        host.refused(f"{error}: shop.prod", *words)
 
 
 @pytest.mark.full
