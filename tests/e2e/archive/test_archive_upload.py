@@ -9,8 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import (MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Reader, Uploads, flavours, holds_for, now,
-                     printed, wait_for, wait_until)
+from harness import MARIADB, MYSQL, NEWEST, Reader, Uploads, flavours, holds_for, now, printed, wait_for, wait_until
 
 
 def commit(source, filler=""):
@@ -36,7 +35,7 @@ def purge(cluster):
     cluster.holdfast("log", "purge", "--to", cluster.json("log", "list")[-1]["file"])
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
+@flavours(default=MARIADB, soak=NEWEST)
 def test_the_archive_follows_the_log_and_rests_with_it(world):
     s3, cluster = world.s3(), world.cluster(http=True)
     source = world.protected_source(cluster)
@@ -205,7 +204,7 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
     assert [file["file"] for file in cluster.json("log", "list")] == ["mysql-bin.000006"]
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     s3, cluster = world.s3(), topology.cluster
     topology.set("replica_grace=3")

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, Topology, flavours, now, printed_line, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL_8_4, NEWEST, Topology, flavours, now, printed_line, wait_for, wait_until
 from harness.ledger import ids_on
 from harness.spare import Held, Shop, Spare, last_gtid, orders, read_binlog, utc
 
@@ -104,7 +104,7 @@ def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are
     assert s3.sizes() == objects and {request.method for request in s3.proxy.requests[requests:]} <= {"GET", "LIST"}
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     shop = Shop(world)
     cluster, source = shop.cluster, shop.source

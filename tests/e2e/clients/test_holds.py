@@ -2,7 +2,7 @@
 import re
 import shlex
 
-from harness import (MARIADB, MYSQL, PASSWORD, Reader, SmallDisk, Uploads, flavours, holds_for, need, printed,
+from harness import (MARIADB, MYSQL, NEWEST, PASSWORD, Reader, SmallDisk, Uploads, flavours, holds_for, need, printed,
                      printed_line, wait_for, wait_until)
 
 
@@ -108,7 +108,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     assert site.places() == {} and site.alarms() == []
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_replica_that_was_away_during_a_switchover_and_a_purge_gets_everything(world, topology):
     cluster = topology.cluster
     topology.set("replica_grace=1")

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, Unattended, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, NEWEST, Unattended, flavours, holds_for, wait_for, wait_until
 from harness.damage import DAMAGES, damage_end_of_log, segments, writes
 
 
@@ -54,7 +54,7 @@ def check_nothing_is_lost(world, how, seconds):
     assert not problem(third, "commits_lost") and not problem(third, "member_repairing")
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_flipped_bit_at_the_end_of_a_log_loses_no_commit(world):
     check_nothing_is_lost(world, "flip", 4)
 

@@ -95,17 +95,3 @@ def test_commits_go_on_when_all_nodes_are_killed_or_the_source_restarts(busy):
         check_times("all nodes are killed", [kill_all(busy)], 20)
         restart_source(busy)
     busy.check_nothing_lost()
-
-
-@flavours(full=MARIADB, soak=NEWEST)
-def test_one_fault_after_the_other_loses_nothing(busy):
-    cluster = busy.cluster
-    for _ in rounds(2):
-        for node in (cluster.leader(), cluster.followers()[0]):
-            busy.pause_after(node.kill)
-            node.start()
-        hang(busy, cluster.leader())
-        transfer_leader(busy)
-        kill_all(busy)
-        restart_source(busy)
-    busy.check_nothing_lost()

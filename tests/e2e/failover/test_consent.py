@@ -1,8 +1,8 @@
 """--yes only skips the question whether to continue. Possible data loss has its own option."""
-from harness import BOTH, MARIADB, flavours
+from harness import MARIADB, NEWEST, flavours
 
 
-@flavours(default=MARIADB, full=BOTH)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_possible_loss_needs_its_own_option_and_is_recorded(topology):
     cluster, heir = topology.cluster, topology.heir
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 20000")

@@ -4,7 +4,8 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, SickDisk, Unattended, Uploads, flavours, holds_for, limit, now, wait_for, wait_until
+from harness import (BOTH, MARIADB, MYSQL, NEWEST, SickDisk, Unattended, Uploads, flavours, holds_for, limit, now,
+                     wait_for, wait_until)
 from harness.backups import backup_words
 from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, stray_ack, wait_proofs
@@ -48,7 +49,7 @@ class Paced(Unattended):
         return self.source.value(count) - self.heir.value(count)
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_it_acts_only_for_the_best_candidate_and_is_shown(world):
     t = Paced(world, max_lag=0)
     t.overload()
@@ -71,7 +72,7 @@ def test_it_acts_only_for_the_best_candidate_and_is_shown(world):
     wait_until(lambda: t.backlog() > 300 and not t.rate())
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_the_longest_delay_misleads_neither_the_probe_nor_the_failover_nor_the_leader(world):
     t = Paced(world)
     t.set("failover_stall=1")
@@ -153,7 +154,7 @@ def test_lag_during_a_backup_is_ignored(world):
     assert backup.running and t.delayed() == 0
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=NEWEST)
 @pytest.mark.timeout(600)
 @pytest.mark.alone
 def test_a_source_is_replaced_quickly_after_a_minute_of_64_writers(world):

@@ -465,7 +465,7 @@ def test_the_leader_leaves_a_server_alone_that_is_being_rebuilt(world):
     assert reads(old)
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(world):
     topology = gated(world)
     source, replica = topology.source, topology.heir

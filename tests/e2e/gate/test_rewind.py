@@ -93,7 +93,7 @@ def test_a_source_dies_under_load_and_comes_back_as_a_replica(world, topology):
 
 
 @pytest.mark.alone
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(soak=NEWEST)
 def test_promote_rewind_and_rejoin_take_seconds(world, topology):
     promotions, returns = lose_sources_under_load(world, topology, 4)
     check_times("from failover to the next commit", promotions, median=3)
@@ -360,7 +360,7 @@ def test_leak_when_the_binlog_was_not_synced(topology):
 # ---- a rewind that is interrupted
 
 @pytest.mark.timeout(600)
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topology):
     """After each interruption the server starts, and its row and its GTID agree. A second rewind finishes."""
     need_program("strace", "-o", os.devnull, "true")

@@ -2,7 +2,7 @@
 import contextlib
 import os
 
-from harness import BOTH, MARIADB, MYSQL, flavours
+from harness import BOTH, MARIADB, MYSQL, NEWEST, flavours
 from harness.spare import Shop, orders
 from harness.uploads import Uploads
 from archive.test_archive_offline import Offline
@@ -44,7 +44,7 @@ def stem(file):
     return f"{era:0>6}/{name.split('.')[1]:0>10}-{name}"
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_forged_marks_of_expiry_hide_no_file(world):
     bucket = Bucket(world)
     bucket.write_files(3)

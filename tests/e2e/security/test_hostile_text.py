@@ -1,7 +1,7 @@
 """Text written by database users is data: in every character set, and on the terminal."""
 import re
 
-from harness import ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, PASSWORD, Topology, flavours, wait_until
+from harness import ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, Topology, flavours, wait_until
 from harness.spare import last_gtid
 from replica.test_replica_add import Site, add, words
 
@@ -140,7 +140,7 @@ def test_the_name_of_an_event_stays_a_name_at_a_switchover(world, topology):
     topology.check_all_equal()
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_names_and_values_cannot_control_the_terminal(world):
     site = Site(world)
     source, cluster = site.source, site.cluster

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, SOURCES, flavours, need_program, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, NEWEST, SOURCES, flavours, need_program, wait_for, wait_until
 from harness.machine import Machine
 from harness.programs import built
 from gate.test_gate_token import Site
@@ -154,7 +154,7 @@ def site_of_nobody(world):
     return site
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_gate_that_root_starts_works_as_the_servers_user(world, victim):
     site = site_of_nobody(world)
     source = site.source

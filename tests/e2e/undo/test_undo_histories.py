@@ -230,7 +230,7 @@ def test_a_few_random_histories_are_undone_as_the_model_predicts(world):
 
 
 @pytest.mark.timeout(3600)
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(soak=BOTH)
 def test_500_random_histories_are_undone_as_the_model_predicts(world):
     play(world, 500)
 

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, NEWEST, flavours, holds_for, wait_for, wait_until
 from harness.pages import Reader, printed
 
 pytestmark = pytest.mark.background
@@ -67,7 +67,7 @@ def let_finish(process):
     return "".join(process.popen.communicate())
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_drifted_candidate_is_found_and_not_promoted(topology):
     old, drifted, good = topology.servers
     create_shop(topology)
@@ -90,7 +90,7 @@ def test_a_drifted_candidate_is_found_and_not_promoted(topology):
     wait_listed(topology, drifted, "verified")
 
 
-@flavours(full=BOTH)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     old, drifted, good = topology.servers
     topology.set("verify_rate=0")
