@@ -188,6 +188,7 @@ def test_the_leader_makes_a_restarted_source_writable_once(world, topology):
     holds_for(lambda: source.read_only, 3)
 
 
+@pytest.mark.background
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_second_writable_server_is_reported(topology):
     topology.enable_failover()

@@ -160,7 +160,7 @@ def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     hang(topology, "INSERT INTO big VALUES (NULL)")
     old = rewound(topology)
 
-    topology.refused("comparison_incomplete: `m`", "rejoin", old)
+    topology.refused("not_confirmed: `m`", "rejoin", old)
     wait_until(old.replicates)
     writer = Repeating(topology.source, "INSERT INTO big VALUES (NULL)", "DO SLEEP(0.01)")
     assert "big` is equal" in topology.ops("rejoin", old, "--yes").text

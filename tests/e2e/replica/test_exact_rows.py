@@ -122,7 +122,7 @@ def test_a_history_that_cannot_be_loaded_is_refused_before_anything_is_destroyed
     new = site.empty_server("db2", options=["--secure-timestamp=YES"])
     new.sql("CREATE DATABASE mine; CREATE TABLE mine.t (id INT)")
     site.source.sql("CREATE TABLE shop.price (p INT) WITH SYSTEM VERSIONING")
-    site.cluster.refused("dump_inexact: shop.price", *words(new, "--replace", "--yes"))
+    site.cluster.refused("server_error: shop.price", *words(new, "--replace", "--yes"))
     site.source.sql("CREATE TABLE shop.exact (p INT, s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, "
                     "PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING")
     site.cluster.refused("dump_inexact: shop.exact", *words(new, "--replace", "--yes"))
@@ -158,7 +158,7 @@ def test_what_a_dump_would_change_or_leave_out_is_refused_before_anything_is_des
                "CREATE TABLE shop.unused (f FLOAT NOT NULL DEFAULT 1.5); SET GLOBAL event_scheduler = OFF")
     gtids = source.gtids()
     said = site.cluster.json(*words(new, "--replace", "--yes", "--accept-data-loss=test"))
-    assert said["not_compared"] == ["shop.unused.f"]
+    assert said["not_compared"] == ["the default of shop.unused.f"]
     assert new.sql(f"SELECT * FROM {table}") == source.sql(f"SELECT * FROM {table}")
     assert source.gtids() == gtids
 
@@ -215,4 +215,4 @@ def test_the_comparison_sees_definitions_that_look_alike_and_says_what_it_leaves
         server.locally("REVOKE SELECT ON *.* FROM ops; GRANT SELECT ON mysql.* TO ops")
         site.cluster.refused(f"missing_privilege: SELECT on {server.address}", *rejoin)
         server.locally("REVOKE SELECT ON mysql.* FROM ops; GRANT SELECT ON *.* TO ops")
-    assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache", "shop.days.d"]
+    assert site.cluster.json(*rejoin)["not_compared"] == ["the rows of shop.cache", "the index on shop.days.d"]

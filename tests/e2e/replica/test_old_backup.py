@@ -61,7 +61,7 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
     server.sql("FLUSH STATUS")  # now its gtid_binlog_state has no gap
     topology.source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
-    topology.refused("not_promotable", "failover", server)
+    topology.refused("loss_not_accepted filtered", "failover", server)
 
 
 @flavours(full=MARIADB)

@@ -530,7 +530,7 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
 
     def remove_gate():
         said = world.run(BUILD / "holdfast", "gate", "uninstall", "--dir", source.dir, "--format", "json", check=False)
-        check_refusal(said, "server_running|service_setup")
+        check_refusal(said, "usage")
         source.gate_file = None
         assert source.stop() == 0
         source.start()

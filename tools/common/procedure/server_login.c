@@ -331,9 +331,13 @@ bool server_authenticate(struct run *r, struct server *s)
     };
     if (run_ok(r) && login_choose_tls(r, t, &opts, &ca) &&
         conn_open(&opts, &s->conn, &refused, &em)) {
+        bool has_new_key = server_key_changed(&t->trust.pin, &seen);
         run_fail(
-            r, refused ? ERROR_login_refused : ERROR_server_unreachable,
-            refused && !server_key_changed(&t->trust.pin, &seen)
+            r,
+            has_new_key ? ERROR_key_changed
+            : refused   ? ERROR_login_refused
+                        : ERROR_server_unreachable,
+            refused && !has_new_key
                 ? "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
                 : "cannot connect to %s: %s",
             s->name, em.text);

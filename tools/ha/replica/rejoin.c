@@ -121,8 +121,8 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, const struct gti
                 "Rebuild it if that is not possible: holdfast replica add %s --replace",
                 s->name, buf_cstr(&named), s->name, s->name, s->name);
         }
-        run_fail(r, ERROR_cut_transactions, MSG_TABLES_DIFFER, s->name,
-                 cut ? "were cut from the old source" : "the cluster does not hold",
+        run_fail(r, cut ? ERROR_cut_transactions : ERROR_errant_transactions, MSG_TABLES_DIFFER,
+                 s->name, cut ? "were cut from the old source" : "the cluster does not hold",
                  buf_cstr(&named), s->name, s->name);
     }
     return run_ok(r);
