@@ -162,7 +162,9 @@ void sql_show_start(struct sql_call *call)
         return;
     }
     if (rv && rv != READER_NOT_YET) {
-        sql_fail(call, rv == READER_UNKNOWN_FILE ? ERROR_binlog_purged : ERROR_binlog_unreadable,
+        sql_fail(call,
+                 rv == READER_UNKNOWN_FILE || rv == READER_PURGED ? ERROR_binlog_purged
+                                                                  : ERROR_binlog_unreadable,
                  "%s%s", em.text,
                  rv == READER_UNKNOWN_FILE ? ": it was purged, or has never been here" : "");
     } else {
