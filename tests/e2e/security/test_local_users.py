@@ -346,15 +346,16 @@ def test_the_service_holdfast_watch_reads_no_secret_and_is_no_administrator(worl
 
 
 @pytest.mark.full
-def test_a_package_upgrade_keeps_the_page_and_a_hook_that_only_the_old_user_can_run(world):
+def test_a_service_that_still_runs_as_the_nodes_user_gets_its_own_by_the_recipe(world):
     machine = machine_with_watch(world)
-    machine.make_package("0.3.0")
-    unit = machine.root / "lib/systemd/system/holdfast-watch.service"
-    unit.write_text(unit.read_text().replace("User=holdfast-watch", "User=holdfast"))
+    machine.make_package("0.4.0")
+    old_user = machine.root / "etc/systemd/system/holdfast-watch.service.d/old-user.conf"
+    old_user.parent.mkdir(parents=True)
+    old_user.write_text("[Service]\nUser=holdfast\n")
     machine.boot()
     machine.run("sh", "-ec", "userdel holdfast-watch; cd /usr/local/bin; chown holdfast page-me; chmod 700 page-me")
     machine.run("holdfast", "init", "--name", "shop", "--address", "127.0.0.1")
-    machine.run("dpkg", "-i", "/root/holdfast_0.3.0_all.deb")
+    machine.run("dpkg", "-i", "/root/holdfast_0.4.0_all.deb")
     check_page_and_hook(machine, "holdfast")
 
     machine.run("holdfast", "restart", "--force")
