@@ -266,7 +266,7 @@ def test_the_password_changes_while_the_source_is_followed(world):
     site.node.start()
     site.wait_streaming()
     site.commit()
-    site.node.refused("login_refused", "source", "set", "host=127.0.0.2")
+    site.node.refused("source_is_followed", "source", "set", "host=127.0.0.2")
     site.node.stop()
 
 
@@ -322,14 +322,14 @@ def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_ack
     raises_timeout = dict(matching=r"^SET GLOBAL \w+_timeout", user="ops")
 
     cable.lose_answer(**raises_timeout)
-    site.node.refused("server_error", *site.protect_words())
+    site.node.refused("server_unreachable", *site.protect_words())
     assert source.sql("SELECT 1 FROM mysql.user WHERE User = 'holdfast'") == []
     assert source.semi_sync().get("status") != "ON" and site.cluster.variable("source_phase") == "off"
 
     # Now the undo loses its connection, too. Commits wait without a timeout, so the cluster must not stop.
     cable.lose_answer(**raises_timeout)
     cable.lose_statement(2, **raises_timeout)
-    site.node.refused("server_error: (?s)_enabled = OFF.*STOP REPLICA", *site.protect_words())
+    site.node.refused("server_unreachable: (?s)_enabled = OFF.*STOP REPLICA", *site.protect_words())
     assert source.semi_sync()["status"] == "ON"
     site.commit()
 

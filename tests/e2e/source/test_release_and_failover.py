@@ -50,7 +50,7 @@ def test_a_release_whose_answer_is_lost_prevents_the_failover(world):
     own.lose_answer(matching="_enabled = OFF")
     locks = cut_off_while_the_candidates_lag(world, topology)
     wait_until(lambda: topology.cluster.variable("failover") != "ready")
-    topology.cluster.refused("loss_not_accepted", "source", "release", own.address, "--db-user", "ops")
+    topology.cluster.refused("server_unreachable", "source", "release", own.address, "--db-user", "ops")
     check_source_stays(topology, locks)
 
 
