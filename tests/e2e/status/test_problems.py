@@ -296,6 +296,7 @@ def test_a_member_that_fetches_files(world, outputs):
 
 @flavours(full=MARIADB, soak=ALL)
 @raises("source_disk_hangs")
+@pytest.mark.on_disk
 def test_the_disk_of_the_source_hangs(world, outputs):
     cluster = outputs.new_cluster()
     source = world.server("source", config="innodb_flush_log_at_timeout = 12")
