@@ -5,6 +5,7 @@
 #include "tests/unit/node/uv/env_uv_fixture.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -457,10 +458,27 @@ static void file_end(struct scratch *s)
     end();
 }
 
+/* Returns the flags with which this process has the file open, or -1. */
+static int open_flags(const char *path)
+{
+    struct stat file, found;
+    UNIT_REQUIRE(stat(path, &file) == 0);
+    for (int fd = 0; fd < 1024; fd++) {
+        if (fstat(fd, &found) == 0 && found.st_dev == file.st_dev && found.st_ino == file.st_ino) {
+            return fcntl(fd, F_GETFL);
+        }
+    }
+    return -1;
+}
+
 static void durable_in(const char *dir)
 {
     struct scratch s = file_begin(dir, ENV_DURABLE);
     uint64_t size = 0;
+    /* No fdatasync follows a direct write, so only O_DSYNC gets it past the disk's own cache. A
+     * power cut of a loop mount cannot show this, because it spares what has reached the device. */
+    int flags = open_flags(s.path);
+    UNIT_TRUE(flags >= 0 && (!(flags & O_DIRECT) || (flags & O_DSYNC)));
     UNIT_INT(env_pwrite(s.f, s.data, 4 * ENV_BLOCK, ENV_BLOCK, &s.em), 0);
     memset(s.data, 'b', ENV_BLOCK);
     UNIT_INT(env_pwrite(s.f, s.data, ENV_BLOCK, 0, &s.em), 0);
