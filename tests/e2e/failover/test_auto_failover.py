@@ -76,13 +76,15 @@ def test_with_the_gate_writes_are_back_within_a_second(world):
 def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()
-    for _ in rounds(1):
+    for earlier_failovers, _ in enumerate(rounds(1)):
         old = topology.source
         topology.wait_failover_ready()
         topology.load(clients=4, pause=0.01)
         pause_guard(old)
         topology.cables[old].cut()
+        began = now()
         topology.wait_failover()
+        assert earlier_failovers or now() - began < 27  # only soon after a failover does the leader wait for 30 s
         topology.cables[old].mend()
         time.sleep(2)  # ACKs from before the cut arrive now; the cluster holds their transactions
 
