@@ -9,7 +9,7 @@
  * the file that contains the position `margin` bytes earlier. */
 size_t replica_go_back(const struct filelist *files, size_t at, uint64_t position, uint64_t margin);
 
-/* Finds the file from which a replica of this node would go on, if it had lost its connection at
+/* Finds the file from which a replica of this node would resume, if it had lost its connection at
  * the time `wall`. In the first seconds of a dump that is the file where it began, so that the
  * leader learns of it however fast the replica reads. False: the file is unknown, or the account
  * has no hold. */

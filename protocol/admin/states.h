@@ -72,7 +72,7 @@ enum server_role {
 };
 
 /* Work that a procedure such as `replica add` has begun on a server, and has not finished: the bits
- * of Unfinished_work in SHOW SERVERS. They let the command go on after it was killed. */
+ * of Unfinished_work in SHOW SERVERS. They let the command resume after it was killed. */
 enum unfinished_work {
     UNFINISHED_MOVE = 1,       /* its replication ran, and may have been stopped for the move */
     UNFINISHED_COPY = 2,       /* its data is being replaced */

@@ -39,7 +39,8 @@ bool missing_rows_check_before_move(struct run *r, struct server *s);
 void missing_rows_mark_replicas_of(struct run *r, struct server *old);
 /* MariaDB: has the source logged old GTIDs again, and no new one since? */
 bool missing_rows_gtids_went_back(struct run *r, const struct server *s);
-/* MySQL: the GTIDs that a source has got without logging them. The caller frees the set. */
+/* Returns the GTIDs that a MySQL source counts as executed although it never logged them, as after
+ * the import of a dump. The caller frees the set. */
 struct gtid_set *missing_rows_imported(struct run *r);
 /* Does the server lack imported GTIDs? Then appends them. */
 bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *gtids);

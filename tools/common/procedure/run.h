@@ -214,7 +214,8 @@ bool run_set(struct run *r, const char *setting, const char *value); /* with run
 bool run_set_mode(struct run *r, enum mode mode);
 /* Records a step of r->change in the cluster. */
 bool run_record(struct run *r, enum source_change_step step);
-/* Is this the last step that this process has recorded, or has taken over? */
+/* Returns true if the source change is at `step`, as this process last recorded it, or found it
+ * when it took the change over. */
 static inline bool run_is_at(const struct run *r, enum source_change_step step)
 {
     return r->change.has_step && r->change.step == step;

@@ -32,7 +32,8 @@ bool check_report_load(struct run *r, uint32_t server_id, struct check_report *r
 bool check_report_store(struct run *r, uint32_t server_id, const struct check_report *report);
 bool check_store(struct run *r, uint32_t server_id, enum check_id check,
                  const struct check_findings *found);
-/* Would storing `found` leave this check as it is in `stored`, which check_report_load has read? */
+/* Returns true if the cluster already has `found` as the result of this check, so that it need not
+ * be stored again. `stored` comes from check_report_load. */
 bool check_is_stored(struct run *r, uint32_t server_id, const struct check_report *stored,
                      enum check_id check, const struct check_findings *found);
 
