@@ -6,6 +6,7 @@
 #include "protocol/base/fields.h"
 #include "raft/core/message.h"
 #include "raft/state/mode.h"
+#include "raft/state/servers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -156,20 +157,31 @@ bool previous_is_obsolete(const struct entry_head *head, struct cur body)
             (head->kind == ENTRY_RECORD && cur_u8(&body) == RECORD_SERVER));
 }
 
-/* An old script may set `protect` through a leader of 0.3. In copy mode, 0.3 then chooses a mode by
- * rules that we no longer have. No commit waits for the nodes in that mode, so this one may stop.
- */
-int previous_convert_setting(const struct state *s, struct entry_setting *setting)
+static bool is_ready_to_be_managed(const struct state *s)
+{
+    uint32_t source = servers_source_id(s);
+    bool has_candidate = false;
+    const struct record_server *server;
+    for (size_t at = 0; (server = servers_next(s, &at));) {
+        has_candidate |= server->candidate && server->server_id != source &&
+                         servers_has_gate(s, server->server_id);
+    }
+    return has_candidate && servers_has_gate(s, source) && servers_account(s) &&
+           !setting_number(s, SETTING_ID_give_up_after);
+}
+
+/* An old script may set `protect` through a leader of 0.3. We must choose the mode that it does. */
+void previous_convert_setting(const struct state *s, struct entry_setting *setting)
 {
     if (strcmp(setting->name, "protect") != 0 || !setting->value[0]) {
-        return 0;
+        return;
     }
-    bool is_on = !strcmp(setting->value, "on");
-    if (is_on && state_mode(s) == MODE_COPY) {
-        return E_OBSOLETE;
+    enum mode mode = state_mode(s);
+    if (strcmp(setting->value, "on") != 0) {
+        mode = MODE_COPY;
+    } else if (mode == MODE_COPY) {
+        mode = is_ready_to_be_managed(s) ? MODE_MANAGED : MODE_PROTECTED;
     }
     snprintf(setting->name, sizeof setting->name, "mode");
-    snprintf(setting->value, sizeof setting->value, "%s",
-             MODE_NAMES[is_on ? state_mode(s) : MODE_COPY]);
-    return 0;
+    snprintf(setting->value, sizeof setting->value, "%s", MODE_NAMES[mode]);
 }

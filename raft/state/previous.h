@@ -34,7 +34,7 @@ void previous_convert_entry(struct buf *entry);
 /* Did this entry have another effect in a cluster that had not reached LEVEL_PREVIOUS yet? A new
  * cluster of 0.3 also begins below that level, but raises it before it writes such entries. */
 bool previous_is_obsolete(const struct entry_head *head, struct cur body);
-/* Turns a setting that 0.3 accepts under another name into the present one. E_OBSOLETE. */
-int previous_convert_setting(const struct state *s, struct entry_setting *setting);
+/* Turns a setting that 0.3 accepts under another name into the present one. */
+void previous_convert_setting(const struct state *s, struct entry_setting *setting);
 
 #endif

@@ -617,8 +617,8 @@ static int state_apply_setting(struct state *s, struct cur *body)
 {
     struct entry_setting setting;
     int rv = entry_read_setting(body, &setting);
-    rv = rv ? rv : previous_convert_setting(s, &setting);
     if (!rv) {
+        previous_convert_setting(s, &setting);
         state_store_setting(s, &setting);
     }
     return rv;

@@ -132,7 +132,8 @@ static void the_setting_protect_changes_the_mode_as_in_0_3(void)
     UNIT_INT(state_mode(s), MODE_MANAGED);
     UNIT_INT(set_at(s, "protect", "off", LEVEL_PREVIOUS), 0);
     UNIT_INT(state_mode(s), MODE_COPY);
-    UNIT_INT(set_at(s, "protect", "on", LEVEL_PREVIOUS), E_OBSOLETE);
+    UNIT_INT(set_at(s, "protect", "on", LEVEL_PREVIOUS), 0);
+    UNIT_INT(state_mode(s), MODE_PROTECTED);
     state_free(s);
 }
 
