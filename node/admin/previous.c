@@ -3,6 +3,8 @@
 
 #include "protocol/admin/previous.h"
 
+#include <inttypes.h>
+
 void previous_put_server_cells(struct table *table, const struct record_server *s)
 {
     TABLE_3(table, s->status.state == STATE_INTERRUPTED ? "yes" : "no", "no",
@@ -30,4 +32,21 @@ struct table *previous_problems(struct table *problems)
     }
     table_free(problems);
     return old;
+}
+
+void previous_show_archive_backups(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    struct table *t = table_for(ANSWER_EXTERNAL);
+    for (size_t i = 0; i < state->records.n; i++) {
+        const struct record *r = &state->records.all[i];
+        if (r->kind == RECORD_BACKUP && r->backup.name[0]) {
+            char since[SQL_TIME_SIZE];
+            sql_time_text(r->backup.since, since);
+            TABLE_ROW(t, r->backup.name, since);
+            table_printf(t, "%" PRIu64 "/%s", r->backup.era, r->backup.file);
+            table_text(t, r->backup.gtids);
+        }
+    }
+    reply_rows(call->reply, t);
 }

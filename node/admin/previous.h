@@ -21,4 +21,6 @@ void previous_read_sentence(struct sql_call *call, struct check_findings *found)
  * has no column Code. Frees `problems`, and returns its rows without that last column. */
 struct table *previous_problems(struct table *problems);
 
+void previous_show_archive_backups(struct sql_call *call);
+
 #endif

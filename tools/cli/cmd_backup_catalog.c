@@ -8,6 +8,7 @@
 #include "tools/backup/archive/backup.h"
 #include "tools/backup/archive/description.h"
 #include "tools/common/procedure/consent.h"
+#include "tools/common/procedure/previous.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -241,7 +242,7 @@ int cmd_backup_delete(struct cli *cli)
     const char *id = cli->words[0];
     struct run *r = procedure_begin(cli);
     /* If a name equals an id, the external backup is meant, because that deletes no objects. */
-    if (is_external_backup(r, id)) {
+    if (is_external_backup(r, id) || previous_has_external_backup(r, id)) {
         forget_external_backup(r, id);
         return procedure_end(cli, r);
     }

@@ -93,6 +93,8 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     topology.load()
     previous.install_new_command()
     set_delay(3600)
+    cluster.holdfast("backup", "add", "monday", topology.source.gtids())
+    cluster.holdfast("backup", "delete", "monday", "--yes")
 
     # An old leader runs the new command, and a new node follows it.
     first, second, last = *cluster.followers(), cluster.leader()
@@ -104,6 +106,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     lead(first)
     set_delay(7200)
     with previous.programs():
+        assert "sunday" in first.holdfast("archive", "show").out
         topology.switch(topology.heir)
         topology.wait_whole()
         restart(first)  # there is still a way back

@@ -5,7 +5,6 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <stdlib.h>
 #include <string.h>
 
 bool previous_check_level(struct run *r)
@@ -57,4 +56,9 @@ struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum ch
 struct finding previous_read_finding(const struct row_reader *row)
 {
     return finding_of_text(FOUND_text, row_text(row, CONDITION_Text));
+}
+
+bool previous_has_external_backup(struct run *r, const char *name)
+{
+    return run_sql(r, "SHOW ARCHIVE BACKUPS") && rows_find(&r->rows, "", name);
 }
