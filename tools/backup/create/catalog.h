@@ -1,5 +1,5 @@
 /* catalog.h: the cluster's records of base backups, as the commands on a database host use them.
- * The node's side is in node/admin/backups. No function here overwrites r->rows. */
+ * The node's side is in node/retention. No function here overwrites r->rows. */
 #ifndef HOLDFAST_TOOLS_BACKUP_CREATE_CATALOG_H
 #define HOLDFAST_TOOLS_BACKUP_CREATE_CATALOG_H
 

@@ -1,7 +1,7 @@
 /* recovery.c: finds where InnoDB's commits end in the cluster's log, and replays the rest.
  *
  * The server reads from a node with the gate's account, which may do so only while the cluster
- * records the server as lost.
+ * records the server as unrecovered.
  *
  * Failure modes: evidence that InnoDB does not hold a prefix of the log is final, and so is an
  * error of the applier that no lock has caused. After any other failure the guard retries. */
