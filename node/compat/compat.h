@@ -20,7 +20,7 @@ char *sql_variable_tell(struct sql_call *call, const char *name);
 bool sql_variable_find_fixed(const char *name);
 bool sql_variable_settable(const struct sql_variable *variable);
 
-/* ---- questions about tables, and guards for tools ---- */
+/* ---- questions about tables, and refusals for tools ---- */
 
 /* Does the SELECT read from INFORMATION_SCHEMA? Then sql_select_schema handles it
  * (schema_select.c). */

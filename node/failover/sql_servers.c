@@ -122,7 +122,7 @@ static void put_server(struct table *table, const struct control *control,
     bool has_written = status.state == STATE_REFUSED && servers_has_write_alarm(state, s->address);
     TABLE_3(table, yes_no(control->config->failover_command[0] && source_change_untold(state)),
             yes_no(s->demotion_pending || has_written || refusal_is_for_damage(s->refusal)),
-            yes_no(servers_is_guarded(state, s)));
+            yes_no(servers_forbids_writes(state, s)));
     const struct verification *v = verifications_get(state, s->server_id);
     LOCAL_BUF(objects, 1024);
     verification_put_objects(v, SERVER_MATCHES, &objects);
@@ -410,7 +410,7 @@ static bool build_write_alarm(const struct control *control, const struct server
     struct entry_alarm e = {.verb = ALARM_BEGIN,
                             .alarm = {.kind = ALARM_LOCAL_WRITE, .since = now, .until = now}};
     struct gtid gtid;
-    if (!servers_is_guarded(state, &s) || !state->executed) {
+    if (!servers_forbids_writes(state, &s) || !state->executed) {
         return reply_fail(reply, ERROR_step_refused, "this server may accept writes");
     }
     if (!gtid_parse(&gtid, gtid_set_flavour(state->executed), change->gtid, NULL) &&

@@ -472,7 +472,7 @@ struct query_form query_each_name(const struct event_query *q, enum flavour flav
     return (struct query_form){s.is_unknown, s.defines_tables, s.copies_rows, s.names_per_item};
 }
 
-/* ---- what guards data ---- */
+/* ---- what protects data ---- */
 
 static uint8_t fold_case(uint8_t c)
 {

@@ -1,7 +1,7 @@
 /* query.h: determines from the text of a logged statement what it does, and to which tables. Pure
  * functions. They know comments, versioned comments, both ways to quote a name, and the default
- * database. They are not an SQL parser: where the answer guards data, a statement that they do not
- * understand counts as the dangerous kind. */
+ * database. They are not an SQL parser: where the answer protects data, a statement that they do
+ * not understand counts as the dangerous kind. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_QUERY_H
 #define HOLDFAST_PROTOCOL_BINLOG_QUERY_H
 

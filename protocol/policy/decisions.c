@@ -114,7 +114,7 @@ enum failover_blocker decide_failover(const struct failover_facts *f)
 
 /* ---- only the source takes writes ---- */
 
-bool decide_guarding(const struct policy *policy, const struct guard_facts *f)
+bool decide_forbidding_writes(const struct policy *policy, const struct write_facts *f)
 {
     switch (f->state) {
     case STATE_SOURCE:
@@ -123,7 +123,7 @@ bool decide_guarding(const struct policy *policy, const struct guard_facts *f)
     case STATE_DEPOSED: /* it is killed and rewound instead */
     case STATE_DETACHED: return false;
     default:
-        return policy_guards_writes(policy) && f->is_known && !f->is_being_built &&
+        return policy_forbids_replica_writes(policy) && f->is_known && !f->is_being_built &&
                f->has_one_source;
     }
 }

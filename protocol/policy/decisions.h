@@ -80,7 +80,7 @@ enum failover_blocker decide_failover(const struct failover_facts *facts);
 
 /* ---- only the source takes writes ---- */
 
-struct guard_facts {
+struct write_facts {
     enum server_state state;
     bool is_known;       /* the cluster has its address */
     bool is_being_built; /* by `replica add` */
@@ -88,7 +88,7 @@ struct guard_facts {
 };
 
 /* Does a local data change make the gate close this server? */
-bool decide_guarding(const struct policy *policy, const struct guard_facts *facts);
+bool decide_forbidding_writes(const struct policy *policy, const struct write_facts *facts);
 
 enum offline_reason { OFFLINE_NOT_NEEDED, OFFLINE_FOR_HOOK, OFFLINE_FOR_XA };
 

@@ -88,7 +88,7 @@ void policy_put_waivers(const struct policy *policy, struct buf *names)
     }
 }
 
-bool policy_guards_writes(const struct policy *policy)
+bool policy_forbids_replica_writes(const struct policy *policy)
 {
     return policy->mode == MODE_MANAGED && !policy->waived.has[CHECK_writable];
 }

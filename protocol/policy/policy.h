@@ -55,7 +55,7 @@ void policy_put_waivers(const struct policy *policy, struct buf *names);
 /* The effect that a failure of this check has in this cluster. */
 enum check_effect policy_effect(const struct policy *policy, enum check_id id);
 /* Does the cluster enforce that only the source takes writes? */
-bool policy_guards_writes(const struct policy *policy);
+bool policy_forbids_replica_writes(const struct policy *policy);
 /* Does a failure of this check put a server outside the profile? */
 bool policy_excludes(const struct policy *policy, enum check_id id);
 

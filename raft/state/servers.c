@@ -118,12 +118,12 @@ enum rejoining_by servers_rejoining(const struct state *s, const struct record_s
                : REJOIN_BY_NOBODY;
 }
 
-bool servers_is_guarded(const struct state *s, const struct record_server *server)
+bool servers_forbids_writes(const struct state *s, const struct record_server *server)
 {
     struct policy policy = state_policy(s);
     return servers_durability(s, server->server_id).state != SYNC_UNRECOVERED &&
-           decide_guarding(
-               &policy, &(struct guard_facts){
+           decide_forbidding_writes(
+               &policy, &(struct write_facts){
                             .state = servers_status(s, server->server_id).state,
                             .is_known = server->address[0],
                             .is_being_built = server->unfinished & UNFINISHED_BUILD,

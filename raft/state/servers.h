@@ -29,7 +29,7 @@ struct record_durability servers_durability(const struct state *s, uint32_t serv
 bool servers_source_is_unrecovered(const struct state *s);
 
 enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server);
-bool servers_is_guarded(const struct state *s, const struct record_server *server);
+bool servers_forbids_writes(const struct state *s, const struct record_server *server);
 /* Is there an unacknowledged ALARM_LOCAL_WRITE for the server with this address? */
 bool servers_has_write_alarm(const struct state *s, const char *address);
 /* Can `cut` (see struct source_change) be the unacknowledged tail of this replaced server? */

@@ -17,8 +17,8 @@ def alarms(topology):
     return [p for p in topology.cluster.json("status")["problems"] if p["kind"] == "local_write"]
 
 
-def wait_guarded(server, is_guarded=True):
-    wait_for(lambda: server.log.read_text().rpartition("Local data changes ")[2].startswith("now"), is_guarded)
+def wait_writes_forbidden(server, forbids_writes=True):
+    wait_for(lambda: server.log.read_text().rpartition("Local data changes ")[2].startswith("now"), forbids_writes)
 
 
 def as_root(server, text):
@@ -52,7 +52,7 @@ def check_write_closes(topology, server, text, shown):
 
 @flavours(default=MARIADB, full=BOTH, soak=[MARIADB_11, MYSQL_8_4, MYSQL_5_7])
 def test_a_write_on_a_replica_takes_it_offline(topology):
-    wait_guarded(topology.third)
+    wait_writes_forbidden(topology.third)
     topology.load(topology.source)
     topology.third.sql("FLUSH BINARY LOGS; FLUSH BINARY LOGS")
     check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits")
@@ -66,7 +66,7 @@ def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topolog
     source.sql("CREATE TABLE hf_load.notes (a INT PRIMARY KEY)")
     replica.catch_up(source)
     lagging.sql("STOP REPLICA")
-    wait_guarded(replica)
+    wait_writes_forbidden(replica)
     replica.sql("FLUSH PRIVILEGES; " * 50)  # its sequence numbers are now far ahead of the source's
     alarm = check_write_closes(topology, replica, "INSERT INTO hf_load.notes VALUES (1)", "rows of hf_load.notes")
     assert f"0-{replica.port}-1 to" not in topology.refused("errant_transactions: --allow-errant", "rejoin", replica).err
@@ -97,7 +97,7 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(world):
     topology.source.add_admin("builder")
     topology.set("administrators=ops,builder")
     replica.catch_up(topology.source)
-    wait_guarded(replica)
+    wait_writes_forbidden(replica)
     compress = "GLOBAL log_bin_compress = ON" if replica.is_mariadb else "binlog_transaction_compression = ON"
     alarm = check_write_closes(topology, replica, f"SET {compress}; {INSERT}", "rows of hf_load.commits")
     topology.source.sql("CREATE DATABASE overtakes; DROP DATABASE overtakes")
@@ -115,7 +115,7 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(world):
     rebuild.result(120)
     assert not replica.closed
     topology.cluster.holdfast("alarm", "ack", alarm["alarm"])
-    wait_guarded(replica)
+    wait_writes_forbidden(replica)
     check_write_closes(topology, replica, "TRUNCATE hf_load.commits", "TRUNCATE statement on hf_load.commits")
 
 
@@ -127,7 +127,7 @@ def test_a_dump_keeps_the_account_of_the_gate(topology):
     topology.check_all_equal()
     topology.cluster.holdfast("replica", "add", replica.address, "--replace", "--db-user", "builder", "--yes",
                               "--accept-data-loss=test")
-    wait_guarded(replica)
+    wait_writes_forbidden(replica)
     check_write_closes(topology, replica, INSERT, "rows of hf_load.commits")
 
 
@@ -160,7 +160,7 @@ def test_harmless_and_generated_statements_do_not_count(topology):
                         "CREATE TABLE hf_load.parts (a INT PRIMARY KEY) PARTITION BY HASH (a) PARTITIONS 2")
     replica.catch_up(topology.source)
     replica.restart()
-    wait_guarded(replica)
+    wait_writes_forbidden(replica)
     before = replica.gtids()
     as_root(replica, "SET GLOBAL read_only = OFF; SELECT * FROM hf_load.cache; FLUSH TABLES; FLUSH PRIVILEGES; "
                      "ANALYZE TABLE hf_load.commits; OPTIMIZE TABLE hf_load.commits; "
@@ -177,7 +177,7 @@ def test_a_write_is_found_in_an_encrypted_binlog(world):
         f"--plugin-dir={need(f'plugins-{world.flavour}')}/root/usr/lib/mysql/plugin", "--encrypt-binlog=ON",
         "--plugin-load-add=file_key_management",
         f"--loose-file-key-management-filename={world.file('keys', '1;' + 'a7' * 32)}"]).prepare()
-    wait_guarded(topology.third)
+    wait_writes_forbidden(topology.third)
     topology.third.sql("FLUSH TABLES")
     holds_for(lambda: not topology.third.closed, 2)
     check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits")
@@ -186,8 +186,8 @@ def test_a_write_is_found_in_an_encrypted_binlog(world):
 @flavours(full=MARIADB)
 def test_the_gate_acts_only_in_managed_mode_and_with_a_majority(topology):
     heir, third, followers = topology.heir, topology.third, topology.cluster.followers()
-    wait_guarded(heir)
-    wait_guarded(third)
+    wait_writes_forbidden(heir)
+    wait_writes_forbidden(third)
     for node in followers:
         node.stop()
     as_root(third, INSERT)
@@ -198,7 +198,7 @@ def test_the_gate_acts_only_in_managed_mode_and_with_a_majority(topology):
 
     topology.cluster.holdfast("source", "unmanage")
     as_root(heir, INSERT)
-    wait_guarded(heir, False)
+    wait_writes_forbidden(heir, False)
     assert not heir.closed
 
 

@@ -10,22 +10,22 @@ static const struct policy MANAGED = {.mode = MODE_MANAGED};
 
 static void a_possible_source_is_never_closed(void)
 {
-    struct guard_facts f = {.is_known = true, .has_one_source = true};
+    struct write_facts f = {.is_known = true, .has_one_source = true};
     for (f.state = 0; f.state < SERVER_STATES; f.state++) {
         bool may_write = f.state == STATE_SOURCE || f.state == STATE_PROMOTING ||
                          f.state == STATE_DEMOTING || f.state == STATE_DEPOSED ||
                          f.state == STATE_DETACHED;
-        UNIT_TRUE(decide_guarding(&MANAGED, &f) == !may_write);
-        UNIT_TRUE(!decide_guarding(&(struct policy){.mode = MODE_COPY}, &f));
-        UNIT_TRUE(!decide_guarding(&(struct policy){.mode = MODE_PROTECTED}, &f));
-        UNIT_TRUE(!decide_guarding(
+        UNIT_TRUE(decide_forbidding_writes(&MANAGED, &f) == !may_write);
+        UNIT_TRUE(!decide_forbidding_writes(&(struct policy){.mode = MODE_COPY}, &f));
+        UNIT_TRUE(!decide_forbidding_writes(&(struct policy){.mode = MODE_PROTECTED}, &f));
+        UNIT_TRUE(!decide_forbidding_writes(
             &(struct policy){.mode = MODE_MANAGED, .waived.has[CHECK_writable] = true}, &f));
     }
-    UNIT_TRUE(!decide_guarding(&MANAGED, &(struct guard_facts){.is_known = true}));
-    UNIT_TRUE(!decide_guarding(&MANAGED, &(struct guard_facts){.has_one_source = true}));
+    UNIT_TRUE(!decide_forbidding_writes(&MANAGED, &(struct write_facts){.is_known = true}));
+    UNIT_TRUE(!decide_forbidding_writes(&MANAGED, &(struct write_facts){.has_one_source = true}));
     f.state = STATE_REFUSED;
     f.is_being_built = true;
-    UNIT_TRUE(!decide_guarding(&MANAGED, &f));
+    UNIT_TRUE(!decide_forbidding_writes(&MANAGED, &f));
 }
 
 static void an_offline_old_source_is_a_candidate(void)

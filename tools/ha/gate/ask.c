@@ -121,7 +121,7 @@ bool ask_state(struct asker *a, struct standing *state)
         .crashed = value_is_yes(rows_text(&answer, 0, SERVER_Crashed)),
         .strict_gtids = value_is_yes(rows_text(&answer, 0, SERVER_Strict_gtids)),
         .stays_offline = value_is_yes(rows_text(&answer, 0, SERVER_Stays_offline)),
-        .is_guarded = value_is_yes(rows_text(&answer, 0, SERVER_Guarded)),
+        .forbids_writes = value_is_yes(rows_text(&answer, 0, SERVER_Guarded)),
         .must_end = value_is_yes(rows_text(&answer, 0, SERVER_Must_end))};
     int rebuild = state_name_find(REBUILD_VERDICT_NAMES, REBUILD_VERDICTS,
                                   rows_text(&answer, 0, SERVER_Rebuild));

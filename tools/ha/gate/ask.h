@@ -22,7 +22,7 @@ struct standing {
     bool crashed;         /* the cluster has not opened it since a crash */
     bool strict_gtids;    /* see local_strict_read */
     bool stays_offline;   /* see struct start_facts */
-    bool is_guarded;      /* see decide_guarding */
+    bool forbids_writes;  /* see decide_forbidding_writes */
     bool must_end;        /* it was replaced as the source, and may still run as one */
     /* The source has committed nothing beyond this position, where the cluster's copy ends. "":
      * that is not known. */

@@ -167,31 +167,31 @@ static void guard_watch(struct asker *a, const struct local_server *s,
     struct relax_worker worker = {0};
     struct schema_sync schemas = {0};
     struct write_watch writes = {.cursor = local_writes_end(s)};
-    struct standing state = {.is_guarded = false};
+    struct standing state = {.forbids_writes = false};
     struct leftovers leftovers = {.has_crashed = false};
     clock_gettime(CLOCK_REALTIME, &leftovers.started);
     do {
-        bool was_guarded = state.is_guarded;
+        bool forbade_writes = state.forbids_writes;
         struct binlog_cursor end = local_writes_end(s); /* the answer covers all before it */
         struct attempt attempt = run_attempt(a->r);
         if (ask_state(a, &state)) {
             if (failures > a->n) {
                 run_say(a->r, "The guard can reach a majority of the nodes again.");
             }
-            if (state.is_guarded) {
+            if (state.forbids_writes) {
                 guard_check_writes(a, s, &writes);
                 run_recover(a->r, attempt, "the guard continues");
             } else if (state.role != SERVER_CHANGING) {
                 gtid_set_free(writes.seen);
                 writes = (struct write_watch){.cursor = end};
             }
-            if (state.is_guarded != was_guarded) {
+            if (state.forbids_writes != forbade_writes) {
                 run_say(a->r, "Local data changes %s take this server offline.",
-                        state.is_guarded ? "now" : "no longer");
+                        state.forbids_writes ? "now" : "no longer");
             }
             guard_obey(a, s, p, &state);
             leftovers.has_crashed |= state.crashed;
-            if (state.is_guarded && !state.must_end) {
+            if (state.forbids_writes && !state.must_end) {
                 recovery_remove_leftovers(a->r, s, &leftovers);
             }
             if (failures || clock_seconds() >= renew_at) {
@@ -213,7 +213,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
             run_recover(a->r, attempt, NULL);
             expire_at = clock_seconds() + EXPIRE_S;
         }
-    } while (guard_pause(s, p, state.is_guarded && !failures ? &writes : NULL,
+    } while (guard_pause(s, p, state.forbids_writes && !failures ? &writes : NULL,
                          a->denied ? DENIED_MS : ASK_MS));
     gtid_set_free(writes.seen);
     schema_sync_stop(&schemas);

@@ -114,7 +114,7 @@ static const char *table_condition(struct buf *sql, const char *prefix, const st
     return buf_cstr(sql);
 }
 
-/* Keeps the unique keys that matter. The server itself guards those on generated columns. Returns
+/* Keeps the unique keys that matter. The server itself enforces those on generated columns. Returns
  * whether an update of the mistake has changed an indexed column; *unlogged: with cascades that
  * were not logged. */
 static bool read_indexes(struct undo *u, struct table *t, bool *unlogged)

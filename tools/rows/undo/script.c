@@ -103,7 +103,7 @@ static void put_value(struct undo *u, struct buf *out, const struct table *t, si
 }
 
 /* " AND ...": the column has exactly the value that the mistake gave it. */
-static void put_guard(struct undo *u, struct buf *out, const struct table *t, size_t column)
+static void put_precondition(struct undo *u, struct buf *out, const struct table *t, size_t column)
 {
     bool is_text = t->schema.columns[column].charset[0] || t->map.columns[column].type == TYPE_JSON;
     uint8_t type = t->map.columns[column].type;
@@ -126,7 +126,7 @@ static void put_where(struct undo *u, struct buf *out, const struct table *t, co
     for (size_t i = 0; i < t->schema.n; i++) {
         if (!t->schema.columns[i].is_key && (kind == ROWS_INSERT ? t->columns[i].role == ROLE_PLAIN
                                                                  : change_restores(u, t, row, i))) {
-            put_guard(u, out, t, i);
+            put_precondition(u, out, t, i);
         }
     }
 }

@@ -151,7 +151,7 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
         !crash_damage_is_possible(r, s)) {
         known_server_checked(r, s);
     }
-    if (r->options.unattended && policy_guards_writes(&in->policy) && s->running &&
+    if (r->options.unattended && policy_forbids_replica_writes(&in->policy) && s->running &&
         read_only_can_be_raised(r, s) && !server_is_claimed(r, s) && server_claim(r, s, false) &&
         check_roles_are_unchanged(r)) {
         read_only_raise(r, s);

@@ -644,7 +644,7 @@ static void ask_guard(struct question *q)
 {
     struct run *r = q->r;
     struct server *s = q->s;
-    if (!policy_guards_writes(&q->in->policy) || !known_server_has_gate(&q->known)) {
+    if (!policy_forbids_replica_writes(&q->in->policy) || !known_server_has_gate(&q->known)) {
         return;
     }
     if (!s->dialect.has_offline_mode && !server_has_passed_gate(r, s) &&
