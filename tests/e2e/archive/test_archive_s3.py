@@ -61,7 +61,6 @@ def test_trouble_that_passes_is_not_noticed(s3):
     assert call(s3, "files", 21, 21, 5000) == "OK"
 
 
-@pytest.mark.full
 def test_nothing_is_overwritten_although_the_service_ignores_the_condition(s3):
     s3.proxy.ignore_header("If-None-Match")
     assert call(s3, "files", 1, 1, 5000) == "OK"
@@ -162,7 +161,6 @@ def test_the_region_is_learned_unless_the_url_names_one(s3):
     assert call(s3, "files", 1, 1, 5000, url=s3.url + "&region=us-east-2") == "IO" and "region=eu-west-1" in s3.said
 
 
-@pytest.mark.full
 def test_the_certificate_of_the_service_is_verified(world, s3):
     certificate, key = world.certificate("localhost")
     s3.proxy.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

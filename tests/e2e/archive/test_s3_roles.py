@@ -84,7 +84,6 @@ def cloud(world):
     return Cloud(world)
 
 
-@pytest.mark.full
 def test_each_source_of_credentials_precedes_the_later_ones(world, cloud):
     wrong = world.file("wrong", "[default]\naws_access_key_id=unknown\naws_secret_access_key=unknown\n")
     env = {}

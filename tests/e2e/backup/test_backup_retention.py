@@ -29,7 +29,7 @@ class History:
         return self.uploads.show()["archive"]["oldest_file"]
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(default=MARIADB, soak=BOTH)
 def test_backups_and_their_binlog_expire_unless_they_are_needed(world):
     history = History(world)
     node = history.cluster[1]

@@ -228,7 +228,7 @@ def test_damage_is_recorded_and_skipped_but_a_failing_storage_or_machine_is_not_
     assert site.record(old)["State"] == "damaged"
 
 
-@flavours(full=MARIADB)
+@flavours(default=MARIADB)
 def test_a_rehearsal_finds_a_table_that_was_corrupt_when_it_was_copied(world):
     site = Site(world)
     site.source.sql("CREATE TABLE shop.m (id INT PRIMARY KEY) ENGINE=MyISAM SELECT 1 AS id; FLUSH TABLES")

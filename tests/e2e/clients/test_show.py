@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, SqlError, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_8_4, NEWEST, SqlError, flavours, wait_for, wait_until
 from harness.sql import Session
 
 EVERYWHERE = [
@@ -70,7 +70,7 @@ def test_the_columns_have_the_names_and_types_that_they_have_at_a_server(world, 
     assert not wrong, "\n".join(wrong)
 
 
-@flavours(full=BOTH, soak=NEWEST)
+@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_events_are_shown_word_for_word_as_by_the_source(cluster, source):
     node = cluster[1]
     file = write_events(source, node)

@@ -97,7 +97,6 @@ def test_the_client_of_a_server_verifies_each_node_with_the_file(world):
                   f"-p{PASSWORD}", f"--ssl-ca={make_file(world, node)}", verify, "-e", "DO 1")
 
 
-@pytest.mark.full
 def test_sighup_loads_a_new_certificate_only_together_with_its_key(world):
     old, new = world.certificate("old"), world.certificate("new")
     certificate, key = (shutil.copy(file, world.dir / f"node{file.suffix}") for file in old)

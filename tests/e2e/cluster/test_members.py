@@ -380,7 +380,7 @@ def recover_and_start(node):
     wait_for(lambda: node.variables()["leader_id"], str(node.id))
 
 
-@flavours(full=MARIADB, soak=MYSQL)
+@flavours(default=MARIADB, soak=MYSQL)
 def test_a_lost_site_that_returns_does_not_open_its_old_source(world):
     topology = Topology(world, gates=True)
     topology.enable_failover()

@@ -138,7 +138,7 @@ def test_purged_files_do_not_come_back_when_all_nodes_are_killed_in_the_middle(w
     wait_refused_as_by_a_source(late)
 
 
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_forced_purge_leaves_a_replica_behind(world, site):
     replica = world.replica(site.cluster[3])
     replica.catch_up(site.source)
@@ -151,7 +151,7 @@ def test_a_forced_purge_leaves_a_replica_behind(world, site):
     wait_refused_as_by_a_source(replica)
 
 
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_limits_of_size_and_age_purge_without_a_command(site):
     site.set("replica_grace=0")
     site.wait_files_from(site.first)

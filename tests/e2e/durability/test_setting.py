@@ -121,7 +121,7 @@ def test_the_setting_is_refused_without_a_recovery(world):
     cluster.holdfast(*ENABLE)
 
 
-@flavours(full=[MARIADB])
+@flavours(default=MARIADB)
 def test_the_setting_is_refused_for_mariadb(world):
     cluster = Unattended(world).cluster
     cluster.refused("setting_conflict: 8.0.17", *ENABLE)

@@ -191,7 +191,7 @@ def test_the_leader_makes_a_restarted_source_writable_once(world, topology):
 
 
 @pytest.mark.background
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_second_writable_server_is_reported(topology):
     topology.enable_failover()
     topology.third.sql("SET GLOBAL read_only = OFF")
@@ -199,7 +199,7 @@ def test_a_second_writable_server_is_reported(topology):
                         if problem["kind"] == "server_condition" and topology.third.address in problem["text"]])
 
 
-@flavours(full=MYSQL, soak=NEWEST)
+@flavours(default=MYSQL, soak=NEWEST)
 def test_a_drill_changes_the_source(world, topology):
     old = topology.source
     topology.enable_failover()

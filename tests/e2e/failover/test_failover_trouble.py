@@ -127,7 +127,7 @@ def test_a_new_source_that_dies_at_once_is_replaced_although_failover_pause_runs
     topology.rewind(second)  # it has never committed without an ACK
 
 
-@flavours(full=MARIADB)
+@flavours(default=MARIADB)
 def test_during_failover_pause_a_stall_has_to_last_longer(world, topology):
     topology.enable_failover()
     topology.set("failover_after=3")

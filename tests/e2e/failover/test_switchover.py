@@ -99,8 +99,8 @@ def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
     topology.check_all_equal()
 
 
-@flavours(full=MYSQL, soak=NEWEST)
-@pytest.mark.parametrize("from_a_dump", [False, True])
+@flavours(default=MYSQL, soak=NEWEST)
+@pytest.mark.parametrize("from_a_dump", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_scheduled_events_move_to_the_new_source(topology, from_a_dump):
     old, new = topology.source, topology.heir
     old.sql("SET GLOBAL event_scheduler = ON; CREATE EVENT hf_load.a ON SCHEDULE EVERY 1 DAY DO DO 1;"

@@ -166,7 +166,7 @@ def test_a_source_that_is_replaced_while_it_is_cut_off_is_killed_when_the_networ
     topology.check_all_equal()
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(default=MARIADB, soak=BOTH)
 def test_after_a_refused_rewind_the_server_starts_only_on_request(world):
     topology = gated(world)
     old = topology.source
@@ -344,7 +344,7 @@ def test_a_released_source_starts_as_its_configuration_says(world):
 
 # ---- leave
 
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_an_orderly_stop_of_the_source_is_a_switchover(world):
     topology = gated(world)
     topology.enable_failover()
@@ -533,7 +533,7 @@ def test_the_gate_passes_over_a_node_that_hangs(world):
 
 # ---- the accounts, and the wrapper
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(default=MARIADB, soak=BOTH)
 def test_the_gates_accounts_can_do_nothing_else(world):
     cluster, source = lone_source(world)
     account = ["-h", cluster[1].address, "-u", f"gate_{source.port}", f"--password={PASSWORD}"]

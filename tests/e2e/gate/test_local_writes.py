@@ -228,7 +228,7 @@ def test_a_promotion_ends_the_session_of_a_stalled_guard(topology):
 
 # ---- an old source
 
-@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_5_7])
+@flavours(default=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_5_7])
 def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
     first, second, hook = topology.source, topology.heir, topology.hook.path.read_text()
     topology.hook.path.write_text("#!/bin/sh\nexit 1\n")

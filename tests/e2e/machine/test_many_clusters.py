@@ -461,7 +461,6 @@ def test_a_restart_that_is_interrupted_leaves_no_node_down(world):
     wait_until(lambda: host.pid("shop") not in (None, old))
 
 
-@pytest.mark.full
 def test_a_restart_says_that_the_node_has_ended_again(world):
     first, second, third = make_clusters(world, "shop")
     for host in (first, second, third):

@@ -172,7 +172,6 @@ def test_both_commands_can_be_repeated(world):
     assert world.host(3).join(again)["node_id"] == 3
 
 
-@pytest.mark.full
 def test_a_dry_run_changes_nothing(world):
     one, two = world.host(1), world.host(2)
     one.dir.rmdir()
@@ -196,7 +195,6 @@ def test_a_node_joins_a_cluster_that_was_configured_by_hand(world):
     assert (host.dir / "holdfast.conf").read_text().startswith(template)
 
 
-@pytest.mark.full
 def test_nodes_leave_and_come_back(world):
     one, two, three = three_nodes(world)
     said = three.holdfast("member", "remove", "3").out
@@ -359,7 +357,6 @@ def test_joins_that_are_killed_do_not_stop_a_source_that_is_in_use(world):
 # ---- nobody else gets in
 
 
-@pytest.mark.full
 def test_a_wrong_expired_revoked_or_used_up_token_gets_nobody_in(world):
     one, two, stranger = map(world.host, (1, 2, 3))
     used = one.init("shop", "--uses", "1")

@@ -78,7 +78,7 @@ MARIADB_TABLES = """
     UPDATE shop.price SET p = p + 1; UPDATE shop.named SET p = p + 1"""
 
 
-@flavours(full=[MYSQL_5_7, MARIADB], soak=ALL)
+@flavours(default=MARIADB, full=MYSQL_5_7, soak=ALL)
 @pytest.mark.timeout(600)
 def test_a_dump_copies_each_value_and_the_history_exactly(world):
     site = Site(world)

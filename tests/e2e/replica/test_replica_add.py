@@ -233,7 +233,7 @@ def test_a_server_with_only_some_tables_is_no_donor_and_is_not_moved_but_can_be_
     cluster.holdfast(*move)
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(default=MARIADB, soak=BOTH)
 def test_the_proof_finds_a_donor_that_differs_silently(world):
     site = Site(world)
     donor, new = site.replica("db2"), site.empty_server("db3")

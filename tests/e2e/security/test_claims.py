@@ -177,7 +177,7 @@ def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind
     assert not old.sql("SELECT * FROM hf_load.notes")
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(default=MARIADB, soak=BOTH)
 def test_an_account_without_privileges_cannot_probe_for_databases(world):
     cluster = world.cluster(1)
     world.followed_source(cluster).sql("CREATE DATABASE shop; GRANT REFERENCES ON *.* TO follower")

@@ -47,7 +47,7 @@ def test_commands_verify_certificates_if_the_cluster_does(world):
     assert "certificate" in said
 
 
-@flavours(full=BOTH)
+@flavours(default=MARIADB, full=MYSQL)
 def test_an_impostor_of_the_source_gets_at_most_the_replication_password_and_raises_an_alarm(world, protected):
     impostor = Impostor(world, protected.source)
     wait_until(lambda: impostor.users.count("holdfast") > 3)

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, PASSWORD, Pair,
-                     flavours, holds_for, limit, need, now, wait_for, wait_until)
+                     flavours, holds_for, need, wait_for, wait_until)
 from harness.binlog import check_copy
 from harness.server import Server
 from harness.workload import write_workload
@@ -502,7 +502,7 @@ def flip_bit(path):
         file.write(bytes([byte ^ 4]))
 
 
-@flavours(full=MYSQL, soak=ALL)
+@flavours(default=MYSQL, soak=ALL)
 def test_a_damaged_file_is_named_and_not_served_until_it_is_whole_again(world):
     pair = Pair(world)
     source, node = pair.source, pair.node

@@ -183,7 +183,7 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
     site.node.stop()
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(default=MARIADB, soak=ALL)
 def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     site = Site(world)
     source = site.source
@@ -395,7 +395,7 @@ def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source
 # ---- source release, and commits that hang
 
 
-@flavours(full=BOTH, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST
+@flavours(default=MARIADB, full=MYSQL, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST
 def test_release_ends_the_protection_for_good(world):
     site = Site(world)
     source, node = site.source, site.node

@@ -3,10 +3,8 @@ import re
 
 import pytest
 
-from harness import ALL, BOTH, MYSQL_5_7, PASSWORD, Pair, SickDisk, flavours, wait_for, wait_until
+from harness import ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, PASSWORD, Pair, SickDisk, flavours, wait_for, wait_until
 from harness.sql import Session
-
-pytestmark = flavours(full=BOTH, soak=ALL)
 
 
 def checks(node):
@@ -37,6 +35,7 @@ def alarms(node, kind):
     return [alarm for alarm in node.json("alarm", "list") if alarm["kind"] == kind]
 
 
+@flavours(full=BOTH, soak=ALL)
 def test_the_statements_of_the_check_correct_a_server_with_its_own_defaults(world):
     pair = Pair(world)
     source, node = pair.source, pair.node
@@ -84,6 +83,7 @@ def wrong_settings(source):
 
 
 @pytest.mark.timeout(600)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_each_wrong_setting_is_found_and_its_statement_corrects_it(world):
     pair = Pair(world)
     source, node = pair.source, pair.node
@@ -107,6 +107,7 @@ def test_each_wrong_setting_is_found_and_its_statement_corrects_it(world):
     wait_for(lambda: complaints(node), {})
 
 
+@flavours(full=BOTH, soak=ALL)
 def test_another_semi_sync_replica_is_an_alarm_until_the_statement_of_the_check_has_run_there(world):
     pair = Pair(world)
     node = pair.node
@@ -125,6 +126,7 @@ def test_another_semi_sync_replica_is_an_alarm_until_the_statement_of_the_check_
     node.holdfast("alarm", "ack", alarms(node, "other_client")[0]["id"])
 
 
+@flavours(full=BOTH, soak=ALL)
 def test_a_node_with_a_slow_disk_counts_commits_without_an_ack_from_its_first_check(world):
     pair = Pair(world)
     source, node = pair.source, pair.node
@@ -141,6 +143,7 @@ def test_a_node_with_a_slow_disk_counts_commits_without_an_ack_from_its_first_ch
     wait_until(lambda: alarms(node, "loss_window"), 10)
 
 
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_each_commit_without_an_ack_is_named_by_an_alarm_until_that_is_acknowledged(world):
     pair = Pair(world)
     source, node = pair.source, pair.node

@@ -2,8 +2,6 @@
 import re
 import time
 
-import pytest
-
 from harness import MARIADB, MYSQL, NEWEST, SOURCES, flavours, wait_for, wait_until
 
 
@@ -24,7 +22,7 @@ def replicas_at(node):
             for row in node.rows("SHOW CLUSTER REPLICAS")]
 
 
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_every_node_lists_the_replicas_of_all_nodes(world):
     cluster = world.cluster()
     source = world.protected_source(cluster)
@@ -91,7 +89,6 @@ def test_a_node_has_the_status_variables_of_the_manual(world):
     assert sorted(name for name, _ in node.sql("SHOW STATUS LIKE 'Holdfast_%'")) == sorted(set(manual))
 
 
-@pytest.mark.full
 def test_status_says_whether_the_loss_of_a_site_is_survived(world):
     cluster = world.cluster(config={"node": {"site": "east"}}, http=True)
 

@@ -125,7 +125,7 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     assert listed(topology, drifted) == "verified"
 
 
-@flavours(full=MARIADB, soak=MYSQL)
+@flavours(default=MARIADB, soak=MYSQL)
 def test_the_guide_and_the_limits_of_a_waiver(topology):
     source, heir, third = topology.servers
     reader = Reader(topology.cluster[1], {"db2": heir})
@@ -162,7 +162,7 @@ def test_the_guide_and_the_limits_of_a_waiver(topology):
     topology.switch(third)
 
 
-@flavours(full=MARIADB, soak=MYSQL)
+@flavours(default=MARIADB, soak=MYSQL)
 def test_a_verified_candidate_is_preferred(protected):
     source, heir, third = protected.servers
     protected.ops("set", heir, "--priority", "10")
