@@ -86,7 +86,7 @@ enum {
     C(lag, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Run SHOW PROCESSLIST there to see what delays its replication") \
     C(errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its tables may differ from the source's", "List the transactions with holdfast check HOST") \
     C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, there is no way to verify that they change no data", "Run holdfast replica fill HOST; in managed mode the cluster does that") \
-    C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash a MySQL replica may be missing rows although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there and in its configuration") \
+    C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash its data may differ although its GTIDs are complete; MariaDB is checked only in managed mode", "Set innodb_flush_log_at_trx_commit = 1 there and in its configuration") \
     C(syncs, ADMIN, OF_CANDIDATE, 0, WARNS, "with durability=cluster, the source stops syncing only while a candidate syncs every commit", "Set sync_binlog = 1 and innodb_flush_log_at_trx_commit = 1 there and in its configuration") \
     C(recovery, ADMIN, OF_SOURCE, 0, WARNS, "it could not be recovered from the cluster's binlog, so it keeps syncing despite durability=cluster", "Correct that on the source, also in its configuration, or set durability=server") \
     C(innodb_only, ADMIN, OF_SOURCE, 0, WARNS, "only InnoDB tables can be trusted after a power cut, so the source keeps syncing despite durability=cluster", "Convert the table to InnoDB, or set durability=server") \

@@ -136,6 +136,7 @@ def test_a_candidate_that_does_not_sync_is_not_promoted_after_a_power_cut(world)
     unsynced.restart()
     topology.wait_whole()
     topology.ops("set", unsynced, "--priority", "10")
+    wait_for(lambda: topology.conditions(unsynced), ["durability"])
     old.sql("INSERT INTO hf_load.a VALUES (1); RENAME TABLE hf_load.a TO hf_load.swap, hf_load.b TO hf_load.a, hf_load.swap TO hf_load.b;"
             "INSERT INTO hf_load.a VALUES (2)")
     for server in unsynced, durable:

@@ -40,13 +40,18 @@ bool missing_rows_may_have_crashed(struct run *r, struct server *s)
            (k.checked_start && k.checked_start != server_start_time(r, s));
 }
 
+bool missing_rows_needs_syncs(struct run *r, const struct server *s)
+{
+    /* MariaDB replicates lost rows again, but silently repeats DDL too. In managed mode no
+     * operator would look at such a candidate before its promotion. */
+    return s->dialect.gtids_can_outlive_rows || run_mode(r) == MODE_MANAGED;
+}
+
 bool missing_rows_may_lack_rows(struct run *r, struct server *s)
 {
     struct known_server k = known_server_find(r, s->server_id);
-    /* MariaDB replicates lost rows again, but silently repeats DDL too. In managed mode no
-     * operator would look at such a candidate before its promotion. */
     return missing_rows_may_have_crashed(r, s) && (k.relaxed || known_server_skips_syncs(r, s)) &&
-           (s->dialect.gtids_can_outlive_rows || run_mode(r) == MODE_MANAGED);
+           missing_rows_needs_syncs(r, s);
 }
 
 bool missing_rows_has_cause(struct run *r, struct server *s)

@@ -59,6 +59,8 @@ bool missing_rows_has_global_filters(struct run *r, struct server *s);
 /* Has it crashed since it was last checked? A start that no gate has told of may have been a crash.
  */
 bool missing_rows_may_have_crashed(struct run *r, struct server *s);
+/* Would a crash put this server in doubt, unless it syncs every commit? */
+bool missing_rows_needs_syncs(struct run *r, const struct server *s);
 /* May a crash have cost this server rows, although its GTIDs are complete? */
 bool missing_rows_may_lack_rows(struct run *r, struct server *s);
 

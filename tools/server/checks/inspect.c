@@ -289,10 +289,10 @@ static void ask_harmless_errant(struct question *q)
 
 /* ---- crashes ---- */
 
-/* A MariaDB replica repairs such a loss by replication: see gtid_difference.c. */
+/* This warns in advance of the crash that ask_restart would hold against the candidate. */
 static void ask_durability(struct question *q)
 {
-    if (q->s->dialect.gtids_can_outlive_rows && known_server_skips_syncs(q->r, q->s)) {
+    if (missing_rows_needs_syncs(q->r, q->s) && known_server_skips_syncs(q->r, q->s)) {
         found(q, FOUND_relaxed, "");
     }
 }
