@@ -9,7 +9,7 @@ import time
 import pytest
 
 from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, PASSWORD, Pair,
-                     flavours, holds_for, need, wait_for, wait_until)
+                     flavours, holds_for, limit, need, now, wait_for, wait_until)
 from harness.binlog import check_copy
 from harness.server import Server
 from harness.workload import write_workload
@@ -455,6 +455,8 @@ def test_a_node_continues_at_a_position_beyond_4_gib(world):
     size = end()[1]
     assert end()[0] == source.binlogs()[-1].name == file
 
+    # A start saves a copy of each transaction that the snapshot does not cover yet.
+    wait_until(lambda: f"boundary={size}" in node.holdfast("debug", node.dir / "data/raft/snapshot", quiet=True).out)
     node.kill()
     began = now()
     node.start()  # it must not read the transaction again, although that comes after the last entry of the index
