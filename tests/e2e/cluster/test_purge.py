@@ -158,6 +158,11 @@ def test_limits_of_size_and_age_purge_without_a_command(site):
     site.cluster[2].holdfast("log", "purge", "--before", "1d")
     assert site.have_from(site.first)
 
+    site.set("binlog_expire_logs_seconds=3600")
+    *_, kept, _ = files = site.source.binlogs()
+    site.set(f"max_binlog_total_size={sum(file.stat().st_size for file in files[-2:]) + 500}")
+    site.wait_files_from(kept.name)
+
     site.set("max_binlog_total_size=1")
     oldest = site.newest()
     site.wait_files_from(oldest)

@@ -5,6 +5,7 @@ protocol/admin/problem_kinds.h has no test here.
 """
 import re
 import secrets
+import time
 
 import pytest
 
@@ -356,6 +357,8 @@ def test_a_source_with_wrong_settings(world, outputs):
     advice = wait_until(lambda: re.match("holdfast (alarm ack .*)", outputs.listed("loss_window")["command"]))
     cluster.holdfast(*advice[1].split())
     outputs.expect_end("loss_window")
+    time.sleep(2)  # only one of the three nodes may tell of the end
+    assert [call[0] for call in outputs.hook.calls() if call[1] == "loss_window"] == ["begins", "ends"]
 
 
 @flavours(full=MARIADB)
