@@ -5,7 +5,7 @@ from collections import namedtuple
 
 import pytest
 
-from harness import MARIADB, PASSWORD, Fleet, flavours, footprint, holds_for, limit, wait_until
+from harness import Fleet, MARIADB, PASSWORD, flavours, footprint, holds_for, limit, wait_for, wait_until
 from harness.programs import built
 
 MB = 10**6
@@ -136,7 +136,8 @@ def test_a_node_that_comes_back_does_not_fill_the_disk_of_its_neighbour(world):
         return {problem["kind"]: problem for problem in fleet.status("busy")["problems"]}
 
     away.refused("timeout", "-C", "busy", "restart", "--wait", 3)
-    wait_until(lambda: problems()["member_fetching"]["command"] == "holdfast -C busy member replace 3", 30)
+    # The leader started before its neighbour, and looks for new ones once a minute.
+    wait_for(lambda: problems().get("member_fetching", {}).get("command"), "holdfast -C busy member replace 3", 90)
     assert len(away.pids()) == 2
     fleet.hosts[0].refused("member_change_refused", "-C", "busy", "member", "remove", 2)
 
