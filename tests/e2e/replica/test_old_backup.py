@@ -53,7 +53,7 @@ def test_a_server_that_is_restored_from_its_own_old_snapshot_does_not_become_the
     restore_snapshot(server)
 
     cluster.refused("would_skip_own", "replica", "move", server.address, "--db-user", "ops")
-    topology.refused("replication", "switchover", server)
+    topology.refused("replication|filtered", "switchover", server)  # the leader may have marked it already
 
     replicate_by_hand(topology, server)
     topology.refused("may_have_skipped_own", "check", server)
