@@ -154,7 +154,7 @@ def test_lag_during_a_backup_is_ignored(world):
     assert backup.running and t.delayed() == 0
 
 
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(full=MYSQL)  # a source that skips its syncs outruns its candidates
 @pytest.mark.timeout(600)
 @pytest.mark.alone
 def test_a_source_is_replaced_quickly_after_a_minute_of_64_writers(world):
@@ -162,9 +162,8 @@ def test_a_source_is_replaced_quickly_after_a_minute_of_64_writers(world):
     disks = SickDisk(world)
     t = Unattended(world, config=PARALLEL_APPLIERS, options=room_for_load(world.flavour))
     bench = Sysbench(world, t.source)
-    if not t.source.is_mariadb:
-        wait_until(lambda: t.set("durability=cluster") or True)
-        wait_for(lambda: syncs(t.source), RELAXED, limit(60))
+    wait_until(lambda: t.set("durability=cluster") or True)
+    wait_for(lambda: syncs(t.source), RELAXED, limit(60))
     disks.slow(0.001)
 
     def rows(server):
