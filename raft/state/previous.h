@@ -34,7 +34,8 @@ void previous_convert_entry(struct buf *entry);
 /* Did this entry have another effect in a cluster that had not reached LEVEL_PREVIOUS yet? A new
  * cluster of 0.3 also begins below that level, but raises it before it writes such entries. */
 bool previous_is_obsolete(const struct entry_head *head, struct cur body);
-/* Turns a setting that 0.3 accepts under another name into the present one. */
+/* Rewrites the setting `protect`, which version 0.3 still accepts, as the setting `mode`. Other
+ * settings stay unchanged. */
 void previous_convert_setting(const struct state *s, struct entry_setting *setting);
 
 #endif

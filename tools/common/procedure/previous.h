@@ -23,7 +23,8 @@ struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum ch
 /* Reads a row of SHOW SERVER CONDITIONS. */
 struct finding previous_read_finding(const struct row_reader *row);
 
-/* A leader of 0.3 leaves the external backups out of SHOW BACKUPS. Is this the name of one? */
+/* Returns true if `backup add` has recorded a backup with this name. A leader of version 0.3 leaves
+ * such backups out of SHOW BACKUPS, so this asks with the statement of that version. */
 bool previous_has_external_backup(struct run *r, const char *name);
 
 #endif
