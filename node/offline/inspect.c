@@ -233,7 +233,7 @@ static int print_members(const uint8_t *data, size_t n)
 
 /* ---- raft/wal-EPOCH ---- */
 
-static int print_wal(const struct buf *b)
+static int print_wal(struct buf *b)
 {
     struct wal_header header;
     if (!wal_header_get(b->data, b->len, &header)) {
@@ -241,17 +241,20 @@ static int print_wal(const struct buf *b)
     }
     printf("segment of the write-ahead log epoch=%" PRIx64 " first_write=%" PRIu64 "\n",
            header.epoch, header.write_no);
-    for (size_t at = ENV_BLOCK; at < b->len;) {
+    bool is_stamped = header.version != WAL_VERSION_UNSTAMPED;
+    size_t block = wal_block_data(is_stamped);
+    b->len = is_stamped ? wal_unstamp(b->data, b->len) : b->len;
+    for (size_t at = block; at < b->len;) {
         struct wal_head head;
         const uint8_t *data;
         if (!wal_record_get(b->data + at, b->len - at, header.epoch, &head, &data)) {
             /* Here is no record. The next one can only be at the beginning of a block, because each
              * write to the log begins there. */
-            at = (at / ENV_BLOCK + 1) * ENV_BLOCK;
+            at = (at / block + 1) * block;
             continue;
         }
-        printf("at=%zu write=%" PRIu64 " index=%" PRIu64 " term=%" PRIu64 " length=%" PRIu32, at,
-               head.write_no, head.index, head.term, head.len);
+        printf("at=%zu write=%" PRIu64 " index=%" PRIu64 " term=%" PRIu64 " length=%" PRIu32,
+               wal_file_offset(at, is_stamped), head.write_no, head.index, head.term, head.len);
         int rv = 0;
         switch (head.type) {
         case WAL_TYPE_TRUNCATE:
@@ -411,7 +414,7 @@ static bool begins_with(const struct buf *b, const char *magic, size_t n)
     return b->len >= n && memcmp(b->data, magic, n) == 0;
 }
 
-static int print_by_kind(struct env *env, const char *path, const struct buf *b)
+static int print_by_kind(struct env *env, const char *path, struct buf *b)
 {
     const char *name = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
     if (begins_with(b, "HDLSWAL1", 8)) {

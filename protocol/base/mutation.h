@@ -62,6 +62,7 @@
     X(END_MARKER, "the end marker is no evidence of lost entries") \
     X(BINLOG_EVIDENCE, "binlog files that are ahead of the log are no evidence of lost entries") \
     X(CLEAN_STOP, "a clean shutdown does not record where the log ends") \
+    X(STAMPS, "a damaged last write counts as torn") \
     X(TORN_WRITE, "a torn last write counts as damage") \
     X(FLOOR, "a node that has lost entries votes by the log that is left") \
     X(FLOOR_STORED, "a restart forgets that entries were lost") \

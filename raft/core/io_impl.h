@@ -40,6 +40,7 @@ struct batch { /* the items that the wal env is writing now; there is only one b
     struct env_msg msg;
     struct item *items;
     struct end_marker marker; /* to be written after the items */
+    bool wants_stamps;
     uint64_t began;
     uint64_t took; /* on the wal env, ns */
     bool busy;
@@ -111,7 +112,7 @@ struct rio {
     struct raft_io io;
     struct env *loop;
     struct env *wal_env;
-    /* this env zeroes files for later segments of the log, so that the wal env does not have to */
+    /* this env fills files for later segments of the log, so that the wal env does not have to */
     struct env *spare_env;
     char *dir;
     const struct rio_handler *handler;
@@ -139,6 +140,7 @@ struct rio {
     struct voter_log candidates[WORKAROUND_PEERS];
     enum log_health overruled; /* how the floor was set aside in this election, or LOG_INTACT */
     bool loss_is_settled;      /* since the start, a loss of entries was repaired or accepted */
+    bool wants_stamps;         /* see rio_use_stamps */
     struct log_scrub scrub;
     bool has_damaged_file; /* the scrubber has found damage, and no snapshot has replaced it yet */
     uint64_t next_index;

@@ -5,7 +5,7 @@
  *
  * Happy path: wal_append copies records into an aligned buffer, fills it up to a whole block, and
  * writes it. The write is durable on return. The file for the next segment already exists: an old
- * one, or one that was zeroed in advance on another env. Failure: the caller gets the error with
+ * one, or one that was filled in advance on another env. Failure: the caller gets the error with
  * file and offset, and terminates the process. Recovery is in wal_recover.c. */
 #include "raft/wal/wal.h"
 
@@ -20,12 +20,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-int wal_zero(struct env_file *file, uint64_t from, uint8_t *zeros, struct errmsg *em)
+int wal_fill(struct env_file *file, uint64_t from, uint8_t *chunk, struct errmsg *em)
 {
-    memset(zeros, 0, WAL_ZERO_CHUNK);
+    memset(chunk, WAL_FILLER, WAL_FILL_CHUNK);
     for (uint64_t at = from; at < WAL_SEGMENT;) {
-        uint64_t n = WAL_SEGMENT - at < WAL_ZERO_CHUNK ? WAL_SEGMENT - at : WAL_ZERO_CHUNK;
-        int rv = env_pwrite(file, zeros, (size_t)n, at, em);
+        uint64_t n = WAL_SEGMENT - at < WAL_FILL_CHUNK ? WAL_SEGMENT - at : WAL_FILL_CHUNK;
+        int rv = env_pwrite(file, chunk, (size_t)n, at, em);
         if (rv) {
             return rv;
         }
@@ -42,11 +42,28 @@ static void wal_spare_name(struct wal *wal, char *name, char *path)
     wal_path(wal, name, path, WAL_PATH_MAX);
 }
 
-static int wal_make_spare(struct env *env, const char *path, uint8_t *zeros, struct errmsg *em)
+/* The first block is written last, because a power cut can leave a file with its full size and
+ * without its content. */
+static int wal_make_spare(struct env *env, const char *path, uint8_t *chunk, struct errmsg *em)
 {
     LOCAL_FILE(file);
     int rv = env_open(env, path, ENV_READ | ENV_WRITE | ENV_CREATE | ENV_DURABLE, &file, em);
-    return rv ? rv : wal_zero(file, 0, zeros, em);
+    rv = rv ? rv : wal_fill(file, ENV_BLOCK, chunk, em);
+    return rv ? rv : env_pwrite(file, chunk, ENV_BLOCK, 0, em);
+}
+
+/* Does every sector of the spare file wal->file have the filler or a stamp? Any other content would
+ * look like damage at the end of the log. */
+static bool wal_spare_fits_stamps(struct wal *wal)
+{
+    struct wal_header header;
+    size_t got;
+    if (env_pread(wal->file, wal->block, ENV_BLOCK, 0, &got, NULL) || got != ENV_BLOCK) {
+        return false;
+    }
+    return wal_header_get(wal->block, got, &header)
+               ? header.version == WAL_VERSION
+               : wal_stamp_get(wal->block).kind == WAL_SECTOR_FILLER;
 }
 
 /* Each new segment is a reason to expect more. */
@@ -85,13 +102,13 @@ void wal_spare_run(struct wal_spare *spare)
     if (spare->n_surplus) {
         return;
     }
-    uint8_t *zeros = aligned_alloc(ENV_BLOCK, WAL_ZERO_CHUNK);
-    CHECK(zeros);
-    spare->rv = wal_make_spare(spare->env, spare->path, zeros, &spare->em);
+    uint8_t *chunk = aligned_alloc(ENV_BLOCK, WAL_FILL_CHUNK);
+    CHECK(chunk);
+    spare->rv = wal_make_spare(spare->env, spare->path, chunk, &spare->em);
     if (spare->rv) { /* an incomplete file is useless, and the log may need its disk space */
         (void)env_unlink(spare->env, spare->path, NULL);
     }
-    free(zeros);
+    free(chunk);
 }
 
 void wal_spare_take(struct wal *wal, struct wal_spare *spare)
@@ -108,7 +125,7 @@ void wal_spare_take(struct wal *wal, struct wal_spare *spare)
 static void wal_renew_block(struct wal *wal)
 {
     free(wal->block);
-    wal->block = aligned_alloc(ENV_BLOCK, WAL_WRITE_MAX + ENV_BLOCK);
+    wal->block = aligned_alloc(ENV_BLOCK, WAL_SEGMENT);
     CHECK(wal->block);
 }
 
@@ -137,6 +154,12 @@ static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
         memcpy(name, wal->spares[--wal->n_spares], WAL_NAME_MAX);
         wal_path(wal, name, path, sizeof path);
         rv = wal_open_file(wal, path, em);
+        if (!rv && wal->is_stamped && !wal_spare_fits_stamps(wal)) {
+            env_close(wal->file);
+            wal->file = NULL;
+            rv = env_unlink(wal->env, path, em);
+            rv = rv ? rv : E_NOTFOUND;
+        }
     }
     if (rv == E_NOTFOUND) {
         wal_spare_name(wal, name, path);
@@ -159,7 +182,11 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
     if (rv) {
         return rv;
     }
-    wal->chain = wal_header_put(wal->block, epoch, wal->write_no, wal->chain);
+    struct wal_header header = {.version = wal->is_stamped ? WAL_VERSION : WAL_VERSION_UNSTAMPED,
+                                .epoch = epoch,
+                                .write_no = wal->write_no,
+                                .prev = wal->chain};
+    wal->chain = wal_header_put(wal->block, &header);
     rv = env_pwrite(wal->file, wal->block, ENV_BLOCK, 0, em);
     env_close(wal->file);
     wal->file = NULL;
@@ -173,10 +200,21 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
         return rv;
     }
     wal->segments = mem_grow(wal->segments, wal->n_segments + 1, sizeof *wal->segments);
-    wal->segments[wal->n_segments++] =
-        (struct wal_segment){.epoch = epoch, .next_write = wal->write_no, .chain = wal->chain};
+    wal->segments[wal->n_segments++] = (struct wal_segment){.epoch = epoch,
+                                                            .next_write = wal->write_no,
+                                                            .chain = wal->chain,
+                                                            .is_stamped = wal->is_stamped};
     wal->end = ENV_BLOCK;
     return 0;
+}
+
+int wal_begin_stamps(struct wal *wal, struct errmsg *em)
+{
+    if (wal->is_stamped) {
+        return 0;
+    }
+    wal->is_stamped = true;
+    return wal_roll(wal, em);
 }
 
 static struct wal_segment *wal_current_segment(struct wal *wal)
@@ -221,13 +259,16 @@ static int wal_write_records(struct wal *wal, const struct wal_record *records, 
             wal_current_segment(wal)->max_index = records[i].index;
         }
     }
-    size_t padded = wal_round_up(bytes);
-    memset(p, 0, padded - bytes);
-    int rv = env_pwrite(wal->file, wal->block, padded, wal->end, em);
+    size_t blocks = wal_blocks_for(bytes, wal->is_stamped);
+    memset(p, 0, blocks * wal_block_data(wal->is_stamped) - bytes);
+    if (wal->is_stamped) {
+        wal_stamp_write(wal->block, blocks, wal->write_no);
+    }
+    int rv = env_pwrite(wal->file, wal->block, blocks * ENV_BLOCK, wal->end, em);
     if (rv) {
         return rv;
     }
-    wal->end += padded;
+    wal->end += blocks * ENV_BLOCK;
     wal->mark = (struct wal_mark){wal->write_no++, wal->chain};
     wal_current_segment(wal)->next_write = wal->write_no;
     wal_current_segment(wal)->chain = wal->chain;
@@ -239,7 +280,8 @@ int wal_append(struct wal *wal, const struct wal_record *records, size_t n, stru
     while (n) {
         size_t bytes;
         CHECK(WAL_RECORD_HEAD + records[0].len <= WAL_WRITE_MAX);
-        size_t count = wal_count_for_write(records, n, WAL_SEGMENT - wal->end, &bytes);
+        uint64_t room = (WAL_SEGMENT - wal->end) / ENV_BLOCK * wal_block_data(wal->is_stamped);
+        size_t count = wal_count_for_write(records, n, room, &bytes);
         int rv = count ? wal_write_records(wal, records, count, bytes, em) : wal_roll(wal, em);
         if (rv) {
             return rv;
@@ -275,7 +317,8 @@ static int wal_retire_oldest(struct wal *wal, struct errmsg *em)
     char path[WAL_PATH_MAX], spare[WAL_PATH_MAX], name[WAL_NAME_MAX];
     int rv;
     wal_segment_path(wal, wal->segments[0].epoch, path, sizeof path);
-    if (!wal->segments[0].condemned && wal->n_spares + wal->spare_begun < WAL_SPARES_MAX) {
+    if (!wal->segments[0].condemned && wal->segments[0].is_stamped == wal->is_stamped &&
+        wal->n_spares + wal->spare_begun < WAL_SPARES_MAX) {
         wal_spare_name(wal, name, spare);
         rv = env_rename(wal->env, path, spare, em);
         if (!rv) {
@@ -372,7 +415,7 @@ int wal_resume(struct wal *wal, struct errmsg *em)
     wal_segment_path(wal, wal_current_segment(wal)->epoch, path, sizeof path);
     int rv = wal_open_file(wal, path, em);
     if (!rv && wal->has_leftovers) {
-        rv = wal_zero(wal->file, wal->end, wal->block, em);
+        rv = wal_fill(wal->file, wal->end, wal->block, em);
     }
     return rv ? rv : env_sync(wal->file, em);
 }

@@ -5,7 +5,7 @@
  * never retried, because the page cache cannot be trusted after it: the caller terminates the
  * process.
  *
- * Layout: files raft/wal-EPOCH (16 hex digits, ascending) of WAL_SEGMENT bytes. They are zeroed
+ * Layout: files raft/wal-EPOCH (16 hex digits, ascending) of WAL_SEGMENT bytes. They are filled
  * before their first use. A file for a later segment is called raft/spare-N. It is an old segment
  * that will be used again, or was preallocated. A quiet log has one of them. A log that grows makes
  * more, and keeps at most WAL_SPARES_MAX. Block 0 is the segment's header. Each write begins at a
@@ -13,15 +13,24 @@
  * segment, the number of its write, and the checksum of the record before it. So leftovers in a
  * recycled segment are never mistaken for records.
  *
+ * Each sector ends with a stamp, which names its write. A disk writes a sector completely or not at
+ * all, so a torn write leaves a sector with the filler or with an older stamp. An invalid last
+ * write without such a sector was complete, may have been acknowledged, and is damaged. The filler
+ * is not zero, so that sectors which read as zeros are damage too.
+ *
  * Opening takes two steps, so that the caller can record a loss before anything is repaired.
- * wal_read changes no segment. Then wal_resume continues an intact log, and zeroes a torn last
+ * wal_read changes no segment. Then wal_resume continues an intact log, and erases a torn last
  * write; or wal_rewrite replaces a damaged log. */
 #ifndef HOLDFAST_RAFT_WAL_H
 #define HOLDFAST_RAFT_WAL_H
 
 #include "protocol/base/env.h"
 
-enum { WAL_SEGMENT = 8 << 20, WAL_WRITE_MAX = WAL_SEGMENT - ENV_BLOCK };
+enum { WAL_SECTOR = 512, WAL_STAMP = 8, WAL_SECTOR_DATA = WAL_SECTOR - WAL_STAMP }; /* bytes */
+enum {
+    WAL_SEGMENT = 8 << 20,
+    WAL_WRITE_MAX = (WAL_SEGMENT - ENV_BLOCK) / WAL_SECTOR * WAL_SECTOR_DATA
+};
 enum { WAL_SPARES_MAX = 20, WAL_NAME_MAX = 32, WAL_PATH_MAX = 4096 };
 
 struct wal;
@@ -68,6 +77,10 @@ struct wal_mark wal_last_write(const struct wal *wal);
 void wal_found_free(struct wal_found *found);
 void wal_close(struct wal *wal);
 
+/* Continues the log with stamps, unless it has them already. Version 0.3 cannot read it afterwards.
+ */
+int wal_begin_stamps(struct wal *wal, struct errmsg *em);
+
 /* Appends records, in one or more writes. A record whose index exists already replaces everything
  * from that index on. */
 int wal_append(struct wal *wal, const struct wal_record *records, size_t n, struct errmsg *em);
@@ -89,6 +102,7 @@ struct wal_segment {
     uint64_t max_index;  /* highest index of its records; 0: it has none */
     uint64_t next_write; /* number of the first write that is not in this segment */
     uint32_t chain;      /* checksum of its last record, or of its header */
+    bool is_stamped;
     bool condemned;
 };
 
@@ -109,7 +123,7 @@ bool wal_has_condemned(const struct wal *wal);
  * it grows again. */
 void wal_shrink(struct wal *wal);
 
-/* Work on spare files, which would make an append wait. Either one is filled with zeros to become a
+/* Work on spare files, which would make an append wait. Either one is filled to become a
  * later segment, or those that are not needed are deleted. There is one such job at a time.
  * wal_spare_begin and wal_spare_take are called on the env that appends. wal_spare_run is called
  * between them, on another env. */

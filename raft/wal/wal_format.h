@@ -8,11 +8,13 @@
 #include "protocol/base/cursor.h"
 
 enum {
-    WAL_VERSION = 1,
-    WAL_HEADER_BYTES = 36, /* used bytes of a segment's header; the rest of block 0 is zero */
-    WAL_RECORD_HEAD = 56,  /* bytes of a record's header */
-    WAL_SPARES_READY = 4,  /* most spare files that are made ahead for a log that grows */
-    WAL_ZERO_CHUNK = 1 << 20,
+    WAL_VERSION = 2,
+    WAL_VERSION_UNSTAMPED = 1, /* the format of 0.3 */
+    WAL_HEADER_BYTES = 36,     /* used bytes of a segment's header; the rest of block 0 is zero */
+    WAL_RECORD_HEAD = 56,      /* bytes of a record's header */
+    WAL_SPARES_READY = 4,      /* most spare files that are made ahead for a log that grows */
+    WAL_FILL_CHUNK = 1 << 20,
+    WAL_FILLER = 0xd3, /* every byte of a new file; failing disks do not produce this value */
 };
 
 /* Record types in addition to raft's own (1 to 255). */
@@ -23,9 +25,16 @@ enum { WAL_LAST_OF_WRITE = 1 }; /* flag of the last record of each write */
 #define WAL_SEGMENT_MAGIC 0x314c4157534c4448ull /* "HDLSWAL1" */
 #define WAL_RECORD_MAGIC 0x52574648u            /* "HFWR" */
 
-static inline size_t wal_round_up(size_t n) /* rounds up to a whole block */
+/* Returns how many bytes of records a block has room for. */
+static inline size_t wal_block_data(bool is_stamped)
 {
-    return (n + ENV_BLOCK - 1) / ENV_BLOCK * ENV_BLOCK;
+    return is_stamped ? ENV_BLOCK / WAL_SECTOR * WAL_SECTOR_DATA : ENV_BLOCK;
+}
+
+/* Returns how many blocks `n` bytes of records need. */
+static inline size_t wal_blocks_for(size_t n, bool is_stamped)
+{
+    return (n + wal_block_data(is_stamped) - 1) / wal_block_data(is_stamped);
 }
 
 struct wal {
@@ -41,6 +50,7 @@ struct wal {
     bool shrinks;     /* spare files beyond the first are being deleted */
     /* making a spare file failed; the next attempt comes when the next segment begins */
     bool spare_failed;
+    bool is_stamped;       /* the format of the last segment, and of all later ones */
     struct env_file *file; /* the last segment, open for writing */
     uint64_t end;          /* offset of the next write, a multiple of ENV_BLOCK */
     uint64_t write_no;     /* number of the next write */
@@ -48,8 +58,8 @@ struct wal {
      * record contains it. */
     uint32_t chain;
     struct wal_mark mark; /* the last complete write */
-    bool has_leftovers;   /* wal_read found bytes after `end` that wal_resume has to zero */
-    uint8_t *block;       /* buffer for writes, aligned; room for WAL_WRITE_MAX and one block */
+    bool has_leftovers;   /* wal_read found bytes after `end` that wal_resume has to overwrite */
+    uint8_t *block;       /* buffer for writes, aligned; room for a segment */
 };
 
 struct wal_head { /* a record's header, decoded */
@@ -82,17 +92,38 @@ struct wal_header { /* a segment's header, decoded */
 };
 
 /* Returns the header's checksum, which the first record has as `prev`. */
-uint32_t wal_header_put(uint8_t *block, uint64_t epoch, uint64_t write_no, uint32_t prev);
+uint32_t wal_header_put(uint8_t *block, const struct wal_header *header);
 bool wal_header_get(const uint8_t *block, size_t n, struct wal_header *header);
+
+enum wal_sector_kind {
+    WAL_SECTOR_DAMAGED, /* nothing that the log has ever written */
+    WAL_SECTOR_FILLER,
+    WAL_SECTOR_WRITTEN
+};
+
+struct wal_stamp { /* the end of a sector, decoded */
+    enum wal_sector_kind kind;
+    uint32_t write_no; /* the low bits of the number of the write */
+    uint16_t blocks;   /* the length of that write */
+};
+
+/* Spreads the records of one write, which are padded to `blocks` times wal_block_data, over that
+ * many whole blocks, and stamps each sector. */
+void wal_stamp_write(uint8_t *bytes, size_t blocks, uint64_t write_no);
+struct wal_stamp wal_stamp_get(const uint8_t sector[WAL_SECTOR]);
+/* Removes the stamps from the whole sectors in `bytes`. Returns the new length. */
+size_t wal_unstamp(uint8_t *bytes, size_t n);
+/* Converts an offset in the result of wal_unstamp to the offset in the file. */
+size_t wal_file_offset(size_t at, bool is_stamped);
 
 void wal_segment_path(const struct wal *wal, uint64_t epoch, char *path, size_t size);
 void wal_path(const struct wal *wal, const char *name, char *path, size_t size);
 
 /* Opens a segment or a spare file as wal->file. A write to it returns after it is on disk. */
 int wal_open_file(struct wal *wal, const char *path, struct errmsg *em);
-/* Zeroes the file from `from` to the end of the segment, durably. `zeros` is an aligned buffer of
- * WAL_ZERO_CHUNK bytes, and is zeroed too. */
-int wal_zero(struct env_file *file, uint64_t from, uint8_t *zeros, struct errmsg *em);
+/* Writes WAL_FILLER from `from` to the end of the segment, durably. `chunk` is an aligned buffer of
+ * WAL_FILL_CHUNK bytes, and is filled too. */
+int wal_fill(struct env_file *file, uint64_t from, uint8_t *chunk, struct errmsg *em);
 
 /* Reads all segments and spare files, and fills in `wal`; see wal_read. */
 int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,

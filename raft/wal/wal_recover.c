@@ -2,8 +2,9 @@
  *
  * The segments are read in the order of their epochs. Where no valid record follows, the log ends
  * or is damaged. It is damaged if the missing write is known to have been synced: a later write or
- * segment follows, or the caller's mark names the write. Otherwise the log ends there, perhaps in a
- * write that a crash tore and that was never acknowledged.
+ * segment follows, the caller's mark names the write, or the stamps show that it is not torn.
+ * Otherwise the log ends there, perhaps in a write that a crash tore and that was never
+ * acknowledged.
  *
  * After damage the scan continues at the next valid record. Such a record could also be the content
  * of a user's row, so the records from there on count only if they include the caller's mark.
@@ -15,6 +16,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/mutation.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -44,9 +46,8 @@ static void wal_list_segment(void *arg, const char *name)
     }
 }
 
-/* A spare file (preallocated for the log) is complete if it has the size WAL_SEGMENT, because it
- * was zeroed durably from its beginning to its end. Incomplete ones are deleted, and so are
- * complete ones beyond WAL_SPARES_MAX. */
+/* A spare file (preallocated for the log) is deleted if it does not have the size WAL_SEGMENT,
+ * or if there are WAL_SPARES_MAX already. Its content is checked when it is used. */
 static void wal_check_spare(void *arg, const char *name)
 {
     struct wal *wal = arg;
@@ -112,26 +113,6 @@ static bool wal_take_record(struct wal_found *found, const struct wal_head *head
     return true;
 }
 
-/* Does any block from offset `from` on begin with a record, complete or not? Only records with this
- * file's number (`epoch`) count; others are left from an earlier use of the file. */
-static bool wal_has_any_record(const uint8_t *bytes, size_t from, size_t n, uint64_t epoch)
-{
-    for (size_t at = from; at < n; at += ENV_BLOCK) {
-        struct cur c = cur_of(bytes + at, n - at);
-        bool magic = cur_u32(&c) == WAL_RECORD_MAGIC;
-        cur_skip(&c, 8);
-        if (magic && cur_u64(&c) == epoch) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool wal_is_all_zero(const uint8_t *bytes, size_t n)
-{
-    return n == 0 || (bytes[0] == 0 && !memcmp(bytes, bytes + 1, n - 1));
-}
-
 struct log_scan {
     struct wal *wal;         /* its chain and write_no follow the scan */
     struct wal_found *found; /* gets the records; NULL: they are only checked */
@@ -141,11 +122,30 @@ struct log_scan {
     /* the current segment */
     struct wal_segment segment;
     char path[WAL_PATH_MAX];
-    uint8_t *bytes;
+    size_t size, used; /* of the file, in bytes; there is only the filler after `used` */
+    uint8_t *bytes;    /* its content without the stamps */
     size_t n, at;
-    unsigned unreadable; /* blocks */
-    bool inside;         /* the record before `at` was not the last of its write */
+    struct wal_stamp *stamps; /* one for each sector before `used`; NULL: they are not needed */
+    size_t write_at;          /* where the write of the record before `at` begins */
+    unsigned unreadable;      /* blocks */
+    bool inside;              /* the record before `at` was not the last of its write */
 };
+
+static size_t scan_block(const struct log_scan *s)
+{
+    return wal_block_data(s->segment.is_stamped);
+}
+
+/* Returns where a write begins that follows the records before s->at. */
+static size_t scan_next_write(const struct log_scan *s)
+{
+    return wal_blocks_for(s->at, s->segment.is_stamped) * scan_block(s);
+}
+
+static size_t scan_offset(const struct log_scan *s) /* of s->at in the file */
+{
+    return wal_file_offset(s->at, s->segment.is_stamped);
+}
 
 __attribute__((format(printf, 2, 3))) static void wal_note_damage(struct log_scan *s,
                                                                   const char *fmt, ...)
@@ -179,23 +179,26 @@ static bool wal_scan_record(struct log_scan *s)
     if (!wal_next_record(s, s->at, s->inside, &head, &data)) {
         /* an earlier start may have cut a torn write here; the next write then began at the next
          * block */
-        if (!s->inside || !wal_next_record(s, wal_round_up(s->at), false, &head, &data)) {
+        if (!s->inside || !wal_next_record(s, scan_next_write(s), false, &head, &data)) {
             return false;
         }
-        s->at = wal_round_up(s->at);
+        s->at = scan_next_write(s);
     }
     if (s->found && !wal_take_record(s->found, &head, data)) {
-        wal_note_damage(s, "%s: entries are missing before offset %zu", s->path, s->at);
+        wal_note_damage(s, "%s: entries are missing before offset %zu", s->path, scan_offset(s));
     }
     if (head.type < WAL_TYPE_TRUNCATE && head.index > s->segment.max_index) {
         s->segment.max_index = head.index;
+    }
+    if (!s->inside || head.write_no == s->wal->write_no) {
+        s->write_at = s->at;
     }
     s->wal->chain = head.crc;
     s->wal->write_no = head.write_no + 1;
     s->inside = !(head.flags & WAL_LAST_OF_WRITE);
     s->at += WAL_RECORD_HEAD + head.len;
     if (!s->inside) {
-        s->at = wal_round_up(s->at);
+        s->at = scan_next_write(s);
         s->wal->mark = (struct wal_mark){head.write_no, head.crc};
         s->has_mark |= head.write_no == s->mark.write_no && head.crc == s->mark.chain;
     }
@@ -208,7 +211,7 @@ static bool wal_skip_to_write(struct log_scan *s, uint64_t write_no)
 {
     struct wal_head head;
     const uint8_t *data;
-    for (size_t at = wal_round_up(s->at); at < s->n; at += ENV_BLOCK) {
+    for (size_t at = scan_next_write(s); at < s->n; at += scan_block(s)) {
         if (wal_record_get(s->bytes + at, s->n - at, s->segment.epoch, &head, &data) &&
             head.write_no >= write_no) {
             s->wal->chain = head.prev;
@@ -238,12 +241,36 @@ static int wal_load_blocks(struct log_scan *s, struct env_file *file, struct err
     return 0;
 }
 
+static bool wal_is_filler(const uint8_t *block)
+{
+    return block[0] == WAL_FILLER && !memcmp(block, block + 1, ENV_BLOCK - 1);
+}
+
+/* Separates the stamps from the records of the file that has been read. A segment whose header is
+ * damaged is taken to have stamps; if it has none, all of its records count as damaged. */
+static void wal_decode_segment(struct log_scan *s)
+{
+    struct wal_header header;
+    s->segment.is_stamped = !wal_header_get(s->bytes, s->n, &header) ||
+                            header.version != WAL_VERSION_UNSTAMPED;
+    s->size = s->used = s->n;
+    while (s->used >= ENV_BLOCK && wal_is_filler(s->bytes + s->used - ENV_BLOCK)) {
+        s->used -= ENV_BLOCK;
+    }
+    if (s->segment.is_stamped) {
+        for (size_t i = 0; s->stamps && i < s->used / WAL_SECTOR; i++) {
+            s->stamps[i] = wal_stamp_get(s->bytes + i * WAL_SECTOR);
+        }
+        s->n = wal_unstamp(s->bytes, s->used);
+    }
+    s->at = scan_block(s);
+}
+
 static int wal_load_segment(struct log_scan *s, uint64_t epoch, struct errmsg *em)
 {
     LOCAL_FILE(file);
     struct errmsg why;
     s->segment = (struct wal_segment){.epoch = epoch};
-    s->at = ENV_BLOCK;
     s->inside = false;
     s->unreadable = 0;
     wal_segment_path(s->wal, epoch, s->path, sizeof s->path);
@@ -251,6 +278,9 @@ static int wal_load_segment(struct log_scan *s, uint64_t epoch, struct errmsg *e
     if (!rv && env_pread(file, s->bytes, WAL_SEGMENT, 0, &s->n, &why)) {
         env_log(s->wal->env, ENV_WARN, "wal: %s; retrying block by block", why.text);
         rv = wal_load_blocks(s, file, em);
+    }
+    if (!rv) {
+        wal_decode_segment(s);
     }
     return rv;
 }
@@ -271,26 +301,74 @@ static int wal_scan_header(struct log_scan *s, struct errmsg *em)
     if (wal->n_segments && (header.prev != wal->chain || header.write_no != wal->write_no)) {
         wal_note_damage(s, "%s: records are missing at the end of the previous segment", s->path);
     }
+    wal->is_stamped = s->segment.is_stamped;
     wal->mark = (struct wal_mark){header.write_no - 1, header.prev};
     wal->write_no = header.write_no;
     wal->chain = header.crc;
     return 0;
 }
 
+/* Does any block from offset `from` on begin with a record, complete or not? Only records with this
+ * segment's epoch count; others are left from an earlier use of the file. */
+static bool wal_has_any_record(const struct log_scan *s, size_t from)
+{
+    for (size_t at = from; at < s->n; at += scan_block(s)) {
+        struct cur c = cur_of(s->bytes + at, s->n - at);
+        bool magic = cur_u32(&c) == WAL_RECORD_MAGIC;
+        cur_skip(&c, 8);
+        if (magic && cur_u64(&c) == s->segment.epoch) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The write `write_no` begins at offset `at`, if it was ever begun. Does one of its sectors still
+ * have the content from before it? Then it has not been synced, nor acknowledged. */
+static bool wal_write_is_unfinished(const struct log_scan *s, size_t at, uint64_t write_no)
+{
+    size_t first = at / WAL_SECTOR_DATA, blocks = 1;
+    for (size_t i = first; i < first + blocks * (ENV_BLOCK / WAL_SECTOR); i++) {
+        if (i >= s->used / WAL_SECTOR) {
+            return true;
+        }
+        struct wal_stamp stamp = s->stamps[i];
+        if (stamp.kind == WAL_SECTOR_WRITTEN && stamp.write_no == (uint32_t)write_no) {
+            blocks = stamp.blocks;
+        } else if (stamp.kind != WAL_SECTOR_DAMAGED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* If the scan has stopped inside a write, an earlier start may have cut that write there. So the
+ * next write has to be unfinished too. */
+static bool wal_end_is_damaged(const struct log_scan *s)
+{
+    return s->segment.is_stamped && !MUTATED(STAMPS) &&
+           ((s->inside && !wal_write_is_unfinished(s, s->write_at, s->wal->write_no - 1)) ||
+            !wal_write_is_unfinished(s, scan_next_write(s), s->wal->write_no));
+}
+
 /* Looks at the bytes after the last valid record of the newest segment. */
 static void wal_scan_end(struct log_scan *s)
 {
-    size_t block = s->wal->end = wal_round_up(s->at);
-    if (s->n != WAL_SEGMENT) {
+    size_t next = scan_next_write(s);
+    s->wal->end = wal_file_offset(next, s->segment.is_stamped);
+    if (s->size != WAL_SEGMENT) {
         wal_note_damage(s, "%s: the segment's size is damaged", s->path);
         return;
     }
     /* a torn write, or leftovers from an earlier use of the file */
-    s->wal->has_leftovers = s->inside || !wal_is_all_zero(s->bytes + block, s->n - block);
-    s->found->torn = s->inside || wal_has_any_record(s->bytes, block, s->n, s->segment.epoch);
-    if (s->unreadable && (s->found->torn || (block < s->n && s->bytes[block] == UNREADABLE))) {
+    s->wal->has_leftovers = s->used > s->wal->end;
+    s->found->torn = s->inside || wal_has_any_record(s, next);
+    if (s->unreadable && (s->found->torn || (next < s->n && s->bytes[next] == UNREADABLE))) {
         wal_note_damage(s, "%s: the disk cannot read the end of the log at offset %zu", s->path,
-                        s->at);
+                        scan_offset(s));
+    } else if (wal_end_is_damaged(s)) {
+        wal_note_damage(s, "%s: the end of the log at offset %zu is damaged, and not a torn write",
+                        s->path, scan_offset(s));
     }
 }
 
@@ -303,7 +381,7 @@ static int wal_scan_segment(struct log_scan *s, uint64_t epoch, struct errmsg *e
         return rv;
     }
     for (;;) {
-        size_t at = s->at;
+        size_t at = scan_offset(s);
         if (wal_scan_record(s)) {
             continue;
         }
@@ -330,6 +408,7 @@ int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
     rv = rv ? rv : env_list_dir(wal->env, wal->dir, wal_list_segment, &l, em);
     rv = rv ? rv : env_list_dir(wal->env, wal->dir, wal_check_spare, wal, em);
     s.bytes = l.n ? aligned_alloc(ENV_BLOCK, WAL_SEGMENT) : NULL;
+    s.stamps = mem_array(WAL_SEGMENT / WAL_SECTOR, sizeof *s.stamps);
     CHECK(!l.n || s.bytes);
     /* the names are zero-padded and listed in ascending order, so the epochs ascend, too */
     for (size_t i = 0; i < l.n && !rv; i++) {
@@ -352,6 +431,7 @@ int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
         wal_found_free(&damage->rest);
     }
     free(s.bytes);
+    mem_free(s.stamps);
     mem_free(l.epochs);
     return rv;
 }
@@ -365,7 +445,7 @@ int wal_check_segment(struct env *env, const char *dir, const struct wal_segment
     struct wal_header header;
     CHECK(s.bytes);
     int rv = wal_load_segment(&s, segment->epoch, em);
-    if (!rv && (s.n != WAL_SEGMENT || s.unreadable || !wal_header_get(s.bytes, s.n, &header))) {
+    if (!rv && (s.size != WAL_SEGMENT || s.unreadable || !wal_header_get(s.bytes, s.n, &header))) {
         rv = err_set(em, E_CORRUPT, "%s is unreadable, or its header or size is damaged", s.path);
     } else if (!rv) {
         wal.write_no = header.write_no;
@@ -373,7 +453,7 @@ int wal_check_segment(struct env *env, const char *dir, const struct wal_segment
     }
     while (!rv && (wal.write_no != segment->next_write || wal.chain != segment->chain)) {
         if (!wal_scan_record(&s)) {
-            rv = err_set(em, E_CORRUPT, "%s: damaged at offset %zu", s.path, s.at);
+            rv = err_set(em, E_CORRUPT, "%s: damaged at offset %zu", s.path, scan_offset(&s));
         }
     }
     free(s.bytes);

@@ -28,7 +28,7 @@
 #include <unistd.h>
 
 enum {
-    ENTRY = ENV_BLOCK - WAL_RECORD_HEAD,
+    ENTRY = ENV_BLOCK / WAL_SECTOR * WAL_SECTOR_DATA - WAL_RECORD_HEAD,
     PLAIN_BLOCKS = 4096,
     KINDS = 3,
     ROTATIONS = 12,
@@ -57,12 +57,12 @@ static uint8_t entry[BIG_ENTRY];
 static void open_plain_file(const char *dir)
 {
     char *path = mem_printf("%s/plain", dir);
-    uint8_t *zeros = aligned_alloc(ENV_BLOCK, WAL_ZERO_CHUNK);
-    CHECK(zeros);
+    uint8_t *chunk = aligned_alloc(ENV_BLOCK, WAL_FILL_CHUNK);
+    CHECK(chunk);
     exit_on_error(
         env_open(loop, path, ENV_READ | ENV_WRITE | ENV_CREATE | ENV_DURABLE, &plain_file, &em));
-    exit_on_error(wal_zero(plain_file, 0, zeros, &em));
-    free(zeros);
+    exit_on_error(wal_fill(plain_file, 0, chunk, &em));
+    free(chunk);
     plain_block = aligned_alloc(ENV_BLOCK, ENV_BLOCK);
     CHECK(plain_block);
     memset(plain_block, 0x5a, ENV_BLOCK);

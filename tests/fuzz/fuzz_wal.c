@@ -3,7 +3,7 @@
  * Input: a list of steps that build segments. A step begins a segment, adds a record, or writes
  * bytes over what is there. The fields of headers and records are as they should be, unless the
  * input changes them. Checksums are right unless a step says otherwise: recovery would read nothing
- * after a wrong one.
+ * after a wrong one. The input also decides which segments have stamps.
  *
  * Properties: a log that is refused is not changed. A log that opens has the same records at the
  * next open. Then it takes another record, and still has it after the next open. The indexes of
@@ -37,7 +37,8 @@ enum {
     ODD_TYPE = 16,
     NOT_LAST = 32,
     STAY = 64,
-    BAD_CRC = 128
+    BAD_CRC = 128,
+    STAMPED = NOT_LAST /* for a segment */
 };
 
 struct layout {
@@ -47,18 +48,35 @@ struct layout {
     uint64_t epoch; /* 0: no segment yet */
     uint64_t size;
     size_t segments;
+    bool is_stamped;
     uint32_t chain;
     uint64_t write_no, index;
 };
 
-static size_t round_block(size_t n)
+/* Each block counts as one write, with the number that its first record would have. The block after
+ * the last record is still the filler, unless the input has written there. */
+static void stamp_segment(struct layout *l)
 {
-    return (n + ENV_BLOCK - 1) / ENV_BLOCK * ENV_BLOCK;
+    size_t data = wal_block_data(true), next = wal_blocks_for(l->at, true);
+    for (size_t i = STORED_MAX / ENV_BLOCK; i-- > 1;) {
+        uint8_t *block = memmove(l->bytes + i * ENV_BLOCK, l->bytes + i * data, data);
+        struct cur c = cur_of(block, data);
+        bool is_empty = !cur_u64(&c);
+        cur_skip(&c, 12);
+        if (i == next && is_empty) {
+            memset(block, WAL_FILLER, ENV_BLOCK);
+        } else {
+            wal_stamp_write(block, 1 + block[data - 1], cur_u64(&c));
+        }
+    }
 }
 
 static void end_segment(struct layout *l)
 {
     char path[64];
+    if (l->epoch && l->is_stamped) {
+        stamp_segment(l);
+    }
     if (l->epoch) {
         snprintf(path, sizeof path, "/d/wal-%016llx", (unsigned long long)l->epoch);
         memory_env_put(l->env, path, l->bytes, STORED_MAX, l->size);
@@ -78,9 +96,14 @@ static void add_segment(struct layout *l, struct cur *in)
     l->size = flags & STAY ? cur_u32(in) % (2 * WAL_SEGMENT) : WAL_SEGMENT;
     uint32_t prev = flags & ODD_PREV ? cur_u32(in) : l->chain;
     uint64_t write_no = l->write_no + (flags & ODD_WRITE ? cur_u8(in) : 0);
-    l->chain = wal_header_put(l->bytes, flags & ODD_TYPE ? cur_u8(in) : l->epoch, write_no, prev);
+    l->is_stamped = flags & STAMPED;
+    struct wal_header header = {.version = l->is_stamped ? WAL_VERSION : WAL_VERSION_UNSTAMPED,
+                                .epoch = flags & ODD_TYPE ? cur_u8(in) : l->epoch,
+                                .write_no = write_no,
+                                .prev = prev};
+    l->chain = wal_header_put(l->bytes, &header);
     l->write_no = write_no;
-    l->at = ENV_BLOCK;
+    l->at = wal_block_data(l->is_stamped);
     l->size = l->size > STORED_MAX ? l->size : STORED_MAX;
 }
 
@@ -111,7 +134,7 @@ static void add_record(struct layout *l, struct cur *in)
     }
     l->at += WAL_RECORD_HEAD + n;
     if (!(flags & NOT_LAST)) {
-        l->at = round_block(l->at);
+        l->at = wal_blocks_for(l->at, l->is_stamped) * wal_block_data(l->is_stamped);
         l->write_no += !(flags & STAY);
     }
 }
@@ -171,7 +194,7 @@ static struct wal *reopen_wal(struct env *env, const struct wal_found *before)
     struct wal *wal = NULL;
     struct wal_found found = {0};
     struct errmsg em = {.text = ""};
-    int rc = wal_open(env, "/d", &wal, &found, &em);
+    int rc = wal_open_as_is(env, "/d", &wal, &found, &em);
     if (rc) {
         fprintf(stderr, "the second open: %s\n", em.text);
     }
@@ -211,7 +234,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memory_env_put(env, "/d/spare-901", NULL, 0, WAL_SEGMENT);
     build_segments(&l, &in);
     uint32_t before = memory_env_digest(env, "/wal-");
-    int rc = wal_open(env, "/d", &wal, &found, &em);
+    int rc = wal_open_as_is(env, "/d", &wal, &found, &em);
     if (rc) {
         MUST(em.text[0] && (rc == E_CORRUPT || rc == E_VERSION));
         MUST(before == memory_env_digest(env, "/wal-"));

@@ -54,11 +54,11 @@ static void delete_file(struct world *w, struct sim_host *host, const struct cho
 
 /* Deletes the file, flips a bit at `at`, or zeroes up to `n` bytes from there. */
 static void damage_file(struct world *w, size_t i, const struct choice *file,
-                        const struct buf *bytes, size_t at, size_t n)
+                        const struct buf *bytes, size_t at, size_t n, bool may_delete)
 {
     struct sim_host *host = w->node_hosts[i];
     /* The simulated disk cannot delete a file between the calls of one callback. */
-    uint64_t how = rng_below(w->rng, sim_host_process(host) ? 2 : 3);
+    uint64_t how = rng_below(w->rng, sim_host_process(host) || !may_delete ? 2 : 3);
     ledger_damaged(w->ledger, i);
     w->rots++;
     if (how == 2) {
@@ -74,20 +74,43 @@ static void damage_file(struct world *w, size_t i, const struct choice *file,
     }
 }
 
-static void damage_end_of_log(struct world *w, size_t i)
+/* Reads the newest segment, and returns the offset of its last write. */
+static size_t find_last_write(struct world *w, size_t i, struct choice *file, struct buf *b)
 {
-    struct choice file = choose_file(w->node_hosts[i], "/data/raft", "wal-", NULL);
     struct wal_header header;
-    struct wal_head head;
-    const uint8_t *data;
     size_t last = 0;
-    LOCAL_BUF(b, WAL_SEGMENT);
-    CHECK(!sim_host_read(w->node_hosts[i], file.path, &b) &&
-          wal_header_get(b.data, b.len, &header));
-    for (size_t at = ENV_BLOCK; at < b.len; at += ENV_BLOCK) {
-        last = wal_record_get(b.data + at, b.len - at, header.epoch, &head, &data) ? at : last;
+    *file = choose_file(w->node_hosts[i], "/data/raft", "wal-", NULL);
+    CHECK(!sim_host_read(w->node_hosts[i], file->path, b) &&
+          wal_header_get(b->data, b->len, &header));
+    for (size_t at = ENV_BLOCK; at < b->len; at += ENV_BLOCK) {
+        struct cur c = cur_of(b->data + at, ENV_BLOCK);
+        bool is_record = cur_u32(&c) == WAL_RECORD_MAGIC;
+        cur_skip(&c, 8);
+        last = is_record && cur_u64(&c) == header.epoch ? at : last;
     }
-    damage_file(w, i, &file, &b, last, ENV_BLOCK);
+    return last;
+}
+
+/* The disk has reported the last write as synced, and returns what the block had before. */
+static void forget_last_write(struct world *w, size_t i)
+{
+    struct choice file;
+    LOCAL_BUF(b, WAL_SEGMENT);
+    size_t last = find_last_write(w, i, &file, &b);
+    ledger_damaged(w->ledger, i);
+    w->rots++;
+    sim_note(w->sim, "node%zu: %s forgets the write at %zu", i + 1, file.path, last);
+    for (size_t k = last; k < last + ENV_BLOCK; k++) {
+        (void)disk_flip(sim_host_disk(w->node_hosts[i]), file.path, k, b.data[k] ^ WAL_FILLER);
+    }
+}
+
+static void damage_end_of_log(struct world *w, size_t i, bool may_delete)
+{
+    struct choice file;
+    LOCAL_BUF(b, WAL_SEGMENT);
+    size_t last = find_last_write(w, i, &file, &b);
+    damage_file(w, i, &file, &b, last, ENV_BLOCK, may_delete);
 }
 
 /* ---- steps ---- */
@@ -183,7 +206,11 @@ static void damage_one_of_two_holders(struct world *w, bool has_marker)
     world_run(w, ENV_MS / 10);
     kill_node(w, r.holder);
     world_run(w, 500 * ENV_MS);
-    damage_end_of_log(w, r.holder);
+    if (rng_chance(w->rng, 50)) {
+        forget_last_write(w, r.holder);
+    } else {
+        damage_end_of_log(w, r.holder, true);
+    }
     if (!has_marker) {
         delete_file(w, w->node_hosts[r.holder],
                     &(struct choice){.dir = "/data/raft", .path = "/data/raft/end"});
@@ -199,12 +226,26 @@ static void damage_one_of_two_holders(struct world *w, bool has_marker)
     }
 }
 
+/* The same after a power cut, which may also take the end marker and the end of the binlog files.
+ */
+static void damage_holder_after_power_cut(struct world *w)
+{
+    struct roles r = commit_without_third(w);
+    sim_crash(w->node_hosts[r.leader], SIM_POWER);
+    sim_crash(w->node_hosts[r.holder], SIM_POWER);
+    world_run(w, 500 * ENV_MS);
+    damage_end_of_log(w, r.holder, false);
+    cluster_start_again(w, r.third);
+    cluster_start_again(w, r.holder);
+    world_run(w, 8 * ENV_S);
+}
+
 static void damage_while_third_is_down(struct world *w)
 {
     struct roles r = commit_without_third(w);
     kill_node(w, r.holder);
     world_run(w, rng_between(w->rng, 200 * ENV_MS, 4 * ENV_S));
-    damage_end_of_log(w, r.holder);
+    damage_end_of_log(w, r.holder, true);
     cluster_start_again(w, r.holder);
     commit_some(w);
 }
@@ -217,7 +258,7 @@ static void damage_after_clean_stop(struct world *w)
     world_run(w, 5 * ENV_S);
     size_t leader = find_roles(w, r.holder).leader;
     kill_node(w, leader);
-    damage_end_of_log(w, r.holder);
+    damage_end_of_log(w, r.holder, true);
     cluster_start_again(w, r.holder);
     commit_some(w);
 }
@@ -249,8 +290,8 @@ static void damage_two_logs(struct world *w)
         kill_node(w, i);
     }
     world_run(w, 500 * ENV_MS);
-    damage_end_of_log(w, r.leader);
-    damage_end_of_log(w, r.holder);
+    damage_end_of_log(w, r.leader, true);
+    damage_end_of_log(w, r.holder, true);
     cluster_start_again(w, r.leader);
     cluster_start_again(w, r.holder);
     world_run(w, 6 * ENV_S);
@@ -275,7 +316,7 @@ static void damage_any_file(struct world *w, bool while_running)
     struct choice file = choose_file(w->node_hosts[i], kind[0], kind[1], w->rng);
     if (file.path[0] && !sim_host_read_part(w->node_hosts[i], file.path, 0, true, &b, &size) &&
         b.len) {
-        damage_file(w, i, &file, &b, (size_t)rng_below(w->rng, b.len), ENV_BLOCK);
+        damage_file(w, i, &file, &b, (size_t)rng_below(w->rng, b.len), ENV_BLOCK, true);
     }
     cluster_start_again(w, i);
     commit_some(w);
@@ -303,7 +344,7 @@ void cluster_damage_stories(struct world *w)
     for (int stories = 0; stories < 3; stories++) {
         commit_some(w);
         cluster_purge(w);
-        unsigned story = w->fate ? w->fate - 1 : (unsigned)rng_below(w->rng, 9);
+        unsigned story = w->fate ? w->fate - 1 : (unsigned)rng_below(w->rng, 10);
         sim_note(w->sim, "damage story %u", story);
         switch (story) {
         case 0: damage_one_of_two_holders(w, true); break;
@@ -312,6 +353,7 @@ void cluster_damage_stories(struct world *w)
         case 3: damage_after_clean_stop(w); break;
         case 4: tear_last_write(w); break;
         case 5: damage_two_logs(w); break;
+        case 9: damage_holder_after_power_cut(w); break;
         default: damage_any_file(w, story == 6);
         }
         cluster_heal(w);

@@ -115,6 +115,13 @@ static void ledger_take_write(const struct ledger *l, struct node_log *log, cons
     if (!cur_ok(&c) || magic != WAL_RECORD_MAGIC) {
         return;
     }
+    LOCAL_BUF(copy, WAL_SEGMENT);
+    if (n >= WAL_SECTOR && wal_stamp_get(bytes).kind == WAL_SECTOR_WRITTEN &&
+        wal_stamp_get(bytes).write_no == cur_u32(&c)) {
+        buf_bytes(&copy, bytes, n);
+        n = wal_unstamp(copy.data, n);
+        bytes = copy.data;
+    }
     for (size_t at = 0; at < n && wal_record_get(bytes + at, n - at, epoch, &head, &data);
          at += WAL_RECORD_HEAD + head.len) {
         ledger_take_record(l, log, &head, data, durable);
@@ -165,21 +172,6 @@ static void ledger_take_reset(struct reading *r, uint64_t index)
     }
 }
 
-/* Reads a record. `b` has only the beginning of the segment, without the zeros at its end. A record
- * may contain some of these zeros, so they are added when needed. */
-static bool ledger_get_record(struct buf *b, uint64_t size, size_t at, uint64_t epoch,
-                              struct wal_head *head, const uint8_t **data)
-{
-    while (!wal_record_get(b->data + at, b->len - at, epoch, head, data)) {
-        uint64_t end = at + WAL_RECORD_HEAD + head->len;
-        if (end <= b->len || end > size) {
-            return false;
-        }
-        buf_zero(b, end - b->len);
-    }
-    return true;
-}
-
 static void ledger_read_segment(void *arg, const char *name)
 {
     struct reading *r = arg;
@@ -193,15 +185,17 @@ static void ledger_read_segment(void *arg, const char *name)
     }
     snprintf(path, sizeof path, LOG_DIR "/%s", name);
     buf_init(&b, WAL_SEGMENT);
-    uint64_t size;
-    int rv = sim_host_read_part(r->log->host, path, 0, true, &b, &size);
+    int rv = sim_host_read(r->log->host, path, &b);
     CHECK(rv == 0);
     if (!wal_header_get(b.data, b.len, &header)) {
         sim_fail(r->ledger->sim, "%s: %s has no header", sim_host_name(r->log->host), path);
     }
     r->chain = header.crc;
-    for (size_t at = ENV_BLOCK; at < b.len;) {
-        bool good = ledger_get_record(&b, size, at, header.epoch, &head, &data) &&
+    bool is_stamped = header.version != WAL_VERSION_UNSTAMPED;
+    size_t block = wal_block_data(is_stamped);
+    b.len = is_stamped ? wal_unstamp(b.data, b.len) : b.len;
+    for (size_t at = block; at < b.len;) {
+        bool good = wal_record_get(b.data + at, b.len - at, header.epoch, &head, &data) &&
                     head.prev == r->chain;
         if (good) {
             ledger_take_record(r->ledger, r->log, &head, data, sim_now(r->ledger->sim));
@@ -210,10 +204,10 @@ static void ledger_read_segment(void *arg, const char *name)
             }
             r->chain = head.crc;
             at += WAL_RECORD_HEAD + head.len;
-            at = head.flags & WAL_LAST_OF_WRITE ? (at + ENV_BLOCK - 1) / ENV_BLOCK * ENV_BLOCK : at;
-        } else if (at % ENV_BLOCK) {
+            at = head.flags & WAL_LAST_OF_WRITE ? wal_blocks_for(at, is_stamped) * block : at;
+        } else if (at % block) {
             /* a torn write was cut here, and the log continues at the next block */
-            at = (at + ENV_BLOCK - 1) / ENV_BLOCK * ENV_BLOCK;
+            at = wal_blocks_for(at, is_stamped) * block;
         } else {
             break;
         }

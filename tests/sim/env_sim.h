@@ -102,8 +102,8 @@ void sim_set_back(struct sim_host *host, struct disk *image);
 void sim_wipe(struct sim_host *host);
 /* Appends the whole content of a file, as a program would read it now. */
 int sim_host_read(struct sim_host *host, const char *path, struct buf *out);
-/* Does the same from offset `from` on. *size: the size of the whole file. sparse: the zeros at the
- * end may be left out. */
+/* Does the same from offset `from` on. *size: the size of the whole file. sparse: zeros or
+ * repeated pages at the end may be left out. */
 int sim_host_read_part(struct sim_host *host, const char *path, uint64_t from, bool sparse,
                        struct buf *out, uint64_t *size);
 

@@ -89,6 +89,10 @@ static void pages_write_page(struct pages *p, size_t i, size_t from, const uint8
     if (zeros && (n == PAGE_BYTES || !p->v[i])) {
         page_drop(p->v[i]);
         p->v[i] = NULL;
+    } else if (n == PAGE_BYTES && i && p->v[i - 1] && !memcmp(p->v[i - 1]->data, data, n)) {
+        p->v[i - 1]->refs++;
+        page_drop(p->v[i]);
+        p->v[i] = p->v[i - 1];
     } else if (zeros) {
         memset(page_make_private(p, i)->data + from, 0, n);
     } else {
@@ -140,7 +144,7 @@ size_t pages_read(const struct pages *p, void *data, size_t n, uint64_t at)
 uint64_t pages_extent(const struct pages *p)
 {
     size_t n = p->count;
-    while (n > 0 && !p->v[n - 1]) {
+    while (n > 0 && (!p->v[n - 1] || (n > 1 && p->v[n - 1] == p->v[n - 2]))) {
         n--;
     }
     uint64_t end = (uint64_t)n * PAGE_BYTES;

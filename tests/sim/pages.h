@@ -1,6 +1,6 @@
 /* pages.h: the content of a simulated file. It is made of pages, which copies share until one of
- * them writes. A page of zeros takes no memory. So preallocated logs are cheap, and so is the copy
- * of a whole disk. */
+ * them writes. A page of zeros takes no memory, nor does one that repeats the page before it. So
+ * preallocated logs are cheap, and so is the copy of a whole disk. */
 #ifndef HOLDFAST_SIM_PAGES_H
 #define HOLDFAST_SIM_PAGES_H
 
@@ -21,7 +21,7 @@ void pages_free(struct pages *p);
 void pages_write(struct pages *p, const void *data, size_t n, uint64_t at);
 /* returns less than `n` only at the end of the file */
 size_t pages_read(const struct pages *p, void *data, size_t n, uint64_t at);
-uint64_t pages_extent(const struct pages *p); /* after it there are only zeros */
+uint64_t pages_extent(const struct pages *p); /* only zeros or repetitions follow it */
 void pages_truncate(struct pages *p, uint64_t size);
 
 #endif

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, NEWEST, Unattended, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, NEWEST, Power, Unattended, flavours, holds_for, wait_for, wait_until
 from harness.damage import DAMAGES, damage_end_of_log, segments, writes
 
 
@@ -12,31 +12,38 @@ def problem(node, kind):
     return next((p for p in node.status()["problems"] if p["kind"] == kind), None)
 
 
-def damage_one_of_two_holders(world, how):
+def damage_one_of_two_holders(world, how, power=None):
     """Only two nodes have the last commits. One is down with the source, and the other's log is damaged."""
-    site = Unattended(world)
+    site = Unattended(world, network=power and power.network)
     site.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY)")
     third = site.cluster.followers()[0]
     for replica in (site.heir, site.third):
         replica.catch_up(site.source)
         site.switch_off(replica)
     third.kill()
+    if power:
+        power.sync()
     for n in range(20):
         site.source.sql(f"INSERT INTO shop.orders VALUES ({n})")
     leader = site.cluster.leader()
     holder, = set(site.cluster) - {leader, third}
     holder.wait_files_equal(site.source)
-    leader.kill()
-    holder.kill()
-    site.switch_off(site.source)
+    if power:  # the end marker and the end of the binlog files are lost too
+        power.cut(leader, holder, site.source)
+        for node in (leader, holder):
+            power.network.bring_up(node.place)
+    else:
+        leader.kill()
+        holder.kill()
+        site.switch_off(site.source)
     damage_end_of_log(holder, how)
     third.start()
     holder.start()
     return site, leader, holder, third
 
 
-def check_nothing_is_lost(world, how, seconds):
-    site, leader, holder, third = damage_one_of_two_holders(world, how)
+def check_nothing_is_lost(world, how, seconds, power=None):
+    site, leader, holder, third = damage_one_of_two_holders(world, how, power)
     for restart in (holder.kill, holder.stop):
         restart()
         holder.start()
@@ -63,6 +70,12 @@ def test_a_flipped_bit_at_the_end_of_a_log_loses_no_commit(world):
 @pytest.mark.parametrize("how", ["zero", "delete"])
 def test_a_log_without_its_end_loses_no_commit(world, how):
     check_nothing_is_lost(world, how, 8)
+
+
+@flavours(full=BOTH)
+@pytest.mark.parametrize("how", ["flip", "zero"])
+def test_a_log_that_is_damaged_in_a_power_cut_loses_no_commit(world, how):
+    check_nothing_is_lost(world, how, 4, Power(world))
 
 
 @flavours(full=MARIADB)

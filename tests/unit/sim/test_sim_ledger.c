@@ -58,8 +58,7 @@ static void stop(struct sim_process *process, void *arg)
 
 static const struct sim_program program = {.start = start, .stop = stop};
 
-/* The simulated disk does not store pages of zeros. If the last record ends in such a page, the log
- * seems to end before it. The ledger must still find this record. */
+/* The ledger must find records that span sectors and blocks, also if their content is zeros. */
 static void a_record_may_end_in_zeros(void)
 {
     struct written logs[] = {

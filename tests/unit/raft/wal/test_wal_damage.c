@@ -3,8 +3,7 @@
  *
  * - Damage to acknowledged log records is found. The error names the file and says what to do.
  * - A damaged copy of term and vote is repaired from the other copy.
- * - Damage in the newest write of the log is cut off, because it looks like a write that a crash
- *   tore.
+ * - Damage in the newest write of the log is told from a write that a crash tore.
  *
  * Other tests check that the log's size is bounded, and that the file for its next segment is made
  * ahead. */
@@ -24,7 +23,7 @@
 
 enum { WRITES = 7, PER_WRITE = 3 };
 
-#define SEGMENT "/d/wal-0000000000000001"
+#define SEGMENT "/d/wal-0000000000000002" /* the first one with stamps */
 
 /* Runs `body` once on a simulated host with an empty disk. */
 struct stage {
@@ -122,7 +121,7 @@ static int open_log(struct env *env, bool *torn, struct errmsg *em)
     return n;
 }
 
-struct record_place { /* where a record is in the file */
+struct record_place { /* where a record is in the file, without the stamps */
     uint64_t at, n, index, write_no;
 };
 
@@ -131,15 +130,16 @@ static size_t spans_of(struct sim_host *host, struct record_place spans[WRITES *
     struct buf file;
     struct wal_head head;
     const uint8_t *data;
-    size_t n = 0, at = ENV_BLOCK;
+    size_t n = 0, at = wal_block_data(true);
     buf_init(&file, WAL_SEGMENT);
     UNIT_REQUIRE(sim_host_read(host, SEGMENT, &file) == 0);
+    file.len = wal_unstamp(file.data, file.len);
     while (n < WRITES * PER_WRITE &&
-           wal_record_get(file.data + at, file.len - at, 1, &head, &data)) {
+           wal_record_get(file.data + at, file.len - at, 2, &head, &data)) {
         spans[n++] = (struct record_place){at, WAL_RECORD_HEAD + head.len, head.index,
                                            head.write_no};
         at += WAL_RECORD_HEAD + head.len;
-        at = head.flags & WAL_LAST_OF_WRITE ? (at + ENV_BLOCK - 1) / ENV_BLOCK * ENV_BLOCK : at;
+        at = head.flags & WAL_LAST_OF_WRITE ? wal_blocks_for(at, true) * wal_block_data(true) : at;
     }
     buf_free(&file);
     return n;
@@ -169,17 +169,17 @@ static void every_acknowledged_byte(struct env *env, struct sim_host *host)
     struct errmsg em;
     bool torn = true;
     fill_log(env);
-    UNIT_UINT(spans_of(host, spans), WRITES * PER_WRITE);
+    UNIT_REQUIRE(spans_of(host, spans) == WRITES * PER_WRITE);
     for (uint64_t at = 0; at < WAL_HEADER_BYTES; at++) {
         must_be_found(env, host, at);
     }
-    for (size_t i = 0; i < (WRITES - 1) * PER_WRITE; i++) {
+    for (size_t i = 0; i < WRITES * PER_WRITE; i++) {
         for (uint64_t k = 0; k < spans[i].n; k += k < WAL_RECORD_HEAD ? 5 : 1531) {
             /* Every 5th byte of the header and every 1531st byte of the data: trying all would take
              * too long. */
-            must_be_found(env, host, spans[i].at + k);
+            must_be_found(env, host, wal_file_offset(spans[i].at + k, true));
         }
-        must_be_found(env, host, spans[i].at + spans[i].n - 1);
+        must_be_found(env, host, wal_file_offset(spans[i].at + spans[i].n - 1, true));
     }
     /* The refused starts must not have changed the log. */
     UNIT_INT(open_log(env, &torn, &em), WRITES * PER_WRITE);
@@ -193,29 +193,99 @@ static void bytes_between(struct env *env, struct sim_host *host)
     struct errmsg em;
     bool torn;
     fill_log(env);
-    UNIT_UINT(spans_of(host, spans), WRITES * PER_WRITE);
+    UNIT_REQUIRE(spans_of(host, spans) == WRITES * PER_WRITE);
     flip(host, SEGMENT, WAL_HEADER_BYTES);
     flip(host, SEGMENT, ENV_BLOCK - 1);
     /* the unused rest of the first write's last block */
-    flip(host, SEGMENT, spans[PER_WRITE - 1].at + spans[PER_WRITE - 1].n);
+    flip(host, SEGMENT, wal_file_offset(spans[PER_WRITE - 1].at + spans[PER_WRITE - 1].n, true));
+    /* a stamp of the last write, and one of the block after it */
+    struct record_place last = spans[WRITES * PER_WRITE - 1];
+    flip(host, SEGMENT, wal_file_offset(last.at, true) | (WAL_SECTOR - 1));
+    flip(host, SEGMENT, wal_blocks_for(last.at + last.n, true) * ENV_BLOCK + WAL_SECTOR - 1);
     flip(host, SEGMENT, WAL_SEGMENT - 1);
     UNIT_INT(open_log(env, &torn, &em), WRITES * PER_WRITE);
     UNIT_INT(open_log(env, &torn, &em), WRITES * PER_WRITE);
 }
 
-/* Damage in the newest write: that write is cut from the damaged record on, because a crash may
- * have torn it. Nothing before it is lost. A node with peers gets the missing entries from them. */
+static void overwrite(struct env *env, uint64_t from, uint64_t to, uint8_t value)
+{
+    LOCAL_FILE(file);
+    LOCAL_BUF(b, WAL_SEGMENT);
+    memset(buf_extend(&b, to - from), value, to - from);
+    UNIT_REQUIRE(env_open(env, SEGMENT, ENV_WRITE, &file, NULL) == 0);
+    UNIT_INT(env_pwrite(file, b.data, b.len, from, NULL), 0);
+}
+
+static uint64_t sector_of(const struct record_place *record)
+{
+    return wal_file_offset(record->at + WAL_RECORD_HEAD, true) / WAL_SECTOR * WAL_SECTOR +
+           WAL_SECTOR;
+}
+
+/* One sector of the newest write has not reached the disk. The write is cut from the record in that
+ * sector on. */
 static void last_write(struct env *env, struct sim_host *host)
 {
     struct record_place spans[WRITES * PER_WRITE];
     struct errmsg em;
     bool torn = false;
     fill_log(env);
-    UNIT_UINT(spans_of(host, spans), WRITES * PER_WRITE);
-    flip(host, SEGMENT, spans[WRITES * PER_WRITE - 2].at + 60);
+    UNIT_REQUIRE(spans_of(host, spans) == WRITES * PER_WRITE);
+    uint64_t sector = sector_of(&spans[WRITES * PER_WRITE - 2]);
+    overwrite(env, sector, sector + WAL_SECTOR, WAL_FILLER);
     UNIT_INT(open_log(env, &torn, &em), WRITES * PER_WRITE - 2);
     UNIT_TRUE(torn);
     UNIT_INT(open_log(env, &torn, &em), WRITES * PER_WRITE - 2); /* it stays cut */
+
+    /* Damage to the next write is not excused by the torn one before it. */
+    struct wal *wal;
+    struct wal_found found;
+    UNIT_REQUIRE(wal_open(env, "/d", &wal, &found, &em) == 0);
+    uint64_t next = wal->end;
+    append(wal, WRITES * PER_WRITE - 1, 1);
+    wal_close(wal);
+    wal_found_free(&found);
+    must_be_found(env, host, next + WAL_RECORD_HEAD);
+}
+
+/* A failing disk returns zeros or ones: for one sector of the last write, for that write, or for
+ * the last two and everything after them. */
+static void wiped_end(struct env *env, struct sim_host *host)
+{
+    struct record_place spans[WRITES * PER_WRITE];
+    struct errmsg em;
+    bool torn;
+    fill_log(env);
+    UNIT_REQUIRE(spans_of(host, spans) == WRITES * PER_WRITE);
+    const struct record_place *last = &spans[WRITES * PER_WRITE - 1];
+    const uint64_t ranges[][2] = {
+        {sector_of(last), sector_of(last) + WAL_SECTOR},
+        {wal_file_offset(spans[(WRITES - 1) * PER_WRITE].at, true),
+         wal_blocks_for(last->at + last->n, true) * ENV_BLOCK},
+        {wal_file_offset(spans[(WRITES - 2) * PER_WRITE].at, true), WAL_SEGMENT}};
+    for (size_t i = 0; i < 2 * sizeof ranges / sizeof *ranges; i++) {
+        overwrite(env, ranges[i / 2][0], ranges[i / 2][1], i % 2 ? 0xff : 0);
+        UNIT_INT(open_log(env, &torn, &em), E_CORRUPT);
+    }
+}
+
+/* Version 0.3 has left a spare file of zeros, which would look like damage in a log with stamps. */
+static void spare_of_zeros(struct env *env, struct sim_host *host)
+{
+    struct wal *wal;
+    struct wal_found found;
+    struct errmsg em;
+    struct env_file *file;
+    bool torn;
+    (void)host;
+    UNIT_REQUIRE(wal_open_as_is(env, "/d", &wal, &found, &em) == 0);
+    append(wal, 1, PER_WRITE);
+    wal_close(wal);
+    UNIT_REQUIRE(env_open(env, "/d/spare-7", ENV_WRITE | ENV_CREATE, &file, &em) == 0);
+    UNIT_INT(env_truncate(file, WAL_SEGMENT, &em), 0);
+    env_close(file);
+    UNIT_INT(open_log(env, &torn, &em), PER_WRITE); /* begins the stamps */
+    UNIT_INT(open_log(env, &torn, &em), PER_WRITE);
 }
 
 static void finds_every_acknowledged_byte(void)
@@ -226,9 +296,17 @@ static void bytes_between_records_mean_nothing(void)
 {
     run(bytes_between);
 }
-static void cuts_the_last_write_alone(void)
+static void cuts_a_torn_write_alone(void)
 {
     run(last_write);
+}
+static void a_wiped_end_is_damage(void)
+{
+    run(wiped_end);
+}
+static void stamps_begin_in_a_file_without_zeros(void)
+{
+    run(spare_of_zeros);
 }
 
 /* ---- size of the log ---- */
@@ -340,7 +418,7 @@ static void no_room_ahead(struct env *env, struct sim_host *host)
         /* These entries reach into the next segment. The append makes its file itself. */
         big_append(wal, index);
     }
-    UNIT_UINT(files_in(host, "wal-"), 2);
+    UNIT_UINT(files_in(host, "wal-"), 3);
     UNIT_TRUE(wal_spare_begin(wal, &spare));
     wal_spare_run(&spare);
     wal_spare_take(wal, &spare);
@@ -516,7 +594,8 @@ static void a_vote_is_mended_with_the_good_copy_untouched(void)
 }
 
 UNIT_MAIN("wal_damage", UNIT_TEST(finds_every_acknowledged_byte),
-          UNIT_TEST(bytes_between_records_mean_nothing), UNIT_TEST(cuts_the_last_write_alone),
+          UNIT_TEST(bytes_between_records_mean_nothing), UNIT_TEST(cuts_a_torn_write_alone),
+          UNIT_TEST(a_wiped_end_is_damage), UNIT_TEST(stamps_begin_in_a_file_without_zeros),
           UNIT_TEST(its_size_is_bounded), UNIT_TEST(no_room_for_a_file_ahead),
           UNIT_TEST(spares_are_whole_or_gone), UNIT_TEST(errors_name_the_file),
           UNIT_TEST(every_bit_of_term_and_vote), UNIT_TEST(a_vote_that_was_read_is_in_both_copies),
