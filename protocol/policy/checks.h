@@ -129,7 +129,7 @@ enum {
     C(untested, ADMIN, OF_BOTH, 0, ADVISES, "Holdfast's tests do not run with this release series", "Rehearse a failover and a restore before you rely on them") \
     C(by_gtid, ADMIN, OF_CANDIDATE, 0, WARNS, "after a crash it may apply transactions twice; an upgrade to MariaDB 12.3.2 resets this option", "Run holdfast replica rejoin HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
-    C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "after a restart it accepts no writes until an operator allows them", "Run SET PERSIST super_read_only = OFF, read_only = OFF there") \
+    C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "a persisted value overrides read_only in its option file", "Run RESET PERSIST IF EXISTS super_read_only; RESET PERSIST IF EXISTS read_only there") \
     C(missing_events, ADMIN, OF_REPLICAS, DANGER_FAILOVER, WARNS, "as the source it would not run them, and as a replica it stops when a new source enables them", "Unless it only lags, run DROP EVENT IF EXISTS and CREATE EVENT for each on the source; all replicas then get them") \
     C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, although no operator has disabled it", "Run ALTER EVENT ... ENABLE or DISABLE on the source")
 

@@ -93,6 +93,7 @@
     F(writing_login, "its init_connect may write to the binlog") \
     F(prepared_xa, "it has prepared XA transactions, which prevent a switchover") \
     F(persisted_read_only, "its persisted variables make it read-only at each start") \
+    F(persisted_writable, "its persisted variables make it writable at each start, even if you fence it with read_only = ON") \
     F(missing_events, "it is missing $1 of the source's scheduled events, as after a dump without --events") \
     F(idle_event, "the event $1 has not run since this server became the source") \
     F(wrong_value, "its $C is $1, not $2") \

@@ -42,7 +42,7 @@
       "a source that has crashed must still have every commit that the cluster has", \
       "1 stays. `source unmanage` waits until a relaxed source has 1 again, `source release` warns if it has not, and `gate uninstall` refuses until then") \
     V("read_only super_read_only", "read_only", \
-      "`ON` on candidates, on an old source, and at each start through the gate; `OFF` on the source when it is opened. Both are persisted at a change of role. MariaDB 12 replicas get `NO_LOCK_NO_ADMIN` in managed mode. Some commands lift `super_read_only` or that level for a moment", \
+      "`ON` on candidates, on an old source, and at each start through the gate; `OFF` on the source when it is opened. `ON` is persisted when a server becomes a replica, and removed when it becomes the source; `OFF` is never persisted. MariaDB 12 replicas get `NO_LOCK_NO_ADMIN` in managed mode. Some commands lift `super_read_only` or that level for a moment", \
       "only one server may accept writes", \
       "replicas stay read-only. `source release` removes what would start the source read-only, or warns if it cannot. Other persisted values stay [until you reset them](uninstall.md)") \
     V("offline_mode", "max_user_connections", \

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, Reader, flavours, holds_for,
-                     printed, rounds, substitute, wait_for, wait_until)
+from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, PASSWORD, Reader, flavours,
+                     holds_for, printed, rounds, substitute, wait_for, wait_until)
 from harness.binlog import check_copy
 from harness.ledger import ids_in_files
 
@@ -339,6 +339,30 @@ def test_a_source_that_was_promoted_by_hand_takes_writes_after_a_restart(protect
 
     new.sql("SET PERSIST_ONLY read_only = ON")  # as if another tool had promoted it
     wait_until(lambda: "stays_read_only" in protected.conditions(new))
+
+
+@flavours(default=MYSQL, soak=MYSQL_8_0)
+def test_an_old_source_that_holdfast_had_promoted_obeys_the_read_only_of_its_option_file(protected):
+    first, second, third = protected.servers
+    first.kill()
+    protected.promote(second)
+    second.kill()
+    protected.promote(third)
+    assert "read_only = ON" in second.config.read_text()
+    second.start()
+    assert second.read_only
+
+    # No value is left from its time as a replica either.
+    assert third.sql("SELECT * FROM performance_schema.persisted_variables WHERE VARIABLE_NAME LIKE '%read_only'") == []
+
+
+@pytest.mark.background
+@flavours(full=MYSQL)
+def test_a_source_that_would_ignore_its_fence_is_reported(protected):
+    protected.source.sql("SET PERSIST super_read_only = OFF, read_only = OFF")  # as version 0.3 did
+    wait_until(lambda: "stays_read_only" in protected.conditions(protected.source))
+    protected.source.sql("RESET PERSIST IF EXISTS super_read_only; RESET PERSIST IF EXISTS read_only")
+    wait_until(lambda: "stays_read_only" not in protected.conditions(protected.source))
 
 
 @flavours(full=MARIADB)

@@ -161,6 +161,17 @@ bool read_only_is_opened_by_cluster(struct run *r, const struct server *s)
                             run_status_is_yes(r, STATUS_failover_account), false) == REOPEN_WRITES;
 }
 
+bool read_only_reset_persisted(struct run *r, struct server *s)
+{
+    if (s->dialect.has_set_persist) {
+        server_change(r, s, "RESET PERSIST IF EXISTS super_read_only");
+        server_change(r, s, "RESET PERSIST IF EXISTS read_only");
+    }
+    return run_ok(r);
+}
+
+/* OFF is never persisted. It would override the read_only = ON with which an operator fences this
+ * server after the next failover. */
 bool read_only_allow_writes(struct run *r, struct server *s)
 {
     /* Clients write only where the cluster acknowledges, and only once the source is decided. */
@@ -168,7 +179,8 @@ bool read_only_allow_writes(struct run *r, struct server *s)
     CHECK(!run_ok(r) || !r->change.has_step || run_is_at(r, SOURCE_CHANGE_FINAL) ||
           run_is_at(r, SOURCE_CHANGE_UNDOING));
     read_only_unlock(r, s);
-    return server_change(r, s, "SET %s %sread_only = OFF", s->dialect.lasting_scope,
+    read_only_reset_persisted(r, s);
+    return server_change(r, s, "SET GLOBAL %sread_only = OFF",
                          s->dialect.has_super_read_only ? "super_read_only = OFF, " : "");
 }
 

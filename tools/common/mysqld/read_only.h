@@ -28,6 +28,8 @@ bool read_only_end_clients(struct run *r, struct server *s);
  */
 bool read_only_end_gate_sessions(struct run *r, struct server *s);
 bool read_only_unlock(struct run *r, struct server *s);
+/* Lets the server's own configuration decide whether its next start is read-only. */
+bool read_only_reset_persisted(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);
 
 /* If this server is the source, does the leader make it writable after each start? */

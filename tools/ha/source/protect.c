@@ -488,10 +488,9 @@ static void protect_persist(struct protection *p, const struct semi_sync_setting
     for (size_t i = 0; i < SEMI_SYNC_VARIABLES; i++) {
         protect_revert_persist(p, final->variables[i].name);
     }
-    /* replica_follow_node has persisted these two, and they beat the configuration file. */
+    /* replica_follow_node has persisted read_only, which overrides the configuration file. */
     if (p->was_replica && !read_only_is_opened_by_cluster(p->r, p->s)) {
-        server_change(p->r, p->s, "RESET PERSIST IF EXISTS super_read_only");
-        server_change(p->r, p->s, "RESET PERSIST IF EXISTS read_only");
+        read_only_reset_persisted(p->r, p->s);
     }
 }
 

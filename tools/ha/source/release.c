@@ -91,11 +91,7 @@ static void release_open_source(struct run *r, struct server *s)
     struct known_server k =
         known_server_find(r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10));
     if (s && known_server_has_gate(&k) && server_identify(r, s)) {
-        if (s->dialect.has_set_persist) {
-            /* A persisted OFF would override read_only in the configuration. */
-            server_change(r, s, "RESET PERSIST IF EXISTS super_read_only");
-            server_change(r, s, "RESET PERSIST IF EXISTS read_only");
-        }
+        read_only_reset_persisted(r, s);
         if (server_start_time(r, s) != k.checked_start) { /* it still waits to be opened */
             read_only_admit_clients(r, s);
             server_change(r, s, "SET GLOBAL read_only = OFF");

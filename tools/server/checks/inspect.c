@@ -888,15 +888,18 @@ static void ask_prepared_xa(struct question *q)
     }
 }
 
+/* Version 0.3 has persisted OFF on each server that it promoted. */
 static void ask_stays_read_only(struct question *q)
 {
-    if (q->s->dialect.has_set_persist && q->in->policy.mode != MODE_MANAGED &&
-        !read_only_is_opened_by_cluster(q->r, q->s) &&
-        server_value(
-            q->r, q->s,
-            "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME IN ('read_only', 'super_read_only') AND VARIABLE_VALUE IN ('ON', '1')")
-            [0]) {
-        found(q, FOUND_persisted_read_only, "");
+    if (!q->s->dialect.has_set_persist || q->in->policy.mode == MODE_MANAGED ||
+        read_only_is_opened_by_cluster(q->r, q->s)) {
+        return;
+    }
+    const char *is_on = server_value(
+        q->r, q->s,
+        "SELECT VARIABLE_VALUE IN ('ON', '1') FROM performance_schema.persisted_variables WHERE VARIABLE_NAME IN ('read_only', 'super_read_only') ORDER BY 1 DESC LIMIT 1");
+    if (is_on[0]) {
+        found(q, value_is_yes(is_on) ? FOUND_persisted_read_only : FOUND_persisted_writable, "");
     }
 }
 
