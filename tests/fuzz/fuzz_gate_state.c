@@ -38,6 +38,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     MUST(s.server_id && !strcmp(s.dir, dir) && s.user.uid == geteuid());
     (void)local_binlog_has_crashed(&s);
     (void)local_binlog_ends_with_own(&s);
+    MUST(local_binlog_note_recovery(&r, &s));
 
     enum marker marker = local_marker_read(&s);
     MUST(local_marker_set(&r, &s, marker) && local_marker_read(&s) == marker);

@@ -377,6 +377,9 @@ static void gate_write_start(struct gate *g)
                  "cannot generate a password: no random numbers are available");
     }
     local_news_keep(g->r, g->s, g->role ? NULL : &g->news);
+    if (g->crashed) {
+        local_binlog_note_recovery(g->r, g->s);
+    }
     start_write(g->r, g->s, g->start);
 }
 

@@ -49,6 +49,8 @@
     "If it has been restarted, try: holdfast replica rejoin HOST"
 #define MSG_UNSEEN_PAST_TIMEOUT \
     "cannot rewind: the cluster has not seen the server for longer than its semi-sync timeout, so these commits may have returned without an ACK." REBUILD
+#define MSG_RECOVERY_HAS_BEGUN \
+    "cannot rewind: the server has been started since its crash, and may have committed the transactions that were not acknowledged." REBUILD
 #define MSG_NONE_PROMOTED \
     "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them"
 /* clang-format on */
@@ -365,6 +367,19 @@ static bool rewind_read_tail(struct rewind *w)
     return run_ok(w->r);
 }
 
+static bool rewind_check_not_recovered(struct rewind *w)
+{
+    for (size_t i = w->first + w->tail.file; w->tail.transactions && i < w->n_files; i++) {
+        const struct binlog_file *f = &w->files[i];
+        struct event_header head;
+        if (!tail_read_head(f->bytes, f->n, &head, NULL) &&
+            local_binlog_is_recovered(w->dir, name_of_path(f->path), &head)) {
+            return run_fail(w->r, ERROR_tail_not_rewindable, MSG_RECOVERY_HAS_BEGUN);
+        }
+    }
+    return true;
+}
+
 /* ---- cutting ---- */
 
 static void rewind_rename(struct rewind *w, const char *from, const char *to)
@@ -560,7 +575,7 @@ bool rewind_server(struct run *r, const struct rewind_options *options)
     }
     if (run_ok(r) && rewind_read_index(w) && rewind_find_change(w) && rewind_compare_end(w) &&
         rewind_check_not_released(w) && rewind_read_tail(w) &&
-        !options->only_proves_unacknowledged) {
+        !options->only_proves_unacknowledged && rewind_check_not_recovered(w)) {
         rewind_finish(w);
     }
     for (size_t i = 0; i < w->n_files; i++) {

@@ -199,12 +199,47 @@ bool local_binlog_ends_with_own(const struct local_server *s)
     return false;
 }
 
-/* ---- a torn end ---- */
-
 static const char *walk_file_name(const struct binlog_walk *w)
 {
     return strrchr(w->path, '/') + 1;
 }
+
+/* ---- crash recovery ---- */
+
+/* A name alone would also match a later file, after the binlog has been reset. */
+static char *recovery_note(const char *name, const struct event_header *head)
+{
+    return mem_printf("%s of server %" PRIu32 ", begun at %" PRIu32 "\n", name, head->server_id,
+                      head->timestamp);
+}
+
+bool local_binlog_note_recovery(struct run *r, const struct local_server *s)
+{
+    LOCAL_WALK(w, s);
+    LOCAL_BUF(content, PATH_MAX);
+    struct event_header head;
+    while (walk_to_older_file(&w)) {
+        if (walk_read_head(&w, &head)) {
+            LOCAL_STR(note) = recovery_note(walk_file_name(&w), &head);
+            buf_str(&content, note);
+            return local_server_write(r, s, GATE_CRASH_FILE, &content);
+        }
+    }
+    return run_ok(r);
+}
+
+bool local_binlog_is_recovered(const char *dir, const char *name, const struct event_header *head)
+{
+    LOCAL_STR(path) = server_config_path(dir, GATE_CRASH_FILE, "");
+    LOCAL_STR(note) = recovery_note(name, head);
+    LOCAL_BUF(content, INDEX_MAX);
+    if (access(path, F_OK) && errno == ENOENT) {
+        return false;
+    }
+    return input_read_path(path, &content) || !strcmp(buf_cstr(&content), note);
+}
+
+/* ---- a torn end ---- */
 
 /* Fails unless the binlog includes the cluster's position, and has no mark of a release after it.
  * The cluster may never have heard of a release without a majority. */

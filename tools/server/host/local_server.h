@@ -8,6 +8,7 @@
  *     holdfast-gate.open   the marker of `holdfast gate override`
  *     holdfast-gate.strict exists while the gate has to set gtid_strict_mode
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
+ *     holdfast-gate.crash  names the binlog file with which the last crash recovery began
  *     holdfast-gate.unsynced exists while the disk may lack commits (unsynced.h)
  *
  * Errors are recorded in the run. The caller owns the struct, which needs no freeing. */
@@ -15,6 +16,7 @@
 #define HOLDFAST_TOOLS_SERVER_HOST_LOCAL_SERVER_H
 
 #include "protocol/admin/token.h"
+#include "protocol/binlog/event.h"
 #include "tools/common/mysqld/server_config.h"
 #include "tools/common/procedure/server.h"
 
@@ -25,6 +27,7 @@
 #define GATE_MARKER_FILE GATE_NAME ".open"
 #define GATE_NEWS_FILE GATE_NAME ".news"
 #define GATE_UNSYNCED_FILE GATE_NAME ".unsynced"
+#define GATE_CRASH_FILE GATE_NAME ".crash"
 #define GATE_STRICT_FILE GATE_NAME ".strict"
 
 /* NULL: not given. */
@@ -145,6 +148,13 @@ bool local_binlog_has_crashed(const struct local_server *s);
 /* Has this server itself written the last transaction? False if that cannot be read. May read
  * whole files. */
 bool local_binlog_ends_with_own(const struct local_server *s);
+/* Call it before a crashed server starts. Its recovery commits the transactions in the binlog
+ * before it changes any binlog file, so after a second crash only this note shows that it has run.
+ */
+bool local_binlog_note_recovery(struct run *r, const struct local_server *s);
+/* Does the note in the data directory `dir` name this file, whose first event has `head`? Also
+ * true if the note cannot be read. */
+bool local_binlog_is_recovered(const char *dir, const char *name, const struct event_header *head);
 /* If the newest binlog file is torn, truncates it after its last intact transaction, and saves the
  * removed bytes beside it. The server must have committed nothing beyond the given position.
  *
