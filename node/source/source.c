@@ -21,8 +21,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static void source_prepare(struct source *s);
-
 /* Tries the addresses again that were refused only for now: they may have received the transactions
  * that they lacked. */
 static void retry_lacking_candidates(struct source *s)
@@ -187,7 +185,7 @@ void source_next_connection(struct source *s)
 
 /* ---- phases ---- */
 
-static bool source_is_wanted(const struct source *s)
+bool source_is_wanted(const struct source *s)
 {
     const struct state *state = cluster_state(s->cluster);
     return s->leading && state->has_source && state->source.running && state->source.host[0] &&
@@ -215,7 +213,7 @@ static void source_noop_applied(void *arg, int status)
     }
 }
 
-static void source_prepare(struct source *s)
+void source_prepare(struct source *s)
 {
     LOCAL_BUF(b, ENTRY_MAX);
     source_disconnect(s);
@@ -271,6 +269,7 @@ void source_settings_changed(struct source *s)
         source_pace_flush(s);
         source_forget_probe(s); /* do not leave it waiting for a delayed ACK */
         source_disconnect(s);
+        source_drop_tail(s);
         source_phase(s, SOURCE_OFF);
         return;
     }
@@ -374,6 +373,7 @@ struct source *source_new(struct env *loop, struct cluster *cluster)
                                .backoff_ms = SOURCE_BACKOFF_FIRST_MS);
     buf_init(&s->batch.bytes, ENTRY_MAX);
     buf_init(&s->batch.txns, ENTRY_MAX);
+    source_drop_tail(s);
     result_init(&s->result, SOURCE_RESULT_MAX);
     env_timer_open(loop, &s->timer, source_timer_fired);
     source_early_ack_open(s);
@@ -403,6 +403,7 @@ void source_free(struct source *s)
     env_timer_close(&s->pace.timer);
     buf_free(&s->batch.bytes);
     buf_free(&s->batch.txns);
+    buf_free(&s->tail);
     result_free(&s->result);
     mem_free(s);
 }

@@ -120,6 +120,15 @@ extern const char *const SOURCE_STAGES[STAGES]; /* the names of the stages */
 const struct latency *source_latency(const struct source *source, enum source_stage stage);
 void source_latency_reset(struct source *source);
 
+/* ---- source_tail.c: the end of a crashed source's binlog, from its gate ---- */
+
+/* Adds a part of the upload; the offset 0 begins a new one. E_AGAIN: the gate may begin again. */
+int source_add_tail(struct source *source, uint64_t offset, const uint8_t *bytes, size_t n,
+                    struct errmsg *em);
+/* Proposes the upload, and does not wait for its commit. Call it right after source_add_tail.
+ * `checksum` is that of the cluster's newest file with the uploaded events at its end. */
+int source_commit_tail(struct source *source, uint32_t checksum, struct errmsg *em);
+
 /* ---- source_pace.c: flow control ---- */
 
 /* Limits the source to this many transactions per second, for FLOW_VALID_S. 0: no limit. */

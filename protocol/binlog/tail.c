@@ -8,6 +8,7 @@
  * would not roll one of them back. Each error below names one sign of these two cases. */
 #include "protocol/binlog/tail.h"
 
+#include "protocol/base/crc.h"
 #include "protocol/binlog/probe.h"
 #include "protocol/binlog/table_map.h"
 #include "protocol/dialect/dialect.h"
@@ -54,6 +55,16 @@ int tail_read_head(const uint8_t *file, size_t n, struct event_header *h, struct
         return err_set(em, E_UNSUPPORTED, "the binlog is encrypted");
     }
     return 0;
+}
+
+uint32_t tail_checksum(const uint8_t *file, size_t n)
+{
+    if (n <= TAIL_FLAGS_OFFSET) {
+        return crc32c_of(0, file, n);
+    }
+    uint8_t flags = file[TAIL_FLAGS_OFFSET] & (uint8_t)~EVENT_FLAG_IN_USE;
+    uint32_t crc = crc32c_of(crc32c_of(0, file, TAIL_FLAGS_OFFSET), &flags, 1);
+    return crc32c_of(crc, file + TAIL_FLAGS_OFFSET + 1, n - TAIL_FLAGS_OFFSET - 1);
 }
 
 static int tail_take_gtid(struct tail *t, const uint8_t *event, const struct event_header *h,

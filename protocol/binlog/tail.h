@@ -15,6 +15,12 @@
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/binlog/txn.h"
 
+/* The most that a gate uploads of the tail of a source that restarts, in bytes: in all, and in one
+ * statement. */
+enum { TAIL_UPLOAD_MAX = 64 << 20, TAIL_PART_MAX = 8000 };
+
+enum { TAIL_FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17 }; /* of the byte with a file's in-use bit */
+
 struct tail {
     /* True: the tail has a transaction that the cluster does not hold. The cut is before the first
      * such transaction, at `file` and `offset`. The cluster may hold earlier transactions of the
@@ -70,6 +76,10 @@ int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t 
 /* May the file have a statement that begins with `words`, at `from` or later? Text in a row does
  * not count, except where damage makes it impossible to tell events apart. */
 bool tail_may_have_statement(const uint8_t *file, size_t n, uint64_t from, const char *words);
+
+/* Returns the checksum of the cluster's copy of the first n bytes of a file. That copy never has
+ * the in-use bit. */
+uint32_t tail_checksum(const uint8_t *file, size_t n);
 
 /* Reads the header of a file's first event, which is its format description. */
 int tail_read_head(const uint8_t *file, size_t n, struct event_header *h, struct errmsg *em);

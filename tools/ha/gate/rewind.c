@@ -14,7 +14,6 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
-#include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
 #include "protocol/policy/checks.h"
@@ -61,7 +60,6 @@ enum {
     EVENTS_LISTED = 200, /* list at most this many events */
     TABLES_MAX = 2047,   /* max bytes of the list of tables that the cluster stores */
     INFO_MAX = 120,      /* max bytes of an event's content in that list */
-    FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17, /* offset of the byte with a binlog's in-use bit */
 };
 
 #define REBUILD \
@@ -294,13 +292,7 @@ static bool rewind_compare_end(struct rewind *w)
             ". Its disk has lost data, so rebuild it: holdfast replica add HOST --replace",
             name, end);
     }
-    uint32_t crc = crc32c_of(0, f->bytes, end > FLAGS_OFFSET ? FLAGS_OFFSET : end);
-    if (end > FLAGS_OFFSET) { /* the cluster's copy never has the in-use bit */
-        uint8_t flags = f->bytes[FLAGS_OFFSET] & (uint8_t)~EVENT_FLAG_IN_USE;
-        crc = crc32c_of(crc32c_of(crc, &flags, 1), f->bytes + FLAGS_OFFSET + 1,
-                        end - FLAGS_OFFSET - 1);
-    }
-    return crc == w->change->checksum ||
+    return tail_checksum(f->bytes, end) == w->change->checksum ||
            run_fail(
                w->r, ERROR_binlog_differs,
                "cannot rewind: %s differs from the cluster's copy. It is damaged, or this server belongs to another cluster." REBUILD,
@@ -417,11 +409,11 @@ static void rewind_write(struct rewind *w, const char *path, struct buf *content
 static void rewind_end_file(struct rewind *w, const struct binlog_file *f, uint64_t size)
 {
     CHECK(size <= f->n);
-    uint8_t flags = f->bytes[FLAGS_OFFSET] | EVENT_FLAG_IN_USE;
+    uint8_t flags = f->bytes[TAIL_FLAGS_OFFSET] | EVENT_FLAG_IN_USE;
     if (run_ok(w->r)) {
         int fd = open(f->path, O_WRONLY | O_CLOEXEC);
         rewind_io(w,
-                  fd >= 0 && pwrite(fd, &flags, 1, FLAGS_OFFSET) == 1 &&
+                  fd >= 0 && pwrite(fd, &flags, 1, TAIL_FLAGS_OFFSET) == 1 &&
                       !ftruncate(fd, (off_t)size) && !fsync(fd) && !close(fd),
                   "change", f->path);
     }
@@ -444,7 +436,7 @@ static void rewind_save(struct rewind *w, const struct binlog_file *f, const cha
     buf_bytes(&content, f->bytes, EVENT_MAGIC_SIZE + event_size(f->bytes + EVENT_MAGIC_SIZE));
     buf_bytes(&content, f->bytes + w->tail.offset, f->n - w->tail.offset);
     /* the copy is a closed binlog file */
-    content.data[FLAGS_OFFSET] &= (uint8_t)~EVENT_FLAG_IN_USE;
+    content.data[TAIL_FLAGS_OFFSET] &= (uint8_t)~EVENT_FLAG_IN_USE;
     rewind_write(w, path, &content);
     buf_reset(&content);
     buf_printf(
