@@ -118,7 +118,10 @@ def children_of(process):
     children = []
     for path in Path("/proc").glob("[0-9]*/stat"):
         with contextlib.suppress(OSError):  # it has just ended
-            pid, name, state, group = re.match(r"(\d+) \((.*)\) (\S) \d+ (\d+)", path.read_text(), re.S).groups()
+            # A process that is being removed shows -1 as its group, and does not match.
+            if not (fields := re.match(r"(\d+) \((.*)\) (\S) \d+ (\d+)", path.read_text(), re.S)):
+                continue
+            pid, name, state, group = fields.groups()
             if int(group) == process.pid != int(pid) and state != "Z":
                 children.append((name, Child(int(pid))))
     return children
