@@ -60,7 +60,9 @@ class Outputs:
 
             calls = [call for call in self.hook.calls() if call[1:3] == [kind, p["subject"]]]
             assert calls and calls[-1][0] == "begins" and calls[-1][4] == p["severity"], self.hook.calls()
-            assert advice in calls[-1][6:]
+            # The hook has the advice from the beginning. For source_differs, another replica may be named since.
+            told = calls[-1][6:]
+            assert advice in told or kind == "source_differs" and told[-1].startswith(command), told
 
             status = node.holdfast("status", quiet=True).unwrapped
             assert f"{p['severity']}: {kind} ({p['subject']}) since " in status and advice in status
