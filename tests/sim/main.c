@@ -36,7 +36,7 @@
 #include <unistd.h>
 
 /* SWEEP_STRUCK: exit status of a process in which the fault has happened. */
-enum { SETTLE_SECONDS = 300, OPERATOR_SECONDS = 60, PURGE_SECONDS = 75, SWEEP_STRUCK = 3 };
+enum { SETTLE_SECONDS = 300, OPERATOR_SECONDS = 60, PURGE_SECONDS = 90, SWEEP_STRUCK = 3 };
 
 /* The ranges of the numbers of transactions and faults, and how often each fault happens, relative
  * to the others. */
@@ -435,7 +435,8 @@ static void start_world(struct world *w)
 }
 
 /* The replica has had everything for so long that it needs no old file. So a purge must remove all
- * files except the newest one. */
+ * files except the newest one. That takes 70 s on one connection, and the replica may first have to
+ * notice that its connection ended in the last power cut. */
 static void purge_at_the_end(struct world *w)
 {
     const struct history *h = source_sim_history(w->source);
