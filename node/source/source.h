@@ -122,7 +122,8 @@ void source_latency_reset(struct source *source);
 
 /* ---- source_tail.c: the end of a crashed source's binlog, from its gate ---- */
 
-/* Adds a part of the upload; the offset 0 begins a new one. E_AGAIN: the gate may begin again. */
+/* Stores the next part of the bytes that the gate uploads. The offset 0 discards any earlier parts.
+ * After E_AGAIN, the gate may repeat the upload from its first part. */
 int source_add_tail(struct source *source, uint64_t offset, const uint8_t *bytes, size_t n,
                     struct errmsg *em);
 /* Proposes the upload, and does not wait for its commit. Call it right after source_add_tail.

@@ -1,8 +1,9 @@
 /* source_tail.c: takes the end of a crashed source's binlog from that server's gate.
  *
  * Crash recovery commits the transactions that were waiting for an ACK. If the server died again
- * before the link had read them, only it would have them, and it would need a rebuild after the
- * failover. So the gate uploads them before the server starts (tools/ha/gate/upload.c).
+ * before the leader had read them, no other server would have these transactions, and this one
+ * would need a rebuild after the failover. So the gate uploads them before the server starts
+ * (tools/ha/gate/upload.c).
  *
  * Happy path: the parts are collected in memory. They form the file's format description, followed
  * by its bytes from the cluster's last transaction boundary on. If the checksums prove that, the
