@@ -2,6 +2,8 @@
 #ifndef HOLDFAST_TOOLS_COMMON_CLIENT_CLOCK_H
 #define HOLDFAST_TOOLS_COMMON_CLIENT_CLOCK_H
 
+#include "tools/common/client/task.h"
+
 #include <time.h>
 #include <unistd.h>
 
@@ -13,10 +15,16 @@ static inline double clock_seconds(void)
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
+/* Unlike usleep, it lets other tasks run meanwhile. */
+static inline void clock_sleep(int ms)
+{
+    (void)task_poll(-1, 0, ms);
+}
+
 /* Sleeps for 0.2 s, before a program asks again. */
 static inline void clock_nap(void)
 {
-    usleep(200000);
+    clock_sleep(200);
 }
 
 #endif

@@ -16,6 +16,7 @@
 #include "protocol/wire/auth_client.h"
 #include "protocol/wire/command.h"
 #include "protocol/wire/wire.h"
+#include "tools/common/client/task.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -67,15 +68,14 @@ void conn_set_timeout(struct conn *c, unsigned answer_ms)
 
 bool conn_has_ended(const struct conn *c)
 {
-    return poll(&(struct pollfd){.fd = c->fd, .events = POLLIN}, 1, 0) > 0;
+    return task_poll(c->fd, POLLIN, 0) > 0;
 }
 
 static int conn_wait(struct conn *c, int fd, short events, struct errmsg *em)
 {
     for (;;) {
         int64_t left = c->deadline - conn_clock_ms();
-        struct pollfd p = {.fd = fd, .events = events};
-        int n = poll(&p, 1, left < 0 ? 0 : left > INT_MAX ? INT_MAX : (int)left);
+        int n = task_poll(fd, events, left < 0 ? 0 : left > INT_MAX ? INT_MAX : (int)left);
         if (n > 0) {
             return 0;
         }
@@ -139,7 +139,9 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
     struct addrinfo *list = NULL;
     char port[8];
     snprintf(port, sizeof port, "%u", (unsigned)addr->port);
+    task_step_aside();
     int rv = getaddrinfo(addr->host, port, &hints, &list);
+    task_resume();
     if (rv) {
         return err_set(em, E_NOTFOUND, "the name cannot be resolved: %s",
                        rv == EAI_SYSTEM ? strerror(errno) : gai_strerror(rv));

@@ -58,6 +58,6 @@ void backup_sessions_await_end(struct run *r, struct server *s)
 {
     for (double end = clock_seconds() + 60;
          backup_sessions_end(r, s) && !r->options.dry_run && clock_seconds() < end;) {
-        sleep(1);
+        clock_sleep(1000);
     }
 }

@@ -49,7 +49,8 @@ bool events_remember(struct run *r, struct server *source)
     uint64_t altered = events_number(
         r, source, "UNIX_TIMESTAMP(MAX(LAST_ALTERED)) FROM information_schema.EVENTS");
     if (altered && events_number(r, source, "UNIX_TIMESTAMP()") == altered) {
-        sleep(1); /* the list counts only for events that were altered in an earlier second */
+        /* The list counts only for events that were altered in an earlier second. */
+        clock_sleep(1000);
     }
     uint64_t now = altered ? events_number(r, source, "UNIX_TIMESTAMP()") : 0;
     LOCAL_STR(list) = events_list(r, source, "TRUE");

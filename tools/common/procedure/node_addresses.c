@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { KEEP_UP_MS = 500 /* for a node to apply the newest entries */, POLL_US = 10000 };
+enum { KEEP_UP_MS = 500 /* for a node to apply the newest entries */, POLL_MS = 10 };
 
 static bool nodes_ask(struct run *r, const struct server *s, const char *how, struct nodes *nodes)
 {
@@ -88,7 +88,7 @@ bool nodes_choose(struct run *r, const struct server *s, struct nodes *nodes,
     const struct node_place *wanted;
     while ((wanted = nodes_nth(nodes, nth, 0)) && wanted->applied < index &&
            clock_seconds() < end && run_check_interrupt(r) && nodes_ask(r, s, " FRESH", nodes)) {
-        usleep(POLL_US);
+        clock_sleep(POLL_MS);
     }
     wanted = wanted && wanted->applied >= index ? wanted : nodes_nth(nodes, nth, index);
     if (wanted && run_ok(r)) {

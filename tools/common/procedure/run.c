@@ -452,7 +452,7 @@ struct waiting run_begin_wait(const struct run *r, double seconds)
 
 bool run_wait(struct run *r, struct waiting *w, const char *what, ...)
 {
-    enum { SOON_US = 4000, LATER_US = 100000 }; /* clients may be waiting, so look often at first */
+    enum { SOON_MS = 4, LATER_MS = 100 }; /* clients may be waiting, so look often at first */
     double waited = clock_seconds() - w->began;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     BUF_FORMAT(&text, what);
@@ -462,7 +462,7 @@ bool run_wait(struct run *r, struct waiting *w, const char *what, ...)
     if (waited >= 0.5 && run_ok(r)) { /* a shorter wait would only flicker */
         progress_show(0, 0, "%s", buf_cstr(&text));
     }
-    usleep(waited < 1 ? SOON_US : LATER_US);
+    clock_sleep(waited < 1 ? SOON_MS : LATER_MS);
     return run_check_interrupt(r);
 }
 

@@ -19,7 +19,7 @@
 enum {
     LOCK_MS = 200,          /* timeout of one attempt to get a lock; clients wait meanwhile */
     LOCK_TRIES = 3,         /* attempts to get such a lock */
-    LOCK_PAUSE_US = 500000, /* pause between two attempts */
+    LOCK_PAUSE_MS = 500, /* pause between two attempts */
     STOP_S = 600, /* timeout of STOP REPLICA, which waits for the transactions being applied */
     HALF_TRANSACTION_S = 65 /* STOP REPLICA waits a minute for the rest of a transaction */
 };
@@ -669,7 +669,7 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
         if (!late || rv != E_PEER) {
             return rv ? server_failed(r, s, rv, &answer, &em) : run_ok(r);
         }
-        usleep(LOCK_PAUSE_US);
+        clock_sleep(LOCK_PAUSE_MS);
     }
     return run_fail(
         r, ERROR_lock_timeout,
