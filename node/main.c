@@ -43,6 +43,7 @@ struct program {
     struct config config;
     const char *config_path;
     struct daemon *daemon;
+    struct jobs *jobs;
     bool is_seeded, stopping;
     int exit_code;
 };
@@ -84,7 +85,7 @@ static void program_stop(struct program *p)
     p->stopping = true;
     notify_stopping();
     watcher_stopping();
-    jobs_stop();
+    jobs_stop(p->jobs);
     free_memory_stop();
     neighbours_stop();
     daemon_stop(p->daemon, daemon_stopped, p);
@@ -205,7 +206,7 @@ static int run_node(struct program *p)
     notify_begin(p->env, p->daemon);
     watcher_begin(p->env, &p->config);
     daemon_begin_renewals(p->daemon);
-    jobs_begin(p->env, &p->config, daemon_control(p->daemon));
+    p->jobs = jobs_begin(p->env, &p->config, daemon_control(p->daemon));
     free_memory_begin(daemon_control(p->daemon));
     neighbours_begin(daemon_control(p->daemon), p->config_path);
     env_uv_signal(p->env, SIGTERM, handle_end_signal, p);

@@ -5,8 +5,10 @@
 
 #include "node/admin/control.h"
 
-/* `config` must exist until the process ends. */
-void jobs_begin(struct env *loop, const struct config *config, struct control *control);
-void jobs_stop(void); /* call it before daemon_stop */
+struct jobs;
+
+/* `config` must exist until jobs_stop. */
+struct jobs *jobs_begin(struct env *loop, const struct config *config, struct control *control);
+void jobs_stop(struct jobs *jobs); /* frees it; call it before daemon_stop */
 
 #endif

@@ -23,6 +23,8 @@ void rejoin_server(struct run *r, const struct rejoin_options *options);
 /* The same for a server that is open and claimed. Returns true if it differs from the source. */
 bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_options *options);
 void watch_replicas(struct run *r); /* runs until a signal ends the process */
+/* The work of one child of watch_replicas. It ends when the server is unreachable or the source. */
+void watch_one_server(struct run *r, const struct known_server *known);
 void fill_gtids(struct run *r, struct server_list named);
 void compensate_servers(struct run *r, struct server_list named);
 

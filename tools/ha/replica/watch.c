@@ -220,10 +220,12 @@ static void watched_make_room(struct watched *w)
     }
 }
 
-static void watch_one_server(struct run *r, const struct known_server *known)
+void watch_one_server(struct run *r, const struct known_server *known)
 {
     struct watched w = {.r = r, .known = known};
     enum replication_state state = REPLICATION_UNKNOWN;
+    r->connect_quickly = true;
+    r->node->timeout = ANSWER_S;
     while (state != REPLICATION_UNREACHABLE) {
         struct attempt attempt = run_attempt(r);
         if (run_read_status_and_gtids(r)) {
@@ -320,7 +322,6 @@ void watch_replicas(struct run *r)
     if (r->options.unattended) {
         end_with_node(SIGTERM);
     }
-    r->connect_quickly = true;
     r->node->timeout = ANSWER_S;
     while (run_connect(r)) {
         struct attempt attempt = run_attempt(r);
