@@ -6,7 +6,6 @@
 #ifndef HOLDFAST_PROTOCOL_BASE_MUTATION_H
 #define HOLDFAST_PROTOCOL_BASE_MUTATION_H
 
-#include <stdint.h>
 #include <string.h>
 
 /* Columns: name, and what is left out or goes wrong. */
@@ -77,21 +76,22 @@
     X(SCRUB_FILES, "binlog files are not scrubbed")
 
 enum mutation {
+    MUTATION_NONE,
 #define MUTATION_ENUM(name, text) MUTATION_##name,
     MUTATIONS(MUTATION_ENUM)
 #undef MUTATION_ENUM
 };
 
 #ifdef HOLDFAST_MUTATIONS
-/* one bit for each mutation; a test program sets it before anything else */
-extern uint64_t mutations;
-#define MUTATED(name) ((mutations >> MUTATION_##name & 1) != 0)
+/* A test program sets it before anything else. */
+extern enum mutation mutation;
+#define MUTATED(name) (mutation == MUTATION_##name)
 
-/* The bit of the mutation with this name; 0: unknown name. */
-static inline uint64_t mutation_named(const char *name)
+/* Returns MUTATION_NONE for an unknown name. */
+static inline enum mutation mutation_named(const char *name)
 {
-#define MUTATION_NAMED(id, text) | (uint64_t)!strcmp(name, #id) << MUTATION_##id
-    return 0 MUTATIONS(MUTATION_NAMED);
+#define MUTATION_NAMED(id, text) !strcmp(name, #id) ? MUTATION_##id:
+    return MUTATIONS(MUTATION_NAMED) MUTATION_NONE;
 #undef MUTATION_NAMED
 }
 #else

@@ -331,12 +331,12 @@ static enum flavour cluster_parse_flavour(const char *text)
 }
 
 #ifdef HOLDFAST_MUTATIONS
-uint64_t mutations;
+enum mutation mutation;
 
 static void cluster_add_mutation(const char *name)
 {
-    mutations |= mutation_named(name);
-    if (!mutations) {
+    mutation = mutation_named(name);
+    if (!mutation) {
         fprintf(stderr, "cluster: there is no mutation %s (protocol/base/mutation.h)\n", name);
         exit(2);
     }

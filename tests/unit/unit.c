@@ -211,14 +211,14 @@ static CU_pTest add_test(CU_pSuite suite, const struct unit_test *test)
 }
 
 #ifdef HOLDFAST_MUTATIONS
-uint64_t mutations;
+enum mutation mutation;
 
 /* A test program NAME-mutant leaves out the safeguard that the environment variable MUTATE names.
  */
 __attribute__((constructor)) static void unit_mutate(void)
 {
     const char *name = getenv("MUTATE");
-    if (name != NULL && (mutations = mutation_named(name)) == 0) {
+    if (name != NULL && !(mutation = mutation_named(name))) {
         fprintf(stderr, "unknown mutation %s (protocol/base/mutation.h)\n", name);
         exit(2);
     }
