@@ -236,6 +236,8 @@ void sim_hang_disk(struct sim_host *host, uint64_t ns);
  * open and keep their bytes until sim_heal. New connections do not succeed, in either direction.
  * sim_reset ends all streams between two hosts. */
 void sim_cut(struct sim *sim, struct sim_host *a, struct sim_host *b);
+/* Large packets from `a` to `b` are lost until sim_heal. A stream stops at its first one. */
+void sim_narrow(struct sim *sim, struct sim_host *a, struct sim_host *b);
 void sim_heal(struct sim *sim, struct sim_host *a, struct sim_host *b);
 void sim_heal_all(struct sim *sim);
 void sim_hide_name(struct sim_host *host, bool hidden); /* nobody can resolve its name */

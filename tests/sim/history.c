@@ -175,6 +175,14 @@ static void history_put_encryption(struct history *h, uint64_t wall_us)
 
 /* ---- files ---- */
 
+static void history_free_file(struct history_file *f)
+{
+    buf_free(&f->bytes);
+    gtid_set_free(f->before);
+    gtid_set_free(f->said);
+    mem_free(f);
+}
+
 /* Writes the GTID set at the beginning of a file. When MySQL begins a file, it does not wait for
  * transactions without an XID. So the last transaction of the previous file may be missing in the
  * set. */
@@ -330,6 +338,10 @@ static void history_put_body(struct history *h, enum history_kind kind, size_t b
         bytes -= n;
         history_put_rows(h, wall_us, n, bytes == 0);
     } while (bytes > 0);
+    if (h->savepoint) {
+        snprintf(text, sizeof text, "SAVEPOINT `%s`", h->savepoint);
+        history_put_query(h, wall_us, SUPPRESS_USE, text);
+    }
     if (kind == HISTORY_ROWS) {
         history_put_xid(h, wall_us);
     } else {
@@ -374,6 +386,34 @@ size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, uint
     return h->n_txns++;
 }
 
+void history_replicate(struct history *h, const struct gtid *gtid, size_t bytes, uint64_t wall_us)
+{
+    uint8_t own[sizeof h->uuid];
+    uint64_t next = h->next_gno;
+    memcpy(own, h->uuid, sizeof own);
+    memcpy(h->uuid, gtid->uuid, sizeof own);
+    h->next_gno = gtid->gno;
+    history_txn(h, HISTORY_ROWS, bytes, wall_us, true);
+    h->next_gno = !memcmp(own, gtid->uuid, sizeof own) && gtid->gno >= next ? gtid->gno + 1 : next;
+    memcpy(h->uuid, own, sizeof own);
+}
+
+void history_cut(struct history *h, size_t file, uint64_t pos)
+{
+    h->n_txns = history_txns_before(h, file, pos);
+    while (h->n_files > file + 1) {
+        history_free_file(h->files[--h->n_files]);
+    }
+    h->files[file]->bytes.len = (size_t)pos;
+    gtid_set_clear(h->executed);
+    gtid_set_clear(h->logged);
+    h->next_gno = 1;
+    for (const struct history_txn *t = h->txns; t < h->txns + h->n_txns; t++) {
+        CHECK(gtid_set_add(h->executed, &t->gtid) == 0 && gtid_set_add(h->logged, &t->gtid) == 0);
+        h->next_gno = memcmp(t->gtid.uuid, h->uuid, sizeof h->uuid) ? h->next_gno : t->gtid.gno + 1;
+    }
+}
+
 void history_local(struct history *h, uint64_t gno, uint64_t wall_us)
 {
     struct gtid gtid = {.flavour = FLAVOUR_MARIADB, .server = h->server_id, .gno = gno};
@@ -406,10 +446,7 @@ struct history *history_new(enum flavour flavour, uint32_t server_id, uint64_t s
 void history_free(struct history *h)
 {
     for (size_t i = 0; i < h->n_files; i++) {
-        buf_free(&h->files[i]->bytes);
-        gtid_set_free(h->files[i]->before);
-        gtid_set_free(h->files[i]->said);
-        mem_free(h->files[i]);
+        history_free_file(h->files[i]);
     }
     gtid_set_free(h->executed);
     gtid_set_free(h->logged);

@@ -47,6 +47,7 @@ struct history {
     uint64_t group;   /* MariaDB's commit id of the open group; 0: none */
     int64_t sequence; /* MySQL's logical clock in the file */
     struct rng rng;
+    const char *savepoint; /* the next transactions set it; NULL: none */
 };
 
 enum history_kind {
@@ -72,6 +73,11 @@ void history_stop(struct history *h, uint64_t wall_us); /* an orderly shutdown: 
 /* Appends a transaction with about `bytes` bytes of rows. Returns its index in h->txns. */
 size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, uint64_t wall_us,
                    bool group_end);
+
+/* MySQL: appends a transaction of another server, as a replica does. */
+void history_replicate(struct history *h, const struct gtid *gtid, size_t bytes, uint64_t wall_us);
+/* Removes everything after this position, as a rewind does. */
+void history_cut(struct history *h, size_t file, uint64_t pos);
 
 /* MariaDB: appends a transaction that the server logs for itself while it is a replica, such as a
  * statement of a dump that is being loaded. It is in the file, but not in h->txns. A replica that

@@ -348,10 +348,17 @@ void sim_cut(struct sim *sim, struct sim_host *a, struct sim_host *b)
     a->cut_to |= 1ull << b->id;
 }
 
+void sim_narrow(struct sim *sim, struct sim_host *a, struct sim_host *b)
+{
+    sim_note(sim, "large packets are lost %s -> %s", a->name, b->name);
+    a->narrow_to |= 1ull << b->id;
+}
+
 void sim_heal(struct sim *sim, struct sim_host *a, struct sim_host *b)
 {
     sim_note(sim, "heal %s -> %s", a->name, b->name);
     a->cut_to &= ~(1ull << b->id);
+    a->narrow_to &= ~(1ull << b->id);
     for (struct sim_process *p = sim->processes; p; p = p->next) {
         for (struct env_stream *s = p->streams; s; s = s->next) {
             net_stream_kick_move(s);
@@ -363,7 +370,7 @@ void sim_heal_all(struct sim *sim)
 {
     for (size_t i = 0; i < sim->n_hosts; i++) {
         for (size_t j = 0; j < sim->n_hosts; j++) {
-            if (sim->hosts[i]->cut_to >> j & 1) {
+            if ((sim->hosts[i]->cut_to | sim->hosts[i]->narrow_to) >> j & 1) {
                 sim_heal(sim, sim->hosts[i], sim->hosts[j]);
             }
         }

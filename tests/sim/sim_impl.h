@@ -107,7 +107,8 @@ struct sim_host {
     uint64_t received;
     uint64_t file_calls, loop_file_calls;
     uint16_t next_port;
-    uint64_t cut_to; /* bit i: nothing gets from this host to the one with id i */
+    uint64_t cut_to;    /* bit i: nothing gets from this host to the one with id i */
+    uint64_t narrow_to; /* the same for large packets */
 };
 
 struct sim_env {

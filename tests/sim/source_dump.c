@@ -257,14 +257,14 @@ static void sim_dump_check_request(struct session *s)
         sim_fail(source->sim, "a dump is asked for from within a transaction: %s %" PRIu64, name,
                  s->pos);
     }
-    bool early_ack = sim_dump_is_early_ack(s);
-    if (before < source->acked && !early_ack) {
+    bool is_exempt = source->model || sim_dump_is_early_ack(s);
+    if (before < source->acked && !is_exempt) {
         sim_fail(source->sim,
                  "lost: %zu transactions were acknowledged, a dump is asked for from %s %" PRIu64
                  " behind %zu",
                  source->acked, name, s->pos, before);
     }
-    if (before < floor && !early_ack) {
+    if (before < floor && !is_exempt) {
         sim_fail(source->sim,
                  "lost: a replica has seen %zu transactions, a dump is asked for from %s %" PRIu64
                  " behind %zu",

@@ -20,7 +20,8 @@ struct session {
     struct server_auth *auth;
     enum session_state state;
     uint32_t thread_id, caps;
-    bool over; /* close it after the present packet */
+    bool over;          /* close it after the present packet */
+    bool awaits_answer; /* see struct source_model */
     /* the user variables that the client has SET */
     uint64_t heartbeat_ns;
     bool checksum_set, semi_sync, has_connect_state;
@@ -66,6 +67,17 @@ struct source_run {
     uint32_t next_thread;
 };
 
+/* Turns the source into a part of a larger model (tests/sim/service/mysqld.h). Any user may then
+ * log in, and the model itself judges whether a commit was lost. */
+struct source_model {
+    void (*started)(void *arg, struct env *env);
+    void (*stopping)(void *arg);
+    /* The model answers, now or later, and then calls sim_session_answered. */
+    void (*query)(void *arg, struct session *s, const char *text, size_t n);
+    void (*session_ended)(void *arg, struct session *s);
+    void (*acked)(void *arg);
+};
+
 struct source_sim {
     struct sim *sim;
     struct sim_host *host;
@@ -81,15 +93,19 @@ struct source_sim {
     void *floor_arg;
     void (*witness)(void *arg, size_t txns, const char *how);
     void *witness_arg;
+    const struct source_model *model; /* may be NULL */
+    void *model_arg;
 };
 
 /* True if this process is not a ghost. Only then may it change the history and the record of
  * ACKs. */
 bool run_lives(const struct source_run *run);
 void source_acked(struct source_sim *source, size_t txns, const char *how);
+void source_pump_dumps(struct source_run *run);
 void sim_session_new(void *owner, struct env_socket *socket); /* a connection was accepted */
 void sim_session_free(struct session *s);
 void sim_session_send(struct session *s);
+void sim_session_answered(struct session *s);
 
 /* source_query.c */
 void sim_session_query(struct session *s, const char *text, size_t n);

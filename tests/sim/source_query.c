@@ -329,9 +329,19 @@ void sim_session_send(struct session *s)
     }
 }
 
+void sim_session_answered(struct session *s)
+{
+    s->awaits_answer = false;
+    wire_seq_reset(s->wire);
+    sim_session_send(s);
+}
+
 void sim_session_free(struct session *s)
 {
     struct session **at = &s->run->sessions;
+    if (s->run->source->model) {
+        s->run->source->model->session_ended(s->run->source->model_arg, s);
+    }
     while (*at != s) {
         at = &(*at)->next;
     }
@@ -361,6 +371,11 @@ static void sim_session_take_command(struct session *s, const struct packet *p)
     case COM_QUERY:
         if (command_query(p, s->caps, &text, &n, &em)) {
             s->over = true;
+            return;
+        }
+        if (s->run->source->model) {
+            s->awaits_answer = true;
+            s->run->source->model->query(s->run->source->model_arg, s, text, n);
             return;
         }
         sim_session_query(s, text, n);
@@ -399,6 +414,7 @@ static void sim_session_on_readable(void *owner, const uint8_t *data, size_t n)
     struct session *s = owner;
     struct packet p;
     struct errmsg em;
+    s->over |= s->awaits_answer; /* the client gives up, and says goodbye */
     int rv = wire_feed(s->wire, data, n, &em), next = 0;
     while (!rv && !s->over && (next = wire_next(s->wire, &p, &em)) == 1) {
         sim_session_take_packet(s, &p);
@@ -439,7 +455,7 @@ static const struct env_stream_handler sim_session_handler = {.readable = sim_se
 static int sim_session_find_account(void *arg, const char *user, struct account_secret *out)
 {
     struct source_sim *source = arg;
-    if (strcmp(user, SOURCE_SIM_USER) != 0) {
+    if (!source->model && strcmp(user, SOURCE_SIM_USER) != 0) {
         return E_NOTFOUND;
     }
     *out = source->secret;

@@ -50,6 +50,9 @@ void source_acked(struct source_sim *source, size_t txns, const char *how)
         env_log(source->run->env, ENV_DEBUG, "acknowledged transactions=%zu by=%s", txns, how);
         source->acked = txns;
         release_clients(source->run);
+        if (source->model) {
+            source->model->acked(source->model_arg);
+        }
     }
 }
 
@@ -72,7 +75,7 @@ static size_t source_write_txn(struct source_sim *source, bool group_end)
     return history_txn(source->history, kind, bytes, wall, group_end);
 }
 
-static void source_pump_dumps(struct source_run *run)
+void source_pump_dumps(struct source_run *run)
 {
     for (struct session *s = run->sessions; s; s = s->next) {
         if (s->state == SESSION_DUMP) {
@@ -242,6 +245,9 @@ static void source_process_start(struct sim_process *process, struct env *env, v
         env_timer_open(env, &run->clients[i].timer, client_commit);
         client_think(&run->clients[i]);
     }
+    if (source->model) {
+        source->model->started(source->model_arg, env);
+    }
 }
 
 static void source_process_stop(struct sim_process *process, void *arg)
@@ -250,6 +256,9 @@ static void source_process_stop(struct sim_process *process, void *arg)
     struct source_run *run = sim_process_get(process);
     if (run_lives(run)) {
         history_stop(source->history, env_wall(run->env));
+    }
+    if (source->model) {
+        source->model->stopping(source->model_arg);
     }
     if (source->run == run) {
         source->run = NULL;

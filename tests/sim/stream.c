@@ -21,6 +21,7 @@
 
 enum {
     WINDOW = 256 << 10,   /* bytes that may be on their way to a stream, or wait there to be read */
+    SMALL_PACKET = 1400,  /* bytes; see sim_narrow */
     CHUNK_MOST = 64 << 10 /* most bytes that a reader gets in one call */
 };
 
@@ -113,7 +114,9 @@ static bool stream_hosts_are_cut(const struct sim_host *from, const struct sim_h
 
 bool net_stream_blocked(const struct env_stream *s)
 {
-    return s->peer && stream_hosts_are_cut(s->process->host, s->peer->process->host);
+    const struct sim_host *from = s->process->host, *to = s->peer ? s->peer->process->host : NULL;
+    return to && (stream_hosts_are_cut(from, to) ||
+                  (from->narrow_to >> to->id & 1 && s->out.len > SMALL_PACKET));
 }
 
 /* See sim_host_distance. A stream that is still connecting only knows the name of its peer. */
