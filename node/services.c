@@ -75,6 +75,7 @@ void services_close(struct control *control)
     control->problems = NULL;
     roster_close(control->roster);
     control->closing = true;
+    control_close_requests(control);
     sql_verify_stop(control);
     sql_purge_stop(control);
     sql_wait_stop(control);

@@ -10,6 +10,7 @@
 #define HOLDFAST_NODE_ADMIN_CONTROL_H
 
 #include "node/admin/config.h"
+#include "node/admin/fair_queue.h"
 #include "node/admin/sql.h"
 #include "node/serve/serve.h"
 
@@ -53,11 +54,17 @@ struct control {
 
     const struct sql_language *language;
 
-    /* control_change.c: queue of changes; the first one is being proposed */
-    struct control_change *changes;
+    /* control.c: statements that have not begun, and how many have in this pass of the loop */
+    struct fair_queue requests;
+    unsigned requests_begun;
+    struct env_msg pass_msg;
+    /* control_change.c: the change that is being proposed, and those that wait for it */
+    struct control_change *change;
+    struct fair_queue changes;
     _Atomic bool closing; /* the node is closing; `thread` reads this, too */
-    /* control_change.c: changes whose work runs on `thread`, or waits for it */
+    /* control_change.c: the change whose work runs on `thread`, and those that wait for it */
     struct control_change *working;
+    struct fair_queue work;
     struct env *thread; /* control_change.c: for slow work; NULL until it is needed */
     /* sql_run.c: statements that wait for a GTID or until a certain time */
     struct sql_waiting *waiting;
@@ -71,6 +78,13 @@ int control_listen(struct env *loop, const struct config *config, struct serve *
 
 /* Called on a worker: passes the request to the loop, which runs its statement. */
 void control_submit(struct control *control, struct sql_request *request);
+
+/* Called on the loop: runs the request's statement when its account has its turn. */
+void control_take(struct control *control, struct sql_request *request);
+/* The account whose turn a request needs. The local socket has one of its own. */
+const char *control_account(const struct sql_request *request);
+/* The node is closing: replies to the requests that have not begun. Set `closing` first. */
+void control_close_requests(struct control *control);
 
 /* The first byte of a question to another node says what is asked: to run a statement (forward.h),
  * or to judge a replica (node/replicas/errant.h). */
@@ -87,9 +101,9 @@ void control_reply_closing(struct sql_request *request, bool unknown);
 
 /* Changes the replicated state.
  *
- * Changes run one after the other. build() is called when all earlier changes have been applied or
- * have failed, so it reads the state that it is going to change. It fills `entry` and returns true.
- * Or it fills the reply and returns false, and nothing changes.
+ * Changes run one after the other, and accounts take turns. build() is called when all earlier
+ * changes have been applied or have failed, so it reads the state that it is going to change. It
+ * fills `entry` and returns true. Or it fills the reply and returns false, and nothing changes.
  *
  * `what` (`n` bytes) is passed to build(). It is copied, and the copy is wiped afterwards because
  * it may contain a password. The reply is sent with control_reply, maybe inside this call. So do

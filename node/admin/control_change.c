@@ -3,7 +3,7 @@
  *
  * Changes are made one at a time.
  *
- * Happy path: a change waits in a queue. When it is the first one, build() reads the state and
+ * Happy path: a change waits in a queue. When it has its turn, build() reads the state and
  * makes a log entry. The cluster commits the entry, and the client gets OK. The next change is
  * built only after that.
  *
@@ -13,7 +13,7 @@
  * Failure modes: if this node is not the leader, nothing is changed. If it loses leadership before
  * the change is committed, it is unknown whether the change will take effect. The client is told
  * which of the two has happened. When the node closes, all waiting clients get a reply immediately.
- * A change that is already proposed stays in the queue without its request until the cluster
+ * A change that is already proposed stays without its request until the cluster
  * reports the result. */
 #include "node/admin/handler.h"
 
@@ -79,8 +79,6 @@ struct control_change {
     control_build *build;
     void *what;
     size_t n;
-    bool proposed;
-    struct control_change *next;
 };
 
 static void free_change(struct control_change *change)
@@ -116,14 +114,13 @@ static void reply_change_status(const struct control *control, struct reply *rep
     }
 }
 
-/* Removes the first change from the queue, and sends its reply. */
-static void end_first_change(struct control *control)
+static void end_change(struct control *control)
 {
-    struct control_change *change = control->changes;
-    control->changes = change->next;
+    struct control_change *change = control->change;
     if (change->request) {
         control_reply(change->request);
     }
+    control->change = NULL;
     free_change(change);
 }
 
@@ -131,11 +128,11 @@ static void change_proposed(void *arg, int status)
 {
     struct control_change *change = arg;
     struct control *control = change->control;
-    CHECK(control->changes == change);
+    CHECK(control->change == change);
     if (change->request) {
         reply_change_status(control, &change->request->reply, status);
     }
-    end_first_change(control);
+    end_change(control);
     propose_next_change(control);
 }
 
@@ -153,29 +150,23 @@ static bool propose_change(struct control_change *change)
         return reply_fail(reply, ERROR_limit_exceeded, "cannot make the change: %s",
                           err_text(entry.err));
     }
-    change->proposed = true;
     cluster_propose(change->control->cluster, &entry, change_proposed, change);
     return true;
 }
 
 static void propose_next_change(struct control *control)
 {
-    while (control->changes && !control->closing && !propose_change(control->changes)) {
-        end_first_change(control);
+    while (!control->change && (control->change = fair_queue_pop(&control->changes))) {
+        if (!propose_change(control->change)) {
+            end_change(control);
+        }
     }
 }
 
 static void queue_change(struct control_change *change)
 {
-    struct control *control = change->control;
-    struct control_change **last = &control->changes;
-    while (*last) {
-        last = &(*last)->next;
-    }
-    *last = change;
-    if (control->changes == change) {
-        propose_next_change(control);
-    }
+    fair_queue_push(&change->control->changes, control_account(change->request), change);
+    propose_next_change(change->control);
 }
 
 static struct control_change *new_change(struct control *control, struct sql_request *request,
@@ -193,11 +184,13 @@ void control_change(struct control *control, struct sql_request *request, contro
 
 /* ---- work before a change ---- */
 
+static void begin_next_work(struct control *control);
+
 static void change_work_done(struct env_msg *msg)
 {
     struct control_change *change = CONTAINER_OF(msg, struct control_change, msg);
-    MEM_UNLINK(change->control->working, change);
-    change->next = NULL;
+    change->control->working = NULL;
+    begin_next_work(change->control);
     if (change->request) {
         queue_change(change);
     } else { /* the node is closing, and the client already has its reply */
@@ -212,6 +205,13 @@ static void run_change_work(struct env_msg *msg)
         change->work(change->what);
     }
     env_post_run(change->control->loop, &change->msg, change_work_done);
+}
+
+static void begin_next_work(struct control *control)
+{
+    if (!control->working && (control->working = fair_queue_pop(&control->work))) {
+        env_post_run(control->thread, &control->working->msg, run_change_work);
+    }
 }
 
 void control_change_after(struct control *control, struct sql_request *request, control_work *work,
@@ -229,33 +229,35 @@ void control_change_after(struct control *control, struct sql_request *request, 
     }
     struct control_change *change = new_change(control, request, build, what, n);
     change->work = work;
-    change->next = control->working;
-    control->working = change;
-    env_post_run(control->thread, &change->msg, run_change_work);
+    fair_queue_push(&control->work, control_account(request), change);
+    begin_next_work(control);
+}
+
+static void close_queue(struct fair_queue *queue)
+{
+    for (struct control_change *change; (change = fair_queue_pop(queue));) {
+        control_reply_closing(change->request, false);
+        free_change(change);
+    }
+}
+
+static void close_change(struct control_change *change, bool is_proposed)
+{
+    if (change) {
+        control_reply_closing(change->request, is_proposed);
+        change->request = NULL;
+    }
 }
 
 void control_close_changes(struct control *control)
 {
-    for (struct control_change **at = &control->changes; *at;) {
-        struct control_change *change = *at;
-        if (change->request) {
-            control_reply_closing(change->request, change->proposed);
-            change->request = NULL;
-        }
-        if (change->proposed) {
-            at = &change->next;
-        } else {
-            *at = change->next;
-            free_change(change);
-        }
-    }
-    for (struct control_change *change = control->working; change; change = change->next) {
-        control_reply_closing(change->request, false);
-        change->request = NULL;
-    }
+    close_queue(&control->changes);
+    close_queue(&control->work);
+    close_change(control->change, true);
+    close_change(control->working, false);
     if (control->thread) {
-        /* env_join waits for the thread. The messages of its changes still come back to the loop,
-         * where change_work_done frees the changes. */
+        /* env_join waits for the thread. The message of its change still comes back to the loop,
+         * where change_work_done frees the change. */
         env_join(control->thread);
         control->thread = NULL;
     }

@@ -443,7 +443,7 @@ void sql_run_as(struct control *control, struct sql_session session, const char 
     if (outcome == SQL_DONE) {
         request->done(request);
     } else {
-        sql_run(control, request);
+        control_take(control, request);
     }
 }
 

@@ -1,9 +1,12 @@
-/* budget.h: limits the memory that clients can make a node hold: for all sessions together, and for
- * the sessions of each account.
+/* budget.h: limits the connections of clients, and the memory that they can make a node hold: for
+ * all sessions together, and for the sessions of each account.
  *
- * It counts what clients control, such as incomplete packets, answers that they do not read,
- * prepared statements and user variables. Small amounts are counted but never refused, so that a
- * client that needs a lot of memory cannot stop the others. May be called on any thread.
+ * An account may have three quarters of max_connections. The accounts that a failover needs have a
+ * reserve beyond both limits.
+ *
+ * Of the memory, it counts what clients control, such as incomplete packets, answers that they do
+ * not read, prepared statements and user variables. Small amounts are counted but never refused, so
+ * that a client that needs a lot of memory cannot stop the others. May be called on any thread.
  *
  * Events that wait for slow replicas are not counted here: dump.c limits them. */
 #ifndef HOLDFAST_NODE_SERVE_BUDGET_H
@@ -22,18 +25,24 @@ enum {
 };
 
 struct budget {
-    _Atomic size_t all, of_account[BUDGET_ACCOUNTS];
+    _Atomic size_t all, of_account[BUDGET_ACCOUNTS]; /* bytes */
+    _Atomic size_t connections_max;
+    _Atomic size_t connections, connections_of[BUDGET_ACCOUNTS], reserved_by[BUDGET_ACCOUNTS];
 };
 
-/* The memory that one session uses. Initialize it with zeros. */
+/* What one session uses. Initialize it with zeros. */
 struct budget_part {
     size_t bytes, account; /* account: index in budget.of_account */
+    enum { SLOT_NONE, SLOT_ORDINARY, SLOT_RESERVED } slot;
 };
 
 /* Sets the memory that the session holds to `bytes`. False: that is too much, and nothing changes.
  * Less than before is always accepted. */
 bool budget_take(struct budget *budget, struct budget_part *part, size_t bytes);
-/* From now on, counts the session's memory against this account. */
-void budget_name(struct budget *budget, struct budget_part *part, const char *account);
+/* From now on, counts the session against this account, which may have `reserve` connections
+ * beyond the limits. False: it has too many. */
+bool budget_log_in(struct budget *budget, struct budget_part *part, const char *account,
+                   size_t reserve);
+void budget_log_out(struct budget *budget, struct budget_part *part);
 
 #endif

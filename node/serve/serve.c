@@ -26,9 +26,11 @@
 enum {
     WORKERS_MAX = 64,
     SESSIONS_MAX = 20000,
-    /* The local socket may exceed the limit on connections by this number, so that an operator can
-     * always log in. */
-    SESSIONS_LOCAL = 16,
+    /* Connections beyond max_connections, for logins and for the accounts that have a reserve
+     * (budget.h). The local socket gets more, so that the jobs and an operator can always log in.
+     */
+    SESSIONS_RESERVED = 256,
+    SESSIONS_LOCAL = 64,
     PARKED_MAX = 1024, /* connections that wait until the node is ready; more are closed */
     /* connections above the limit that may get error 1040 at the same time; more are just closed */
     SESSIONS_REFUSED = 256,
@@ -99,7 +101,6 @@ struct serve {
      * number of sessions since memory was returned to the system. */
     size_t sessions, sessions_max, sessions_peak;
     TAILQ_HEAD(, session_slot) strangers; /* not logged in yet; the oldest is first */
-    size_t sessions_wanted;               /* the setting max_connections; 0: not set */
     size_t refused;             /* connections refused since the last log line about them */
     uint64_t refused_logged_at; /* time of that log line */
     bool held;                  /* see serve_hold */
@@ -245,14 +246,14 @@ static void serve_accepted(void *owner, struct env_socket *socket)
         park_connection(serve, socket);
         return;
     }
-    size_t max = serve->sessions_max,
-           local = env_socket_peer(socket)->is_local ? SESSIONS_LOCAL : 0;
-    max = serve->sessions_wanted && serve->sessions_wanted < max ? serve->sessions_wanted : max;
-    bool full = serve->sessions >= max + local && !drop_silent_client(serve);
+    size_t max = serve->anchor->budget.connections_max,
+           reserve = SESSIONS_RESERVED + (env_socket_peer(socket)->is_local ? SESSIONS_LOCAL : 0);
+    bool full = serve->sessions >= max && !drop_silent_client(serve) &&
+                serve->sessions >= max + reserve;
     if (full) {
         log_refused(serve, env_socket_peer(socket)->text);
     }
-    if (serve->sessions >= max + local + SESSIONS_REFUSED) {
+    if (serve->sessions >= max + reserve + SESSIONS_REFUSED) {
         env_socket_close(socket);
         return;
     }
@@ -515,7 +516,10 @@ void serve_publish(struct serve *serve, struct view *view)
 
 void serve_set_limits(struct serve *serve, const struct serve_limits *limits)
 {
-    serve->sessions_wanted = limits->connections;
+    serve->anchor->budget.connections_max = limits->connections &&
+                                                    limits->connections < serve->sessions_max
+                                                ? limits->connections
+                                                : serve->sessions_max;
     serve->anchor->queue_each = limits->queue_each ? limits->queue_each : QUEUE_EACH;
     serve->anchor->queue_all = limits->queue_all ? limits->queue_all : QUEUE_ALL;
 }
@@ -716,6 +720,7 @@ int serve_listen(struct env *loop, const struct env_addr *tcp, const char *socke
     serve->anchor = mem_new(sizeof *serve->anchor);
     atomic_init(&serve->anchor->refs, 1);
     serve->anchor->serve = serve;
+    serve->anchor->budget.connections_max = serve->sessions_max;
     serve_set_limits(serve, &(struct serve_limits){0});
     int rv = open_listeners(serve, tcp, socket, em);
     if (rv) {

@@ -13,12 +13,15 @@
 #include "node/serve/session.h"
 
 #include "node/serve/dump.h"
+#include "protocol/admin/replica_user.h"
+#include "protocol/admin/token.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/auth_server.h"
 #include "protocol/wire/result.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* time limit of a login */
@@ -160,8 +163,13 @@ static bool adopt_account(struct session *s, const struct server_auth_result *r)
     return true;
 }
 
-static void end_login(struct session *s)
+static void admit_client(struct session *s)
 {
+    struct errmsg em = {""};
+    if (server_auth_admit(s->auth, s->wire, &em) < 0) {
+        session_send_and_end(s);
+        return;
+    }
     server_auth_free(s->auth);
     s->auth = NULL;
     wire_set_max_packet(s->wire, s->sql.roles & ROLE_REPLICA ? REPLICA_PACKET_MAX : PACKET_MAX);
@@ -176,6 +184,21 @@ static void session_use(struct session *s, const char *name)
     session_run(s, buf_cstr(&sql), sql.len, false);
 }
 
+/* The node's jobs and holdfast-watch use the local socket. Each database server has an account for
+ * its replication and one for its gate, which are named after its server_id. */
+static size_t session_reserve(const struct session *s)
+{
+    enum { OF_SOCKET = 256, OF_SERVER = 8 };
+    const char *number = strrchr(s->sql.user, '_');
+    uint32_t server_id = number ? (uint32_t)strtoul(number + 1, NULL, 10) : 0;
+    char replica[32], gate[32];
+    snprintf(replica, sizeof replica, REPLICA_USER_FORMAT, server_id);
+    snprintf(gate, sizeof gate, GATE_USER_FORMAT, server_id);
+    return s->sql.by_socket                                              ? OF_SOCKET
+           : !strcmp(s->sql.user, replica) || !strcmp(s->sql.user, gate) ? OF_SERVER
+                                                                         : 0;
+}
+
 static void session_logged_in(struct session *s)
 {
     const struct server_auth_result *r = server_auth_result(s->auth);
@@ -184,8 +207,12 @@ static void session_logged_in(struct session *s)
         return;
     }
     env_timer_close(&s->timer);
-    budget_name(&s->worker->anchor->budget, &s->memory, s->sql.user);
     throttle_passed(s->worker->throttle, s->sql.user, s->sql.host, env_now(s->env));
+    if (!budget_log_in(&s->worker->anchor->budget, &s->memory, s->sql.user, session_reserve(s))) {
+        log_failed_login(s, "too many connections");
+        session_refuse(s);
+        return;
+    }
     s->caps = r->caps;
     s->many = r->caps & CAP_MULTI_STATEMENTS;
     snprintf(s->program, sizeof s->program, "%.31s", r->program_name);
@@ -211,7 +238,7 @@ static void session_logged_in(struct session *s)
             session_send_and_end(s);
         }
     } else {
-        end_login(s);
+        admit_client(s);
     }
 }
 
@@ -219,7 +246,6 @@ static void session_logged_in(struct session *s)
  * it. */
 static void finish_login_with_database(struct session *s, struct reply *reply)
 {
-    struct errmsg em = {""};
     bool known = reply->kind == REPLY_OK;
     if (!known) {
         session_put_reply(s, reply);
@@ -227,10 +253,10 @@ static void finish_login_with_database(struct session *s, struct reply *reply)
         sql_session_noted(&s->sql, reply);
         reply_free(reply);
     }
-    if (!known || server_auth_admit(s->auth, s->wire, &em) < 0) {
-        session_send_and_end(s);
+    if (known) {
+        admit_client(s);
     } else {
-        end_login(s);
+        session_send_and_end(s);
     }
 }
 
@@ -332,7 +358,7 @@ static struct server_auth *new_server_auth(struct session *s)
         .peer_host = s->sql.host,
         .is_local = s->is_local,
         .admit_root = s->socket_roles != 0,
-        .asks_database = true,
+        .owner_admits = true,
         .lookup = lookup_account_secret,
         .lookup_arg = s,
     };

@@ -81,6 +81,7 @@ void session_end(struct session *s)
     }
     session_enter(s, SESSION_OVER);
     budget_take(&s->worker->anchor->budget, &s->memory, 0);
+    budget_log_out(&s->worker->anchor->budget, &s->memory);
     if (s->dump) {
         dump_close(s->dump);
     }

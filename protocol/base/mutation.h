@@ -23,6 +23,10 @@
     X(REOPEN_IN_CHANGE, "a source is reopened during a source change") \
     X(REJOIN_DEPOSED, "an old source rejoins while its commits wait") \
     X(RESUME, "an abandoned source change is never resumed") \
+    X(WATCHDOG, "the watchdog never acts") \
+    X(HAND_OVER, "a leader that cannot restore writes keeps the leadership") \
+    X(DEADLINE, "a source change waits for a candidate that makes no progress") \
+    X(RESERVE, "any client may take the connections that the cluster needs") \
     X(VOTE_NO_SYNC, "term and vote are written without being synced") \
     X(VOTE_FIRST, "messages leave before term and vote are stored") \
     X(WAL_NO_SYNC, "log writes are not synced") \

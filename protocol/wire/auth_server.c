@@ -144,8 +144,7 @@ static int accept_login(struct server_auth *a, struct wire *w, bool scrambled, s
         wire_put(w, fast_ok, sizeof(fast_ok));
     }
     a->state = DONE;
-    return a->opts.asks_database && a->result.db[0] ? SERVER_AUTH_DONE
-                                                    : server_auth_admit(a, w, em);
+    return a->opts.owner_admits ? SERVER_AUTH_DONE : server_auth_admit(a, w, em);
 }
 
 int server_auth_admit(struct server_auth *a, struct wire *w, struct errmsg *em)

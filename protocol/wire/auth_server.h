@@ -5,7 +5,7 @@
  *     for every packet that wire_next returns:
  *         switch (server_auth_packet(a, wire, &packet, em)) {
  *         case SERVER_AUTH_MORE: send wire_output and continue
- *         case SERVER_AUTH_DONE: send wire_output; see asks_database, server_auth_result
+ *         case SERVER_AUTH_DONE: send wire_output; see owner_admits, server_auth_result
  *         default: an error (< 0); log em, send wire_output and close the connection
  *         }
  *
@@ -77,9 +77,9 @@ struct server_auth_opts {
      * clients need not send the password again. May be NULL. */
     void (*learned)(void *arg, const char *user, const struct account_secret *secret);
 
-    /* If the client names a database, SERVER_AUTH_DONE comes before the OK packet. The owner checks
-     * the database and then calls server_auth_admit, which puts the OK packet. */
-    bool asks_database;
+    /* SERVER_AUTH_DONE comes before the OK packet. The owner checks the database and its limits,
+     * and then calls server_auth_admit, which puts that packet. */
+    bool owner_admits;
 
     /* Finds an account. Returns 0 or E_NOTFOUND, and must take the same time for both. Called
      * inside server_auth_packet. */
@@ -100,7 +100,7 @@ struct server_auth_result {
     enum auth_plugin plugin;
 };
 
-/* Completes the login; see asks_database. Returns SERVER_AUTH_DONE or an error. */
+/* Completes the login; see owner_admits. Returns SERVER_AUTH_DONE or an error. */
 int server_auth_admit(struct server_auth *a, struct wire *w, struct errmsg *em);
 struct server_auth *server_auth_new(const struct server_auth_opts *opts);
 void server_auth_free(struct server_auth *a); /* NULL is allowed */

@@ -7,6 +7,8 @@
  * - login: send the beginning of a login packet, and never its end
  * - guess: log in again and again, with a PASSWORD that should be wrong
  * - statements: run statements with long GTID sets, which have to be computed and waited for
+ * - changes: change their own password, again and again
+ * - status: ask for the status, again and again
  * - answers: ask for a large answer, and do not read it
  * - packets: send 16 MB of a packet, and never its end
  * - dumps: request dumps with a GTID set of a million ranges
@@ -123,6 +125,16 @@ static void statements(int fd, struct wire *w)
     buf_free(&sql);
 }
 
+/* Does not parse the answers, so it may send a statement before the last one has ended. */
+static void repeat(int fd, struct wire *w, const char *sql)
+{
+    uint8_t bytes[65536];
+    while (!is_over() && query(fd, w, sql, strlen(sql)) && recv(fd, bytes, sizeof bytes, 0) > 0) {
+        struck++;
+        wire_seq_reset(w);
+    }
+}
+
 static void answers(int fd, struct wire *w)
 {
     struct buf sql;
@@ -208,6 +220,11 @@ static void *attacker(void *arg)
         struck += !strcmp(kind, "guess") && fd >= 0;
         if (in && !strcmp(kind, "statements")) {
             statements(fd, w);
+        } else if (in && !strcmp(kind, "changes")) {
+            LOCAL_STR(sql) = mem_printf("ALTER USER CURRENT_USER() IDENTIFIED BY '%s'", password);
+            repeat(fd, w, sql);
+        } else if (in && !strcmp(kind, "status")) {
+            repeat(fd, w, "SHOW STATUS LIKE 'Holdfast_leads'");
         } else if (in && !strcmp(kind, "answers")) {
             answers(fd, w);
         } else if (in && !strcmp(kind, "packets")) {

@@ -687,12 +687,12 @@ static void closes_with_all_open(void)
 /* Above the limit, new clients get an error that says so. The sessions that are open go on. */
 static void limits_connections(void)
 {
-    enum { LIMIT = 3, MORE_BY_SOCKET = 16, REFUSED = 5 };
-    struct client in[LIMIT + MORE_BY_SOCKET], out[REFUSED];
+    enum { LIMIT = 8, QUOTA = 6, REFUSED = 5 };
+    struct client in[QUOTA], out[REFUSED];
     node_begin(FLAVOUR_MYSQL);
     node_serve();
     serve_set_limits(node.serve, &(struct serve_limits){.connections = LIMIT});
-    for (size_t i = 0; i < LIMIT + MORE_BY_SOCKET; i++) {
+    for (size_t i = 0; i < QUOTA; i++) {
         (void)client_open(&in[i]);
     }
     for (size_t i = 0; i < REFUSED; i++) {
@@ -701,13 +701,13 @@ static void limits_connections(void)
         UNIT_UINT(out[i].code, ER_CON_COUNT);
         client_close(&out[i]);
     }
-    WAIT_FOR(serve_sessions(node.serve) == LIMIT + MORE_BY_SOCKET);
+    WAIT_FOR(serve_sessions(node.serve) == QUOTA);
     UNIT_UINT(client_query(&in[0], "SELECT 1"), 0);
     client_close(&in[0]);
-    WAIT_FOR(serve_sessions(node.serve) == LIMIT + MORE_BY_SOCKET - 1);
+    WAIT_FOR(serve_sessions(node.serve) == QUOTA - 1);
     (void)client_open(&in[0]); /* there is room again */
     UNIT_UINT(client_query(&in[0], "SELECT 1"), 0);
-    for (size_t i = 0; i < LIMIT + MORE_BY_SOCKET; i++) {
+    for (size_t i = 0; i < QUOTA; i++) {
         UNIT_TRUE(serve_has_session(node.serve, in[i].id));
         client_close(&in[i]);
     }
@@ -719,7 +719,7 @@ static void limits_connections(void)
 /* Clients that connect and send nothing must not keep others out. */
 static void silence_takes_no_places(void)
 {
-    enum { LIMIT = 5, SILENT = LIMIT + 16 /* the local socket allows 16 more than the limit */ };
+    enum { LIMIT = 5, SILENT = LIMIT + 320 /* the reserve, and that of the local socket */ };
     int silent[SILENT];
     struct client c;
     node_begin(FLAVOUR_MYSQL);

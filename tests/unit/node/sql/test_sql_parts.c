@@ -238,11 +238,11 @@ static void memory_has_an_end(void)
 {
     static struct budget budget;
     struct budget_part one = {0}, same = {0}, other = {0}, small = {0}, third = {0};
-    budget_name(&budget, &one, "a");
-    budget_name(&budget, &same, "a");
-    budget_name(&budget, &other, "b");
-    budget_name(&budget, &small, "a");
-    budget_name(&budget, &third, "c");
+    budget_log_in(&budget, &one, "a", 0);
+    budget_log_in(&budget, &same, "a", 0);
+    budget_log_in(&budget, &other, "b", 0);
+    budget_log_in(&budget, &small, "a", 0);
+    budget_log_in(&budget, &third, "c", 0);
     UNIT_TRUE(budget_take(&budget, &one, BUDGET_EACH - 10));
     UNIT_TRUE(!budget_take(&budget, &same, BUDGET_SMALL + 1) && same.bytes == 0);
     UNIT_TRUE(budget_take(&budget, &small, BUDGET_SMALL));
@@ -250,13 +250,36 @@ static void memory_has_an_end(void)
     UNIT_TRUE(!budget_take(&budget, &third, BUDGET_SMALL + 1)); /* too much for all together */
     UNIT_TRUE(!budget_take(&budget, &other, BUDGET_EACH + 20)); /* too much for one account */
     UNIT_TRUE(budget_take(&budget, &one, 0) && budget_take(&budget, &same, BUDGET_SMALL + 1));
-    budget_name(&budget, &same, "b");
+    budget_log_in(&budget, &same, "b", 0);
     UNIT_TRUE(budget_take(&budget, &one, BUDGET_EACH / 2));
     UNIT_TRUE(budget_take(&budget, &one, 0) && budget_take(&budget, &same, 0) &&
               budget_take(&budget, &other, 0) && budget_take(&budget, &small, 0));
     UNIT_UINT(budget.all, 0);
 }
 
-UNIT_MAIN("sql_parts", UNIT_TEST(memory_has_an_end), UNIT_TEST(tables_hold_rows),
+static unsigned count_logins(struct budget *budget, const char *account, size_t reserve)
+{
+    unsigned n = 0;
+    while (budget_log_in(budget, &(struct budget_part){0}, account, reserve)) {
+        n++;
+    }
+    return n;
+}
+
+static void connections_have_a_quota_and_a_reserve(void)
+{
+    static struct budget budget = {.connections_max = 100};
+    struct budget_part first = {0};
+    UNIT_TRUE(budget_log_in(&budget, &first, "a", 0));
+    UNIT_UINT(count_logins(&budget, "a", 0), 74);
+    UNIT_UINT(count_logins(&budget, "b", 0), 25);
+    UNIT_UINT(count_logins(&budget, "gate_1", 8), 8);
+    UNIT_UINT(count_logins(&budget, "gate_2", 8), 8);
+    budget_log_out(&budget, &first);
+    UNIT_UINT(count_logins(&budget, "c", 0), 1);
+}
+
+UNIT_MAIN("sql_parts", UNIT_TEST(memory_has_an_end),
+          UNIT_TEST(connections_have_a_quota_and_a_reserve), UNIT_TEST(tables_hold_rows),
           UNIT_TEST(table_too_large_is_an_error), UNIT_TEST(user_variables_are_bounded),
           UNIT_TEST(tokens_are_read), UNIT_TEST(like_matches), UNIT_TEST(verdicts))
