@@ -113,7 +113,7 @@ static bool donor_try(struct copy *c, const char *address, struct buf *reasons,
         return true;
     }
     buf_printf(reasons, "\n  %s", c->r->failure.text);
-    run_add_causes(c->r, causes);
+    failure_add_causes(&c->r->failure, causes);
     run_recover(c->r, attempt, NULL);
     return false;
 }

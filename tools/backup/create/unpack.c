@@ -330,7 +330,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
         if (i < REASONS_SHOWN) {
             buf_printf(&reasons, "\n  %s: %.1500s", id, r->failure.text);
         }
-        run_add_causes(r, &causes);
+        failure_add_causes(&r->failure, &causes);
         run_recover(r, attempt, NULL);
         unpack_discard(u);
         if (!r->options.dry_run) {

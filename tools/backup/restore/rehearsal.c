@@ -82,7 +82,7 @@ static void rehearsal_run(struct run *r, const struct restore_options *o,
         catalog_verified(r, o->backup, o->is_rehearsal, damage);
     }
     if (is_damaged) {
-        run_add_causes(r, &r->failure.causes);
+        failure_add_causes(&r->failure, &r->failure.causes);
         r->failure.name = ERROR_backup_damaged;
         run_explain(r, "Backup %s is damaged. Make a new one: holdfast backup create", o->backup);
     }

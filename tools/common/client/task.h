@@ -17,7 +17,7 @@ struct task *task_start(void (*work)(void *arg), void *arg);
 bool task_has_ended(const struct task *task);
 /* Ends the task's present wait, and all later ones, as if their time were over. */
 void task_cancel(struct task *task);
-bool task_is_cancelled(void); /* is the caller a task that has been cancelled? */
+bool task_is_cancelled(void);      /* is the caller a task that has been cancelled? */
 void task_join(struct task *task); /* waits for its end, and frees it */
 
 /* Waits up to `ms` for the events of poll(2) on a descriptor, or only for the time if that is -1.

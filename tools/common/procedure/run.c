@@ -10,7 +10,9 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/mutation.h"
 #include "tools/common/client/progress.h"
+#include "tools/common/client/task.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/previous.h"
 #include "tools/common/procedure/revert.h"
@@ -122,12 +124,12 @@ bool run_fail_node(struct run *r, int outcome)
                              node->error);
 }
 
-void run_add_causes(const struct run *r, struct causes *causes)
+void failure_add_causes(const struct failure *failure, struct causes *causes)
 {
-    if (!run_ok(r)) {
-        causes_add(causes, error_name_text(r->failure.name));
-        for (size_t i = 0; i < r->failure.causes.n; i++) {
-            causes_add(causes, r->failure.causes.names[i]);
+    if (failure->name) {
+        causes_add(causes, error_name_text(failure->name));
+        for (size_t i = 0; i < failure->causes.n; i++) {
+            causes_add(causes, failure->causes.names[i]);
         }
     }
 }
@@ -236,8 +238,9 @@ void run_show(struct run *r, const char *where, const char *fmt, ...)
     BUF_FORMAT(&sql, fmt);
     if (run_ok(r)) {
         run_say(r, "  %s> %s;", where ? where : "holdfast", buf_cstr(&sql));
-        buf_str_nul(&r->statements, where ? where : "");
-        buf_str_nul(&r->statements, buf_cstr(&sql));
+        struct buf *statements = r->parent ? &r->parent->statements : &r->statements;
+        buf_str_nul(statements, where ? where : "");
+        buf_str_nul(statements, buf_cstr(&sql));
     }
 }
 
@@ -260,8 +263,7 @@ static bool run_query(struct run *r, const char *sql, struct result *result)
     double end = clock_seconds() + r->leader_timeout;
     bool unanswered = false; /* an attempt may have taken effect */
     unsigned lost = 0;
-    while (run_ok(r)) {
-
+    while (run_ok(r) && (!task_is_cancelled() || run_check_interrupt(r))) {
         int rv = node_try(r->node, sql, result);
         if (!rv) {
             return true;
@@ -430,13 +432,35 @@ static bool run_is_interrupted(void)
     return false;
 }
 
+void run_set_deadline(struct run *r, const char *server, double since, double seconds)
+{
+    if (!MUTATED(DEADLINE)) {
+        r->deadline = (struct deadline){since + seconds, seconds, server};
+    }
+}
+
+void run_clear_deadline(struct run *r)
+{
+    r->deadline = (struct deadline){.server = NULL};
+}
+
+bool run_is_overdue(const struct run *r)
+{
+    return r->deadline.server && clock_seconds() >= r->deadline.at;
+}
+
 bool run_check_interrupt(struct run *r)
 {
-    if (!r->must_finish && run_is_interrupted()) {
+    if (task_is_cancelled() || (!r->must_finish && run_is_interrupted())) {
         return run_fail(r, ERROR_interrupted, "interrupted");
     }
     if (r->tick && !r->must_finish) {
         r->tick(r, r->tick_arg);
+    }
+    if (run_is_overdue(r)) {
+        return run_fail(r, ERROR_timeout,
+                        "%s is hung or too slow: its steps have taken over %.0f s",
+                        r->deadline.server, r->deadline.seconds);
     }
     if (r->change.has_step && clock_seconds() >= r->change.recorded_at + 1) {
         return run_send_step(r, r->change.step);

@@ -12,7 +12,8 @@
  * - A source change records its steps in the cluster (run_record), so that another process can
  *   finish or undo it.
  *
- * One thread; everything blocks. The caller owns the struct from run_begin to run_end. */
+ * Everything blocks; side_run.h lets a procedure work on several servers at once. The caller owns
+ * the struct from run_begin to run_end. */
 #ifndef HOLDFAST_TOOLS_COMMON_PROCEDURE_RUN_H
 #define HOLDFAST_TOOLS_COMMON_PROCEDURE_RUN_H
 
@@ -55,6 +56,7 @@ struct failure {
 
 struct run {
     struct node *node;
+    struct run *parent; /* of a side run, which lists its statements there; otherwise NULL */
     struct run_options options;
     struct failure failure;
 
@@ -101,6 +103,10 @@ struct run {
         enum source_change_step step; /* the last one that was recorded */
         double recorded_at; /* when the cluster last heard from this process (clock_seconds) */
     } change;
+    struct deadline { /* see run_set_deadline */
+        double at, seconds;
+        const char *server;
+    } deadline;
     /* Called by run_check_interrupt, for work that must continue during every step; may be NULL. */
     void (*tick)(struct run *r, void *arg);
     void *tick_arg;
@@ -139,9 +145,8 @@ bool run_fail_version(struct run *r, const char *what);
 /* Adds a line to the message of the failure, if there is one. */
 void run_explain(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 
-/* Adds the failure, and its own causes, to those of a later error that will sum it up. Call it
- * before run_recover. */
-void run_add_causes(const struct run *r, struct causes *causes);
+/* Adds the failure, and its own causes, to those of a later error that will sum it up. */
+void failure_add_causes(const struct failure *failure, struct causes *causes);
 
 /* Steps that are allowed to fail go between run_attempt and run_recover. */
 struct attempt {
@@ -189,6 +194,12 @@ void run_hold_signals(void);
  * the cluster, at most once a second, that this runner is alive, and fails if another runner has
  * taken over. Every step calls it. */
 bool run_check_interrupt(struct run *r);
+
+/* Unless the steps on this server end within `seconds` of `since` (clock_seconds), they fail with
+ * ERROR_timeout, even in the middle of a statement. */
+void run_set_deadline(struct run *r, const char *server, double since, double seconds);
+void run_clear_deadline(struct run *r);
+bool run_is_overdue(const struct run *r);
 
 struct waiting {
     double began, timeout; /* in seconds; `began` is from clock_seconds */

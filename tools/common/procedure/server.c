@@ -17,8 +17,8 @@
 #include <strings.h>
 
 enum {
-    LOCK_MS = 200,          /* timeout of one attempt to get a lock; clients wait meanwhile */
-    LOCK_TRIES = 3,         /* attempts to get such a lock */
+    LOCK_MS = 200,       /* timeout of one attempt to get a lock; clients wait meanwhile */
+    LOCK_TRIES = 3,      /* attempts to get such a lock */
     LOCK_PAUSE_MS = 500, /* pause between two attempts */
     STOP_S = 600, /* timeout of STOP REPLICA, which waits for the transactions being applied */
     HALF_TRANSACTION_S = 65 /* STOP REPLICA waits a minute for the rest of a transaction */
@@ -65,7 +65,8 @@ static bool server_send(struct run *r, struct server *s, const char *sql, struct
     for (unsigned waited = 1; rv == E_TIMEOUT && waited < timeout; waited++) {
         /* Outside a source change a signal waits for the answer. Otherwise the statement could take
          * effect after the one that undoes it. */
-        if ((r->change.has_step || s->stops_at_signal) && !run_check_interrupt(r)) {
+        if ((r->change.has_step || s->stops_at_signal || r->deadline.server) &&
+            !run_check_interrupt(r)) {
             break;
         }
         rv = conn_await(s->conn, answer, &em);

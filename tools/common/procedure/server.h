@@ -103,7 +103,8 @@ bool server_prepare_login(struct run *r, struct server_list named);
 bool server_prepare_login_without_node(struct run *r, struct server_list named);
 /* Allows logins at more addresses, which the operator has seen and confirmed. */
 bool server_allow_login(struct run *r, struct server_list named);
-bool server_authenticate(struct run *r, struct server *s); /* for server.c: opens s->conn */
+void server_copy_login(struct run *r, const struct run *from); /* for side_run.c */
+bool server_authenticate(struct run *r, struct server *s);     /* for server.c: opens s->conn */
 /* A connection that is older than an upgrade has no r->lock_secret yet. */
 bool server_read_lock_secret(struct run *r, const struct server *s);
 bool server_check_identity(struct run *r, struct server *s); /* a part of server_open */

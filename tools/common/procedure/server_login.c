@@ -188,6 +188,18 @@ bool server_prepare_login_without_node(struct run *r, struct server_list named)
     return login_prepare(r, named, false);
 }
 
+void server_copy_login(struct run *r, const struct run *from)
+{
+    r->targets = mem_dup(from->targets, from->n_targets * sizeof *r->targets);
+    r->n_targets = from->n_targets;
+    r->has_login_policy = from->has_login_policy;
+    r->connect_quickly = from->connect_quickly;
+    memcpy(r->password, from->password, sizeof r->password);
+    buf_bytes(&r->ca, from->ca.data, from->ca.len);
+    buf_bytes(&r->cert, from->cert.data, from->cert.len);
+    buf_bytes(&r->key, from->key.data, from->key.len);
+}
+
 /* ---- one login ---- */
 
 static bool login_read_policy(struct run *r, struct login_target *t)
@@ -327,7 +339,8 @@ bool server_authenticate(struct run *r, struct server *s)
         .trust = t->trust,
         .seen = &seen,
         .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
-        .answer_ms = r->node->timeout * 1000,
+        .answer_ms = r->deadline.server && r->change.has_step ? QUICK_CONNECT_MS
+                                                              : r->node->timeout * 1000,
     };
     if (run_ok(r) && login_choose_tls(r, t, &opts, &ca) &&
         conn_open(&opts, &s->conn, &refused, &em)) {

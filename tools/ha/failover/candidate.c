@@ -3,19 +3,30 @@
  * Happy path: each server is inspected now, whatever the cluster has stored about it. In a tie, the
  * first that was named wins.
  *
- * Failure modes: the error lists everything that disqualifies each server, so that an operator can
- * fix all of it in one pass. */
+ * Failure modes: a server that is much slower than a fit one is not waited for. The error lists
+ * everything that disqualifies each server, so that an operator can fix all of it in one pass. */
 #include "tools/ha/failover/candidate.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/mutation.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/server/checks/promotion.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
+
+enum {
+    LOOK_MS = 2,
+    /* Once a candidate is fit, the others get at least this long after the start: */
+    PATIENCE_S = 1,
+    PREFERRED_PATIENCE_S = 5, /* one with a higher priority */
+    PLANNED_PATIENCE_S = 10,  /* in a switchover, while clients still write */
+    FINISH_S = 2 /* for a side run that may have stopped its server's replication for a moment */
+};
 
 /* ---- one server ---- */
 
@@ -123,77 +134,164 @@ static bool candidate_is_better(const struct candidate *a, const struct candidat
     return a->rank != b->rank ? a->rank > b->rank : a->lacks < b->lacks;
 }
 
-struct ranking {
-    const struct candidate_options *options;
-    bool planned;
-    struct candidates *list;
-    struct buf *refusals;
-    struct causes causes;
-};
-
-static void candidate_rank(struct run *r, const char *address, void *arg)
+struct candidate *candidates_best(const struct candidates *list, enum candidate_state at_least)
 {
-    struct ranking *k = arg;
-    struct candidate c = {.lacks = 0};
-    size_t at = k->list->n;
-    if (at == SERVERS_MAX || (k->options->best && !strcmp(address, run_status(r, STATUS_source)))) {
-        return;
-    }
-    struct attempt attempt = run_attempt(r);
-    server_open(r, &c.server, address);
-    if (!candidate_check(r, k->options, k->planned, &c)) {
-        server_close(&c.server);
-        if (k->options->best) {
-            buf_printf(k->refusals, "%s%s", k->refusals->len ? "; " : "", r->failure.text);
-            run_add_causes(r, &k->causes);
-            run_recover(r, attempt, "left out");
+    struct candidate *best = NULL;
+    for (struct candidate *c = list->all; c < list->all + list->n; c++) {
+        if (c->state >= at_least && c->state != CANDIDATE_OUT &&
+            (!best || candidate_is_better(c, best))) {
+            best = c;
         }
-        return;
     }
-    if (k->options->best) {
-        run_say(r, "  %s is missing %" PRIu64 " transactions%s", c.server.name, c.lacks,
-                c.extra ? ", and has read more from the source than the cluster" : "");
-    }
-    for (k->list->n++; at && candidate_is_better(&c, &k->list->all[at - 1]); at--) {
-        k->list->all[at] = k->list->all[at - 1];
-    }
-    k->list->all[at] = c;
+    return best;
 }
 
-bool candidates_find(struct run *r, const struct candidate_options *options, bool planned,
-                     struct candidates *list)
+bool candidates_are_left(const struct candidates *list)
+{
+    return candidates_best(list, CANDIDATE_INSPECTED);
+}
+
+/* ---- the side runs ---- */
+
+static void candidate_work(struct run *r, void *arg)
+{
+    struct candidate *c = arg;
+    const struct candidates *list = c->list;
+    run_read_cluster(r);
+    server_open(r, &c->server, c->address);
+    if (candidate_check(r, list->options, list->planned, c)) {
+        if (list->options->best) {
+            run_say(r, "  %s is missing %" PRIu64 " transactions%s", c->server.name, c->lacks,
+                    c->extra ? ", and has read more from the source than the cluster" : "");
+        }
+        c->inspection_s = clock_seconds() - list->began_at;
+        c->state = CANDIDATE_FIT;
+        if (list->prepare) {
+            list->prepare(r, c, list->arg);
+        }
+    }
+    bool was_fit = c->state == CANDIDATE_FIT;
+    c->state = run_ok(r) ? CANDIDATE_READY : CANDIDATE_OUT;
+    c->failure = r->failure;
+    if (!run_ok(r)) {
+        server_close(&c->server);
+    }
+    if (!run_ok(r) && !list->is_over &&
+        (was_fit ? candidates_are_left(list) : list->options->best)) {
+        report_warn("%s: %s", was_fit ? "skipping a candidate" : "left out", r->failure.text);
+    }
+}
+
+static void candidate_start(struct run *r, const char *address, void *arg)
+{
+    struct candidates *list = arg;
+    if (list->n == SERVERS_MAX) {
+        report_warn("left out: %s, because at most %d candidates are compared", address,
+                    SERVERS_MAX);
+    } else if (!list->options->best || strcmp(address, run_status(r, STATUS_source)) != 0) {
+        struct candidate *c = &list->all[list->n];
+        c->list = list;
+        snprintf(c->address, sizeof c->address, "%s", address);
+        c->side_run = side_run_start(r, candidate_work, c);
+        list->n += c->side_run != NULL;
+    }
+}
+
+/* For how long is `c` waited for, although `best` is fit? A replaced source is probably down. */
+static double candidate_patience(struct run *r, const struct candidate *c,
+                                 const struct candidate *best)
+{
+    double usual = 2 * best->inspection_s > PATIENCE_S ? 2 * best->inspection_s : PATIENCE_S;
+    double least = c->list->planned ? PLANNED_PATIENCE_S : 0;
+    for (const struct known_server *k = r->servers; k < r->servers + known_servers_count(r); k++) {
+        if (strcmp(k->address, c->address) != 0) {
+            continue;
+        }
+        if (k->status.replaced_by) {
+            return 0;
+        }
+        if (!c->list->planned &&
+            k->priority > known_server_find(r, best->server.server_id).priority) {
+            least = PREFERRED_PATIENCE_S;
+        }
+    }
+    return least > usual ? least : usual;
+}
+
+/* Returns a server whose inspection has to be waited for; NULL: there is none. */
+static const struct candidate *candidates_awaited(struct run *r, const struct candidates *list,
+                                                  bool needs_all)
+{
+    const struct candidate *best = candidates_best(list, CANDIDATE_FIT);
+    for (const struct candidate *c = list->all; c < list->all + list->n; c++) {
+        if (c->state == CANDIDATE_INSPECTED &&
+            (!best || needs_all || MUTATED(DEADLINE) ||
+             clock_seconds() < list->began_at + candidate_patience(r, c, best))) {
+            return c;
+        }
+    }
+    return NULL;
+}
+
+static void candidates_fail(struct run *r, const struct candidates *list)
 {
     LOCAL_BUF(refusals, RUN_TEXT_MAX);
-    struct ranking k = {
-        .options = options, .planned = planned, .list = list, .refusals = &refusals};
-    if (options->best) {
-        r->connect_quickly = true; /* one dead candidate must not delay the others for long */
+    struct causes causes = {.n = 0};
+    for (const struct candidate *c = list->all; c < list->all + list->n; c++) {
+        buf_printf(&refusals, "%s%s", refusals.len ? "; " : "", c->failure.text);
+        failure_add_causes(&c->failure, &causes);
+    }
+    if (list->n && !list->options->best) {
+        r->failure = list->all[0].failure;
+    }
+    run_fail_because(r, ERROR_no_candidate, causes, "there is no candidate: %s",
+                     list->n ? buf_cstr(&refusals)
+                             : "name the replica to promote; holdfast server list lists them");
+}
+
+bool candidates_find(struct run *r, struct candidates *list, bool needs_all)
+{
+    if (list->options->best) {
+        r->connect_quickly = true;
         run_say(r, "Compare the candidates:");
     }
-    known_candidates_each(r, options->named, candidate_rank, &k);
-    if (!list->n) {
-        run_fail_because(r, ERROR_no_candidate, k.causes, "there is no candidate: %s",
-                         refusals.len
-                             ? buf_cstr(&refusals)
-                             : "name the replica to promote; holdfast server list lists them");
+    list->all = mem_array(SERVERS_MAX, sizeof *list->all);
+    list->began_at = clock_seconds();
+    known_candidates_each(r, list->options->named, candidate_start, list);
+    while (run_check_interrupt(r) && candidates_awaited(r, list, needs_all)) {
+        clock_sleep(LOOK_MS);
+    }
+    if (run_ok(r) && !candidates_are_left(list)) {
+        candidates_fail(r, list);
+    }
+    for (const struct candidate *c = list->all; c < list->all + list->n; c++) {
+        if (c->state == CANDIDATE_INSPECTED) {
+            run_say(r, "  %s is too slow to wait for", c->address);
+        }
     }
     return run_ok(r);
 }
 
-void candidates_remove(struct candidates *list, size_t i, struct server *to)
+void candidate_take(struct candidate *c, struct server *to)
 {
-    CHECK(i < list->n && (!to || !to->conn));
-    if (to) {
-        *to = list->all[i].server;
-    } else {
-        server_close(&list->all[i].server);
-    }
-    memmove(&list->all[i], &list->all[i + 1], (--list->n - i) * sizeof *list->all);
+    CHECK(c->state == CANDIDATE_READY && !to->conn);
+    *to = c->server;
+    c->server = (struct server){.conn = NULL};
+    c->state = CANDIDATE_OUT;
 }
 
 void candidates_free(struct candidates *list)
 {
-    while (list->n) {
-        candidates_remove(list, 0, NULL);
+    double end = clock_seconds() + FINISH_S;
+    list->is_over = true;
+    for (struct candidate *c = list->all; c < list->all + list->n; c++) {
+        while (c->state == CANDIDATE_FIT && clock_seconds() < end) {
+            clock_sleep(LOOK_MS);
+        }
+        side_run_free(c->side_run);
+        server_close(&c->server);
     }
+    mem_free(list->all);
+    list->all = NULL;
+    list->n = 0;
 }

@@ -1,13 +1,27 @@
-/* candidate.h: which servers may become the source, and which one is the best? Nothing here changes
- * anything. All functions need run_read_cluster. */
+/* candidate.h: which servers may become the source, and which one is the best? Each server has a
+ * side run of its own, so a slow one delays no other. All functions need run_read_cluster. */
 #ifndef HOLDFAST_TOOLS_HA_FAILOVER_CANDIDATE_H
 #define HOLDFAST_TOOLS_HA_FAILOVER_CANDIDATE_H
 
+#include "tools/common/procedure/side_run.h"
 #include "tools/ha/failover/procedures.h"
 #include "tools/server/checks/inspect.h"
 
+enum candidate_state {
+    CANDIDATE_INSPECTED, /* its inspection is under way */
+    CANDIDATE_FIT,
+    CANDIDATE_READY, /* its side run has succeeded */
+    CANDIDATE_OUT    /* it has failed, or has been taken */
+};
+
 struct candidate {
+    struct candidates *list;
+    char address[SERVER_NAME_SIZE];
+    enum candidate_state state;
+    struct side_run *side_run;
     struct server server;
+    struct failure failure;
+    double inspection_s; /* how long its inspection took */
     /* The facts that decide its rank, the most important first. */
     bool may_differ; /* from the source, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
@@ -15,22 +29,32 @@ struct candidate {
     uint64_t lacks;  /* transactions */
 };
 
-/* The servers that may become the source, the best first. */
 struct candidates {
-    struct candidate all[SERVERS_MAX];
+    const struct candidate_options *options;
+    bool planned; /* for a switchover */
+    /* Continues the side run of a fit candidate; may be NULL. It should return when is_over is
+     * set. */
+    void (*prepare)(struct run *r, struct candidate *c, void *arg);
+    void *arg;
+
+    struct candidate *all; /* in the order in which they were named */
     size_t n;
+    double began_at;
+    bool is_over;
 };
 
 void candidates_free(struct candidates *list);
-#define LOCAL_CANDIDATES(name) \
-    __attribute__((cleanup(candidates_free))) struct candidates name = {.n = 0}
+#define LOCAL_CANDIDATES(name) __attribute__((cleanup(candidates_free))) struct candidates name
 
-/* Opens and inspects the servers that the options name, or else the known candidates. Fails, with
- * all reasons, if none may become the source. planned: for a switchover. */
-bool candidates_find(struct run *r, const struct candidate_options *options, bool planned,
-                     struct candidates *list);
-/* Takes a candidate out of the list. Its connection moves to *to; NULL: it is closed. */
-void candidates_remove(struct candidates *list, size_t i, struct server *to);
+/* Inspects the servers that the options name, or else the known candidates. Fails, with all
+ * reasons, if none may become the source. Once one may, the others get only a short time, unless
+ * `needs_all`; they can still become fit later. */
+bool candidates_find(struct run *r, struct candidates *list, bool needs_all);
+/* The best of those that are fit or ready, or only of those that are ready. NULL: there is none. */
+struct candidate *candidates_best(const struct candidates *list, enum candidate_state at_least);
+bool candidates_are_left(const struct candidates *list); /* is any of them not out? */
+/* Moves the connection of a ready candidate to *to. */
+void candidate_take(struct candidate *c, struct server *to);
 /* Do two candidates differ only in what they lack? Then the one that catches up first is better. */
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b);
 

@@ -9,9 +9,9 @@
  *     writable   clients can write on the new source
  *     done       nothing is left to do; after a switchover, the old source is a replica
  *
- * Failure modes: before "final", an error or a signal undoes the change. After it, the change can
- * only be finished. If this program dies, `source resume` does one or the other; a leader with a
- * failover account runs it automatically. */
+ * Failure modes: before "final", an error, a signal or a deadline undoes the change. After it, the
+ * change can only be finished. If this program dies, `source resume` does one or the other; a
+ * leader with a failover account runs it automatically. */
 #include "tools/ha/failover/change_runner.h"
 
 #include "protocol/base/check.h"
@@ -43,7 +43,8 @@ enum {
     CATCH_UP_S = 10,
     HOOK_S =
         1, /* switchover: seconds to wait for the hook; later the leader opens the old source */
-    XA_MS = 300, /* switchover: for prepared XA transactions to end, after writes have stopped */
+    XA_MS = 300,   /* switchover: for prepared XA transactions to end, after writes have stopped */
+    RESTORE_S = 3, /* for a job to restore the chosen server; the leader's rejoin can do it later */
     REPLICATES_S = 5 /* switchover: seconds for the old source to connect to a node */
 };
 
@@ -87,6 +88,16 @@ static bool change_reach(struct change_runner *c, struct server *s)
 
 /* ---- the way forward ---- */
 
+/* Clients wait during a switchover, and no failover can begin. */
+static void change_limit_switchover(struct change_runner *c)
+{
+    struct run *r = c->r;
+    if (c->planned) {
+        run_set_deadline(r, "the old or the new source", clock_seconds(),
+                         r->options.wait + CHANGE_S + LAST_BIT_S);
+    }
+}
+
 /* read_only does not stop XA COMMIT. After the switchover it would succeed on the old source, and
  * the transaction would stay prepared on the new one. */
 static void change_await_xa(struct run *r, struct server *s)
@@ -107,6 +118,7 @@ static void change_close_era(struct change_runner *c)
         run_say(r, "Stop the writes on the old source:");
         change_reach(c, &c->old);
         c->stopped_at = clock_seconds();
+        change_limit_switchover(c);
         read_only_stop_all_writes(r, &c->old);
         change_await_xa(r, &c->old);
         semi_sync_await_cluster(r, &c->old);
@@ -401,9 +413,13 @@ void change_runner_undo(struct change_runner *c)
     }
     c->taken_back = true;
     bool writable = !run_recover(r, attempt, "the old source does not accept writes");
+    if (c->is_overdue || r->options.unattended) {
+        run_set_deadline(r, c->to, clock_seconds(), RESTORE_S);
+    }
     if (change_reach(c, &c->new)) {
         change_restore_new(c);
     }
+    run_clear_deadline(r);
     run_recover(r, attempt,
                 "the chosen server is not replicating; holdfast replica rejoin fixes that");
     if (!writable) {
@@ -444,6 +460,8 @@ void change_runner_drive(struct change_runner *c)
         change_decide(c);
     }
     r->must_finish = true;
+    c->is_overdue = !run_ok(r) && run_is_overdue(r);
+    run_clear_deadline(r);
     if (change_is_at(c, SOURCE_CHANGE_FINAL) && run_ok(r)) {
         run_say(r, "Admit clients; from here on, the change cannot be undone:");
         change_open_replica(r, &c->new);
@@ -521,6 +539,7 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
     run_say(r, "%s %" PRIu64 ": from %s to %s.",
             r->options.dry_run ? "Dry run of change" : "Change", r->change.number, c->from, c->to);
     run_record(r, SOURCE_CHANGE_BEGUN);
+    change_limit_switchover(c);
     backup_sessions_end(r, &c->new); /* from now on, no new backup starts */
     if (c->planned) {
         backup_sessions_end(r, &c->old);

@@ -5,6 +5,9 @@
 
 #include "tools/common/procedure/server.h"
 
+/* The deadline for the steps before "final", if something else can be done after it. */
+enum { CHANGE_S = 8 };
+
 struct change_runner {
     struct run *r;
     struct server old, new;
@@ -15,6 +18,7 @@ struct change_runner {
     bool demoted;      /* the old source is a replica now */
     bool judged;       /* the verdict was printed */
     bool accepts_loss; /* the operator has accepted that the old source may have further commits */
+    bool is_overdue;   /* the change has failed because of its deadline */
     bool taken_back;   /* the change has failed, and the cluster follows the old source again */
 };
 

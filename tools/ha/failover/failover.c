@@ -5,8 +5,7 @@
  * one of them has everything. Until then the old source keeps its role, so it can still come back.
  *
  * Failure modes: if a candidate fails, before or during the change, the next one is tried
- * immediately.
- */
+ * immediately. A candidate that hangs in the change is abandoned if another one is ready. */
 #include "tools/ha/failover/procedures.h"
 
 #include "protocol/base/check.h"
@@ -33,19 +32,24 @@ enum {
     CATCH_UP_S = 600, /* for a candidate to apply all that it lacks */
     DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
     STALLED_S = 2,    /* how long the best candidate may wait for a lock of its clients */
-    PREFERRED_S = 1   /* a candidate that has caught up waits this long for a better one */
+    PREFERRED_S = 1,  /* a candidate that has caught up waits this long for a better one */
+    /* The others are left alone unless the best one needs longer to catch up, or for its change. */
+    OTHERS_MS = 200,
+    OTHERS_IN_CHANGE_MS = 2000,
+    SLOW_CHANGE_FACTOR = 4 /* a change takes about as long as two inspections */
 };
 
 struct failover_run {
     struct run *r;
     const struct failover_options *options;
     struct candidates candidates;
-    struct catch_up progress[SERVERS_MAX]; /* in the order of `candidates` */
     char from[SERVER_NAME_SIZE];
     bool fenced; /* the cluster has every commit that has returned */
-    bool has_ended_dumps;
-    uint64_t lacked; /* by the best candidate, since `lacked_at` */
-    double lacked_at;
+    /* When the best candidate may begin to catch up, and when the others; 0: not yet. */
+    double began_at, others_at;
+    /* the source change that is under way */
+    const struct candidate *chosen;
+    double chosen_at;
 };
 
 /* Has every commit on the old source waited for the cluster, as far as the leader has seen? */
@@ -113,100 +117,113 @@ static bool failover_check_source_is_gone(struct failover_run *p)
     return run_ok(r);
 }
 
-static void failover_remove(struct failover_run *p, size_t i, struct server *to)
-{
-    candidates_remove(&p->candidates, i, to);
-    memmove(&p->progress[i], &p->progress[i + 1], (p->candidates.n - i) * sizeof *p->progress);
-}
+/* ---- the side run of a candidate ---- */
 
 /* A candidate must also apply what it has received beyond the cluster's end. */
-static bool failover_is_ready(struct failover_run *p, size_t i)
+static bool catch_up_is_done(struct run *r, const struct failover_run *p, struct candidate *c,
+                             struct catch_up *progress)
 {
-    struct candidate *c = &p->candidates.all[i];
-    if (!replica_has_caught_up(p->r, &c->server, &p->progress[i])) {
+    bool has_all = replica_has_caught_up(r, &c->server, progress);
+    c->lacks = progress->lacks;
+    if (!has_all) {
         return false;
     }
     LOCAL_GTIDS(unapplied) = replica_unapplied(&c->server);
     return gtid_set_is_empty(unapplied) || !c->server.applies || p->options->force;
 }
 
-/* Lets every candidate go on. Returns the best one that is ready; p->candidates.n: none is. */
-static size_t failover_find_ready(struct failover_run *p)
+static bool is_first_choice(const struct failover_run *p, const struct candidate *c)
 {
-    for (size_t i = 0; i < p->candidates.n && run_ok(p->r);) {
-        struct attempt attempt = run_attempt(p->r);
-        if (failover_is_ready(p, i)) {
-            return i;
-        }
-        if (!run_ok(p->r) && p->candidates.n > 1) {
-            run_recover(p->r, attempt, "skipping a candidate");
-            failover_remove(p, i, NULL);
-        } else {
-            i++;
-        }
-    }
-    return p->candidates.n;
+    return !p->chosen && c == candidates_best(&p->candidates, CANDIDATE_FIT);
 }
+
+static bool catch_up_may_begin(const struct failover_run *p, const struct candidate *c)
+{
+    return p->began_at > 0 && (is_first_choice(p, c) || clock_seconds() >= p->others_at);
+}
+
+/* A backup, a dump or any reader of a replica can hold a lock that its applier needs. */
+static void catch_up_work(struct run *r, struct candidate *c, void *arg)
+{
+    enum { SOON_MS = 4, LATER_MS = 100 };
+    const struct failover_run *p = arg;
+    struct catch_up progress = {.may_point = true};
+    bool has_ended_backups = false, has_ended_dumps = false;
+    double unblocked_at = 0;
+    while (!catch_up_may_begin(p, c) && !p->candidates.is_over && run_check_interrupt(r)) {
+        clock_sleep(SOON_MS);
+    }
+    while (!p->candidates.is_over && run_ok(r)) {
+        if (!has_ended_backups && is_first_choice(p, c)) {
+            backup_sessions_end(r, &c->server);
+            has_ended_backups = true;
+        }
+        if (catch_up_is_done(r, p, c, &progress)) {
+            return;
+        }
+        double now = clock_seconds();
+        if (!has_ended_dumps && now - p->began_at >= DUMP_S && !p->chosen &&
+            !candidates_best(&p->candidates, CANDIDATE_READY)) {
+            dump_end_all(r, &c->server);
+            has_ended_dumps = true;
+        }
+        if (now - progress.moved_at >= STALLED_S && now - unblocked_at >= STALLED_S && !p->chosen) {
+            struct attempt attempt = run_attempt(r);
+            read_only_unblock_applier(r, &c->server);
+            run_recover(r, attempt, "cannot check for clients that block the applier");
+            unblocked_at = clock_seconds();
+        }
+        clock_sleep(now - p->began_at < 1 ? SOON_MS : LATER_MS);
+    }
+}
+
+/* ---- the choice ---- */
 
 /* If the source was not fenced, what the best candidate has received may be commits that have
  * returned. Then no other candidate will do. */
-static bool failover_may_take(const struct failover_run *p, size_t i, double ready_since)
+static bool failover_may_take(const struct failover_run *p, const struct candidate *c,
+                              double ready_since)
 {
-    const struct candidate *best = &p->candidates.all[0], *c = &p->candidates.all[i];
+    const struct candidate *best = candidates_best(&p->candidates, CANDIDATE_FIT);
     return candidates_are_equal(best, c) ||
            (c->may_differ == best->may_differ && clock_seconds() - ready_since >= PREFERRED_S &&
             (p->fenced || c->extra >= best->extra));
 }
 
-/* The locks of a dump can keep its donor from catching up. */
-static void failover_end_dumps(struct failover_run *p)
+static void failover_fail_without_candidate(struct failover_run *p, const struct candidate *last)
 {
-    for (size_t i = 0; i < p->candidates.n; i++) {
-        dump_end_all(p->r, &p->candidates.all[i].server);
+    for (size_t i = 0; !(last && last->failure.name) && i < p->candidates.n; i++) {
+        last = &p->candidates.all[i];
     }
-    p->has_ended_dumps = true;
+    CHECK(last && last->failure.name);
+    p->r->failure = last->failure;
 }
 
-/* Any reader of a replica can hold a lock that its applier needs. */
-static void failover_unblock_best(struct failover_run *p)
-{
-    bool has_advanced = p->lacked != p->progress[0].lacks || p->lacked_at <= 0;
-    if (!has_advanced && clock_seconds() < p->lacked_at + STALLED_S) {
-        return;
-    }
-    if (!has_advanced) {
-        struct attempt attempt = run_attempt(p->r);
-        read_only_unblock_applier(p->r, &p->candidates.all[0].server);
-        run_recover(p->r, attempt, "cannot check for clients that block the applier");
-    }
-    p->lacked = p->progress[0].lacks;
-    p->lacked_at = clock_seconds();
-}
-
-/* Waits until a candidate has caught up, and moves it to *chosen. */
-static bool failover_await_candidate(struct failover_run *p, struct server *chosen)
+/* Waits until a candidate has caught up. NULL: the run has failed. */
+static struct candidate *failover_await_candidate(struct failover_run *p)
 {
     struct run *r = p->r;
-    CHECK(p->candidates.n && !r->change.has_step);
+    CHECK(!r->change.has_step);
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    const struct candidate *best = NULL;
     double ready_since = 0;
-    backup_sessions_end(r, &p->candidates.all[0].server);
     while (run_ok(r)) {
-        size_t i = failover_find_ready(p);
-        if (run_ok(r) && i < p->candidates.n) {
-            ready_since = ready_since > 0 ? ready_since : clock_seconds();
-            if (failover_may_take(p, i, ready_since)) {
-                failover_remove(p, i, chosen);
-                return true;
-            }
+        struct candidate *ready = candidates_best(&p->candidates, CANDIDATE_READY);
+        if (!candidates_are_left(&p->candidates)) {
+            failover_fail_without_candidate(p, best);
+            break;
         }
-        if (i == p->candidates.n && !p->has_ended_dumps && clock_seconds() - w.began >= DUMP_S) {
-            failover_end_dumps(p);
+        ready_since = !ready ? 0 : ready_since > 0 ? ready_since : clock_seconds();
+        if (ready && failover_may_take(p, ready, ready_since)) {
+            return ready;
         }
-        failover_unblock_best(p);
-        const struct server *best = &p->candidates.all[0].server;
-        run_wait(r, &w, "%s is missing %" PRIu64 " transactions%s%s", best->name,
-                 p->progress[0].lacks, best->io_error[0] ? "; " : "", best->io_error);
+        best = candidates_best(&p->candidates, CANDIDATE_FIT);
+        if (best) {
+            run_wait(r, &w, "%s is missing %" PRIu64 " transactions%s%s", best->address,
+                     best->lacks, best->server.io_error[0] ? "; " : "", best->server.io_error);
+        } else {
+            run_wait(r, &w, "the remaining candidates are slow to answer");
+        }
         run_read_status(r);
         failover_check_source_is_gone(p);
         if (p->fenced && !failover_source_has_waited(r)) {
@@ -215,7 +232,38 @@ static bool failover_await_candidate(struct failover_run *p, struct server *chos
                      run_status(r, STATUS_source_fenced_reason));
         }
     }
-    return false;
+    return NULL;
+}
+
+/* Runs during the change, until it is decided. */
+static void failover_watch_chosen(struct run *r, void *arg)
+{
+    const struct failover_run *p = arg;
+    const struct candidate *other = candidates_best(&p->candidates, CANDIDATE_READY);
+    double slow_s = SLOW_CHANGE_FACTOR * p->chosen->inspection_s;
+    double limit_s = r->options.wait ? r->options.wait : slow_s > CHANGE_S ? slow_s : CHANGE_S;
+    if (other && other->may_differ == p->chosen->may_differ &&
+        (p->fenced || other->extra >= p->chosen->extra) && r->change.has_step) {
+        run_set_deadline(r, p->chosen->address, p->chosen_at, limit_s);
+    }
+}
+
+static void failover_promote(struct failover_run *p, struct change_runner *c)
+{
+    struct run *r = p->r;
+    struct candidate *chosen = failover_await_candidate(p);
+    if (chosen) {
+        candidate_take(chosen, &c->new);
+        p->chosen = chosen;
+        p->chosen_at = clock_seconds();
+        p->others_at = p->chosen_at + OTHERS_IN_CHANGE_MS / 1000.0;
+        r->tick = failover_watch_chosen;
+        r->tick_arg = p;
+    }
+    change_runner_run(c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_FAILOVER,
+                      p->options->force);
+    r->tick = NULL;
+    p->chosen = run_ok(r) ? p->chosen : NULL;
 }
 
 /* True: the attempt has failed, and another candidate may be tried. */
@@ -225,10 +273,8 @@ static bool failover_attempt(struct failover_run *p)
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .accepts_loss = !p->fenced && !r->options.unattended};
     snprintf(c.from, sizeof c.from, "%s", p->from);
     struct attempt attempt = run_attempt(r);
-    failover_await_candidate(p, &c.new);
-    change_runner_run(&c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_FAILOVER,
-                      p->options->force);
-    if (run_ok(r) || !c.taken_back || !p->candidates.n) {
+    failover_promote(p, &c);
+    if (run_ok(r) || !c.taken_back || !candidates_are_left(&p->candidates)) {
         return false;
     }
     CHECK(r->change.step >= SOURCE_CHANGE_UNDOING); /* the first candidate cannot become writable */
@@ -245,14 +291,18 @@ static bool failover_attempt(struct failover_run *p)
 
 void failover_run(struct run *r, const struct failover_options *options)
 {
-    struct failover_run p = {.r = r, .options = options};
+    struct failover_run p = {
+        .r = r,
+        .options = options,
+        .candidates = {.options = &options->candidate, .prepare = catch_up_work, .arg = &p}};
     if (!server_prepare_login(r, options->candidate.named) || !run_read_cluster(r)) {
         return;
     }
     snprintf(p.from, sizeof p.from, "%s", run_status(r, STATUS_source));
     change_runner_choose_number(r);
     failover_check_source_is_gone(&p);
-    if (run_ok(r) && !candidates_find(r, &options->candidate, false, &p.candidates) &&
+    /* Without a fence, a slow candidate may be the only one that has a commit. */
+    if (run_ok(r) && !candidates_find(r, &p.candidates, !failover_source_has_waited(r)) &&
         !r->options.unattended) {
         run_explain(
             r, "--waive NAME ignores a check whose name is in brackets.%s",
@@ -261,10 +311,10 @@ void failover_run(struct run *r, const struct failover_options *options)
                 : "");
     }
     failover_confirm_unfenced(&p);
-    for (size_t i = 0; i < p.candidates.n; i++) {
-        p.progress[i].may_point = true;
-    }
-    if (!run_ok(r)) {
+    if (run_ok(r)) {
+        p.began_at = clock_seconds();
+        p.others_at = p.began_at + OTHERS_MS / 1000.0;
+    } else {
         run_explain(r, "No server was changed.");
     }
     while (run_ok(r) && failover_attempt(&p)) {

@@ -26,6 +26,9 @@ static void resume_unfinished(struct run *r)
         change_runner_undo(&c);
         run_done(r, "The change was undone: the cluster follows %s.", c.from);
     } else {
+        if (r->options.unattended && !final) { /* a new failover compares the candidates again */
+            run_set_deadline(r, c.to, clock_seconds(), CHANGE_S);
+        }
         change_runner_drive(&c);
     }
     change_runner_put_json(&c);

@@ -165,7 +165,7 @@ static void switchover_fill_harmless(struct run *r, struct change_runner *c)
 void switchover_run(struct run *r, const struct candidate_options *options)
 {
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true};
-    LOCAL_CANDIDATES(candidates);
+    LOCAL_CANDIDATES(candidates) = {.options = options, .planned = true};
     struct env_addr node;
     if (!server_prepare_login(r, options->named) || !switchover_read_cluster(r)) {
         return;
@@ -175,9 +175,10 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     switchover_check_cluster(r, c.from);
     server_open(r, &c.old, c.from);
     switchover_await_long_statements(r, &c.old);
-    if (candidates_find(r, options, true, &candidates)) {
-        candidates_remove(&candidates, 0, &c.new);
+    if (candidates_find(r, &candidates, false)) {
+        candidate_take(candidates_best(&candidates, CANDIDATE_READY), &c.new);
     }
+    candidates_free(&candidates);
 
     switchover_check_old(r, &c.old);
     switchover_confirm_direct_replicas(r, &c);

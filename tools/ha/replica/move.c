@@ -738,7 +738,7 @@ void move_each_replica(struct run *r, const struct move_options *options)
     for (size_t i = 0; i < options->named.n && run_check_interrupt(r); i++) {
         struct attempt attempt = run_attempt(r);
         moving_one(r, options->named.addresses[i], options->to_source);
-        run_add_causes(r, &causes);
+        failure_add_causes(&r->failure, &causes);
         if (options->named.n > 1 && run_recover(r, attempt, NULL)) {
             buf_printf(&failures, "\n%s", r->failure.text);
         }

@@ -26,7 +26,7 @@ static void preflight_list(struct preflight *p, const char *server, enum check_i
 
 static void preflight_list_failure(struct run *r, struct preflight *p, struct attempt attempt)
 {
-    run_add_causes(r, &p->causes);
+    failure_add_causes(&r->failure, &p->causes);
     if (run_recover(r, attempt, NULL)) {
         buf_printf(&p->obstacles, "\n%s", r->failure.text);
     }

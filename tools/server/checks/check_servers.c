@@ -22,6 +22,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { INSPECTION_S = 60 };
+
 static void check_note_unreachable(struct run *r, struct attempt attempt, uint32_t server_id,
                                    struct check_report *report)
 {
@@ -255,13 +257,18 @@ static unsigned check_server(struct run *r, const struct known_server *k)
                             .advises = !r->options.unattended};
     struct check_report report;
     struct attempt attempt = run_attempt(r);
+    if (r->options.unattended) { /* or the results for the other servers would become stale */
+        run_set_deadline(r, k->address, clock_seconds(), INSPECTION_S);
+    }
     if (server_open(r, &s, k->address) && s.server_id != k->server_id) {
         run_fail(r, ERROR_other_server,
                  "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s.server_id, k->server_id);
     }
     check_await_channel(r, &s);
-    if (inspect_server(r, &s, &in)) {
+    inspect_server(r, &s, &in);
+    run_clear_deadline(r);
+    if (run_ok(r)) {
         report = in.found;
     } else {
         check_note_unreachable(r, attempt, k->server_id, &report);
