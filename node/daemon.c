@@ -388,6 +388,14 @@ static void cluster_has_contact(void *owner, struct cluster_contact *contact)
     }
 }
 
+static void cluster_has_watch(void *owner, struct cluster_watch *watch)
+{
+    const struct daemon *d = owner;
+    if (d->control.failover && !d->stopping) {
+        failover_get_watch(d->control.failover, watch);
+    }
+}
+
 static const struct cluster_handler cluster_handler = {.leading = cluster_is_leading,
                                                        .applied = cluster_applied,
                                                        .restored = cluster_was_restored,
@@ -399,7 +407,8 @@ static const struct cluster_handler cluster_handler = {.leading = cluster_is_lea
                                                        .may_fetch = cluster_may_fetch,
                                                        .reach = cluster_reaches,
                                                        .released = cluster_has_released,
-                                                       .contact = cluster_has_contact};
+                                                       .contact = cluster_has_contact,
+                                                       .watch = cluster_has_watch};
 
 /* ---- the certificate for clients ---- */
 
@@ -529,7 +538,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
                                   .tls = d->certificate.tls,
                                   .certificate_expires = tls_ctx_expires(d->certificate.tls),
                                   .member_certificate_expires = member_certificate_expires};
-    d->control.failover = failover_new(d->loop, d->cluster, d->source, d->monitor);
+    d->control.failover = failover_new(&d->control);
     failover_resume_release(d->control.failover, config->data_dir, released);
     d->control.lag = lag_new(d->loop, d->cluster);
     services_open(&d->control);

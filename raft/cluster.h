@@ -85,6 +85,17 @@ struct cluster_speed {
     uint64_t silent_ms, heard_ms;
 };
 
+/* What a member's watchdog knows (node/failover/watchdog.c). */
+struct cluster_watch {
+    bool is_known;       /* false: the member runs version 0.3 */
+    uint64_t stalled_ms; /* for how long no commit has been acknowledged, without a good reason */
+    uint64_t down_ms;    /* the same, whatever the reason */
+    uint8_t stall;       /* that reason: enum stall */
+    uint64_t spent;      /* the watchdog's last source change, if no commit has followed; or 0 */
+    uint64_t aside_ms;   /* since it gave up the lead because commits waited; 0: not recently */
+    uint64_t reached;    /* a bit for each fit candidate that it has just reached */
+};
+
 /* How long the member's next write will probably take, in microseconds. */
 uint64_t cluster_disk_us(const struct cluster_speed *speed);
 
@@ -120,6 +131,7 @@ struct cluster_member_info {
     bool polled; /* the member made its report after our last cluster_poll or cluster_read */
     enum cluster_reach reach;
     struct cluster_speed speed;
+    struct cluster_watch watch;
     uint8_t drain; /* enum drain_state */
     /* The term for which the member has handed the lead over because an operator said so; 0: none
      */
@@ -209,6 +221,8 @@ struct cluster_handler {
     uint32_t (*released)(void *owner);
     /* Fills in this node's contact with the source. May be NULL. */
     void (*contact)(void *owner, struct cluster_contact *contact);
+    /* Fills in what the watchdog of this node knows. May be NULL. */
+    void (*watch)(void *owner, struct cluster_watch *watch);
     /* For holders of tokens, as in struct peers_handler. Answer with cluster_answer_holder. Both
      * may be NULL. */
     tls_find_guest *token_key;

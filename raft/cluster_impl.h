@@ -248,6 +248,7 @@ bool cluster_majority_stays_without(const struct cluster *c, uint64_t id, size_t
 
 /* cluster_report.c */
 void cluster_report_open(struct cluster *c);
+struct cluster_watch cluster_own_watch(const struct cluster *c);
 /* Ends all waiting calls of cluster_poll and cluster_read. */
 void cluster_report_close(struct cluster *c);
 /* Appends this node's report for member `to`. */

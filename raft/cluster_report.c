@@ -86,8 +86,20 @@ static const struct field release_fields[] = {F(u32, released)};
 static const struct field history_fields[] = {F(u64, files_sum)};
 static const struct field link_fields[] = {F(flag, does_without_us)};
 static const struct field repair_fields[] = {F(u8, log_health), F(text, loss)};
+static const struct field watch_fields[] = {F(flag, watch.is_known), F(u64, watch.stalled_ms),
+    F(u64, watch.down_ms), F(u8, watch.stall), F(u64, watch.spent), F(u64, watch.aside_ms),
+    F(u64, watch.reached)};
 #undef F
 /* clang-format on */
+
+struct cluster_watch cluster_own_watch(const struct cluster *c)
+{
+    struct cluster_watch watch = {0};
+    if (c->handler->watch) {
+        c->handler->watch(c->owner, &watch);
+    }
+    return watch;
+}
 
 /* The present report of this node, without the fields that only the other members use. */
 static void cluster_own_report(const struct cluster *c, struct cluster_member_info *r)
@@ -116,6 +128,7 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
     if (c->handler->released) {
         r->released = c->handler->released(c->owner);
     }
+    r->watch = cluster_own_watch(c);
 }
 
 void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
@@ -145,6 +158,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(history_fields));
     fields_put(b, &r, FIELDS(link_fields));
     fields_put(b, &r, FIELDS(repair_fields));
+    fields_put(b, &r, FIELDS(watch_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -225,6 +239,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     }
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(repair_fields));
+    }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(watch_fields));
     }
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);

@@ -15,6 +15,8 @@
  * difference must persist longer. And a node that received leadership keeps it for a time, which
  * doubles whenever the node gives up leadership for this reason.
  *
+ * The watchdog transfers leadership, too (node/failover/watchdog.c). Speed does not undo that.
+ *
  * A node does not know the other clusters of its machine. `holdfast balance` does, and asks the
  * leader whether leadership may move to spread the leaders (cluster_may_balance).
  *
@@ -95,8 +97,15 @@ struct successor {
     uint64_t id, matched;
     bool fit; /* it has caught up, and its disk has not stalled */
     bool drained;
+    bool is_avoided; /* see is_worse_for_service */
     const struct cluster_speed *speed;
 };
+
+/* Commits have recently waited under that voter, or it could not promote a candidate. */
+static bool is_worse_for_service(const struct cluster_watch *other, const struct cluster_watch *own)
+{
+    return other->is_known && (other->aside_ms || (own->reached && !other->reached));
+}
 
 /* Fills in the next reachable voter from place *at on. False: there is none. Voters that are to be
  * removed or demoted do not count. */
@@ -116,6 +125,9 @@ static bool successor_next(const struct cluster *c, unsigned *at, struct success
                                       .speed = speed ? speed : &unknown};
             out->fit = out->matched && out->matched >= c->succession->caught_up_index &&
                        !out->speed->stalled_ms;
+            const struct cluster_member_info *report = cluster_report_of(c, s->id);
+            struct cluster_watch own = cluster_own_watch(c);
+            out->is_avoided = report && is_worse_for_service(&report->watch, &own);
             return true;
         }
     }
@@ -130,6 +142,9 @@ static bool successor_is_better(const struct successor *a, const struct successo
     }
     if (!cost_a != !cost_b) {
         return cost_a != 0;
+    }
+    if (a->is_avoided != b->is_avoided) {
+        return b->is_avoided;
     }
     if (a->drained != b->drained) {
         return b->drained;
@@ -269,7 +284,7 @@ static bool is_faster(const struct cluster *c, const struct successor *s,
                       const struct cluster_speed *own)
 {
     (void)c;
-    return !s->drained && costs_less(s->speed, own);
+    return !s->drained && !s->is_avoided && costs_less(s->speed, own);
 }
 
 static bool moves_for_speed(const struct cluster *c)
@@ -287,6 +302,7 @@ const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,
     }
     for (size_t i = 0; i < n && leader && moves_for_speed(c); i++) {
         if (infos[i].up && !infos[i].drain && costs_less(&infos[i].speed, &leader->speed) &&
+            !is_worse_for_service(&infos[i].watch, &leader->watch) &&
             (!best || infos[i].speed.commit_us < best->speed.commit_us)) {
             best = &infos[i];
         }
@@ -412,7 +428,7 @@ bool cluster_may_balance(const struct cluster *c, uint64_t to)
     }
     for (unsigned at = 0; successor_next(c, &at, &s);) {
         if (s.id == to) {
-            return s.fit && is_as_fast_as_any(c, &s);
+            return s.fit && !s.is_avoided && is_as_fast_as_any(c, &s);
         }
     }
     return false;

@@ -1,26 +1,31 @@
 /* failover.c: decides whether a replica may be promoted automatically, and says why not; see
  * failover.h.
  *
- * Happy path: the source is unreachable from the leader and a majority of the voters, and it cannot
- * commit if it is only cut off. The procedure then looks at the candidates as they are at that
- * moment.
+ * Happy path: the source is unreachable from the leader and a majority of the voters, or the
+ * watchdog finds that its commits wait. It cannot commit without the cluster. The procedure then
+ * looks at the candidates as they are at that moment.
  *
  * Failure mode: the source comes back meanwhile. The procedure's first log entry is refused then,
  * because failover_is_due is asked again for it. */
 #include "node/failover/failover_impl.h"
 
+#include "node/admin/control.h"
+#include "node/monitor/quorum.h"
 #include "node/source/client.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 enum {
     TICK_MS = 500,
     HURRIED_TICK_MS = 20, /* while the source may have just died */
-    IMMINENT_S = 3        /* the gate holds a crashed source back for this long, for a failover */
+    REPORT_AGE_MAX_S = 3, /* a member's report that is older than this is ignored */
+    SHOWN_LAG_S = 3,
+    IMMINENT_S = 3 /* the gate holds a crashed source back for this long, for a failover */
 };
 
 bool failover_is_automatic(const struct failover *f)
@@ -36,6 +41,26 @@ struct server_status failover_source_status(const struct failover *f)
 struct record_server failover_source(const struct failover *f)
 {
     return servers_get(failover_state(f), servers_source_id(failover_state(f)));
+}
+
+bool failover_source_has_started(const struct failover *f)
+{
+    struct record_server source = failover_source(f);
+    return source.starts && !source.checked_start;
+}
+
+void failover_get_voters(const struct failover *f, struct voters *voters)
+{
+    size_t n = cluster_infos(f->cluster, voters->infos, CLUSTER_MEMBERS_MAX);
+    voters->n = voters->all = voters->storing = 0;
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_member_info *m = &voters->infos[i];
+        voters->all += m->role == CLUSTER_VOTER;
+        if (m->role == CLUSTER_VOTER && m->up && m->reported && m->age < REPORT_AGE_MAX_S * ENV_S) {
+            voters->storing += !quorum_disk_hangs(m);
+            memmove(&voters->infos[voters->n++], m, sizeof *m);
+        }
+    }
 }
 
 /* ---- obstacles ---- */
@@ -114,11 +139,19 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
     return obstacle;
 }
 
-struct failover_obstacle failover_unready(struct failover *f)
+static struct failover_obstacle failover_unfit(struct failover *f, const struct record_server *s)
 {
-    const struct state *state = failover_state(f);
+    snprintf(f->obstacle, sizeof f->obstacle, "no candidate is ready; %s: %s", s->address,
+             servers_unfitness_text(failover_state(f), s->server_id).text);
+    return (struct failover_obstacle){f->obstacle, "See why each candidate is not ready",
+                                      "holdfast check --db-user USER"};
+}
+
+/* Returns what is missing from the proof that a failover would succeed now. */
+static struct failover_obstacle failover_unproved(struct failover *f, struct best_candidate *best)
+{
     struct failover_obstacle obstacle = failover_obstacle(f);
-    const struct record_server *s;
+    struct voters voters;
     if (obstacle.text) {
         return obstacle;
     }
@@ -126,17 +159,35 @@ struct failover_obstacle failover_unready(struct failover *f)
         return (struct failover_obstacle){failover_job_error(f, LANE_CHECK), FAILOVER_JOB_ACTION,
                                           NULL};
     }
-    for (size_t at = 0; (s = servers_next(state, &at));) {
-        if (s->candidate && s->server_id != servers_source_id(state)) {
-            if (servers_fitness(state, s->server_id) == FIT_NOW) {
-                return obstacle;
-            }
-            snprintf(f->obstacle, sizeof f->obstacle, "no candidate is ready; %s: %s", s->address,
-                     servers_unfitness_text(state, s->server_id).text);
-        }
+    failover_get_voters(f, &voters);
+    *best = reach_find_best(f, &voters);
+    if (best->proof == PROOF_UNFIT) {
+        return failover_unfit(f, best->server);
     }
-    return (struct failover_obstacle){f->obstacle, "See why each candidate is not ready",
-                                      "holdfast check --db-user USER"};
+    if (voters.storing <= voters.all / 2 || !fence_has_recent_entry(f)) {
+        return (struct failover_obstacle){"the cluster cannot store a source change",
+                                          "See which members are down or have a hung disk",
+                                          "holdfast member list"};
+    }
+    if (best->proof == PROOF_UNREACHED) {
+        snprintf(f->obstacle, sizeof f->obstacle,
+                 "no candidate is ready; %s: no majority of the nodes has just reached it",
+                 best->server->address);
+        return (struct failover_obstacle){
+            f->obstacle, "Check the server, and the network from each node to it. To see its state",
+            "holdfast replica list"};
+    }
+    return obstacle;
+}
+
+struct failover_obstacle failover_unready(struct failover *f)
+{
+    struct best_candidate best;
+    struct failover_obstacle obstacle = failover_unproved(f, &best);
+    if (!obstacle.text && servers_fitness(failover_state(f), best.server->server_id) != FIT_NOW) {
+        return failover_unfit(f, best.server);
+    }
+    return obstacle;
 }
 
 /* ---- the decision ---- */
@@ -189,45 +240,117 @@ bool failover_is_imminent(struct failover *f)
            env_now(f->loop) - f->due_since < IMMINENT_S * ENV_S;
 }
 
+/* ---- the report ---- */
+
+static struct outage failover_outage(struct failover *f)
+{
+    bool is_changing = source_change_owns_source(failover_state(f));
+    struct outage outage = {.seconds = watchdog_down_ms(f) / 1000,
+                            .stall = is_changing ? STALL_CHANGE : f->watchdog.stall,
+                            .next = watchdog_next_remedy(f)};
+    if (outage.stall == STALL_SILENT && failover_is_automatic(f)) {
+        outage.next = (struct next_remedy){
+            REMEDY_FAILOVER, failover_is_silent(f) ? 0 : silence_remaining(f) / ENV_MS + 1};
+    }
+    return outage;
+}
+
+static void report_state(struct failover_report *report, enum failover_state state,
+                         const char *reason)
+{
+    report->state = state;
+    snprintf(report->reason, sizeof report->reason, "%s", reason);
+}
+
+static void report_obstacle(struct failover_report *report, struct failover_obstacle obstacle)
+{
+    report_state(report, FAILOVER_NOT_POSSIBLE, obstacle.text);
+    report->action = obstacle.action;
+    report->command = obstacle.command;
+}
+
+static void report_on_lost_source(struct failover *f, struct failover_report *report)
+{
+    struct failover_obstacle obstacle = failover_obstacle(f);
+    bool is_stalled = failover_is_stalled(f);
+    if (obstacle.text) {
+        report_obstacle(report, obstacle);
+    } else if (!is_stalled && !silence_has_majority(f)) {
+        report_state(report, FAILOVER_WAITING,
+                     "the source does not answer the leader, but may answer other members");
+    } else if (f->refusal[0]) {
+        report_obstacle(report,
+                        (struct failover_obstacle){
+                            f->refusal,
+                            "The source is gone. Correct the candidate, or promote another replica",
+                            "holdfast failover HOST --db-user USER"});
+    } else {
+        report_state(report, FAILOVER_PROMOTING,
+                     is_stalled ? STALL_REASONS[f->watchdog.stall]
+                                : "the source does not answer a majority");
+    }
+}
+
+static void report_on_living_source(struct failover *f, struct failover_report *report)
+{
+    struct best_candidate best;
+    struct failover_obstacle obstacle = failover_unproved(f, &best);
+    enum stall stall = report->outage.seconds ? report->outage.stall : STALL_NONE;
+    if (obstacle.text) {
+        report_obstacle(report, obstacle);
+    } else if (stall_is_fault(stall) && watchdog_obstacle(f)) {
+        report_obstacle(
+            report, (struct failover_obstacle){watchdog_obstacle(f),
+                                               "If another server would do better, promote it",
+                                               "holdfast failover HOST --force --db-user USER"});
+    } else if (stall != STALL_NONE) {
+        report->state = FAILOVER_WAITING;
+        snprintf(
+            report->reason, sizeof report->reason, "%s%s", STALL_REASONS[stall],
+            report->outage.next.remedy && silence_flap_factor(f) > 1
+                ? "; after two recent failovers (failover_pause), the next one waits six times as long"
+                : "");
+    } else if (watchdog_is_in_doubt(f)) {
+        report_state(
+            report, FAILOVER_WAITING,
+            "no commit has been acknowledged recently, and the leader cannot see the source's sessions");
+    } else if (best.proof == PROOF_STUCK) {
+        report->state = FAILOVER_WAITING;
+        snprintf(report->reason, sizeof report->reason,
+                 "%s lags and makes no progress; a failover would wait for it",
+                 best.server->address);
+    } else {
+        report->state = FAILOVER_READY;
+        if (best.lag_s >= SHOWN_LAG_S) {
+            snprintf(report->reason, sizeof report->reason,
+                     "expect a delay of about %" PRIu64 " s, because %s lags", best.lag_s,
+                     best.server->address);
+        }
+    }
+}
+
 void failover_get_report(struct failover *f, struct failover_report *report)
 {
-    bool stalled = failover_is_stalled(f), lost = stalled || failover_is_silent(f);
-    struct failover_obstacle obstacle = lost ? failover_obstacle(f) : failover_unready(f);
-    const char *reason = "";
-    *report = (struct failover_report){.drill = f->drill_state, .drill_result = f->drill_result};
+    *report = (struct failover_report){
+        .outage = failover_outage(f), .drill = f->drill_state, .drill_result = f->drill_result};
     if (!failover_is_automatic(f)) {
         report->state = FAILOVER_OFF;
     } else if (!cluster_leading(f->cluster)) {
         report->state = FAILOVER_UNKNOWN;
     } else if (failover_awaits_recovery(f)) {
-        report->state = FAILOVER_WAITING;
-        reason = "the source is starting, and has recovery_wait seconds for that";
-    } else if (obstacle.text) {
-        report->state = FAILOVER_NOT_POSSIBLE;
-        reason = obstacle.text;
-        report->action = obstacle.action;
-        report->command = obstacle.command;
-    } else if (!lost && silence_is_prolonged(f)) {
-        report->state = FAILOVER_WAITING;
-        reason =
-            "the source does not answer; after a recent failover (failover_pause), that must last six times failover_after";
-    } else if (!lost) {
-        report->state = FAILOVER_READY;
-    } else if (!stalled && !silence_has_majority(f)) {
-        report->state = FAILOVER_WAITING;
-        reason = "the source does not answer the leader, but may answer other members";
-    } else if (f->refusal[0]) {
-        report->state = FAILOVER_NOT_POSSIBLE;
-        reason = f->refusal;
-        report->action = "The source is gone. Correct the candidate, or promote another replica";
-        report->command = "holdfast failover HOST --db-user USER";
+        report_state(report, FAILOVER_WAITING,
+                     "the source is starting, and has recovery_wait seconds for that");
+    } else if (failover_is_stalled(f) || failover_is_silent(f)) {
+        report_on_lost_source(f, report);
     } else {
-        report->state = FAILOVER_PROMOTING;
-        reason = !stalled               ? "the source does not answer a majority"
-                 : job_queue_stuck_s(f) ? "the new source cannot be made writable"
-                                        : "the source cannot write to its disk";
+        report_on_living_source(f, report);
     }
-    snprintf(report->reason, sizeof report->reason, "%s", reason);
+    if (report->outage.next.remedy == REMEDY_FAILOVER &&
+        (report->outage.stall == STALL_CHANGE ||
+         (report->state == FAILOVER_NOT_POSSIBLE && failover_obstacle(f).text &&
+          !source_change_unfinished(failover_state(f))))) {
+        report->outage.next.remedy = REMEDY_NONE;
+    }
 }
 
 void failover_log_decision(void *failover)
@@ -239,28 +362,47 @@ void failover_log_decision(void *failover)
         return;
     }
     failover_get_report(f, &r);
-    snprintf(text, sizeof text, "%s%s%s", FAILOVER_STATE_NAMES[r.state], r.reason[0] ? ": " : "",
-             r.reason);
+    /* A candidate's lag changes all the time. */
+    bool shows_reason = r.reason[0] && r.state != FAILOVER_READY;
+    snprintf(text, sizeof text, "%s%s%s", FAILOVER_STATE_NAMES[r.state], shows_reason ? ": " : "",
+             shows_reason ? r.reason : "");
     if (strcmp(text, f->logged) != 0) {
         env_log(f->loop,
-                failover_is_silent(f) || failover_mode(f) != MODE_MANAGED ? ENV_WARN : ENV_INFO,
+                failover_is_silent(f) || r.outage.seconds || failover_mode(f) != MODE_MANAGED
+                    ? ENV_WARN
+                    : ENV_INFO,
                 "failover: %s", text);
         memcpy(f->logged, text, sizeof text);
     }
+}
+
+/* The other voters fall silent within a moment of this node, so the leader asks them often. */
+static uint64_t failover_next_tick(const struct failover *f)
+{
+    uint64_t remaining = silence_is_watched(f) ? silence_remaining(f) : UINT64_MAX;
+    if (remaining) {
+        return remaining < TICK_MS * ENV_MS ? remaining + ENV_MS : TICK_MS * ENV_MS;
+    }
+    bool is_fresh = f->due_since && env_now(f->loop) - f->due_since < ENV_S;
+    return (is_fresh ? HURRIED_TICK_MS : TICK_MS) * ENV_MS;
 }
 
 static void failover_ticked(struct env_timer *timer)
 {
     struct failover *f = CONTAINER_OF(timer, struct failover, tick);
     bool hurry = silence_is_watched(f) && silence_ping(f);
-    env_timer_start(timer, (hurry ? HURRIED_TICK_MS : TICK_MS) * ENV_MS);
+    struct voters voters;
+    failover_get_voters(f, &voters);
+    reach_tend(f, &voters);
+    watchdog_tend(f, &voters);
+    (void)failover_is_necessary(f); /* notes since when */
+    env_timer_start(timer, hurry ? HURRIED_TICK_MS * ENV_MS : failover_next_tick(f));
     if (!cluster_leading(f->cluster)) {
         return;
     }
     released_store(f);
     fence_renew(f);
-    (void)failover_is_necessary(f); /* notes since when */
-    if (failover_is_silent(f)) {    /* do not wait for the members' next regular reports */
+    if (failover_is_silent(f)) { /* do not wait for the members' next regular reports */
         cluster_poll(f->cluster, failover_log_decision, f);
     } else {
         if (!failover_is_stalled(f)) {
@@ -278,19 +420,26 @@ void failover_settings_changed(struct failover *f)
     released_forget_if_stored(f);
     bool wanted = failover_mode(f) != MODE_COPY || silence_is_watched(f);
     if (wanted && !f->ticking) {
+        f->watchdog.source_id = 0; /* so it counts from now */
         env_timer_start(&f->tick, 0);
     } else if (!wanted) {
         env_timer_stop(&f->tick);
+        sessions_tend(f, false);
     }
     f->ticking = wanted;
 }
 
 void failover_leading(struct failover *f)
 {
-    f->heard_at = env_now(f->loop);
+    silence_leading(f);
+    watchdog_leading(f);
+    f->index_at = env_now(f->loop);
     f->fence_seen = 0;
     f->refusal[0] = 0;
     job_queue_leading(f);
+    if (f->ticking) { /* a failover may be due already */
+        env_timer_start(&f->tick, 0);
+    }
 }
 
 static bool failover_answer_link(const void *failover)
@@ -298,13 +447,13 @@ static bool failover_answer_link(const void *failover)
     return failover_holds_all_commits(failover);
 }
 
-struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
-                              struct monitor *monitor)
+struct failover *failover_new(const struct control *control)
 {
-    struct failover *f = MEM_NEW(struct failover, .loop = loop, .cluster = cluster,
-                                 .source = source, .monitor = monitor);
-    env_timer_open(loop, &f->tick, failover_ticked);
-    source_set_fence(source, failover_answer_link, f);
+    struct failover *f = MEM_NEW(struct failover, .control = control, .loop = control->loop,
+                                 .cluster = control->cluster, .source = control->source,
+                                 .monitor = control->monitor);
+    env_timer_open(f->loop, &f->tick, failover_ticked);
+    source_set_fence(f->source, failover_answer_link, f);
     failover_settings_changed(f);
     return f;
 }
@@ -315,4 +464,7 @@ void failover_stop(struct failover *f)
     source_set_fence(f->source, NULL, NULL);
     env_timer_close(&f->tick);
     client_end(&f->ping);
+    client_end(&f->sessions.client);
+    gtid_set_free(f->watchdog.executed);
+    f->watchdog.executed = NULL;
 }

@@ -3,6 +3,8 @@
  * node/failover/jobs.c starts the procedure that does the work.
  *
  * - silence.c: is the source gone?
+ * - watchdog.c, sessions.c: is a commit due, although none is acknowledged?
+ * - reach.c: which voters reach which candidates?
  * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
  *   answers are replicated while it is running.
  * - released.c: was it released while the cluster had no majority?
@@ -18,11 +20,13 @@
 
 #include "node/monitor/monitor.h"
 #include "protocol/policy/decisions.h"
+#include "protocol/policy/watchdog.h"
 
+struct control;
 struct failover;
 
-struct failover *failover_new(struct env *loop, struct cluster *cluster, struct source *source,
-                              struct monitor *monitor);
+/* Only the loop, the cluster, the source and the monitor of `control` have to be set yet. */
+struct failover *failover_new(const struct control *control);
 void failover_stop(struct failover *f); /* then free `f` with mem_free when cluster_close is done */
 void failover_leading(struct failover *f); /* this node has begun or ceased to lead */
 /* call it when the replicated state has changed, apart from binlog events */
@@ -32,9 +36,13 @@ void failover_settings_changed(struct failover *f);
 
 /* Is the source gone, as far as this node can tell? */
 bool failover_is_silent(const struct failover *f);
-/* Does the source answer, but has been unable to write for so long that a ready candidate should
- * replace it? The evidence comes from the source itself, so no other member has to confirm it. */
-bool failover_is_stalled(const struct failover *f);
+
+/* ---- watchdog.c and reach.c ---- */
+
+/* For this node's reports: `watch` in struct cluster_handler. */
+void failover_get_watch(const struct failover *f, struct cluster_watch *watch);
+/* The address of a candidate that other voters reach and this one does not; NULL: there is none. */
+const char *failover_missed_candidate(const struct failover *f, uint64_t node_id);
 
 /* ---- fence.c ---- */
 
@@ -70,9 +78,10 @@ struct failover_obstacle {
     const char *action, *command;
 };
 
-/* Would a failover fail if the source died now? The text is valid until the next call. */
+/* Would a failover fail or have to wait if the source died now? The text is valid until the next
+ * call. */
 struct failover_obstacle failover_unready(struct failover *f);
-/* Is the source gone, and does nothing speak against a failover? */
+/* Is the source gone or stalled, and does nothing speak against a failover? */
 bool failover_is_due(struct failover *f);
 /* Will a failover begin in a moment? Then the gate must not let the source start. */
 bool failover_is_imminent(struct failover *f);
@@ -83,9 +92,14 @@ void failover_hear_guard(struct failover *f);
 
 struct failover_report {
     enum failover_state state;
-    /* why a failover is not possible, or what it waits for; "": nothing */
+    /* why a failover is not possible, what it waits for, or how long it would take; may be "" */
     char reason[800];
     const char *action, *command; /* if a failover is not possible: those of the obstacle */
+    struct outage {
+        uint64_t seconds; /* 0: writes are not down, and the rest is void */
+        enum stall stall;
+        struct next_remedy next;
+    } outage;
     enum drill_state drill;
     const char *drill_result; /* the last message of the drill */
 };
@@ -106,7 +120,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane lane,
 /* Is the next JOB_CHECK a routine one, which no event has caused? */
 bool failover_check_is_routine(const struct failover *f);
 /* Must the job of this lane be killed? */
-bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane);
+bool failover_job_is_obsolete(struct failover *f, enum job_lane lane);
 /* `result`: the error or the final message of the job, which is only shown. */
 void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
 /* The same for a job in which a CHECK has failed. */

@@ -33,8 +33,45 @@ struct verifier {
     } turns[VERIFIER_REPLICAS_MAX], *running;
 };
 
+struct watchdog {
+    struct gtid_set *executed; /* the cluster's, at the last tick */
+    uint32_t source_id;
+    uint64_t progress_at; /* of the last acknowledged commit, or else of the last source change */
+    uint64_t well_at;     /* the same, or when no commit was due */
+    uint64_t calm_at;     /* the same, or when commits waited for a reason that is no fault */
+    enum stall stall;     /* the leader's last finding, from `found_at` */
+    uint64_t found_at;
+    uint64_t up_at;    /* the last tick at which this leader had no sign that writes were down */
+    bool has_given_up; /* calm_at has moved only because there was no finding for long */
+    uint64_t confirmed_at; /* this leader first found a fault after calm_at; 0: it has not */
+    uint64_t link_read;    /* source_status.read when the link last counted as busy */
+    uint64_t spent;        /* see struct cluster_watch */
+    uint64_t aside_at, transfer_at; /* of the last handover, and of the earliest next one */
+};
+
+struct sessions_seen {
+    enum sessions_state state;
+    uint64_t oldest_writer_s, asked_at;
+};
+
+struct sessions {
+    struct client *client;
+    struct env_addr address;
+    uint64_t next_at; /* of the next login, or of the statement that keeps the connection alive */
+    struct sessions_seen looking, seen; /* the look that is under way, and the last complete one */
+    uint64_t answered_at;
+};
+
+struct reach {
+    uint64_t reached; /* see struct cluster_watch */
+    struct blind_voter {
+        uint64_t id, missed, since;
+    } blind[CLUSTER_MEMBERS_MAX];
+};
+
 /* All times are ns of the loop's clock, unless a comment says otherwise. */
 struct failover {
+    const struct control *control;
     struct env *loop;
     struct cluster *cluster;
     struct source *source;
@@ -51,8 +88,23 @@ struct failover {
     uint64_t closed_at;           /* when the source closed our connection; 0: it has not */
     bool refused;                 /* it has refused the last attempt to connect */
 
+    bool cannot_try;          /* this node could not even make that attempt */
+    uint64_t leader_heard_at; /* when the source last answered the previous leader */
+    struct committed_end {    /* MariaDB: the end of the last commit that it has confirmed */
+        char file[FILE_NAME_SIZE];
+        uint64_t offset;
+        uint64_t asked_at; /* 0: the end is unknown */
+    } committed_end;
+    uint64_t pinged_at;
+    uint64_t decision_asked_at; /* when the runner first asked for the step "final"; 0: not yet */
+
+    struct watchdog watchdog; /* watchdog.c */
+    struct sessions sessions; /* sessions.c */
+    struct reach reach;       /* reach.c */
+
     /* fence.c */
     bool proposing;
+    uint64_t index, index_at; /* the last entry that was applied, and when */
     /* when the source was last seen to wait for our ACKs, seconds since 1970 */
     uint64_t fence_seen;
 
@@ -73,6 +125,7 @@ struct failover {
     struct lane {
         enum failover_job running;
         uint64_t began_at, next_at; /* no job starts before next_at */
+        uint64_t began_change;      /* the newest source change at began_at */
         unsigned failures;          /* in a row */
         char error[500];            /* of the last one; "": it has a problem of its own */
     } lanes[JOB_LANES];
@@ -81,12 +134,12 @@ struct failover {
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
-    struct stuck_change { /* consecutive failures of JOB_RESUME to make the new source writable */
-        uint64_t number, link_bytes; /* the change, and source_status.bytes at the first failure */
-        uint64_t first_at, last_at;
-    } stuck;
-    uint64_t checked_change; /* the newest source change when JOB_CHECK was last started */
-    uint64_t checked_at;     /* see failover_checked_at */
+    uint64_t reopen_hung_at;  /* when a JOB_REOPEN was last seen to hang */
+    bool wants_handover;      /* a failover has failed, and the watchdog has not seen that yet */
+    bool failover_has_failed; /* the last job was a JOB_FAILOVER that could not even begin a change
+                               */
+    uint64_t checked_change;  /* the newest source change when JOB_CHECK was last started */
+    uint64_t checked_at;      /* see failover_checked_at */
     bool wants_check;
     uint32_t rejoined_last; /* the server of the last JOB_REJOIN */
     enum failover_job wanted_switch;
@@ -118,20 +171,80 @@ bool failover_is_automatic(const struct failover *f); /* the setting, whatever t
 struct server_status failover_source_status(const struct failover *f);
 struct record_server failover_source(const struct failover *f);
 void failover_log_decision(void *failover);
+/* Has the gate let the source start, while the cluster has not opened it since? */
+bool failover_source_has_started(const struct failover *f);
+
+/* The voters that are reachable and have sent a recent report, this node included. */
+struct voters {
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n;
+    size_t all;     /* the number of voters, reachable or not */
+    size_t storing; /* those that can store the binlog */
+};
+void failover_get_voters(const struct failover *f, struct voters *voters);
 
 /* ---- silence.c ---- */
 
-/* Has the source been silent for failover_after seconds, during failover_pause? */
-bool silence_is_prolonged(const struct failover *f);
+uint64_t silence_length(const struct failover *f);
+/* The time until failover_is_silent, if the source stays silent. */
+uint64_t silence_remaining(const struct failover *f);
+/* How many times as long as usual a failover has to wait, because of recent ones. */
+uint64_t silence_flap_factor(const struct failover *f);
+void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader);
+void silence_leading(struct failover *f);
 bool silence_is_watched(const struct failover *f);
 void silence_settings_changed(struct failover *f);
 /* Sends the next ping. True: the source may have just died, so call it again very soon. */
 bool silence_ping(struct failover *f);
+/* Call it when a failover is about to become final. True: the old source has not said since the
+ * first such call whether it has released a waiting commit. */
+bool silence_awaits_committed_end(struct failover *f);
 /* True if the source is gone for a majority of the voters, and no voter reaches it. */
 bool silence_has_majority(const struct failover *f);
 
+/* ---- watchdog.c ---- */
+
+void watchdog_tend(struct failover *f, const struct voters *voters);
+void watchdog_leading(struct failover *f);
+bool watchdog_probes(const struct failover *f);
+struct next_remedy watchdog_next_remedy(const struct failover *f);
+/* Does the watchdog want to replace the source now? The other members need not confirm that. */
+bool failover_is_stalled(const struct failover *f);
+/* Why will it not, whatever the candidates do? NULL: there is no such reason. */
+const char *watchdog_obstacle(const struct failover *f);
+/* Has no commit been acknowledged for a while, without anything that says why? */
+bool watchdog_is_in_doubt(const struct failover *f);
+uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, or only just */
+/* Call it when a source change begins because of failover_is_stalled. */
+void watchdog_spend(struct failover *f, uint64_t change_number);
+
+enum handover { HANDOVER_FOR_SOURCE, HANDOVER_FOR_CANDIDATES, HANDOVER_FOR_JOB };
+/* Transfers the leadership, if another voter may do better. */
+void watchdog_hand_over(struct failover *f, enum handover why);
+
+/* ---- sessions.c ---- */
+
+/* Keeps the connection open. `looks`: it also asks for the sessions, once a second. */
+void sessions_tend(struct failover *f, bool looks);
+struct sessions_seen sessions_last_seen(const struct failover *f);
+
+/* ---- reach.c ---- */
+
+void reach_tend(struct failover *f, const struct voters *voters);
+
+struct best_candidate {
+    const struct record_server *server; /* NULL: there is no candidate */
+    enum { PROOF_UNFIT, PROOF_UNREACHED, PROOF_STUCK, PROOF_READY } proof;
+    uint64_t lag_s;
+};
+struct best_candidate reach_find_best(const struct failover *f, const struct voters *voters);
+
 /* ---- fence.c ---- */
 
+/* Has the source confirmed a commit that the cluster lacks? */
+bool fence_was_passed(const struct failover *f);
+/* Has the cluster recently committed an entry? If need be, fence_renew proposes one for that. */
+bool fence_has_recent_entry(const struct failover *f);
 void fence_renew(struct failover *f);
 /* f->proposing is set until the record is stored, or that has failed. */
 void fence_propose(struct failover *f, struct record *record);
@@ -151,7 +264,5 @@ void sql_put_doubt(struct table *table, const struct control *control, uint32_t 
 /* ---- job_queue.c ---- */
 
 void job_queue_leading(struct failover *f);
-/* For how many seconds has every attempt to make the new source writable failed? */
-uint64_t job_queue_stuck_s(const struct failover *f);
 
 #endif

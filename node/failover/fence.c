@@ -11,7 +11,9 @@
 #include <string.h>
 
 enum {
-    RENEW_S = 3600,          /* the record is written at least this often */
+    RENEW_S = 3600, /* the record is written at least this often */
+    IDLE_S =
+        5, /* and after this long without any entry, as proof that a failover could be stored */
     NEVER_GIVES_UP = 4294967 /* seconds; the longest semi-sync timeout that MySQL documents */
 };
 
@@ -69,6 +71,23 @@ void fence_propose(struct failover *f, struct record *record)
 
 static struct record_fence fence_current(const struct failover *f);
 
+bool fence_has_recent_entry(const struct failover *f)
+{
+    return failover_state(f)->index != f->index ||
+           env_now(f->loop) - f->index_at < 2 * IDLE_S * ENV_S;
+}
+
+static void fence_repeat_if_idle(struct failover *f)
+{
+    if (failover_state(f)->index != f->index) {
+        f->index = failover_state(f)->index;
+        f->index_at = env_now(f->loop);
+    } else if (env_now(f->loop) - f->index_at >= IDLE_S * ENV_S && !f->proposing &&
+               failover_is_automatic(f) && failover_mode(f) == MODE_MANAGED && fence_read(f).era) {
+        fence_propose(f, &(struct record){.kind = RECORD_FENCE, .fence = fence_read(f)});
+    }
+}
+
 void fence_renew(struct failover *f)
 {
     const struct state *state = failover_state(f);
@@ -78,6 +97,7 @@ void fence_renew(struct failover *f)
     struct monitor_report report;
     source_get_status(f->source, &link);
     monitor_get_report(f->monitor, &report);
+    fence_repeat_if_idle(f);
     if (link.phase != SOURCE_STREAMING || link.catching_up || !state_era(state) ||
         source_change_owns_source(state) || f->proposing || !report.checks->n) {
         return;
@@ -141,6 +161,28 @@ static struct record_fence fence_current(const struct failover *f)
     return is_of_source ? r : (struct record_fence){0};
 }
 
+/* The names of a server's files differ only in a number, which may gain a digit. */
+static bool end_is_beyond(const struct committed_end *end, const char *file, uint64_t offset)
+{
+    size_t n = strlen(end->file), held = strlen(file);
+    int order = n == held ? strcmp(end->file, file) : n > held ? 1 : -1;
+    return order > 0 || (!order && end->offset > offset);
+}
+
+bool fence_was_passed(const struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    const struct source_change *change = source_change_newest(state);
+    const struct era_end *closed = source_change_owns_source(state) && change->end.era
+                                       ? &change->end
+                                       : source_change_earlier_end(state);
+    if (f->committed_end.asked_at <= f->watchdog.progress_at || !state_file(state)) {
+        return false;
+    }
+    return closed ? end_is_beyond(&f->committed_end, closed->file, closed->offset)
+                  : end_is_beyond(&f->committed_end, state_file(state)->name, state->boundary);
+}
+
 /* Returns the record, with the reasons added that are not settings of the source. */
 static struct record_fence fence_judge(const struct failover *f)
 {
@@ -155,6 +197,7 @@ static struct record_fence fence_judge(const struct failover *f)
               "commits"
         : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
         : monitor_get_proof(f->monitor).returns_early ? "a probe had returned before its ACK"
+        : fence_was_passed(f) ? "it had confirmed a commit that the cluster is missing"
         : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"
                                                       : NULL;
     if (why) {

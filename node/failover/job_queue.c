@@ -3,7 +3,8 @@
  * Nothing is queued for long: each job follows from the replicated state and from the link. So the
  * next leader finds the same work. Only a requested switchover is lost with its leader.
  *
- * Failure modes: a job that fails is retried, after an increasing delay. */
+ * Failure modes: a job that fails is retried, after an increasing delay. If writes are down,
+ * another leader gets a try first. A job that is in the way of a failover is killed. */
 #include "node/failover/failover_impl.h"
 #include "protocol/dialect/dialect.h"
 
@@ -14,6 +15,8 @@ enum {
     RUNNER_SILENT_S = 5,  /* a runner that gives no sign of life for this long is gone */
     RETRY_FIRST_MS = 250, /* pause after a job that failed; it doubles with each failure in a row */
     RETRY_DOUBLINGS = 4,
+    TURN_S = 10, /* for a job that has begun although a failover is due */
+    REOPEN_HANGS_S = 3,
     CHECK_EVERY_S = 5,
     REJOIN_RETRY_S = 1, /* it doubles, too, if the rejoin had run for long: that loads the source */
     REJOIN_DOUBLINGS = 10,
@@ -37,38 +40,6 @@ bool failover_runner_is_gone(const struct failover *f)
     return !f->runner_at || env_now(f->loop) - f->runner_at >= RUNNER_SILENT_S * ENV_S;
 }
 
-/* ---- a change that can be neither undone nor finished ---- */
-
-static struct stuck_change stuck_from_now(const struct failover *f)
-{
-    const struct source_change *change = source_change_unfinished(failover_state(f));
-    struct source_status link;
-    source_get_status(f->source, &link);
-    return (struct stuck_change){change && change->step == SOURCE_CHANGE_FINAL ? change->number : 0,
-                                 link.bytes, env_now(f->loop), env_now(f->loop)};
-}
-
-/* A source that writes its binlog is not stuck: an operator may have opened it manually. */
-static bool is_still_stuck(const struct failover *f)
-{
-    struct stuck_change now = stuck_from_now(f);
-    return now.number && now.number == f->stuck.number && now.link_bytes == f->stuck.link_bytes;
-}
-
-/* Any other job restarts the count, so that a failing failover does not starve JOB_RESUME. */
-static void note_if_stuck(struct failover *f, enum failover_job ended)
-{
-    if (ended != JOB_RESUME || !is_still_stuck(f)) {
-        f->stuck = stuck_from_now(f);
-    }
-    f->stuck.last_at = env_now(f->loop);
-}
-
-uint64_t job_queue_stuck_s(const struct failover *f)
-{
-    return is_still_stuck(f) ? (f->stuck.last_at - f->stuck.first_at) / ENV_S : 0;
-}
-
 /* ---- which job? ---- */
 
 static void switch_ended(struct failover *f, bool ok, const char *result)
@@ -86,8 +57,7 @@ static void switch_ended(struct failover *f, bool ok, const char *result)
 static enum reopening choose_reopening(const struct failover *f, const struct source_status *link)
 {
     const struct state_era *era = state_era(failover_state(f));
-    struct record_server source = failover_source(f);
-    bool has_passed_gate = failover_has_account(f) && source.starts && !source.checked_start;
+    bool has_passed_gate = failover_has_account(f) && failover_source_has_started(f);
     if (!era || !link->registered || (link->since_wall == f->link_seen && !has_passed_gate)) {
         return REOPEN_NOTHING;
     }
@@ -96,15 +66,22 @@ static enum reopening choose_reopening(const struct failover *f, const struct so
                             failover_has_account(f), dialect.starts_without_semi_sync);
 }
 
+/* A failover that keeps failing takes turns with the job that would open the present source. A
+ * runner whose source has to be replaced is not waited for. */
 static enum failover_job choose_source_job(struct failover *f, const struct source_status *link)
 {
-    enum failover_job job = decide_job(
-        &(struct job_facts){.has_account = failover_has_account(f),
-                            .has_unfinished_change = source_change_unfinished(failover_state(f)),
-                            .runner_is_gone = failover_runner_is_gone(f),
-                            .failover_is_due = failover_is_due(f),
-                            .reopening = choose_reopening(f, link),
-                            .requested = f->wanted_switch});
+    bool is_unfinished = source_change_unfinished(failover_state(f));
+    enum reopening reopening = choose_reopening(f, link);
+    bool yields = f->failover_has_failed && (is_unfinished || reopening) && !failover_is_silent(f);
+    bool is_due = !yields && failover_is_due(f);
+    f->failover_has_failed = false;
+    enum failover_job job =
+        decide_job(&(struct job_facts){.has_account = failover_has_account(f),
+                                       .has_unfinished_change = is_unfinished,
+                                       .runner_is_gone = is_due || failover_runner_is_gone(f),
+                                       .failover_is_due = is_due,
+                                       .reopening = reopening,
+                                       .requested = f->wanted_switch});
     if (job == JOB_FAILOVER) {
         failover_log_decision(f);
         if (f->wanted_switch) { /* it must not move the role away from the new source */
@@ -160,33 +137,65 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     struct source_status link;
     bool is_urgent = which == LANE_CHECK && check_is_urgent(f);
     if (lane->running || !cluster_leading(f->cluster) ||
+        (which == LANE_SOURCE && f->wants_handover) ||
         (env_now(f->loop) < lane->next_at && !is_urgent)) {
         return JOB_NONE;
     }
     source_get_status(f->source, &link);
     bool calm = failover_has_account(f) && link.registered && !source_change_unfinished(state) &&
                 failover_mode(f) != MODE_COPY;
+    /* A check would only hang on such a source, and leave its statement behind. */
+    bool is_stalled = stall_is_fault(f->watchdog.stall) && watchdog_down_ms(f);
     if (which == LANE_SOURCE) {
         lane->running = choose_source_job(f, &link);
     } else if (which == LANE_REJOIN && calm) {
         lane->running = choose_rejoin(f, address);
         lane->failures = lane->running ? lane->failures : 0;
-    } else if (calm) {
+    } else if (calm && !is_stalled) {
         f->checked_change = newest_change(f);
         f->wants_check = false;
         lane->running = JOB_CHECK;
     }
     lane->began_at = env_now(f->loop);
+    lane->began_change = newest_change(f);
     return lane->running;
 }
 
-/* JOB_REOPEN may hang on a source that has died again, and no promotion can start meanwhile. A node
- * that does not lead any more must leave the servers to the new leader. */
-bool failover_job_is_obsolete(const struct failover *f, enum job_lane lane)
+static bool job_has_replaced_source(const struct failover *f)
 {
-    enum failover_job job = f->lanes[lane].running;
-    return (job == JOB_REOPEN && failover_is_silent(f)) ||
-           ((job == JOB_REJOIN || job == JOB_CHECK) && !cluster_leading(f->cluster));
+    return newest_change(f) != f->lanes[LANE_SOURCE].began_change &&
+           source_change_is_final(source_change_newest(failover_state(f)));
+}
+
+/* A JOB_FAILOVER is in the way only if a source that it has not replaced yet can be opened, or if
+ * it has made a new source that needs a failover in turn. */
+static bool job_blocks_failover(struct failover *f)
+{
+    const struct lane *lane = &f->lanes[LANE_SOURCE];
+    bool has_had_turn = env_now(f->loop) - lane->began_at >= TURN_S * ENV_S;
+    if (!lane->running || !failover_is_due(f)) {
+        return false;
+    }
+    if (lane->running != JOB_FAILOVER) {
+        return lane->began_at < f->due_since || has_had_turn;
+    }
+    return newest_change(f) != lane->began_change
+               ? job_has_replaced_source(f)
+               : has_had_turn && f->watchdog.stall == STALL_CLOSED;
+}
+
+/* A node that does not lead any more must leave the servers to the new leader. */
+bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
+{
+    const struct lane *lane = &f->lanes[which];
+    if (which != LANE_SOURCE) {
+        return lane->running && !cluster_leading(f->cluster);
+    }
+    if (lane->running == JOB_REOPEN &&
+        env_now(f->loop) - lane->began_at >= REOPEN_HANGS_S * ENV_S) {
+        f->reopen_hung_at = env_now(f->loop);
+    }
+    return (lane->running == JOB_REOPEN && failover_is_silent(f)) || job_blocks_failover(f);
 }
 
 /* Returns the pause after this failure, if it doubles each time. */
@@ -215,9 +224,6 @@ static void job_ended(struct failover *f, enum job_lane which, bool ok, bool is_
                            : job == JOB_REJOIN ? REJOIN_RETRY_S
                                                : 0) *
                               ENV_S;
-    if (which == LANE_SOURCE) {
-        note_if_stuck(f, job);
-    }
     if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
         switch_ended(f, ok, result);
     } else if (ok) {
@@ -234,6 +240,9 @@ static void job_ended(struct failover *f, enum job_lane which, bool ok, bool is_
                                               : NULL,
                                           result, RETRY_FIRST_MS * ENV_MS, RETRY_DOUBLINGS);
         f->link_seen = 0;
+        f->failover_has_failed = job == JOB_FAILOVER && newest_change(f) == lane->began_change;
+        f->wants_handover = job == JOB_FAILOVER && failover_is_due(f) &&
+                            !job_has_replaced_source(f);
     } else if (is_broken || now - lane->began_at >= LONG_REJOIN_S * ENV_S) {
         lane->next_at = now + lane_failed(lane, "make a server a replica again", result,
                                           REJOIN_RETRY_S * ENV_S, REJOIN_DOUBLINGS);
@@ -310,7 +319,8 @@ enum leave_state failover_leave_state(const struct failover *f, uint32_t server_
 void job_queue_leading(struct failover *f)
 {
     f->runner_at = env_now(f->loop);
-    f->link_seen = f->stuck.number = 0;
+    f->link_seen = 0;
+    f->failover_has_failed = f->wants_handover = false;
     for (size_t i = 0; i < JOB_LANES; i++) {
         f->lanes[i].failures = 0;
     }

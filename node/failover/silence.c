@@ -13,20 +13,25 @@
  *   alive, so any byte from it counts as an answer.
  * - This node cannot even try, because the source's name is unknown or a TLS file is missing. That
  *   says nothing about the source, and does not count as silence.
- * - The leader changes. The new leader counts the silence from zero. */
+ * - The leader changes. The new leader counts from the last answer that either of them has had.
+ *
+ * While commits wait on MariaDB, the query asks for the end of its last confirmed commit, because
+ * KILL QUERY can release a commit there without an ACK. */
 #include "node/failover/failover_impl.h"
 
 #include "node/source/client.h"
-#include "protocol/policy/proof.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 enum {
-    ANSWER_S = 10,        /* time limit of the query that tests whether the source answers */
-    REPORT_AGE_MAX_S = 3, /* a member's report that is older than this is ignored */
-    HURRY_S = 2,          /* ping often for this long after the source has closed a connection */
-    PAUSE_FACTOR = 6      /* during failover_pause, silence has to last 6x failover_after */
+    ANSWER_S = 10,      /* time limit of the query that tests whether the source answers */
+    WAITING_S = 3,      /* commits have waited for this long before the query changes */
+    HURRY_S = 2,        /* ping often for this long after the source has closed a connection */
+    FLAP_FAILOVERS = 2, /* after this many within failover_pause, the next one waits longer */
+    FLAP_FACTOR = 6
 };
 
 static uint64_t failover_after_ns(const struct failover *f)
@@ -62,60 +67,96 @@ static bool silence_process_has_ended(const struct failover *f)
            (f->was_changing || link.phase != SOURCE_STREAMING);
 }
 
-/* Was the last automatic failover less than failover_pause ago? */
-static bool silence_is_in_pause(const struct failover *f)
+uint64_t silence_flap_factor(const struct failover *f)
 {
     const struct state *state = failover_state(f);
     uint64_t pause = setting_number(state, SETTING_ID_failover_pause) * 1000000;
-    for (size_t i = state->n_source_changes; i--;) {
+    size_t recent = 0;
+    for (size_t i = 0; i < state->n_source_changes; i++) {
         const struct source_change *h = &state->source_changes[i];
-        if (h->kind == SOURCE_CHANGE_AUTO && source_change_is_final(h)) {
-            return env_wall(f->loop) < h->since + pause;
-        }
+        recent += h->kind == SOURCE_CHANGE_AUTO && source_change_is_final(h) &&
+                  env_wall(f->loop) < h->since + pause;
     }
-    return false;
+    return recent >= FLAP_FAILOVERS ? FLAP_FACTOR : 1;
+}
+
+uint64_t silence_length(const struct failover *f)
+{
+    return env_now(f->loop) - silence_heard_at(f);
+}
+
+/* Servers flap if they stall under their load. A port that refuses connections is not a stall. */
+uint64_t silence_remaining(const struct failover *f)
+{
+    uint64_t limit = (f->refused ? 1 : silence_flap_factor(f)) * failover_after_ns(f);
+    uint64_t length = silence_length(f);
+    return limit > length ? limit - length : 0;
 }
 
 bool failover_is_silent(const struct failover *f)
 {
-    if (!f->ticking || !silence_is_watched(f)) {
+    /* For a moment after a source change, the ping still goes to the old source. */
+    if (!f->ticking || !silence_is_watched(f) ||
+        (f->was_changing && source_change_is_final(source_change_newest(failover_state(f))))) {
         return false;
     }
     if (servers_source_is_unrecovered(failover_state(f)) ||
         (silence_process_has_ended(f) && failover_source_status(f).startup == STARTUP_GATE)) {
         return true;
     }
-    /* The pause is against flapping between servers that stall under their load. A port that
-     * refuses connections is not a stall. */
-    uint64_t factor = !f->refused && silence_is_in_pause(f) ? PAUSE_FACTOR : 1;
-    return env_now(f->loop) - silence_heard_at(f) >= factor * failover_after_ns(f);
+    return !silence_remaining(f);
 }
 
-bool silence_is_prolonged(const struct failover *f)
+void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader)
 {
-    return f->ticking && silence_is_watched(f) && silence_is_in_pause(f) &&
-           env_now(f->loop) - silence_heard_at(f) >= failover_after_ns(f);
+    uint64_t silent = leader->speed.silent_ms * ENV_MS;
+    f->leader_heard_at = silent < leader->at ? leader->at - silent : 0;
 }
 
-bool failover_is_stalled(const struct failover *f)
+void silence_leading(struct failover *f)
 {
-    const struct state *state = failover_state(f);
-    if (!silence_is_watched(f)) {
+    f->heard_at = f->leader_heard_at > f->heard_at ? f->leader_heard_at : f->heard_at;
+}
+
+/* ---- commits that the source has released ---- */
+
+/* After a restart, the end is in a new file, whether or not a commit was released. */
+static bool committed_end_matters(const struct failover *f)
+{
+    const struct state_era *era = state_era(failover_state(f));
+    return era && dialect_parse(era->origin.flavour, era->origin.version).has_binlog_snapshot &&
+           !failover_source_has_started(f) &&
+           (source_change_owns_source(failover_state(f)) ||
+            env_now(f->loop) - f->watchdog.well_at >= WAITING_S * ENV_S);
+}
+
+static void committed_end_answered(void *owner, int status, const struct result *r)
+{
+    struct failover *f = owner;
+    struct committed_end end = {.asked_at = f->pinged_at};
+    for (size_t i = 0; !status && r->ncols == 2 && i < r->nrows; i++) {
+        const char *name = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
+        if (name && value && !strcasecmp(name, "Binlog_snapshot_file")) {
+            snprintf(end.file, sizeof end.file, "%s", value);
+        } else if (value) {
+            end.offset = strtoull(value, NULL, 10);
+        }
+    }
+    if (end.file[0] && end.offset) {
+        f->committed_end = end;
+    }
+}
+
+bool silence_awaits_committed_end(struct failover *f)
+{
+    if (!committed_end_matters(f) || failover_is_silent(f)) {
         return false;
     }
-    /* No probe runs during a change. No client writes either, so load cannot cause flapping. */
-    bool is_changing = source_change_unfinished(state);
-    uint64_t stalled_s = is_changing ? job_queue_stuck_s(f)
-                                     : monitor_get_proof(f->monitor).stalled_s;
-    uint64_t factor = !is_changing && silence_is_in_pause(f) ? PAUSE_FACTOR : 1;
-    const struct record_server *s;
-    bool has_ready = false;
-    for (size_t at = 0; stalled_s && (s = servers_next(state, &at));) {
-        has_ready |= s->candidate && s->server_id != servers_source_id(state) &&
-                     servers_fitness(state, s->server_id) == FIT_NOW;
+    if (!f->decision_asked_at) {
+        f->decision_asked_at = env_now(f->loop);
+        env_timer_start(&f->tick, 0);
     }
-    return decide_stall_failover(
-        stalled_s, factor * setting_number(state, SETTING_ID_failover_stall), has_ready);
+    return f->committed_end.asked_at < f->decision_asked_at;
 }
 
 /* ---- the ping ---- */
@@ -134,7 +175,7 @@ static void ping_logged_in(void *owner)
 {
     struct failover *f = owner; /* the next tick sends the query */
     f->closed_at = 0;
-    f->refused = false;
+    f->refused = f->cannot_try = false;
 }
 
 static void ping_answered(void *owner, int status, const struct result *result)
@@ -149,7 +190,8 @@ static void ping_failed(void *owner, uint16_t code, const char *why)
     int end = client_stream_error(f->ping);
     bool closed = client_heard_at(f->ping) && end && end != E_TIMEOUT;
     (void)code, (void)why; /* the link to the source reports the same error */
-    if (!client_has_tried(f->ping)) {
+    f->cannot_try = !client_has_tried(f->ping);
+    if (f->cannot_try) {
         f->heard_at = env_now(f->loop);
     }
     ping_close(f);
@@ -172,7 +214,11 @@ bool silence_ping(struct failover *f)
     if (f->ping && quiet && old && !failover_is_silent(f)) {
         ping_close(f);
     }
-    if (f->ping && client_idle(f->ping)) {
+    if (f->ping && client_idle(f->ping) && committed_end_matters(f)) {
+        f->pinged_at = now;
+        client_query(f->ping, "SHOW STATUS LIKE 'Binlog_snapshot_%'", ANSWER_S * ENV_S,
+                     committed_end_answered);
+    } else if (f->ping && client_idle(f->ping)) {
         client_query(f->ping, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ping_answered);
     } else if (!f->ping && (quiet || old || f->closed_at)) {
         f->opened_at = now;
@@ -199,12 +245,14 @@ void silence_settings_changed(struct failover *f)
     }
     f->heard_at = silence_heard_at(f);
     f->was_changing = h != NULL;
+    f->decision_asked_at = h ? f->decision_asked_at : 0;
     if (address.port != f->address.port || strcmp(address.host, f->address.host) != 0) {
         ping_close(f);
         f->address = address;
         f->heard_at = env_now(f->loop);
         f->closed_at = f->opened_at = 0;
-        f->refused = false;
+        f->refused = f->cannot_try = false;
+        f->committed_end = (struct committed_end){.asked_at = 0};
         /* Connect at once: only an open connection shows the moment at which the source dies. */
         env_timer_start(&f->tick, 0);
     }
@@ -212,23 +260,16 @@ void silence_settings_changed(struct failover *f)
 
 /* ---- the other members ---- */
 
-/* Counts the voters whose recent report about the source equals `reach`. */
-static size_t count_voters_that(const struct failover *f, enum cluster_reach reach)
-{
-    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    size_t n = cluster_infos(f->cluster, infos, CLUSTER_MEMBERS_MAX), count = 0;
-    for (size_t i = 0; i < n; i++) {
-        const struct cluster_member_info *m = &infos[i];
-        count += m->role == CLUSTER_VOTER && m->up && m->reported &&
-                 m->age < REPORT_AGE_MAX_S * ENV_S && m->reach == reach;
-    }
-    return count;
-}
-
 /* If a voter does reach the source, that voter becomes the leader instead: see
- * raft/cluster_succession.c. */
+ * raft/cluster_succession.c. If it cannot lead, the watchdog replaces the source. */
 bool silence_has_majority(const struct failover *f)
 {
-    return count_voters_that(f, CLUSTER_REACH_SILENT) > cluster_voters(f->cluster) / 2 &&
-           !count_voters_that(f, CLUSTER_REACH_YES);
+    struct voters voters;
+    size_t silent = 0, reaching = 0;
+    failover_get_voters(f, &voters);
+    for (size_t i = 0; i < voters.n; i++) {
+        silent += voters.infos[i].reach == CLUSTER_REACH_SILENT;
+        reaching += voters.infos[i].reach == CLUSTER_REACH_YES;
+    }
+    return silent > voters.all / 2 && !reaching;
 }

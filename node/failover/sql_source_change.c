@@ -124,13 +124,28 @@ static bool build_source_change(struct control *control, const void *what, struc
         state_mode(state) != MODE_MANAGED) {
         obstacle = "a switchover needs managed mode; run holdfast source manage";
     }
+    bool decides = !obstacle && e.verb == SOURCE_CHANGE_STEP &&
+                   e.with.step == SOURCE_CHANGE_FINAL && h->kind == SOURCE_CHANGE_AUTO;
+    if (decides && fence_was_passed(control->failover)) {
+        obstacle = "the old source has confirmed a commit that the cluster is missing";
+    }
     if (obstacle) {
         return reply_fail(reply, ERROR_step_refused, "%s", obstacle);
     }
+    if (decides && silence_awaits_committed_end(control->failover)) {
+        failover_runner_lives(control->failover);
+        return reply_fail(
+            reply, ERROR_busy,
+            "the old source answers, but has not said which commits it has confirmed");
+    }
     bool takes = e.verb == SOURCE_CHANGE_TAKE ||
                  (e.verb == SOURCE_CHANGE_BEGIN && source_change_unfinished(state));
-    if (takes && !failover_runner_is_gone(control->failover)) {
+    bool is_automatic = e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_AUTO;
+    if (takes && !is_automatic && !failover_runner_is_gone(control->failover)) {
         return reply_fail(reply, ERROR_busy, "another program is still working on a source change");
+    }
+    if (is_automatic && !failover_is_silent(control->failover)) {
+        watchdog_spend(control->failover, e.with.number);
     }
     e.with.since = env_wall(control->loop);
     failover_judge_end(control->failover, &e.with.end);

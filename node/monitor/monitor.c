@@ -30,7 +30,9 @@ enum {
     RETRY_S = 5,           /* seconds until a failed connection is opened again */
     /* seconds after which waiting commits are reported; shorter waits are normal while the link
      * reconnects */
-    HANGING_S = 3
+    HANGING_S = 3,
+    REDO_HANGS_S = 5, /* seconds after which a sync of the source's redo log is overdue */
+    CHECK_DOUBLINGS = 12
 };
 
 struct source_status monitor_link(const struct monitor *m)
@@ -138,6 +140,8 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     monitor_drop_client(m);
     /* Only this statement of the check counts as unanswered. Continue with the next one. */
     if (answering) {
+        m->abandoned += m->abandoned < CHECK_DOUBLINGS;
+        m->check_after = env_now(m->loop) + (ENV_S << m->abandoned);
         setting_checks_answer(&m->running, E_TIMEOUT, NULL);
         monitor_next_step(m);
         return;
@@ -216,8 +220,9 @@ void monitor_next_step(struct monitor *m)
     }
     struct check_set waived = state_policy(cluster_state(m->cluster)).waived;
     bool connected_anew = link.phase == SOURCE_STREAMING && m->link_since != link.since_wall;
-    if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) || now >= m->check_at ||
-        connected_anew || memcmp(&waived, &m->running.waived, sizeof waived) != 0) {
+    bool is_due = now >= m->check_at || connected_anew ||
+                  memcmp(&waived, &m->running.waived, sizeof waived) != 0;
+    if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) || (is_due && now >= m->check_after)) {
         monitor_begin_check(m);
     }
 }
@@ -248,7 +253,6 @@ static void monitor_ticked(struct env_timer *timer)
     monitor_verdict(m, reason, sizeof reason, &since);
     monitor_end_stale_window(m);
     monitor_tend_probe(m);
-    monitor_tend_stall(m);
     monitor_next_step(m);
     if (!m->client || !monitor_link_streams(m)) {
         monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_WAITS,
@@ -264,6 +268,13 @@ static void monitor_ticked(struct env_timer *timer)
 
 /* ---- from outside ---- */
 
+/* Changes that nobody commits are synced only once in each interval. */
+static bool monitor_redo_hangs(const struct monitor *m)
+{
+    return monitor_link_streams(m) && m->redo_wait_s >= REDO_HANGS_S &&
+           m->redo_wait_s - REDO_HANGS_S >= m->redo_interval_s;
+}
+
 void monitor_get_report(const struct monitor *m, struct monitor_report *report)
 {
     *report = (struct monitor_report){
@@ -276,9 +287,7 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
         report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
     }
     report->proof = monitor_get_proof(m);
-    report->disk_hangs_s = monitor_redo_hangs(m)                  ? m->redo_wait_s
-                           : report->proof.stalled_s >= HANGING_S ? report->proof.stalled_s
-                                                                  : 0;
+    report->disk_hangs_s = monitor_redo_hangs(m) ? m->redo_wait_s : 0;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);
     report->error_code = m->error_code;
@@ -345,13 +354,12 @@ static void monitor_begin_anew(struct monitor *m)
     monitor_drop_client(m);
     m->checking = false;
     m->last = m->running = (struct setting_checks){0};
-    m->checked_wall = m->check_at = m->retry_at = m->link_since = 0;
+    m->checked_wall = m->check_at = m->retry_at = m->link_since = m->check_after = m->abandoned = 0;
     m->redo_since = m->redo_wait_s = 0;
     m->error[0] = 0;
     m->others_for = m->alone_for = 0;
     m->off_seen = m->moving_in = false;
     monitor_forget_proof(m);
-    client_free(&m->stall.client);
     monitor_forget_window_target(m);
     m->loss = (struct loss){0};
     m->address[0] = 0; /* so the counters in `loss` are read again from the replicated state */
@@ -398,7 +406,6 @@ void monitor_stop(struct monitor *m)
     env_timer_close(&m->tick);
     client_end(&m->client);
     client_end(&m->probe.client);
-    client_end(&m->stall.client);
     monitor_forget_proof(m);
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, "the node is shutting down");
     monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_ANY, "the node is shutting down");

@@ -25,7 +25,6 @@ struct proof_report {
     uint64_t unproved_s;  /* for how long the leader has tried in vain to get a new one */
     const char *obstacle; /* why the newest probe has proved nothing */
     bool lacks_account;
-    uint64_t stalled_s; /* for how long there has been evidence that the source cannot write */
 };
 
 struct monitor_report {
@@ -42,7 +41,7 @@ struct monitor_report {
      * registered. 0: no commit waits, or the wait has only just begun. */
     uint64_t hanging_s;
     uint64_t waiting_s;    /* seconds for which commits have been seen to wait, without any ACK */
-    uint64_t disk_hangs_s; /* seconds for which the source's disk has hung; 0: it does not */
+    uint64_t disk_hangs_s; /* seconds for which the source's redo log has hung; 0: it does not */
     struct proof_report proof;
     char error[512];     /* why the monitor is not connected to the source; "": no error */
     uint16_t error_code; /* MySQL's number of that error */

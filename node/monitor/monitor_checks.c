@@ -11,8 +11,13 @@
 /* Seconds between two complete checks, and after one that left the verdict unknown. */
 enum { CHECK_EVERY_S = 60, CHECK_AGAIN_S = 1 };
 
+/* A setting that has changed may have its old value again at the next sample, which would then see
+ * no change. So that sample has to start another check. */
 static void note_check_changes(struct monitor *m)
 {
+    if (m->running.read_only != m->last.read_only) {
+        m->variables_crc = 0;
+    }
     for (size_t i = 0; i < m->running.n; i++) {
         const struct check_result *now = &m->running.results[i];
         enum check_grade before = GRADE_OK;
@@ -24,8 +29,6 @@ static void note_check_changes(struct monitor *m)
             }
         }
         if (now->state != before) {
-            /* The setting may have its old value again at the next sample, which would then see no
-             * change. So that sample has to start another check. */
             m->variables_crc = 0;
             env_log(m->loop, now->state <= GRADE_OK ? ENV_INFO : ENV_WARN,
                     "source: check=%s state=%s value=%s%s%s", now->name,

@@ -30,31 +30,16 @@ enum probe_step {
 struct monitor_probe {
     struct client *client;
     char user[PROBE_NAME_SIZE], savepoint[PROBE_NAME_SIZE];
-    uint64_t session;    /* the source's id of the connection */
     uint64_t link_since; /* since_wall of the link when the connection was opened */
     enum probe_step step;
     uint64_t sent_at, next_at, round_trip;
     uint64_t wanted_since, proved_at, proved_wall;
     struct gtid_set *proved_held; /* what we held at proved_at, or else before the first probe */
     unsigned good_in_a_row;
-    bool is_logged; /* the present link has received a probe */
+    unsigned abandoned; /* statements that were given up since the last good probe */
+    bool is_logged;     /* the present link has received a probe */
     char obstacle[300];
     bool lacks_account;
-};
-
-struct stall_sessions {
-    bool probe_runs, probe_awaits_lock, await_ack;
-    uint64_t oldest_commit_s;
-};
-
-struct monitor_stall {
-    struct client *client;
-    struct stall_sessions sessions; /* the last SHOW PROCESSLIST */
-    uint64_t next_at;     /* of the next login, or of the next statement while no probe is stuck */
-    uint64_t asked_about; /* sent_at of the probe's statement */
-    uint64_t link_bytes, quiet_since; /* the link has received no event since then */
-    uint64_t since, confirmed_at;     /* the first and the last of uninterrupted evidence */
-    unsigned absences; /* answers in a row in which the source was not running that statement */
 };
 
 struct monitor {
@@ -78,6 +63,10 @@ struct monitor {
     bool has_new_grants; /* global privileges apply only to a new session */
     bool answering;      /* the check waits for the answer to a statement */
     uint64_t check_at;   /* when the next check is due, ns */
+    /* Statements of checks that were given up since the last commit. Each may still occupy a
+     * connection of the source, so no routine check begins before check_after. */
+    unsigned abandoned;
+    uint64_t check_after;
     uint64_t checked_wall;
     uint64_t link_since; /* since_wall of the link when it was checked last */
     struct monitor_request *requests;
@@ -88,7 +77,6 @@ struct monitor {
     uint32_t purged_held_crc; /* of the last gtid_purged of which the cluster held everything */
 
     struct monitor_probe probe;
-    struct monitor_stall stall;
 
     struct source_counters counters;
     uint64_t answered_at; /* when the last sample or check was answered, ns */
@@ -179,15 +167,6 @@ void monitor_tend_probe(struct monitor *m); /* each second */
 void monitor_cancel_probe(struct monitor *m, unsigned pause_s, const char *why);
 void monitor_forget_proof(struct monitor *m);
 bool monitor_returns_early(const struct monitor *m);
-/* Connects to the source with the failover account's password. `user` NULL: as that account. */
-struct client *monitor_connect_as(struct monitor *m, const char *user,
-                                  const struct client_handler *handler);
-
-/* ---- monitor_stall.c */
-
-void monitor_tend_stall(struct monitor *m); /* each second */
-uint64_t monitor_stalled_s(const struct monitor *m);
-bool monitor_redo_hangs(const struct monitor *m);
 
 /* ---- monitor_imported.c */
 

@@ -9,7 +9,8 @@
  *   there. Example: n1 is suspended while it delays the ACK; n2 becomes the leader, and its dump
  *   request acknowledges the probe. n1 then sees an early return, but can no longer store it.
  * - A statement fails, the link reconnects, or the probe is not logged. That proves nothing.
- * - A statement does not return: see monitor_stall.c.
+ * - A statement does not return. It may keep its connection on the source, so the time limit
+ * doubles each time. The watchdog finds it among the sessions (node/failover/sessions.c).
  * - The leader disappears within the transaction. The source rolls it back after wait_timeout. All
  *   probes lock the same row, so the next leader's probe cannot overlap with it. */
 #include "node/monitor/monitor_impl.h"
@@ -22,15 +23,15 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum {
     PAUSE_S = 2,         /* between probes; the next tick makes it three seconds */
     DENIED_PAUSE_S = 30, /* after a refused login, which the source may log */
-    ANSWER_S = 86400,    /* a stuck statement is evidence, so it is not given up */
-    ARRIVAL_S = 60,      /* for a probe that has returned to arrive in the stream */
-    GOOD_TO_RECOVER = 3  /* good probes in a row that end the verdict of an early one */
+    ANSWER_S = 15,
+    ANSWER_DOUBLINGS = 12,
+    ARRIVAL_S = 60,     /* for a probe that has returned to arrive in the stream */
+    GOOD_TO_RECOVER = 3 /* good probes in a row that end the verdict of an early one */
 };
 
 static bool probe_is_enabled(const struct monitor *m)
@@ -88,6 +89,7 @@ static void probe_note_good(struct monitor *m)
     struct monitor_probe *p = &m->probe;
     probe_finish(m, PAUSE_S, "");
     p->is_logged = true;
+    p->abandoned = 0;
     if (++p->good_in_a_row >= GOOD_TO_RECOVER || !monitor_returns_early(m)) {
         p->proved_at = env_now(m->loop);
         p->proved_wall = env_wall(m->loop);
@@ -201,7 +203,7 @@ static void probe_send(struct monitor *m, enum probe_step step)
     }
     p->step = step;
     p->sent_at = env_now(m->loop);
-    client_query(p->client, buf_cstr(&sql), ANSWER_S * ENV_S, probe_answered);
+    client_query(p->client, buf_cstr(&sql), ANSWER_S * ENV_S << p->abandoned, probe_answered);
 }
 
 static void probe_answered(void *owner, int status, const struct result *r)
@@ -211,10 +213,8 @@ static void probe_answered(void *owner, int status, const struct result *r)
     uint64_t took = env_now(m->loop) - p->sent_at;
     const char *obstacle = status ? r->message : probe_find_obstacle(m);
     p->round_trip = took < p->round_trip ? took : p->round_trip;
-    if (!obstacle && p->step == STEP_REQUIREMENTS) {
-        const char *id = r->nrows ? result_value(r, 0, 0, NULL) : NULL;
-        p->session = id ? strtoull(id, NULL, 10) : 0;
-        obstacle = id ? NULL : "the probe needs binlog_format = ROW, and InnoDB for its table";
+    if (!obstacle && p->step == STEP_REQUIREMENTS && !r->nrows) {
+        obstacle = "the probe needs binlog_format = ROW, and InnoDB for its table";
     }
     if (obstacle) {
         monitor_cancel_probe(m, PAUSE_S, obstacle);
@@ -241,19 +241,20 @@ static void probe_failed(void *owner, uint16_t code, const char *why)
         client_free(&m->probe.client);
         return;
     }
+    if (env_now(m->loop) - m->probe.sent_at >= ANSWER_S * ENV_S && m->probe.step > STEP_LOGIN) {
+        m->probe.abandoned += m->probe.abandoned < ANSWER_DOUBLINGS;
+    }
     monitor_cancel_probe(m, code == ER_ACCESS_DENIED ? DENIED_PAUSE_S : PAUSE_S, why);
     m->probe.lacks_account = code == ER_ACCESS_DENIED;
 }
 
-struct client *monitor_connect_as(struct monitor *m, const char *user,
-                                  const struct client_handler *handler)
+/* The probe account has the password of the failover account. */
+static struct client *probe_connect(struct monitor *m, const struct client_handler *handler)
 {
     const struct state *state = cluster_state(m->cluster);
     struct source_settings login = servers_login(state, servers_account(state));
     struct source_status link = monitor_link(m);
-    if (user) {
-        snprintf(login.user, sizeof login.user, "%s", user);
-    }
+    snprintf(login.user, sizeof login.user, "%s", m->probe.user);
     struct client *client = client_open(m->loop, &login, m->cluster, &link.addr, handler, m);
     explicit_bzero(&login, sizeof login);
     return client;
@@ -270,7 +271,7 @@ static void probe_begin(struct monitor *m)
         p->lacks_account = !p->user[0];
     } else if (!p->client) {
         p->step = STEP_LOGIN;
-        p->client = monitor_connect_as(m, p->user, &handler);
+        p->client = probe_connect(m, &handler);
     } else if (client_idle(p->client)) {
         probe_send(m, STEP_BEGIN);
     }
@@ -336,6 +337,5 @@ struct proof_report monitor_get_proof(const struct monitor *m)
                                              : p->step == STEP_RETURNED
                                                  ? "the probe has not arrived in the binlog"
                                                  : "the probe has not returned",
-                                 .lacks_account = p->lacks_account,
-                                 .stalled_s = monitor_stalled_s(m)};
+                                 .lacks_account = p->lacks_account};
 }

@@ -169,6 +169,9 @@ static void counters_answered(void *owner, int status, const struct result *r)
         m->counters = (struct source_counters){0};
     } else {
         counters_read(&m->counters, r);
+        if (m->counters.yes_tx != m->stuck_yes_tx) { /* the source commits again */
+            m->check_after = m->abandoned = 0;
+        }
         m->answered_at = env_now(m->loop);
         watch_redo_log(m);
     }

@@ -219,6 +219,18 @@ static void read_sighting(struct sql_call *call, struct sighting *s)
     }
 }
 
+/* The lag of a server that applies nothing grows exactly as fast as the time. */
+static void carry_over(const struct sighting *last, struct sighting *s)
+{
+    enum { ROUNDING_S = 2 };
+    uint64_t lag_if_stuck = last->advanced_lag + (s->at - last->advanced_at) / ENV_S;
+    s->flow = last->flow;
+    if (s->has_lag && s->lag && s->lag + ROUNDING_S >= lag_if_stuck) {
+        s->advanced_at = last->advanced_at;
+        s->advanced_lag = last->advanced_lag;
+    }
+}
+
 struct sighting *roster_take_report(struct sql_call *call)
 {
     struct roster *roster = call->control->roster;
@@ -237,10 +249,12 @@ struct sighting *roster_take_report(struct sql_call *call)
         return NULL;
     }
     size_t i = roster_sighting_at(roster, s.server_id);
+    s.advanced_at = s.at;
+    s.advanced_lag = s.lag;
     if (i == roster->n_sightings) {
         roster->sightings = mem_grow(roster->sightings, ++roster->n_sightings, sizeof s);
     } else {
-        s.flow = roster->sightings[i].flow;
+        carry_over(&roster->sightings[i], &s);
     }
     roster->sightings[i] = s;
     return &roster->sightings[i];

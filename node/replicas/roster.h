@@ -31,7 +31,10 @@ struct sighting {
     uint64_t version;    /* 80023 is 8.0.23; 0: unknown */
     char upstream[MEMBER_ADDRESS_SIZE]; /* the address from which it replicates */
     char error[300];
-    struct flow_candidate flow; /* carried over from one sighting to the next */
+    /* The rest is carried over from one sighting to the next. */
+    uint64_t advanced_at,
+        advanced_lag; /* when it last applied something or had no lag; its lag then */
+    struct flow_candidate flow;
 };
 
 /* Free it with mem_free after roster_close, when cluster_close is done. */

@@ -61,6 +61,10 @@ static const char *setting_conflict(struct control *control, const struct entry_
         is_managed) {
         return "managed mode allows no semi-sync timeout; first run holdfast source unmanage";
     }
+    /* Version 0.3 would read a value below its own minimum as zero. */
+    if (setting_is(s, "failover_after", "2") && cluster_level(cluster) <= LEVEL_PREVIOUS) {
+        return "failover_after must be at least 3 until all nodes are upgraded";
+    }
     return setting_is(s, "durability", "cluster") ? durability_refusal(control) : NULL;
 }
 

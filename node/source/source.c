@@ -99,6 +99,7 @@ static void source_readable(void *owner, const uint8_t *data, size_t n)
     int rv = wire_feed(s->link.wire, data, n, &em);
     s->silent = false;
     s->read_at = env_now(s->loop);
+    s->status.read += n;
     /* The source's last transaction is read again, to compare it with ours. A large one may take
      * longer than SOURCE_ANSWER_S. */
     if (s->status.phase == SOURCE_PROVING) {

@@ -64,6 +64,7 @@ struct source_status {
     uint64_t stalled;
     bool waits_for_room; /* see source_wait_for_room */
     uint64_t heard_at;   /* when the last bytes came from a source, ns */
+    uint64_t read;       /* bytes that have come on the present connection */
     uint64_t data_end;   /* while streaming: `file` has only probes after this offset */
 };
 

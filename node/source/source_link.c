@@ -75,6 +75,7 @@ void source_set_short_dump(struct source *s, enum source_short_dump short_dump)
 void source_disconnect(struct source *s)
 {
     s->connection++;
+    s->status.read = 0;
     env_timer_stop(&s->timer);
     client_free(&s->client);
     client_link_close(&s->link);

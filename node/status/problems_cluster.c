@@ -17,9 +17,11 @@
 
 /* clang-format off */
 #define MSG_CHECK_HUNG_STORAGE \
-    "Check whether the storage of that machine is hung or full. Automatic failover waits for failover_stall seconds, and needs the probe; to fail over sooner, switch the machine off"
+    "Check whether the storage of that machine is hung or full. To fail over at once, switch the machine off"
+#define MSG_LOOK_FOR_SLOW_PATH \
+    "A very large transaction causes this while it is being copied. Otherwise check the network from the source, and look for members that are slow or behind"
 #define MSG_REBUILD_ONLY_IF_SURE \
-    "It may have correct data that the source is missing, so rebuild it (replica add --replace) only when you are sure. To see the details, or to try again"
+    "Repeat replica rejoin only if you have removed the cause. Otherwise save any data that only this server has, and rebuild it"
 #define MSG_REVERT_LOCAL_WRITE \
     "Unless the server has been repaired since, revert the change and run replica rejoin --allow-errant, or rebuild it. Then run holdfast alarm ack (see alarm list). To list its errant transactions"
 #define MSG_LOOK_FOR_LOST_COMMITS \
@@ -93,6 +95,21 @@ static void find_sick_disk(const struct control *control, const struct cluster_m
                         m->speed.disk_us / 1000),
             "Check the storage of that machine, and what else uses it. To compare the members",
             "holdfast member list");
+    }
+}
+
+static void find_blind_voter(const struct control *control, const struct cluster_member_info *m,
+                             struct problem_list *list)
+{
+    struct node_subject node = problem_node(m->id);
+    const char *candidate = failover_missed_candidate(control->failover, m->id);
+    if (candidate) {
+        problem_advise(
+            problem_add(list, PROBLEM_member_cannot_reach_candidate, node.text,
+                        "%s cannot log in to the candidate %s, so it could not promote it",
+                        node.text, candidate),
+            "Check the firewall between them. If the failover account does not admit this node's address, update it",
+            "holdfast source account --db-user USER");
     }
 }
 
@@ -182,6 +199,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                                        "the machine of %s is drained for maintenance", node.text),
                            "When the maintenance is over, run on that machine", "holdfast undrain");
         }
+        find_blind_voter(control, m, list);
         if (quorum_is_shut_out(infos, n, i)) {
             verdict_advise_protect(
                 problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
@@ -226,11 +244,26 @@ static void find_stalled_commits(const struct control *control, const struct sou
     monitor_get_report(control->monitor, &report);
     uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
     uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
-    if (report.disk_hangs_s) {
+    struct failover_report failover;
+    failover_get_report(control->failover, &failover);
+    const struct outage *outage = &failover.outage;
+    uint64_t hangs_s = outage->stall == STALL_DISK && outage->seconds ? outage->seconds
+                                                                      : report.disk_hangs_s;
+    seconds = outage->stall == STALL_PATH && outage->seconds > seconds ? outage->seconds : seconds;
+    if (outage->stall == STALL_CLOSED && outage->seconds) {
+        problem_advise(
+            problem_add(list, PROBLEM_commits_stalled, link->address,
+                        "the source %s has not become writable for %" PRIu64 " s", link->address,
+                        outage->seconds),
+            "Check whether the storage of that machine is hung or full. To see the last source change",
+            "holdfast history");
+        return;
+    }
+    if (hangs_s) {
         problem_add(list, PROBLEM_source_disk_hangs, link->address,
                     "the disk of the source %s has not answered for %" PRIu64
                     " s, so its commits wait",
-                    link->address, report.disk_hangs_s)
+                    link->address, hangs_s)
             ->action = MSG_CHECK_HUNG_STORAGE;
     }
     if (link->waits_for_room && link->phase == SOURCE_STREAMING) {
@@ -246,12 +279,10 @@ static void find_stalled_commits(const struct control *control, const struct sou
             "Commits wait until there is room. Enlarge the disks, or see what keeps old files from being purged",
             "holdfast log purge --to %s --dry-run", newest);
     } else if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
-        problem_advise(
-            problem_add(list, PROBLEM_commits_stalled, link->address,
-                        "commits on %s have been waiting for an ACK for %" PRIu64 " s",
-                        link->address, seconds),
-            "A very large transaction causes this while it is being copied. Otherwise look for members that are slow or behind",
-            "holdfast member list");
+        problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
+                                   "commits on %s have been waiting for an ACK for %" PRIu64 " s",
+                                   link->address, seconds),
+                       MSG_LOOK_FOR_SLOW_PATH, "holdfast member list");
     }
 }
 
@@ -366,8 +397,8 @@ static void add_server_for_operator(const struct record_server *s, enum server_s
             "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, save what only it has, and rebuild it",
             "holdfast replica add %s --replace --db-user USER", s->address);
     } else {
-        problem_advise(p, MSG_REBUILD_ONLY_IF_SURE, "holdfast replica rejoin %s --db-user USER",
-                       s->address);
+        problem_advise(p, MSG_REBUILD_ONLY_IF_SURE,
+                       "holdfast replica add %s --replace --db-user USER", s->address);
     }
 }
 

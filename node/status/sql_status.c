@@ -252,6 +252,18 @@ static void put_gates(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(gate), text);
 }
 
+static void put_outage(const struct outage *outage, struct table *t)
+{
+    static const char *const actions[] = {
+        [REMEDY_NONE] = "", [REMEDY_LEADER] = "leader change", [REMEDY_FAILOVER] = "failover"};
+    enum remedy remedy = outage->seconds ? outage->next.remedy : REMEDY_NONE;
+    TABLE_ROW(t, NAME(writes_down_seconds), outage->seconds);
+    TABLE_ROW(t, NAME(writes_down_reason), outage->seconds ? STALL_REASONS[outage->stall] : "");
+    TABLE_ROW(t, NAME(next_action), actions[remedy]);
+    put_number_if(t, NAME(next_action_seconds), remedy != REMEDY_NONE,
+                  (outage->next.in_ms + 999) / 1000);
+}
+
 static void put_source_changes(const struct status_facts *f, struct table *t)
 {
     const struct control *control = f->control;
@@ -264,7 +276,7 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(era_server_id), era ? era->origin.server_id : 0);
     TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");
     TABLE_ROW(t, NAME(source_starting), failover_awaits_recovery(control->failover) ? "yes" : "no");
-    TABLE_ROW(t, NAME(source_stalled), failover_is_stalled(control->failover) ? "yes" : "no");
+    TABLE_ROW(t, NAME(source_stalled), failover_is_due(control->failover) ? "yes" : "no");
     const char *fault;
     enum fence fence = failover_fence(control->failover, &fault);
     TABLE_ROW(t, NAME(source_fenced), fence == FENCE_HOLDS ? "yes" : "no");
@@ -278,6 +290,7 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(waivers), setting_text(f->state, SETTING_ID_waive));
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
     TABLE_ROW(t, NAME(failover_reason), failover.reason);
+    put_outage(&failover.outage, t);
     put_durability(f, t);
     put_gates(f, t);
     const struct record_failover_account *account =

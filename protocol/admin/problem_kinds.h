@@ -54,7 +54,7 @@ enum problem_scope {
     K(commits_return_early, UNPROTECTED, SOURCE, 0, "a probe returned before the cluster's ACK, so commits do not wait for it, whatever the settings say") \
     K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits are waiting for an ACK, and no semi-sync replica is registered at the source") \
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
-    K(commits_stalled, URGENT, CLUSTER, 0, "commits have been waiting for an ACK for three seconds or more, although the cluster is reading the binlog") \
+    K(commits_stalled, URGENT, CLUSTER, 0, "no commit has been acknowledged for three seconds or more, although one is due and the leader is connected to the source") \
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can continue") \
     K(source_lost_writes, URGENT, CLUSTER, 10, "the host of a relaxed source crashed, and no other server has taken over yet") \
@@ -83,6 +83,7 @@ enum problem_scope {
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it becomes leader") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
+    K(member_cannot_reach_candidate, OTHER, CLUSTER, 5, "a voter cannot log in to a candidate that other voters reach, so it could not promote that server") \
     K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
     K(source_stays_relaxed, OTHER, SOURCE, 0, "the source has been required to sync its commits for ten seconds, but its guard has not confirmed that it does") \
     K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \

@@ -62,7 +62,7 @@
     V(source_server_id, "", false, "server_id of the server from which the newest binlog file comes") \
     V(era_server_id, "", false, "server_id of the server that the newest binlog file comes from") \
     V(source_starting, "", false, "has the gate let the source start, and does the cluster wait for it?") \
-    V(source_stalled, "", true, "has the source's disk been hung or full for failover_stall seconds, with a candidate ready?") \
+    V(source_stalled, "", true, "is an automatic failover due, even if the source still answers?") \
     V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
     V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit alongside a new source?") \
     V(source_fenced_reason, "", true, "why the source is not fenced") \
@@ -78,7 +78,11 @@
     V(mode, "", false, "copy, protected or managed") \
     V(waivers, "", false, "the checks that are waived, separated by commas") \
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \
-    V(failover_reason, "", true, "why a failover is not possible, or what it waits for") \
+    V(failover_reason, "", true, "why a failover is not possible, what it waits for, or how long it would take") \
+    V(writes_down_seconds, "holdfast_writes_down_seconds", true, "for how long a commit has been due and none has been acknowledged; 0 below three seconds") \
+    V(writes_down_reason, "", true, "why writes are down") \
+    V(next_action, "", true, "what the cluster will do about that: leader change or failover; empty: nothing") \
+    V(next_action_seconds, "", true, "the time until then") \
     V(durability, "", false, "the setting durability: server or cluster") \
     V(source_durability, "", false, "durable: the source syncs its commits; relaxed: only the nodes do; lost: its machine has crashed while it was relaxed") \
     V(source_relaxed, "holdfast_source_relaxed", true, "does the source leave the syncs to the nodes?") \

@@ -173,20 +173,29 @@ struct finding_text failed_check_text(const struct failed_check *failed)
     return check_findings_text(failed->found, failed->row->name, failed->server.address);
 }
 
-static struct promotion servers_promotion(const struct state *s, uint32_t server_id)
+/* `ignored` may be CHECK_COUNT. */
+static struct promotion servers_promotion(const struct state *s, uint32_t server_id,
+                                          enum check_id ignored)
 {
     struct policy policy = state_policy(s);
     struct check_set set = {0};
     struct failed_check failed;
     for (size_t at = 0; servers_next_failed(s, &at, &failed);) {
-        set.has[failed.row->id] |= failed.server.server_id == server_id;
+        set.has[failed.row->id] |= failed.server.server_id == server_id &&
+                                   failed.row->id != ignored;
     }
     return decide_promotion(&policy, servers_status(s, server_id), &set);
 }
 
 enum fitness servers_fitness(const struct state *s, uint32_t server_id)
 {
-    return servers_promotion(s, server_id).fitness;
+    return servers_promotion(s, server_id, CHECK_COUNT).fitness;
+}
+
+enum fitness servers_fitness_despite(const struct state *s, uint32_t server_id,
+                                     enum check_id ignored)
+{
+    return servers_promotion(s, server_id, ignored).fitness;
 }
 
 struct finding_text servers_unfitness_text(const struct state *s, uint32_t server_id)
@@ -197,7 +206,7 @@ struct finding_text servers_unfitness_text(const struct state *s, uint32_t serve
         [CHECK_filtered] = "it may be missing rows",
         [CHECK_differs] = "it differs from the source"};
     struct server_status status = servers_status(s, server_id);
-    struct promotion p = servers_promotion(s, server_id);
+    struct promotion p = servers_promotion(s, server_id, CHECK_COUNT);
     struct failed_check failed;
     struct finding_text result;
     const char *reason = status.is_unsynced     ? SERVER_IS_UNSYNCED
@@ -221,7 +230,7 @@ struct finding_text servers_unfitness_text(const struct state *s, uint32_t serve
 
 uint64_t servers_rank(const struct state *s, const struct record_server *server)
 {
-    struct promotion p = servers_promotion(s, server->server_id);
+    struct promotion p = servers_promotion(s, server->server_id, CHECK_COUNT);
     bool is_ready = server->candidate && server->address[0] &&
                     server->server_id != servers_source_id(s) && p.fitness == FIT_NOW;
     return is_ready ? promotion_rank(p, server->priority) : 0;

@@ -59,7 +59,9 @@ struct finding_text failed_check_text(const struct failed_check *failed);
 bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed);
 /* decide_promotion with the stored checks. */
 enum fitness servers_fitness(const struct state *s, uint32_t server_id);
-/* Says why that is not FIT_NOW. */
+enum fitness servers_fitness_despite(const struct state *s, uint32_t server_id,
+                                     enum check_id ignored);
+/* Says why servers_fitness is not FIT_NOW. */
 struct finding_text servers_unfitness_text(const struct state *s, uint32_t server_id);
 /* Its promotion_rank as of the last check; 0: it is no candidate, or not ready. */
 uint64_t servers_rank(const struct state *s, const struct record_server *server);

@@ -25,7 +25,7 @@ enum setting_kind {
       "any", \
       "authentication plugin of new accounts that do not specify one; any: whichever of the two the client supports") \
     X(max_connections, SETTING_NUMBER, 0, 20000, NULL, "0", \
-      "maximum number of network clients on each node; 0: as many as file descriptors allow, up to 20000") \
+      "maximum number of clients on each node, of which one account may have three quarters; replicas and gates have a reserve; 0: as many as file descriptors allow, up to 20000") \
     X(replica_queue, SETTING_BYTES, 64 << 10, 1 << 30, NULL, "256K", \
       "maximum bytes queued for one slow replica") \
     X(replica_queue_all, SETTING_BYTES, 1 << 20, 1ull << 40, NULL, "32M", \
@@ -82,12 +82,12 @@ enum setting_kind {
       "accounts of operators on the database servers; only these may have the right to ignore read_only") \
     X(failover, SETTING_CHOICE, 0, 0, "off|auto", "off", \
       "auto: the cluster promotes the best candidate when the source is gone; needs managed mode") \
-    X(failover_after, SETTING_SECONDS, 3, 86400, NULL, "5", \
+    X(failover_after, SETTING_SECONDS, 2, 86400, NULL, "3", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
-    X(failover_stall, SETTING_SECONDS, 0, 86400, NULL, "60", \
-      "seconds for which the source's disk must be hung or full, or a new source fail to become writable, before a failover; 0: never") \
+    X(failover_stall, SETTING_SECONDS, 0, 86400, NULL, "20", \
+      "seconds for which a commit must be due, and none be acknowledged, before a source that still answers is replaced; 0: never") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
-      "for this many seconds after a failover, the next one waits six times as long for the source") \
+      "after two automatic failovers within this many seconds, the next one waits six times as long for the source") \
     X(max_candidate_lag, SETTING_SECONDS, 0, 3600, NULL, "0", \
       "seconds of lag within which the leader keeps the best candidate, by delaying each ACK for up to 100 ms; 0: off") \
     X(verify_rate, SETTING_NUMBER, 0, 100, NULL, "5", \

@@ -176,6 +176,10 @@ static void source_json_changes(struct json *j, const struct result *status)
     STRING("rewindable_reason", source_rewindable_reason);
     STRING("failover", failover);
     STRING("failover_reason", failover_reason);
+    NUMBER("writes_down_seconds", writes_down_seconds);
+    STRING("writes_down_reason", writes_down_reason);
+    STRING("next_action", next_action);
+    NUMBER("next_action_seconds", next_action_seconds);
     const char *durability = status_shown(status, STATUS_source_durability);
     json_str(j, "durability", durability[0] ? sync_state_shown(durability) : NULL);
     STRING("durability_reason", durability_reason);

@@ -302,8 +302,24 @@ static void put_topology(struct buf *b, const struct report *r)
     mem_free(lines);
 }
 
+static void put_outage(struct buf *b, const struct result *status)
+{
+    const char *action = VALUE(next_action), *seconds = VALUE(next_action_seconds);
+    char next[80] = "";
+    if (action[0] && strcmp(seconds, "0") != 0) {
+        snprintf(next, sizeof next, "; %.20s in %.20s s", action, seconds);
+    } else if (action[0]) {
+        snprintf(next, sizeof next, "; a %.20s is due now", action);
+    }
+    if (VALUE(writes_down_reason)[0]) {
+        put_line(b, "writes: down for %s s: %s%s", VALUE(writes_down_seconds),
+                 VALUE(writes_down_reason), next);
+    }
+}
+
 void status_print_summary(struct buf *b, const struct report *r)
 {
+    put_outage(b, r->status);
     status_verdict(b, r->status);
     put_mode_and_failover(b, r->status);
     put_recent_change(b, r->status);

@@ -275,7 +275,7 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
         .monitor = monitor_new(env, run->cluster, run->source, &(struct env_addr){.port = 0}),
         .tables = source_tables_new(env, run->cluster),
         .started_wall = env_wall(env)};
-    run->control.failover = failover_new(env, run->cluster, run->source, run->control.monitor);
+    run->control.failover = failover_new(&run->control);
     failover_resume_release(run->control.failover, "/d", 0);
     services_open(&run->control);
     CHECK(services_serve(&run->control, cluster_store(run->cluster), run->view, &run->serve, &em) ==
@@ -303,7 +303,7 @@ static void cluster_closed(void *arg)
     services_free(&run->control);
     view_unref(run->view);
     sql_vars_free(run->vars);
-    UNIT_TRUE(run->control.changes == NULL);
+    UNIT_TRUE(run->control.change == NULL);
     mem_free(run);
     sim_exit(process);
 }

@@ -84,6 +84,15 @@ static void tell_of_source(const char *words, const char *wanted)
     ask(sql, wanted);
 }
 
+/* This world has no jobs, so the test reports in the place of `holdfast replica watch`. */
+static void see_candidate(void)
+{
+    for (size_t i = 0; i < 3; i++) {
+        ask_node(i, "REPORT REPLICA 2 'replicating' LAG 0", "OK");
+    }
+    world_run(&w, 1600 * ENV_MS);
+}
+
 static void status_says(const char *wanted)
 {
     char text[1024];
@@ -116,6 +125,8 @@ static void begin(void)
     tell_of_source("GATE ON", "OK");
     ask("SET GLOBAL holdfast_failover = auto", "OK");
     world_run(&w, 2 * ENV_S);
+    status_says("no majority of the nodes has just reached it");
+    see_candidate();
     status_says("ready");
 }
 
@@ -134,7 +145,7 @@ static void end_connections_to_master(void)
 
 /* ---- is the master gone? ---- */
 
-static void a_master_that_is_gone_is_replaced_after_five_seconds(void)
+static void a_master_that_is_gone_is_replaced_after_three_seconds(void)
 {
     for (int is_cut = 0; is_cut < 2; is_cut++) {
         begin();
@@ -144,8 +155,8 @@ static void a_master_that_is_gone_is_replaced_after_five_seconds(void)
         for (size_t i = 0; is_cut && i < 3; i++) {
             cut(w.node_hosts[i], w.db);
         }
-        UNIT_TRUE(!world_until(&w, is_due, 4400 * ENV_MS));
-        UNIT_TRUE(world_until(&w, is_due, 1600 * ENV_MS));
+        UNIT_TRUE(!world_until(&w, is_due, 2400 * ENV_MS));
+        UNIT_TRUE(world_until(&w, is_due, 800 * ENV_MS));
         UNIT_INT(take_job(LANE_SOURCE), JOB_FAILOVER);
         failover_job_ended(leaders_failover(), LANE_SOURCE, false, "there is no candidate");
         status_says("not possible: there is no candidate");
@@ -178,14 +189,27 @@ static void a_master_that_one_node_reaches_is_not_replaced(void)
     world_free(&w);
 }
 
-static void a_new_leader_counts_anew(void)
+static void a_new_leader_goes_on_counting(void)
 {
     begin();
     sim_crash(w.db, SIM_POWER);
-    world_run(&w, 4 * ENV_S);
+    world_run(&w, 2 * ENV_S);
     sim_crash(world_leader(&w)->host, SIM_KILL);
-    UNIT_TRUE(!world_until(&w, is_due, 5 * ENV_S));
-    UNIT_TRUE(world_until(&w, is_due, 3 * ENV_S));
+    UNIT_TRUE(!world_until(&w, is_due, 400 * ENV_MS));
+    UNIT_TRUE(world_until(&w, is_due, ENV_S));
+    world_free(&w);
+}
+
+static void a_new_leader_does_not_count_what_the_old_one_has_heard(void)
+{
+    begin();
+    size_t leader = world_leader(&w)->number;
+    cut(w.node_hosts[(leader + 1) % 3], w.db);
+    cut(w.node_hosts[(leader + 2) % 3], w.db);
+    world_run(&w, 20 * ENV_S);
+    sim_crash(w.node_hosts[leader], SIM_KILL);
+    UNIT_TRUE(!world_until(&w, is_due, 1400 * ENV_MS));
+    UNIT_TRUE(world_until(&w, is_due, 2 * ENV_S));
     world_free(&w);
 }
 
@@ -213,7 +237,7 @@ static void a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends(void)
         } else {
             end_connections_to_master(); /* as KILL does */
         }
-        UNIT_INT(world_until(&w, is_due, how ? 4 * ENV_S : 200 * ENV_MS), how == 0);
+        UNIT_INT(world_until(&w, is_due, how ? 2 * ENV_S : 200 * ENV_MS), how == 0);
         world_free(&w);
     }
 }
@@ -507,10 +531,11 @@ static void cut_gtids_are_recognized(void)
     }
 }
 
-UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_five_seconds),
+UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_three_seconds),
           UNIT_TEST(errors_and_unknown_names_cause_no_failover),
           UNIT_TEST(a_master_that_one_node_reaches_is_not_replaced),
-          UNIT_TEST(a_new_leader_counts_anew),
+          UNIT_TEST(a_new_leader_goes_on_counting),
+          UNIT_TEST(a_new_leader_does_not_count_what_the_old_one_has_heard),
           UNIT_TEST(a_master_that_could_commit_alone_is_not_replaced),
           UNIT_TEST(a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends),
           UNIT_TEST(a_crashed_source_is_replaced_first_or_waited_for),

@@ -1,0 +1,86 @@
+/* watchdog.c: the rules for telling a fault from a busy source, and for choosing a remedy. */
+#include "protocol/policy/watchdog.h"
+
+#include "protocol/base/mutation.h"
+
+enum {
+    /* A commit may take 10x as long to write to the binlog as its transaction took to run. */
+    COMMIT_TIME_FACTOR = 10,
+    ROUNDING_S = 2,
+    OTHER_LEADER_MS = 7000, /* by then the link has tried a new connection */
+    CONFIRMED_MS = 3000     /* a leader acts only on what it has seen itself for this long */
+};
+
+const char *const STALL_REASONS[STALLS] = {
+    [STALL_NONE] = "",
+    [STALL_UNKNOWN] = "",
+    [STALL_CONNECTING] = "the leader is connecting to the source",
+    [STALL_CHANGE] = "a source change is in progress",
+    [STALL_CLUSTER] = "the cluster cannot store the binlog",
+    [STALL_START] = "the source is starting",
+    [STALL_SILENT] = "the source does not answer",
+    [STALL_LOGIN] = "the leader cannot log in to the source",
+    [STALL_PATH] = "the source answers, but its commits are not acknowledged",
+    [STALL_DISK] = "the source cannot write to its disk",
+    [STALL_CLOSED] = "the source cannot be made writable"};
+
+/* Both times are rounded, so a small difference means nothing. */
+static bool commit_may_be_large(const struct stall_facts *f)
+{
+    uint64_t since_s = f->quiet_s + ROUNDING_S;
+    uint64_t ran_s = f->oldest_writer_s > since_s ? f->oldest_writer_s - since_s : 0;
+    return f->sessions == SESSIONS_COMMIT && f->quiet_s / COMMIT_TIME_FACTOR < ran_s;
+}
+
+enum stall decide_stall(const struct stall_facts *f)
+{
+    if (f->is_changing || !f->cluster_can_ack || f->awaits_recovery) {
+        return f->is_changing ? STALL_CHANGE : f->awaits_recovery ? STALL_START : STALL_CLUSTER;
+    }
+    if (f->link == LINK_BUSY || !f->source_answers) {
+        return f->link == LINK_BUSY ? STALL_NONE : STALL_SILENT;
+    }
+    if (f->is_closed) {
+        return STALL_CLOSED;
+    }
+    if (commit_may_be_large(f)) {
+        return STALL_NONE;
+    }
+    if (f->sessions == SESSIONS_COMMIT || (f->probes && f->redo_hangs)) {
+        return STALL_DISK;
+    }
+    switch (f->link) {
+    case LINK_DENIED: return STALL_LOGIN;
+    case LINK_BROKEN: return STALL_PATH;
+    case LINK_OPENING: return STALL_CONNECTING;
+    default:
+        return f->sessions == SESSIONS_AWAIT_ACK            ? STALL_PATH
+               : f->sessions == SESSIONS_IDLE || !f->probes ? STALL_NONE
+                                                            : STALL_UNKNOWN;
+    }
+}
+
+static uint64_t time_until(const struct remedy_facts *f, uint64_t stalled_ms)
+{
+    uint64_t to_limit = stalled_ms > f->stalled_ms ? stalled_ms - f->stalled_ms : 0;
+    uint64_t to_confirm = CONFIRMED_MS > f->confirmed_ms ? CONFIRMED_MS - f->confirmed_ms : 0;
+    return to_limit > to_confirm ? to_limit : to_confirm;
+}
+
+/* Another leader is the cheaper remedy, so it comes first, even if the limit has passed. But a
+ * transfer can fail again and again, and must not postpone the failover for ever. */
+struct next_remedy decide_remedy(const struct remedy_facts *f)
+{
+    if (!stall_is_fault(f->stall) || MUTATED(WATCHDOG)) {
+        return (struct next_remedy){REMEDY_NONE, 0};
+    }
+    bool may_replace = f->limit_s && f->has_candidate && !f->is_spent;
+    uint64_t replace_ms = time_until(f, f->limit_s * 1000);
+    bool has_tried = may_replace && !replace_ms &&
+                     f->confirmed_ms >= OTHER_LEADER_MS + CONFIRMED_MS;
+    if (f->stall == STALL_PATH && f->has_other_leader && !has_tried) {
+        return (struct next_remedy){REMEDY_LEADER, time_until(f, OTHER_LEADER_MS)};
+    }
+    return may_replace ? (struct next_remedy){REMEDY_FAILOVER, replace_ms}
+                       : (struct next_remedy){REMEDY_NONE, 0};
+}
