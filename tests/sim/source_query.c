@@ -416,7 +416,7 @@ static void sim_session_on_readable(void *owner, const uint8_t *data, size_t n)
     struct errmsg em;
     s->over |= s->awaits_answer; /* the client gives up, and says goodbye */
     int rv = wire_feed(s->wire, data, n, &em), next = 0;
-    while (!rv && !s->over && (next = wire_next(s->wire, &p, &em)) == 1) {
+    while (!rv && !s->over && !s->awaits_answer && (next = wire_next(s->wire, &p, &em)) == 1) {
         sim_session_take_packet(s, &p);
     }
     if (rv || next < 0) {

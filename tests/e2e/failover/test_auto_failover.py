@@ -9,8 +9,8 @@ from harness import (MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, Sq
                      check_times, flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
-# How long a living source is in trouble: three times failover_after.
-TROUBLE_SECONDS = 15 * len(rounds(1))
+# How long a living source is in trouble: longer than failover_stall.
+TROUBLE_SECONDS = 25 * len(rounds(1))
 
 
 def pause_guard(server):
@@ -45,7 +45,7 @@ def test_a_dead_source_is_replaced(world, topology):
 @pytest.mark.alone
 @flavours(full=MYSQL, soak=NEWEST)
 def test_a_failover_takes_little_longer_than_failover_after(world, topology):
-    check_times("from SIGKILL to the next commit, with failover_after=5", kill_sources(world, topology, 3), median=8)
+    check_times("from SIGKILL to the next commit, with failover_after=3", kill_sources(world, topology, 3), median=6)
 
 
 @pytest.mark.background
@@ -84,7 +84,7 @@ def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
         topology.cables[old].cut()
         began = now()
         topology.wait_failover()
-        assert earlier_failovers or now() - began < 27  # only soon after a failover does the leader wait for 30 s
+        assert earlier_failovers > 1 or now() - began < 17  # only after two failovers does the leader wait for 18 s
         topology.cables[old].mend()
         time.sleep(2)  # ACKs from before the cut arrive now; the cluster holds their transactions
 

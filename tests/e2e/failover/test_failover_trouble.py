@@ -112,7 +112,7 @@ def test_a_server_dies_for_good_during_a_switchover(world, topology, victim, ste
 
 
 @flavours(full=MARIADB, soak=NEWEST)
-def test_a_new_source_that_dies_at_once_is_replaced_although_failover_pause_runs(world, topology):
+def test_a_new_source_that_dies_at_once_is_replaced(world, topology):
     first, second, third = topology.servers
     topology.ops("set", second, "--priority", "1")
     topology.enable_failover()
@@ -125,21 +125,6 @@ def test_a_new_source_that_dies_at_once_is_replaced_although_failover_pause_runs
     world.ledger.wait_commits()
     world.ledger.check(third)
     topology.rewind(second)  # it has never committed without an ACK
-
-
-@flavours(default=MARIADB)
-def test_during_failover_pause_a_stall_has_to_last_longer(world, topology):
-    topology.enable_failover()
-    topology.set("failover_after=3")
-    topology.load()
-    topology.source.kill()
-    topology.wait_failover()
-    topology.wait_failover_ready()
-
-    topology.source.pause()
-    holds_for(lambda: topology.change()["number"] == "1", 12)
-    assert "(failover_pause)" in topology.cluster.log_text(), "status does not say what the failover waits for"
-    wait_for(lambda: [topology.change()[part] for part in ("number", "step")], ["2", "done"], 20)
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)

@@ -1,7 +1,8 @@
 """Random faults of servers, nodes and the network, while clients write and read on every server.
 
 A round has one to three faults that overlap. Then all of them end, and the cluster has to heal: automatically in
-managed mode, and in protected mode with an operator who does what status says (harness/operator.py).
+managed mode, and in protected mode with an operator who does what status says (harness/operator.py). In managed mode
+some faults last, and commits must resume in the promised time.
 HOLDFAST_SEED repeats the choice of faults, but not their timing. HOLDFAST_MINUTES is the length of each long run.
 HOLDFAST_CUTS is the number of machines that lose power in test_power_cuts, for each flavour.
 """
@@ -23,6 +24,7 @@ pytestmark = pytest.mark.background
 
 MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 40))
+PROMISE = 30  # seconds without a commit
 STEPS = ["begun", "closed", "following", "final", "writable", "done"]
 
 
@@ -239,6 +241,38 @@ class Faults:
         waits = self.in_any_order(dice, [other for other in self.nodes + self.servers if other is not old])
         yield from self.outage({**waits, old: lambda: self.source() is not old})
 
+    # ---- these last until commits resume, which has to happen in time. They do not overlap with other faults.
+
+    def commits_resume(self):
+        began, ledger = now(), self.world.ledger
+        yield 2
+        yield lambda: len(ledger.commits(began + 2)) >= 20 or now() > began + limit(PROMISE) + 10
+        pause = max(ledger.longest_outage(began), now() - ledger.commits()[-1].ended)
+        self.world.note(f"no commit for {pause:.1f} s")
+        assert pause <= limit(PROMISE)
+
+    def disk_stays_hung(self, dice):
+        victims = dice.choice([[self.source()], [self.source(), self.leader()], [self.source(), self.replica(dice)]])
+        with contextlib.ExitStack() as disks:
+            for victim in victims:
+                disks.enter_context(self.power.frozen(victim))
+            yield from self.commits_resume()
+
+    def large_packets_stay_lost(self, dice):
+        source = self.source()
+        self.network.lose_large_packets(source, *dice.choice([self.nodes, [self.leader()], dice.sample(self.nodes, 2)]))
+        self.world.background(source.sql, f"INSERT INTO hf_load.commits VALUES ({next(self.world.ledger.ids)}, 0, REPEAT('x', 2000))")
+        yield from self.commits_resume()
+        self.network.heal()
+
+    def source_stays_silent_and_a_node_is_blind(self, dice):
+        source = self.source()
+        self.network.cut(self.any_node(dice), *(server for server in self.servers if server is not source))
+        self.network.unplug(source)
+        yield from self.commits_resume()
+        self.network.heal()
+
+    UNATTENDED_KINDS = [disk_stays_hung, large_packets_stay_lost, source_stays_silent_and_a_node_is_blind]
     POWER_KINDS = [server_loses_power, replica_loses_power, node_loses_power, several_lose_power]
     KINDS = [server_crashes, server_crashes, server_is_down, server_freezes, server_reboots, node_crashes,
              node_freezes, server_is_cut_off, node_is_cut_off, site_is_cut_off, packets_go_one_way, leader_changes,
@@ -360,6 +394,7 @@ class Nemesis:
         self.world, self.mixed, self.power = world, mixed, Power(world, file_system)
         self.network = self.power.network
         self.topology = Unattended(world, network=self.network, options=DEFAULT_RECOVERY)
+        self.topology.set("failover_pause=0")  # flap protection is outside the promise
         self.power.sync()
         self.faults = Faults(self.topology, self.power)
         self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
@@ -426,6 +461,11 @@ class Nemesis:
             replica.catch_up(topology.source)
             wait_for(replica.content, topology.source.content(), 10, f"{replica} equals {topology.source}")
 
+    def check_pause(self, healed):
+        """The promise of docs/modes.md holds once the faults have ended, and after a source has had time to start."""
+        self.world.note(f"clients write again after {now() - healed:.1f} s")
+        assert self.mixed or now() - healed <= limit(PROMISE)
+
     def play_round(self, kinds, most=1):
         topology, dice = self.topology, self.dice
         self.rounds += 1
@@ -434,7 +474,7 @@ class Nemesis:
         self.faults.play_round(dice, dice.choices(kinds, k=dice.randint(1, most)))
         healed = now()
         topology.wait_writes()
-        self.world.note(f"clients write again after {now() - healed:.1f} s")
+        self.check_pause(healed)
         refused = topology.wait_whole(may_refuse=self.mixed)
         self.world.note(f"all is healed after {now() - healed:.1f} s; refused: {refused}")
         topology.wait_writes()
@@ -508,6 +548,9 @@ class ProtectedNemesis:
 def play(world, mixed, seconds):
     nemesis, began = Nemesis(world, mixed), now()
     while now() < began + seconds:
+        if not mixed and nemesis.rounds % 3 == 1:
+            nemesis.play_round(Faults.UNATTENDED_KINDS)
+            continue
         # A power cut corrupts MyISAM tables, with or without Holdfast.
         nemesis.play_round([kind for kind in Faults.KINDS if not (mixed and kind in Faults.POWER_KINDS)], most=3)
     nemesis.print_counts()

@@ -1,17 +1,19 @@
-"""A source that answers but cannot commit is replaced only if its disk is the cause."""
+"""A source that answers but cannot commit is replaced, unless it is only busy."""
 import contextlib
 import os
+import random
 import time
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, Power, SickDisk, Topology, flavours, holds_for, now, wait_until
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Power, SickDisk, SqlError, Topology, flavours, holds_for, now,
+                     wait_until)
 from harness.bench import Sysbench, room_for_load
 from harness.probe import kinds, wait_proofs
 
 pytestmark = pytest.mark.background
 
-MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 20))
+MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 30))
 
 
 def managed(topology, stall=8):
@@ -59,13 +61,8 @@ def test_a_frozen_file_system_causes_a_failover(world):
     power = Power(world)
     topology = managed(Topology(world, gates=True, network=power.network))
     topology.load()
-    disk = topology.source.dir
-    assert disk in power.disks and disk.is_mount()
-    world.run("fsfreeze", "--freeze", disk)
-    try:
+    with power.frozen(topology.source):
         topology.wait_failover()
-    finally:
-        world.run("fsfreeze", "--unfreeze", disk)
 
 
 @flavours(full=MARIADB, soak=BOTH)
@@ -158,11 +155,16 @@ def test_an_unacknowledged_probe_is_rewound(world):
     topology.check_all_equal()
 
 
-@flavours(soak=BOTH)
+@pytest.mark.soak
 @pytest.mark.alone
 @pytest.mark.timeout(MINUTES * 60 + 1200)
-def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover(world):
-    topology = managed(Topology(world, gates=True, options=room_for_load(world.flavour)), stall=20)
+@pytest.mark.parametrize("flavour, more", [
+    pytest.param(MYSQL, [], id=MYSQL), pytest.param(MARIADB, [], id=MARIADB),
+    pytest.param(MARIADB, ["--thread-handling=pool-of-threads"], id=f"{MARIADB}-pool")])
+def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover(world, more):
+    network = world.network()
+    topology = Topology(world, gates=True, network=network, options=[*room_for_load(world.flavour), *more])
+    managed(topology, stall="DEFAULT")
     source, cluster = topology.source, topology.cluster
     topology.set("max_binlog_total_size=1G")
     sysbench = Sysbench(world, source)
@@ -176,6 +178,21 @@ def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover
         with backup_lock(source):
             time.sleep(25)
 
+    def network_stalls():
+        for _ in range(5):
+            network.unplug(source)
+            time.sleep(1.5)
+            network.heal()
+            time.sleep(random.uniform(3, 5))
+
+    def all_connections():
+        with contextlib.ExitStack() as sessions:
+            time.sleep(3)  # sysbench connects first
+            with pytest.raises(SqlError, match="Too many connections"):
+                while True:
+                    sessions.enter_context(source.connect("app", password=PASSWORD))
+            time.sleep(25)
+
     def purge():
         for server in (topology.heir, topology.third):
             server.catch_up(source, 600)
@@ -184,7 +201,7 @@ def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover
 
     end = now() + MINUTES * 60
     while now() < end:
-        for trouble in (huge_transaction, backup):
+        for trouble in (huge_transaction, backup, network_stalls, all_connections):
             work = [world.background(sysbench.run, 128, 30), world.background(trouble)]
             while not all(each.done() for each in work):
                 assert is_calm(topology)
@@ -194,4 +211,4 @@ def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover
         purge()
     wait_proofs(cluster)
     assert is_calm(topology) and not cluster.json("alarm", "list")
-    assert "the source cannot write to its disk" not in cluster.log_text()
+    assert "failover: promoting" not in cluster.log_text()

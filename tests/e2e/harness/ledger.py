@@ -51,6 +51,11 @@ class Ledger:
             last[commit.client] = commit.ended
         return max(pauses)
 
+    def longest_outage(self, since):
+        """The longest time without a commit of any client. Call wait_commits before, so that it is over."""
+        ends = [since, *(commit.ended for commit in self.commits(since))]
+        return max(later - earlier for earlier, later in itertools.pairwise(ends))
+
     def lost(self, server):
         """The ids that returned OK and are missing on this server."""
         return sorted({t.id for t in self.commits()} - self.excused - ids_on(server))

@@ -133,16 +133,31 @@ class Network:
     def mute(self, sender, receiver):
         """Drops packets in one direction. The arguments are nodes, servers or places."""
         self.world.note(f"packets from {sender} to {receiver} are dropped")
-        rule = f"from {sender.host} to {receiver.host} blackhole"
-        if rule not in self.rules:
-            self.ip(self.router, f"rule add {rule}")
-            self.rules.append(rule)
+        self.add_rules(f"from {sender.host} to {receiver.host} blackhole")
 
     def cut(self, one, *others):
         """Drops all packets between `one` and each of the others."""
         for other in others:
             self.mute(one, other)
             self.mute(other, one)
+
+    def add_rules(self, *rules):
+        rules = [rule for rule in rules if rule not in self.rules]
+        self.ip(self.router, *(f"rule add {rule}" for rule in rules))
+        self.rules += rules
+
+    def unplug(self, *machines):
+        """Drops all packets of these machines, from the same moment on."""
+        self.world.note("these are silent:", *machines)
+        self.add_rules(*(f"{way} {machine.host} blackhole" for machine in machines for way in ("from", "to")))
+
+    def lose_large_packets(self, sender, *receivers):
+        """The path has an MTU of 1400 bytes, and the sender is not told."""
+        self.world.note(f"large packets from {sender} are dropped on their way to", *receivers)
+        self.ip(self.router, *(f"route replace {receiver.host} dev to{receiver.host.split('.')[2]} mtu lock 1400 table 14"
+                               for receiver in receivers))
+        self.add_rules(f"to {sender.host} ipproto icmp blackhole",
+                       *(f"from {sender.host} to {receiver.host} table 14" for receiver in receivers))
 
     def heal(self):
         self.world.note("the network is whole again")

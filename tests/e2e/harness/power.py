@@ -10,6 +10,7 @@ A cut freezes the machine's processes, shuts its file system down without flushi
 network so that no peer gets a FIN, and kills the processes. Only data that had reached the loop device survives.
 A disk that loses its own cache is not modelled. The logs are kept outside, in NAME.log.
 """
+import contextlib
 import ctypes
 import fcntl
 import os
@@ -85,6 +86,17 @@ class Power:
     def sync(self):
         """Call it after the setup, because the harness does not sync the files that it installs."""
         self.world.run("sync", "--file-system", *self.disks, quiet=True)
+
+    @contextlib.contextmanager
+    def frozen(self, machine):
+        """Every write to the machine's file system hangs."""
+        disk = self.disks[machine.dir].dir
+        assert disk.is_mount()
+        self.world.run("fsfreeze", "--freeze", disk)
+        try:
+            yield
+        finally:
+            self.world.run("fsfreeze", "--unfreeze", disk)
 
     def signal_all(self, machine, number):
         signalled = set()

@@ -485,7 +485,7 @@ def test_a_failover_that_would_not_work(world, outputs):
     assert candidate.address in outputs.expect("server_condition")["text"]
     outputs.expect_consequence("failover_not_possible", "server_condition", "a failover is not possible")
     cluster.refused("errant_transactions", "replica", "rejoin", candidate.address, "--db-user", "ops")
-    outputs.expect("server_refused", command=f"holdfast replica rejoin {candidate.address}")
+    outputs.expect("server_refused", command=f"holdfast replica add {candidate.address} --replace")
     cluster.holdfast("replica", "remove", candidate.address)
     outputs.expect("failover_not_possible", command="holdfast ")
 

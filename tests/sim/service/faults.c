@@ -47,7 +47,7 @@ static void harm_server(enum fault_kind kind, int i, uint64_t dice, bool begins)
     } else if (kind == FAULT_SOURCE_DISK || kind == FAULT_CANDIDATE_DISK) {
         s->mysqld->disk_hangs = begins;
     } else {
-        s->mysqld->answer_delay = begins ? (100 * ENV_MS) << dice % 7 : 0;
+        s->mysqld->answer_delay = begins ? (100 * ENV_MS) << dice % (i ? 7 : 3) : 0;
     }
 }
 
@@ -76,15 +76,33 @@ static void harm_node(const struct service_fault *f, bool begins)
     }
 }
 
+static unsigned nodes_of(const struct service_fault *f)
+{
+    return f->dice & 1 ? ALL_NODES : (unsigned)(f->dice >> 1) % ALL_NODES + 1;
+}
+
+/* TCP soon stops sending if nothing comes back. */
+static void cut_both_ways(void *arg)
+{
+    const struct service_fault *f = arg;
+    if (f->is_active) {
+        change_paths(0, nodes_of(f), BOTH_WAYS, sim_cut);
+    }
+}
+
 static void fault_switch(struct service_fault *f, bool begins)
 {
     static const char *const drill[] = {"START DRILL", NULL};
-    unsigned nodes = f->dice & 1 ? ALL_NODES : (unsigned)(f->dice >> 1) % ALL_NODES + 1;
+    unsigned nodes = nodes_of(f);
     f->is_active = begins;
     service.disturbed_at = sim_now(service.sim);
     sim_note(service.sim, "%s %s", FAULT_NAMES[f->kind], begins ? "begins" : "ends");
     if (f->kind == FAULT_SOURCE_CUT) {
-        change_paths(0, nodes, (unsigned)(f->dice >> 8) % 3 + 1, begins ? sim_cut : sim_heal);
+        change_paths(0, nodes, begins ? (unsigned)(f->dice >> 8) % 3 + 1 : BOTH_WAYS,
+                     begins ? sim_cut : sim_heal);
+        if (begins) {
+            sim_after(service.sim, ENV_S + f->dice % (4 * ENV_S), cut_both_ways, f);
+        }
     } else if (f->kind == FAULT_SOURCE_NARROW) {
         change_paths(0, nodes, TO_NODE, begins ? sim_narrow : sim_heal);
     } else if (f->kind < FAULT_NODE_DIES) {

@@ -4,7 +4,7 @@
  * - Commits resume in the time that docs/modes.md promises, counted from the last fault.
  * - A source without a fault is not replaced.
  * - `failover: ready` is true.
- * - Abandoned statements do not pile up on a server.
+ * - Abandoned statements do not pile up on the source.
  * - Once the faults have ended, all servers rejoin without an operator.
  *
  *     service [--seed N] [--count N] [--verbose] [--mutate NAME]
@@ -31,8 +31,10 @@ enum {
     PROOF_S = 20,      /* `ready` may be true for so long after it has lost its basis */
     OUTAGE_SEEN_S = 8, /* and for so long after the last commit */
     THREADS_MAX = 40,
+    RUN_MAX_S = 200,
     REJOIN_S = 240,
-    LOOK_MS = 50
+    LOOK_MS = 50,
+    READY_LOOKS_MAX = 4 /* the application needs a moment to notice a new source */
 };
 
 #define ACCOUNT(name, privilege) \
@@ -45,6 +47,7 @@ enum {
 
 static const char *const FOLLOW[] = {
     "SET GLOBAL holdfast_verify = off",
+    "SET GLOBAL holdfast_verify_rate = 0",
     "SET GLOBAL holdfast_max_connections = 32",
     "CREATE USER 'guest' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'",
     "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db1', SOURCE_PORT=3306, SOURCE_USER='holdfast', "
@@ -163,7 +166,8 @@ static void check_threads(void)
         for (const struct thread *t = service.servers[i].mysqld->threads; t; t = t->next) {
             n += !t->session;
         }
-        if (n > THREADS_MAX) {
+        if (n > THREADS_MAX && leaders_control() &&
+            servers_source_id(cluster_state(leaders_control()->cluster)) == (uint32_t)i + 1) {
             sim_fail(service.sim, "db%d has %zu abandoned statements", i + 1, n);
         }
     }
@@ -223,9 +227,18 @@ static void set_up(void)
     sim_run(service.sim, rng_between(sim_rng(service.sim), 3 * ENV_S, 8 * ENV_S));
 }
 
+/* The watchdog replaces only one source without a commit in between. */
 static bool is_outside_promise(void)
 {
-    return leaders_control() && failover_awaits_recovery(leaders_control()->failover);
+    struct cluster_watch watch;
+    if (!leaders_control()) {
+        return false;
+    }
+    failover_get_watch(leaders_control()->failover, &watch);
+    return failover_awaits_recovery(leaders_control()->failover) ||
+           (watch.spent && leaders_report().outage.stall != STALL_CHANGE &&
+            service.weak_candidate + 1 ==
+                (int)servers_source_id(cluster_state(leaders_control()->cluster)));
 }
 
 /* Runs the faults, until commits have gone on for a while after the last of them. */
@@ -233,12 +246,14 @@ static void watch_commits(uint64_t limit)
 {
     uint64_t steady_since = sim_now(service.sim), excused_at = 0;
     uint64_t last_fault = 0;
+    unsigned ready_looks = 0;
     for (size_t i = 0; i < service.n_faults; i++) {
         last_fault = service.faults[i].delay > last_fault ? service.faults[i].delay : last_fault;
     }
     last_fault += sim_now(service.sim);
     faults_begin();
-    for (uint64_t now = 0; now < last_fault || now < steady_since + 6 * ENV_S;) {
+    for (uint64_t now = 0; (now < last_fault || now < steady_since + 6 * ENV_S) &&
+                           now < last_fault + RUN_MAX_S * ENV_S;) {
         sim_run(service.sim, LOOK_MS * ENV_MS);
         now = sim_now(service.sim);
         excused_at = is_outside_promise() ? now : excused_at;
@@ -253,9 +268,13 @@ static void watch_commits(uint64_t limit)
             if (pause > limit) {
                 sim_fail(service.sim, "no commit for %llu s; failover: %s: %.150s", limit / ENV_S,
                          FAILOVER_STATE_NAMES[report.state], report.reason);
-            } else if (report.state == FAILOVER_READY) {
-                sim_fail(service.sim, "status says ready while commits wait");
             }
+            ready_looks = report.state == FAILOVER_READY ? ready_looks + 1 : 0;
+        } else {
+            ready_looks = 0;
+        }
+        if (ready_looks > READY_LOOKS_MAX) {
+            sim_fail(service.sim, "status says ready while commits wait");
         }
         check_threads();
     }

@@ -535,6 +535,7 @@ static const struct statement {
     {"SHOW BINARY LOG*", .run = sql_show_binlog},
     {"FLUSH LOCAL BINARY LOGS", .run = sql_flush_binlog, .writes = true},
     {"FLUSH LOCAL RELAY LOGS", .answer = "", .writes = true},
+    {"SHOW RELAYLOG EVENTS LIMIT 1", .answer = "Log_name\nrelay.000001"},
     {"ST[AO]* REPLICA*", .run = sql_start_or_stop, .writes = true},
     {"CHANGE REPLICATION SOURCE TO *", .run = sql_change_source, .writes = true},
     {"RESET REPLICA*", .run = sql_reset_replica, .writes = true},

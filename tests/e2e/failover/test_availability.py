@@ -1,0 +1,361 @@
+"""The times of docs/modes.md#how-long-writes-can-be-down, at the clients and with the default settings."""
+import contextlib
+import re
+import time
+
+import pytest
+
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Power, SickDisk, SqlError, Unattended, check_times, flavours,
+                     holds_for, limit, now, rounds, wait_until)
+from harness.probe import kinds, wait_proofs
+from harness.programs import built
+from harness.shared_machines import SharedMachines
+
+pytestmark = pytest.mark.background
+
+PROMISE = 30
+
+
+def under_load(topology):
+    """Each server has a client of its own, so that none waits for the wrong server."""
+    wait_proofs(topology.cluster)
+    for server in topology.source, topology.heir, topology.third:
+        topology.load(server, clients=1)
+    topology.ledger.wait_commits(10)
+    return topology
+
+
+def networked(world):
+    network = world.network()
+    return under_load(Unattended(world, network=network)), network
+
+
+def check_writes_resume(topology, began, seconds=PROMISE):
+    """Commits that were under way may still return in the first moments."""
+    __tracebackhide__ = True
+    time.sleep(1)
+    topology.ledger.wait_commits(10, limit(seconds) + 10)
+    pause = topology.ledger.longest_outage(began)
+    print(f"no commit for {pause:.1f} s")
+    assert pause <= limit(seconds)
+    return pause
+
+
+def check_nothing_is_lost(topology):
+    topology.wait_whole()
+    topology.check_one_source()
+    topology.check_all_equal()
+
+
+def lead(topology, node):
+    if topology.cluster.leader() is not node:
+        topology.cluster.holdfast("member", "lead", node.id)
+    assert topology.cluster.leader() is node
+
+
+def with_sick_disks(world, **options):
+    topology, disks = Unattended(world, **options), {}
+    for server in topology.heir, topology.third:
+        topology.switch_off(server)
+        disks[server] = SickDisk(world, server)
+        topology.switch_on(server)
+        topology.wait_whole()
+    return topology, disks
+
+
+# ---- a silent machine
+
+@pytest.mark.alone
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("with_leader", [False, True], ids=["alone", "with_the_leader"])
+@flavours(full=MARIADB, soak=BOTH)
+def test_a_silent_source_costs_little_more_than_failover_after(world, with_leader):
+    topology, network = networked(world)
+    topology.set("failover_pause=0")
+    after, pauses = int(topology.cluster.any().value("SELECT @@holdfast_failover_after")), []
+    for _ in rounds(5):
+        lost = [topology.source, *[topology.cluster.leader()] * with_leader]
+        began = now()
+        network.unplug(*lost)
+        pauses.append(check_writes_resume(topology, began))
+        network.heal()
+        topology.wait_whole()
+    check_times(f"no commit, with failover_after={after}", pauses, median=after + 1 + with_leader)
+    assert "is back" not in topology.cluster.log_text()
+    topology.check_all_equal()
+
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_only_the_third_automatic_failover_waits_longer(world):
+    topology, network = networked(world)
+    topology.switch(topology.heir)
+    for is_third in False, False, True:
+        topology.wait_whole()
+        began = now()
+        network.unplug(topology.source)
+        pause = check_writes_resume(topology, began, PROMISE if is_third else 12)
+        assert not is_third or pause > 15
+        network.heal()
+    assert "(failover_pause)" in topology.cluster.log_text(), "status does not say what the failover waits for"
+    check_nothing_is_lost(topology)
+
+
+# ---- disks
+
+@flavours(full=MYSQL, soak=BOTH)
+def test_the_disk_of_a_machine_with_the_source_and_the_leader_hangs(world):
+    machines = SharedMachines(world)
+    topology = under_load(Unattended(world, network=machines))
+    old = topology.source
+    lead(topology, next(node for node in topology.cluster if node.host == old.host))
+    wait_proofs(topology.cluster)
+    began = now()
+    with machines.frozen(old):
+        check_writes_resume(topology, began)
+    check_nothing_is_lost(topology)
+
+
+@flavours(full=MYSQL, soak=BOTH)
+def test_the_evidence_of_a_hung_disk_survives_the_leader(world):
+    power = Power(world)
+    topology = under_load(Unattended(world, network=power.network))
+    leader, began = topology.cluster.leader(), now()
+    with power.frozen(topology.source):
+        time.sleep(12)
+        status = topology.cluster.holdfast("status", check=False).out
+        leader.kill()
+        leader.start()
+        check_writes_resume(topology, began)
+    assert re.match(r"writes: down for \d+ s: the source cannot write to its disk; failover in \d+ s\n", status)
+    check_nothing_is_lost(topology)
+
+
+@flavours(full=MYSQL, soak=BOTH)
+def test_abandoned_statements_do_not_pile_up_on_a_hung_source(world):
+    power = Power(world)
+    topology = Unattended(world, network=power.network)
+    topology.set("failover_stall=0")
+    wait_proofs(topology.cluster)
+    with topology.source.connect() as session, power.frozen(topology.source):
+        wait_until(lambda: "source_disk_hangs" in kinds(topology.cluster))
+        topology.cluster.holdfast("member", "lead")  # the new leader checks the source's settings
+        time.sleep(25)
+        before = len(session.sql("SHOW PROCESSLIST"))
+        time.sleep(40)
+        assert len(session.sql("SHOW PROCESSLIST")) <= before + 4
+    assert not topology.change()["number"]
+
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_the_watchdog_replaces_one_source_without_a_commit_in_between(world):
+    topology, disks = with_sick_disks(world, cables=True)
+    topology.set("failover_stall=5")
+    topology.switch(topology.heir)
+    topology.wait_whole()
+    under_load(topology)
+    second = next(server for server in disks if server is not topology.source)
+    topology.ops("set", second, "--priority", "10")
+    reset = topology.cables[second].hold(matching="^RESET .* ALL")
+    disks[topology.source].hang()
+    wait_until(lambda: reset.statement)
+    disks[second].hang()
+    reset.release()
+    number = topology.change_number()
+    topology.cluster.wait_variable("failover_reason", "no commit has succeeded since|a source change is in progress")
+    holds_for(lambda: topology.change_number() == number, 8)
+    topology.cluster.holdfast("member", "lead")
+    holds_for(lambda: topology.change_number() == number, 15)
+    for disk in disks.values():
+        disk.heal()
+    topology.wait_writes()
+
+
+# ---- the network
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_a_leader_that_cannot_reach_the_candidates_hands_over(world):
+    topology, network = networked(world)
+    blind = next(node for node in topology.cluster if node is not topology.cluster.leader())
+    network.cut(blind, topology.heir, topology.third)
+    lead(topology, blind)
+    old, began = topology.source, now()
+    topology.switch_off(old)
+    check_writes_resume(topology, began)
+    wait_until(lambda: "member_cannot_reach_candidate" in kinds(topology.cluster))
+    network.heal()
+    topology.switch_on(old)
+    check_nothing_is_lost(topology)
+
+
+@flavours(full=MARIADB)
+def test_ready_needs_a_majority_that_reaches_a_candidate(world):
+    topology, network = networked(world)
+    for node in set(topology.cluster) - {topology.cluster.leader()}:
+        network.cut(node, topology.heir, topology.third)
+    topology.cluster.wait_variable("failover_reason", "no majority of the nodes has just reached it", limit(30))
+    network.heal()
+    topology.wait_failover_ready()
+
+
+def send_large_packet(topology):
+    topology.world.background(topology.source.sql, "INSERT INTO hf_load.commits VALUES (1, 0, REPEAT('x', 2000))")
+
+
+@pytest.mark.parametrize("towards", ["all_nodes", "the_leader"])
+@flavours(full=MYSQL, soak=BOTH)
+def test_large_packets_from_the_source_are_lost(world, towards):
+    topology, network = networked(world)
+    old, began = topology.source, now()
+    network.lose_large_packets(old, *topology.cluster if towards == "all_nodes" else [topology.cluster.leader()])
+    send_large_packet(topology)
+    check_writes_resume(topology, began, PROMISE if towards == "all_nodes" else 15)
+    topology.update_roles()
+    assert (topology.source is old) == (towards == "the_leader")
+    network.heal()
+    check_nothing_is_lost(topology)
+
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_only_a_node_with_a_hung_disk_reaches_the_source(world):
+    power = Power(world)
+    topology = under_load(Unattended(world, network=power.network))
+    hung = next(node for node in topology.cluster if node is not topology.cluster.leader())
+    with power.frozen(hung):
+        wait_until(lambda: topology.cluster.leader().json("status")["problems"])
+        began = now()
+        power.network.cut(topology.source, *set(topology.cluster) - {hung})
+        check_writes_resume(topology, began)
+    power.network.heal()
+    check_nothing_is_lost(topology)
+
+
+@pytest.mark.parametrize("when", ["before_the_change", "in_the_change"])
+@flavours(full=MARIADB)
+def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
+    topology = Unattended(world, cables=True)
+    old, cable = topology.source, topology.cables[topology.source]
+    topology.set("probe=off")
+    topology.set("failover_stall=12")
+    flushes = [topology.cables[server].hold(matching="^FLUSH LOCAL BINARY LOGS")
+               for server in (topology.heir, topology.third)]
+    for n in range(1, 1000):  # no node gets a dump, but the source answers them
+        cable.lose_statement(n, matching="heartbeat_period")
+    topology.cluster.holdfast("member", "lead")
+    with old.connect() as client:
+        session_id = client.value("SELECT CONNECTION_ID()")
+        commit = world.background(client.sql, "INSERT INTO hf_load.commits VALUES (1, 0, '')")
+        wait_until(lambda: old.semi_sync()["wait_sessions"])
+        if when == "in_the_change":
+            wait_until(lambda: any(flush.statement for flush in flushes))
+        old.sql(f"KILL QUERY {session_id}")
+        with contextlib.suppress(SqlError):
+            commit.result(10)
+    assert old.value("SELECT COUNT(*) FROM hf_load.commits") == 1, "the server has not released the commit"
+    for flush in flushes:
+        flush.release()
+    topology.cluster.wait_variable("failover_reason", "confirmed a commit that the cluster is missing")
+    holds_for(lambda: topology.change()["step"] in (None, "", "undoing", "undone"), 20)
+    cable.faults.clear()
+    wait_until(lambda: topology.heir.value("SELECT COUNT(*) FROM hf_load.commits") == 1)
+
+
+# ---- candidates
+
+@pytest.mark.parametrize("statement", ["^STOP .* IO_THREAD", "^RESET .* ALL"], ids=["before_final", "after_final"])
+@flavours(full=MYSQL, soak=BOTH)
+def test_the_disk_of_the_chosen_candidate_hangs(world, statement):
+    topology, disks = with_sick_disks(world, cables=True)
+    under_load(topology)
+    old, chosen = topology.source, topology.heir
+    topology.ops("set", chosen, "--priority", "10")
+    held = topology.cables[chosen].hold(matching=statement)
+    began = now()
+    topology.switch_off(old)
+    wait_until(lambda: held.statement)
+    disks[chosen].hang()
+    if "RESET" in statement:
+        held.release()
+        wait_until(lambda: topology.cluster.holdfast("status", "--check", check=False).status == 2, limit(8))
+    check_writes_resume(topology, began)
+    held.release()
+    disks[chosen].heal()
+    topology.switch_on(old)
+    check_nothing_is_lost(topology)
+
+
+@pytest.mark.parametrize("trouble", ["slow", "silent"])
+@flavours(default=MARIADB, full=MYSQL)
+def test_one_candidate_does_not_delay_the_other(world, trouble):
+    topology = under_load(Unattended(world, cables=True))
+    old, cable = topology.source, topology.cables[topology.heir]
+    topology.ops("set", topology.third, "--priority", "10")
+    cable.delay = 2 if trouble == "slow" else 9
+    began = now()
+    topology.switch_off(old)
+    check_writes_resume(topology, began, 8)
+    cable.delay = 0
+    topology.switch_on(old)
+    check_nothing_is_lost(topology)
+
+
+@flavours(full=MARIADB)
+def test_lag_is_an_expected_delay(world):
+    topology = under_load(Unattended(world))
+    with contextlib.ExitStack() as stack:
+        for replica in topology.heir, topology.third:
+            stack.enter_context(replica.connect()).sql("LOCK TABLES hf_load.commits READ")
+        topology.cluster.wait_variable("failover_reason", r"expect a delay of about \d+ s")
+        topology.cluster.wait_variable("failover_reason", "lags and makes no progress")
+        assert topology.cluster.variable("failover") == "waiting"
+    topology.wait_failover_ready()
+
+
+# ---- other clients of the nodes
+
+def add_guest(topology):
+    topology.cluster.any().sql(f"CREATE USER guest IDENTIFIED BY '{PASSWORD}'")
+
+
+def take_all_connections(world, node, user):
+    with pytest.raises(SqlError, match="Too many connections"):
+        for _ in range(1000):
+            world.cleanup.enter_context(node.connect(user, password=PASSWORD))
+
+
+@flavours(default=MYSQL, full=MARIADB)
+def test_clients_that_take_all_connections_lock_out_no_replica_and_no_gate(world):
+    topology = under_load(Unattended(world))
+    add_guest(topology)
+    topology.cluster.add_user("reader")
+    topology.set("max_connections=60")
+    for node in topology.cluster:
+        wait_until(lambda: node.value("SELECT 1", user="reader", password=PASSWORD))
+        take_all_connections(world, node, "guest")
+        node.value("SELECT 1", user="reader", password=PASSWORD)  # one account does not get them all
+        take_all_connections(world, node, "reader")
+    for replica in topology.heir, topology.third:
+        replica.sql("STOP REPLICA IO_THREAD; START REPLICA IO_THREAD")
+    began = now()
+    topology.source.kill()
+    check_writes_resume(topology, began)
+    check_nothing_is_lost(topology)
+
+
+@pytest.mark.alone
+@pytest.mark.parametrize("attack", ["changes", "status"])
+@flavours(full=MARIADB)
+def test_a_flood_of_statements_does_not_hold_up_a_failover(world, attack):
+    topology = Unattended(world)
+    leader = topology.cluster.leader()
+    add_guest(topology)
+    if attack == "status":
+        topology.cluster.any().sql("GRANT REPLICATION CLIENT ON *.* TO guest")
+    under_load(topology)
+    flood = world.start(built("tests/e2e/attack"), attack, 4000, 600, "guest", PASSWORD, leader.port, log="flood.log")
+    wait_until(lambda: len(leader.sql("SHOW PROCESSLIST")) >= 4000, 120)
+    began = now()
+    topology.source.kill()
+    check_writes_resume(topology, began, 10)
+    assert flood.running
+    flood.kill()
+    check_nothing_is_lost(topology)
