@@ -251,8 +251,9 @@ def test_an_administrator_cannot_switch_off_the_check_of_the_servers_certificate
     cluster[1].stop()
     cluster.start()  # so that its programs start with the new settings
     cluster.any().sql(f"ALTER SERVER {stranger.port} SET address = '{stranger.address}', candidate = 1")
-    assert "certificate" in wait_until(lambda: [row["Text"] for row in cluster.any().rows("SHOW SERVER CONDITIONS")
-                                                if int(row["Server_id"]) == stranger.port])[0]
+    with world.allow_checks():
+        assert "certificate" in wait_until(lambda: [row["Text"] for row in cluster.any().rows("SHOW SERVER CONDITIONS")
+                                                    if int(row["Server_id"]) == stranger.port])[0]
 
 
 @flavours(default=MARIADB)
