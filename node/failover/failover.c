@@ -453,6 +453,7 @@ struct failover *failover_new(const struct control *control)
                                  .cluster = control->cluster, .source = control->source,
                                  .monitor = control->monitor);
     env_timer_open(f->loop, &f->tick, failover_ticked);
+    silence_open(f);
     source_set_fence(f->source, failover_answer_link, f);
     failover_settings_changed(f);
     return f;
@@ -463,7 +464,7 @@ void failover_stop(struct failover *f)
     f->ticking = false;
     source_set_fence(f->source, NULL, NULL);
     env_timer_close(&f->tick);
-    client_end(&f->ping);
+    silence_stop(f);
     client_end(&f->sessions.client);
     gtid_set_free(f->watchdog.executed);
     f->watchdog.executed = NULL;

@@ -51,7 +51,7 @@ struct watchdog {
 
 struct sessions_seen {
     enum sessions_state state;
-    uint64_t oldest_writer_s, asked_at;
+    uint64_t oldest_commit_s, oldest_writer_s, asked_at;
 };
 
 struct sessions {
@@ -80,7 +80,15 @@ struct failover {
     bool ticking;
 
     /* silence.c */
-    struct client *ping; /* the connection that tests whether the source answers */
+    struct ping {
+        struct failover *failover;
+        struct client *client;
+        uint64_t asked_at;
+        bool is_logged_in;
+    } pings[2];
+    /* The first tests whether the source answers. The second was slow to answer, and is kept until
+     * the first has logged in: a source at max_connections admits no new one. */
+    struct ping *ping, *spare;
     struct env_addr address;
     uint64_t heard_at, opened_at; /* when the source last answered, and when `ping` was opened */
     uint64_t link_counts_from;    /* what the link heard before may be from another server */
@@ -94,8 +102,10 @@ struct failover {
         char file[FILE_NAME_SIZE];
         uint64_t offset;
         uint64_t asked_at; /* 0: the end is unknown */
+        /* its counters of commits that wait, that have stopped waiting, and that got no ACK */
+        uint64_t waiting, confirmed, no_tx;
+        uint64_t first_confirmed; /* in the first answer after the last acknowledged commit */
     } committed_end;
-    uint64_t pinged_at;
     uint64_t decision_asked_at; /* when the runner first asked for the step "final"; 0: not yet */
 
     struct watchdog watchdog; /* watchdog.c */
@@ -193,6 +203,8 @@ uint64_t silence_flap_factor(const struct failover *f);
 void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader);
 void silence_leading(struct failover *f);
 bool silence_is_watched(const struct failover *f);
+void silence_open(struct failover *f);
+void silence_stop(struct failover *f);
 void silence_settings_changed(struct failover *f);
 /* Sends the next ping. True: the source may have just died, so call it again very soon. */
 bool silence_ping(struct failover *f);

@@ -6,6 +6,8 @@
  * counts as unprotected. */
 #include "node/failover/failover_impl.h"
 
+#include "node/monitor/loss.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -161,12 +163,16 @@ static struct record_fence fence_current(const struct failover *f)
     return is_of_source ? r : (struct record_fence){0};
 }
 
-/* The names of a server's files differ only in a number, which may gain a digit. */
+/* The names of a server's files differ only in a number, which may gain a digit.
+ *
+ * MariaDB begins a new file before the commit that has filled the old one waits. The end is in the
+ * new file from then on, so only the counters show whether that commit still waits. */
 static bool end_is_beyond(const struct committed_end *end, const char *file, uint64_t offset)
 {
     size_t n = strlen(end->file), held = strlen(file);
     int order = n == held ? strcmp(end->file, file) : n > held ? 1 : -1;
-    return order > 0 || (!order && end->offset > offset);
+    return order > 0 ? !end->waiting || end->confirmed != end->first_confirmed
+                     : !order && end->offset > offset;
 }
 
 bool fence_was_passed(const struct failover *f)
@@ -178,6 +184,12 @@ bool fence_was_passed(const struct failover *f)
                                        : source_change_earlier_end(state);
     if (f->committed_end.asked_at <= f->watchdog.progress_at || !state_file(state)) {
         return false;
+    }
+    char address[SOURCE_ADDRESS_SIZE];
+    env_addr_format(&f->address, address, sizeof address);
+    struct loss counted = loss_stored(&state->records, address);
+    if (counted.protected_once && f->committed_end.no_tx > counted.no_tx) {
+        return true;
     }
     return closed ? end_is_beyond(&f->committed_end, closed->file, closed->offset)
                   : end_is_beyond(&f->committed_end, state_file(state)->name, state->boundary);

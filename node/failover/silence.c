@@ -28,7 +28,7 @@
 
 enum {
     ANSWER_S = 10,      /* time limit of the query that tests whether the source answers */
-    WAITING_S = 3,      /* commits have waited for this long before the query changes */
+    WAITING_S = 1,      /* no commit was acknowledged for this long before the query changes */
     HURRY_S = 2,        /* ping often for this long after the source has closed a connection */
     FLAP_FAILOVERS = 2, /* after this many within failover_pause, the next one waits longer */
     FLAP_FACTOR = 6
@@ -47,12 +47,18 @@ bool silence_is_watched(const struct failover *f)
     return failover_is_automatic(f) && (state->source.running || source_change_owns_source(state));
 }
 
+static uint64_t ping_heard_at(const struct ping *p)
+{
+    return p->client ? client_heard_at(p->client) : 0;
+}
+
 /* When did this node last hear from the source, on any connection? */
 static uint64_t silence_heard_at(const struct failover *f)
 {
     struct source_status link;
     source_get_status(f->source, &link);
-    uint64_t at = f->ping ? client_heard_at(f->ping) : 0;
+    uint64_t at = ping_heard_at(f->ping) > ping_heard_at(f->spare) ? ping_heard_at(f->ping)
+                                                                   : ping_heard_at(f->spare);
     if (!f->was_changing && link.heard_at > f->link_counts_from && link.heard_at > at) {
         at = link.heard_at;
     }
@@ -63,7 +69,7 @@ static bool silence_process_has_ended(const struct failover *f)
 {
     struct source_status link;
     source_get_status(f->source, &link);
-    return f->closed_at && f->refused && !(f->ping && client_heard_at(f->ping)) &&
+    return f->closed_at && f->refused && !ping_heard_at(f->ping) &&
            (f->was_changing || link.phase != SOURCE_STREAMING);
 }
 
@@ -127,24 +133,42 @@ static bool committed_end_matters(const struct failover *f)
     return era && dialect_parse(era->origin.flavour, era->origin.version).has_binlog_snapshot &&
            !failover_source_has_started(f) &&
            (source_change_owns_source(failover_state(f)) ||
-            env_now(f->loop) - f->watchdog.well_at >= WAITING_S * ENV_S);
+            env_now(f->loop) - f->watchdog.progress_at >= WAITING_S * ENV_S);
+}
+
+#define COMMITTED_END_QUERY \
+    "SHOW STATUS WHERE Variable_name LIKE 'Binlog_snapshot%' OR Variable_name IN " \
+    "('Rpl_semi_sync_master_yes_tx', 'Rpl_semi_sync_master_no_tx', 'Rpl_semi_sync_master_wait_sessions')"
+
+static const char *status_value(const struct result *r, const char *name)
+{
+    for (size_t i = 0; r->ncols == 2 && i < r->nrows; i++) {
+        const char *found = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
+        if (found && value && !strcasecmp(found, name)) {
+            return value;
+        }
+    }
+    return "";
 }
 
 static void committed_end_answered(void *owner, int status, const struct result *r)
 {
-    struct failover *f = owner;
-    struct committed_end end = {.asked_at = f->pinged_at};
-    for (size_t i = 0; !status && r->ncols == 2 && i < r->nrows; i++) {
-        const char *name = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
-        if (name && value && !strcasecmp(name, "Binlog_snapshot_file")) {
-            snprintf(end.file, sizeof end.file, "%s", value);
-        } else if (value) {
-            end.offset = strtoull(value, NULL, 10);
-        }
+    const struct ping *p = owner;
+    struct failover *f = p->failover;
+    if (status || !status_value(r, "Binlog_snapshot_file")[0]) {
+        return;
     }
-    if (end.file[0] && end.offset) {
-        f->committed_end = end;
-    }
+    struct committed_end end = {
+        .asked_at = p->asked_at,
+        .offset = strtoull(status_value(r, "Binlog_snapshot_position"), NULL, 10),
+        .waiting = strtoull(status_value(r, "Rpl_semi_sync_master_wait_sessions"), NULL, 10),
+        .no_tx = strtoull(status_value(r, "Rpl_semi_sync_master_no_tx"), NULL, 10)};
+    end.confirmed = end.no_tx + strtoull(status_value(r, "Rpl_semi_sync_master_yes_tx"), NULL, 10);
+    snprintf(end.file, sizeof end.file, "%s", status_value(r, "Binlog_snapshot_file"));
+    end.first_confirmed = f->committed_end.asked_at > f->watchdog.progress_at
+                              ? f->committed_end.first_confirmed
+                              : end.confirmed;
+    f->committed_end = end;
 }
 
 bool silence_awaits_committed_end(struct failover *f)
@@ -161,21 +185,32 @@ bool silence_awaits_committed_end(struct failover *f)
 
 /* ---- the ping ---- */
 
-static void ping_close(struct failover *f)
+static void ping_close(struct failover *f, struct ping *p)
 {
-    if (f->ping && client_heard_at(f->ping)) {
+    if (p == f->ping && ping_heard_at(p)) {
         f->closed_at = 0;
         f->refused = false;
     }
     f->heard_at = silence_heard_at(f);
-    client_free(&f->ping);
+    client_free(&p->client);
+    p->is_logged_in = false;
+}
+
+static void ping_swap(struct failover *f)
+{
+    struct ping *ping = f->ping;
+    f->ping = f->spare;
+    f->spare = ping;
 }
 
 static void ping_logged_in(void *owner)
 {
-    struct failover *f = owner; /* the next tick sends the query */
+    struct ping *p = owner; /* the next tick sends the query */
+    struct failover *f = p->failover;
+    p->is_logged_in = true;
     f->closed_at = 0;
     f->refused = f->cannot_try = false;
+    ping_close(f, f->spare);
 }
 
 static void ping_answered(void *owner, int status, const struct result *result)
@@ -186,15 +221,20 @@ static void ping_answered(void *owner, int status, const struct result *result)
 
 static void ping_failed(void *owner, uint16_t code, const char *why)
 {
-    struct failover *f = owner;
-    int end = client_stream_error(f->ping);
-    bool closed = client_heard_at(f->ping) && end && end != E_TIMEOUT;
+    struct ping *p = owner;
+    struct failover *f = p->failover;
+    int end = client_stream_error(p->client);
+    bool closed = ping_heard_at(p) && end && end != E_TIMEOUT;
     (void)code, (void)why; /* the link to the source reports the same error */
-    f->cannot_try = !client_has_tried(f->ping);
+    if (p == f->spare) {
+        ping_close(f, p);
+        return;
+    }
+    f->cannot_try = !client_has_tried(p->client);
     if (f->cannot_try) {
         f->heard_at = env_now(f->loop);
     }
-    ping_close(f);
+    ping_close(f, p);
     f->refused = end == E_REFUSED;
     if (closed) {
         f->closed_at = env_now(f->loop);
@@ -211,19 +251,26 @@ bool silence_ping(struct failover *f)
     bool quiet = now - silence_heard_at(f) >= quiet_ns, old = now - f->opened_at >= quiet_ns;
     /* A single connection may hang although the source is alive. So try a new connection before
      * failover_after is over. */
-    if (f->ping && quiet && old && !failover_is_silent(f)) {
-        ping_close(f);
+    if (f->ping->client && quiet && old && !failover_is_silent(f)) {
+        if (f->ping->is_logged_in && !f->spare->client) {
+            ping_swap(f);
+        } else {
+            ping_close(f, f->ping);
+        }
     }
-    if (f->ping && client_idle(f->ping) && committed_end_matters(f)) {
-        f->pinged_at = now;
-        client_query(f->ping, "SHOW STATUS LIKE 'Binlog_snapshot_%'", ANSWER_S * ENV_S,
-                     committed_end_answered);
-    } else if (f->ping && client_idle(f->ping)) {
-        client_query(f->ping, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ping_answered);
-    } else if (!f->ping && (quiet || old || f->closed_at)) {
+    if (!f->ping->client && f->spare->client && client_idle(f->spare->client)) {
+        ping_swap(f);
+    }
+    struct ping *p = f->ping;
+    if (p->client && client_idle(p->client)) {
+        bool asks_end = committed_end_matters(f);
+        p->asked_at = now;
+        client_query(p->client, asks_end ? COMMITTED_END_QUERY : "SELECT @@GLOBAL.server_id",
+                     ANSWER_S * ENV_S, asks_end ? committed_end_answered : ping_answered);
+    } else if (!p->client && (quiet || old || f->closed_at)) {
         f->opened_at = now;
-        f->ping = client_open(f->loop, &failover_state(f)->source, f->cluster, &f->address,
-                              &handler, f);
+        p->client = client_open(f->loop, &failover_state(f)->source, f->cluster, &f->address,
+                                &handler, p);
     }
     return f->closed_at && now - f->closed_at < HURRY_S * ENV_S;
 }
@@ -247,7 +294,8 @@ void silence_settings_changed(struct failover *f)
     f->was_changing = h != NULL;
     f->decision_asked_at = h ? f->decision_asked_at : 0;
     if (address.port != f->address.port || strcmp(address.host, f->address.host) != 0) {
-        ping_close(f);
+        ping_close(f, f->ping);
+        ping_close(f, f->spare);
         f->address = address;
         f->heard_at = env_now(f->loop);
         f->closed_at = f->opened_at = 0;
@@ -256,6 +304,19 @@ void silence_settings_changed(struct failover *f)
         /* Connect at once: only an open connection shows the moment at which the source dies. */
         env_timer_start(&f->tick, 0);
     }
+}
+
+void silence_open(struct failover *f)
+{
+    f->pings[0].failover = f->pings[1].failover = f;
+    f->ping = &f->pings[0];
+    f->spare = &f->pings[1];
+}
+
+void silence_stop(struct failover *f)
+{
+    client_end(&f->ping->client);
+    client_end(&f->spare->client);
 }
 
 /* ---- the other members ---- */
