@@ -37,6 +37,7 @@ enum {
     HUNG_MS = 500,           /* the leader's write is this much later than those of a majority */
     SOURCE_SUSPECT_MS = 900, /* after this silence of the source, ask the others for new reports */
     SOURCE_LOST_MS = 1000,
+    ASIDE_MS = 15000, /* a voter whose watchdog has handed over leaves this long for a failover */
     SOURCE_ASK_MS = 3000, /* after this silence, the reports of each second are enough */
     /* Another voter has to be faster for this many ms, divided by its advantage in ms: 3 s for an
      * advantage of 33 ms. */
@@ -244,7 +245,11 @@ static bool hears_source_alone(const struct cluster *c, const struct successor *
     if (!s->fit || s->speed->heard_ms < SOURCE_LOST_MS || own->silent_ms < s->speed->silent_ms) {
         return false;
     }
-    uint64_t report_age_ms = (env_now(c->loop) - cluster_report_of(c, s->id)->at) / ENV_MS;
+    const struct cluster_member_info *report = cluster_report_of(c, s->id);
+    if (report->watch.aside_ms && report->watch.aside_ms < ASIDE_MS) {
+        return false;
+    }
+    uint64_t report_age_ms = (env_now(c->loop) - report->at) / ENV_MS;
     return own->silent_ms - s->speed->silent_ms >= report_age_ms + SOURCE_LOST_MS;
 }
 

@@ -99,8 +99,8 @@ static void sessions_answered(void *owner, int status, const struct result *r)
         enum sessions_state state = session_state(r, i);
         uint64_t seconds = strtoull(cell(r, i, SECONDS), NULL, 10);
         looking->state = state > looking->state ? state : looking->state;
-        if (state == SESSIONS_COMMIT && seconds > looking->oldest_writer_s) {
-            looking->oldest_writer_s = seconds;
+        if (state == SESSIONS_COMMIT && seconds > looking->oldest_commit_s) {
+            looking->oldest_commit_s = looking->oldest_writer_s = seconds;
         }
         if (!MATCHES(cell(r, i, STATE), "update", "updating", "executing", "Sending data",
                      "User sleep")) { /* it may be committing under another name */
@@ -108,7 +108,7 @@ static void sessions_answered(void *owner, int status, const struct result *r)
         }
     }
     buf_str(&sql, ")");
-    if (looking->state == SESSIONS_COMMIT) {
+    if (looking->state == SESSIONS_COMMIT && looking->oldest_commit_s) {
         client_query(f->sessions.client, buf_cstr(&sql), ANSWER_S * ENV_S, writers_answered);
     } else {
         sessions_finish_look(f);

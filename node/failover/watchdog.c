@@ -24,8 +24,9 @@
 #include <inttypes.h>
 
 enum {
-    QUIET_S = 4,          /* longer than the interval of the probe; then the sessions are watched */
-    LINK_SILENT_S = 2,    /* the link has missed four heartbeats */
+    QUIET_S = 4,       /* longer than the interval of the probe; then the sessions are watched */
+    LINK_SILENT_S = 2, /* the link has missed four heartbeats */
+    STEADY_LINK_S = 3,
     ANSWER_MS = 3000,     /* a source that has sent anything within this time answers */
     BUSY_BYTES = 1 << 16, /* a link that has read this much is making progress */
     EVIDENCE_S = 15,      /* the count starts again after this long without a finding */
@@ -73,11 +74,13 @@ static bool source_is_closed(const struct failover *f, const struct monitor_repo
            env_now(f->loop) - f->reopen_hung_at < REOPEN_S * ENV_S;
 }
 
-/* The server's own errors are about the login, except the one that ends a dump. */
+/* The server's own errors are about the login, except the one that ends a dump. A TLS error may be
+ * the cluster's own mistake. */
 static bool error_denies_login(uint16_t code)
 {
-    enum { DUMP_FAILED = 1236, FIRST_OF_CLIENT = 2000, LAST_OF_CLIENT = 2999 };
-    return code && code != DUMP_FAILED && (code < FIRST_OF_CLIENT || code > LAST_OF_CLIENT);
+    enum { DUMP_FAILED = 1236, FIRST_OF_CLIENT = 2000, TLS_FAILED = 2026, LAST_OF_CLIENT = 2999 };
+    return code == TLS_FAILED ||
+           (code && code != DUMP_FAILED && (code < FIRST_OF_CLIENT || code > LAST_OF_CLIENT));
 }
 
 static enum link_state link_state(struct failover *f, const struct source_status *link)
@@ -87,7 +90,9 @@ static enum link_state link_state(struct failover *f, const struct source_status
     bool is_silent = env_now(f->loop) - link->heard_at >= LINK_SILENT_S * ENV_S &&
                      phase_ns >= LINK_SILENT_S * ENV_S;
     w->link_read = link->read < w->link_read ? 0 : w->link_read;
-    if (link->read - w->link_read >= BUSY_BYTES) {
+    /* A link that fails again and again reads the same bytes each time. */
+    if (link->read - w->link_read >= BUSY_BYTES &&
+        (!link->error[0] || phase_ns >= STEADY_LINK_S * ENV_S)) {
         w->link_read = link->read;
         return LINK_BUSY;
     }
@@ -111,6 +116,7 @@ static enum stall watchdog_find_stall(struct failover *f, const struct voters *v
     }
     return decide_stall(&(struct stall_facts){
         .quiet_s = (env_now(f->loop) - f->watchdog.progress_at) / ENV_S,
+        .stalled_s = (env_now(f->loop) - f->watchdog.calm_at) / ENV_S,
         .is_changing = source_change_owns_source(state),
         .cluster_can_ack = cluster_can_ack(voters, &link),
         .awaits_recovery = failover_awaits_recovery(f),
@@ -119,6 +125,7 @@ static enum stall watchdog_find_stall(struct failover *f, const struct voters *v
         .link = link_state(f, &link),
         .probes = watchdog_probes(f),
         .sessions = monitor.waiting_s >= LINK_SILENT_S ? SESSIONS_AWAIT_ACK : sessions.state,
+        .oldest_commit_s = sessions.oldest_commit_s,
         .oldest_writer_s = sessions.oldest_writer_s,
         .redo_hangs = monitor.disk_hangs_s != 0});
 }
@@ -140,7 +147,9 @@ static bool watchdog_note_progress(struct failover *f)
 {
     struct watchdog *w = &f->watchdog;
     const struct state *state = failover_state(f);
+    struct source_status link;
     struct monitor_report monitor;
+    source_get_status(f->source, &link);
     monitor_get_report(f->monitor, &monitor);
     if (servers_source_id(state) != w->source_id) {
         w->source_id = servers_source_id(state);
@@ -158,6 +167,7 @@ static bool watchdog_note_progress(struct failover *f)
     }
     w->progress_at = env_now(f->loop);
     w->spent = 0;
+    w->link_read = link.read;
     watchdog_calm(f, STALL_NONE);
     return true;
 }
@@ -183,8 +193,8 @@ static void watchdog_take_finding(struct failover *f, enum stall stall)
     } else if (now - w->found_at >= EVIDENCE_S * ENV_S) {
         watchdog_calm(f, stall == STALL_UNKNOWN ? STALL_NONE : stall);
         w->has_given_up = true;
-    } else if (stall == STALL_CONNECTING) {
-        w->stall = stall;
+    } else if (!stall_is_fault(w->stall)) {
+        w->stall = stall == STALL_CONNECTING ? stall : STALL_NONE;
     }
 }
 
@@ -213,13 +223,22 @@ static void watchdog_follow_leader(struct failover *f, const struct voters *vote
 void watchdog_leading(struct failover *f)
 {
     struct watchdog *w = &f->watchdog;
-    w->confirmed_at = w->transfer_at = 0;
+    w->confirmed_at = 0;
     if (env_now(f->loop) - w->found_at >= EVIDENCE_S * ENV_S) {
         watchdog_calm(f, STALL_NONE);
     }
 }
 
 /* ---- another leader ---- */
+
+static struct next_remedy choose_remedy(const struct failover *f, bool has_other_leader,
+                                        bool has_candidate);
+
+static bool source_has_to_be_replaced(const struct failover *f)
+{
+    struct next_remedy next = choose_remedy(f, false, true);
+    return failover_is_silent(f) || (next.remedy == REMEDY_FAILOVER && !next.in_ms);
+}
 
 /* Has it given up the leadership since the last commit? */
 static bool voter_was_tried(const struct failover *f, const struct cluster_member_info *m)
@@ -238,9 +257,10 @@ static bool voter_can_help(const struct failover *f, const struct cluster_member
         return m->reach == CLUSTER_REACH_YES && !voter_was_tried(f, m) &&
                (m->watch.reached || !f->reach.reached);
     }
-    /* A leader that reaches no candidate can do nothing, so any other is worth another try. */
+    /* A leader that reaches no candidate cannot fail over, so any other is worth another try. But
+     * one that does not reach the source must not lead unless that source has to be replaced. */
     return m->watch.reached && (!f->reach.reached || !voter_was_tried(f, m)) &&
-           (why == HANDOVER_FOR_JOB || m->speed.commit_us || watchdog_down_ms(f));
+           (m->speed.commit_us || source_has_to_be_replaced(f));
 }
 
 static unsigned voter_merit(const struct cluster_member_info *m)
@@ -283,7 +303,7 @@ void watchdog_hand_over(struct failover *f, enum handover why)
     if (!cluster_transfer(f->cluster, to)) {
         env_log(f->loop, ENV_WARN, "failover: transferring leadership to node %" PRIu64 ": %s", to,
                 REASONS[why]);
-        w->aside_at = why == HANDOVER_FOR_CANDIDATES ? w->aside_at : now;
+        w->aside_at = why != HANDOVER_FOR_CANDIDATES || watchdog_down_ms(f) ? now : w->aside_at;
         cluster_poll(f->cluster, reports_were_sent, f);
     }
 }
@@ -302,7 +322,8 @@ void watchdog_spend(struct failover *f, uint64_t change_number)
     cluster_poll(f->cluster, reports_were_sent, f);
 }
 
-struct next_remedy watchdog_next_remedy(const struct failover *f)
+static struct next_remedy choose_remedy(const struct failover *f, bool has_other_leader,
+                                        bool has_candidate)
 {
     const struct watchdog *w = &f->watchdog;
     uint64_t now = env_now(f->loop);
@@ -316,13 +337,19 @@ struct next_remedy watchdog_next_remedy(const struct failover *f)
         .stall = w->stall,
         .stalled_ms = (now - w->calm_at) / ENV_MS,
         .confirmed_ms = w->confirmed_at ? (now - w->confirmed_at) / ENV_MS : 0,
-        .has_other_leader = w->stall == STALL_PATH && !f->lanes[LANE_SOURCE].running &&
-                            watchdog_find_successor(f, HANDOVER_FOR_SOURCE),
+        .has_other_leader = has_other_leader,
         .limit_s = failover_is_automatic(f)
                        ? factor * setting_number(failover_state(f), SETTING_ID_failover_stall)
                        : 0,
-        .has_candidate = f->reach.reached != 0,
+        .has_candidate = has_candidate,
         .is_spent = watchdog_is_spent(f)});
+}
+
+struct next_remedy watchdog_next_remedy(const struct failover *f)
+{
+    bool has_other_leader = f->watchdog.stall == STALL_PATH && !f->lanes[LANE_SOURCE].running &&
+                            watchdog_find_successor(f, HANDOVER_FOR_SOURCE);
+    return choose_remedy(f, has_other_leader, f->reach.reached != 0);
 }
 
 bool failover_is_stalled(const struct failover *f)

@@ -34,6 +34,7 @@ enum {
     SHORT_TIMEOUT_S = 10,
     DISK_SLOW_MS = 50,
     STALLED_S = 3,
+    SLOW_CHANGE_S = 10, /* an ordinary failover has ended by then */
     /* seconds after which a source change is overdue, even if somebody works on it */
     CHANGE_S = 30,
     HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
@@ -250,12 +251,13 @@ static void find_stalled_commits(const struct control *control, const struct sou
     uint64_t hangs_s = outage->stall == STALL_DISK && outage->seconds ? outage->seconds
                                                                       : report.disk_hangs_s;
     seconds = outage->stall == STALL_PATH && outage->seconds > seconds ? outage->seconds : seconds;
-    if (outage->stall == STALL_CLOSED && outage->seconds) {
+    if ((outage->stall == STALL_CLOSED && outage->seconds) ||
+        (outage->stall == STALL_CHANGE && outage->seconds >= SLOW_CHANGE_S)) {
         problem_advise(
             problem_add(list, PROBLEM_commits_stalled, link->address,
-                        "the source %s has not become writable for %" PRIu64 " s", link->address,
-                        outage->seconds),
-            "Check whether the storage of that machine is hung or full. To see the last source change",
+                        "writes have been down for %" PRIu64 " s: %s", outage->seconds,
+                        STALL_REASONS[outage->stall]),
+            "Check whether the new source is hung, or has a full disk. To see the last source change",
             "holdfast history");
         return;
     }

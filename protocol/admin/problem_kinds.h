@@ -54,7 +54,7 @@ enum problem_scope {
     K(commits_return_early, UNPROTECTED, SOURCE, 0, "a probe returned before the cluster's ACK, so commits do not wait for it, whatever the settings say") \
     K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits are waiting for an ACK, and no semi-sync replica is registered at the source") \
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
-    K(commits_stalled, URGENT, CLUSTER, 0, "no commit has been acknowledged for three seconds or more, although one is due and the leader is connected to the source") \
+    K(commits_stalled, URGENT, CLUSTER, 0, "no commit has been acknowledged for three seconds or more, although one is due") \
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can continue") \
     K(source_lost_writes, URGENT, CLUSTER, 10, "the host of a relaxed source crashed, and no other server has taken over yet") \

@@ -6,7 +6,9 @@
 enum {
     /* A commit may take 10x as long to write to the binlog as its transaction took to run. */
     COMMIT_TIME_FACTOR = 10,
+    LARGE_COMMIT_MAX_S = 300,
     ROUNDING_S = 2,
+    FIRST_COMMIT_S = 5,     /* on an idle source, the next probe begins within this time */
     OTHER_LEADER_MS = 7000, /* by then the link has tried a new connection */
     CONFIRMED_MS = 3000     /* a leader acts only on what it has seen itself for this long */
 };
@@ -20,6 +22,7 @@ const char *const STALL_REASONS[STALLS] = {
     [STALL_START] = "the source is starting",
     [STALL_SILENT] = "the source does not answer",
     [STALL_LOGIN] = "the leader cannot log in to the source",
+    [STALL_LARGE] = "a large transaction seems to be committing",
     [STALL_PATH] = "the source answers, but its commits are not acknowledged",
     [STALL_DISK] = "the source cannot write to its disk",
     [STALL_CLOSED] = "the source cannot be made writable"};
@@ -29,7 +32,15 @@ static bool commit_may_be_large(const struct stall_facts *f)
 {
     uint64_t since_s = f->quiet_s + ROUNDING_S;
     uint64_t ran_s = f->oldest_writer_s > since_s ? f->oldest_writer_s - since_s : 0;
-    return f->sessions == SESSIONS_COMMIT && f->quiet_s / COMMIT_TIME_FACTOR < ran_s;
+    return f->quiet_s / COMMIT_TIME_FACTOR < ran_s && f->quiet_s < LARGE_COMMIT_MAX_S;
+}
+
+/* Readers commit too, so each look at a busy source finds some commit. Only one that has lasted
+ * throughout is evidence. */
+static bool commit_is_stuck(const struct stall_facts *f)
+{
+    return f->sessions == SESSIONS_COMMIT && f->oldest_commit_s >= ROUNDING_S &&
+           f->oldest_commit_s + FIRST_COMMIT_S >= f->stalled_s;
 }
 
 enum stall decide_stall(const struct stall_facts *f)
@@ -38,25 +49,25 @@ enum stall decide_stall(const struct stall_facts *f)
         return f->is_changing ? STALL_CHANGE : f->awaits_recovery ? STALL_START : STALL_CLUSTER;
     }
     if (f->link == LINK_BUSY || !f->source_answers) {
-        return f->link == LINK_BUSY ? STALL_NONE : STALL_SILENT;
+        return f->link == LINK_BUSY ? STALL_LARGE : STALL_SILENT;
     }
     if (f->is_closed) {
         return STALL_CLOSED;
     }
-    if (commit_may_be_large(f)) {
-        return STALL_NONE;
-    }
-    if (f->sessions == SESSIONS_COMMIT || (f->probes && f->redo_hangs)) {
+    if (f->probes && f->redo_hangs) {
         return STALL_DISK;
+    }
+    if (commit_is_stuck(f)) {
+        return commit_may_be_large(f) ? STALL_LARGE : STALL_DISK;
     }
     switch (f->link) {
     case LINK_DENIED: return STALL_LOGIN;
     case LINK_BROKEN: return STALL_PATH;
     case LINK_OPENING: return STALL_CONNECTING;
     default:
-        return f->sessions == SESSIONS_AWAIT_ACK            ? STALL_PATH
-               : f->sessions == SESSIONS_IDLE || !f->probes ? STALL_NONE
-                                                            : STALL_UNKNOWN;
+        return f->sessions == SESSIONS_AWAIT_ACK               ? STALL_PATH
+               : f->sessions != SESSIONS_UNKNOWN || !f->probes ? STALL_NONE
+                                                               : STALL_UNKNOWN;
     }
 }
 

@@ -11,7 +11,7 @@
 
 /* The members send each other these numbers. */
 enum stall {
-    STALL_NONE, /* no commit is due, or the source is busy with one */
+    STALL_NONE, /* no commit is due */
     /* The facts do not say, so the last fault stands. */
     STALL_UNKNOWN,
     STALL_CONNECTING,
@@ -21,6 +21,7 @@ enum stall {
     STALL_START,
     STALL_SILENT,
     STALL_LOGIN,
+    STALL_LARGE,
     /* The rest are faults, and count towards failover_stall. */
     STALL_PATH,
     STALL_DISK,
@@ -53,14 +54,16 @@ enum link_state {
 };
 
 struct stall_facts {
-    uint64_t quiet_s; /* since the last acknowledged commit */
-    bool is_changing; /* a source change has not been decided yet */
+    uint64_t quiet_s;   /* since the last acknowledged commit */
+    uint64_t stalled_s; /* for how long that has had no good reason */
+    bool is_changing;   /* a source change has not been decided yet */
     bool cluster_can_ack, awaits_recovery;
     bool source_answers; /* any voter, with any bytes */
     bool is_closed;      /* the cluster has to make the source writable, and has not managed to */
     enum link_state link;
     bool probes; /* so a commit is due every few seconds, and the sessions are watched */
     enum sessions_state sessions;
+    uint64_t oldest_commit_s; /* the age of the oldest statement that is committing */
     uint64_t oldest_writer_s; /* the age of the oldest transaction that may be committing */
     bool redo_hangs;
 };

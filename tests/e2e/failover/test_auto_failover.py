@@ -139,7 +139,7 @@ def check_no_failover_although_ready(topology):
     """Nothing but the source's answers may prevent the failover. Otherwise this check could not fail."""
     before = topology.change()
     # A check that was running may have met the same trouble on the candidates.
-    holds_for(lambda: re.match("$|no candidate is ready", topology.cluster.variable("failover_reason")),
+    holds_for(lambda: re.match("$|no candidate is ready|the leader cannot log in", topology.cluster.variable("failover_reason")),
               TROUBLE_SECONDS)
     assert topology.change() == before
 

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Power, SickDisk, SqlError, Unattended, check_times, flavours,
-                     holds_for, limit, now, rounds, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, PASSWORD, Power, SickDisk, SqlError, Unattended, check_times,
+                     flavours, holds_for, limit, now, rounds, wait_until)
 from harness.probe import kinds, wait_proofs
 from harness.programs import built
 from harness.shared_machines import SharedMachines
@@ -130,6 +130,19 @@ def test_the_evidence_of_a_hung_disk_survives_the_leader(world):
     check_nothing_is_lost(topology)
 
 
+@flavours(full=MARIADB, soak=BOTH)
+def test_an_old_transaction_does_not_hide_a_hung_disk(world):
+    power = Power(world)
+    topology = under_load(Unattended(world, network=power.network))
+    with topology.source.connect() as session:
+        rows = ", ".join(f"({n}, 0, '')" for n in range(20))
+        session.sql(f"BEGIN; INSERT INTO hf_load.commits VALUES {rows}; DO SLEEP(12)")
+        began = now()
+        with power.frozen(topology.source):
+            world.background(session.sql, "COMMIT")
+            check_writes_resume(topology, began)
+
+
 @flavours(full=MYSQL, soak=BOTH)
 def test_abandoned_statements_do_not_pile_up_on_a_hung_source(world):
     power = Power(world)
@@ -229,8 +242,54 @@ def test_only_a_node_with_a_hung_disk_reaches_the_source(world):
     check_nothing_is_lost(topology)
 
 
-@pytest.mark.parametrize("when", ["before_the_change", "in_the_change"])
+@flavours(full=MARIADB, soak=BOTH)
+def test_the_only_node_that_reaches_the_source_keeps_the_lead_after_a_short_stall(world):
+    power = Power(world)
+    topology = under_load(Unattended(world, network=power.network))
+    leader = topology.cluster.leader()
+    power.network.cut(leader, topology.heir, topology.third)
+    power.network.cut(topology.source, *set(topology.cluster) - {leader})
+    time.sleep(12)
+    began = now()
+    with power.frozen(topology.source):
+        time.sleep(9)
+    check_writes_resume(topology, began, 15)
+    began = now()
+    with power.frozen(topology.source):
+        check_writes_resume(topology, began)
+    assert topology.cluster.log_text().count("transferring leadership") <= 4
+
+
 @flavours(full=MARIADB)
+def test_a_hung_source_without_free_connections_is_replaced_after_a_network_stall(world):
+    power = Power(world)
+    topology = under_load(Unattended(world, network=power.network))
+    old, began = topology.source, now()
+    with old.connect() as session, power.frozen(old):
+        session.sql("SET GLOBAL max_connections = 10")
+        time.sleep(8)
+        power.network.unplug(old)
+        time.sleep(1.5)
+        power.network.heal()
+        check_writes_resume(topology, began)
+    check_nothing_is_lost(topology)
+
+
+@flavours(full=MARIADB)
+def test_a_new_binlog_file_is_not_taken_for_a_released_commit(world):
+    topology, network = networked(world)
+    old = topology.source
+    old.sql("SET GLOBAL max_binlog_size = 1 << 20")
+    began = now()
+    network.lose_large_packets(old, *topology.cluster)
+    world.background(old.sql, "INSERT INTO hf_load.commits SELECT seq, 0, REPEAT('x', 2000) FROM hf_load.seq_1_to_1000")
+    check_writes_resume(topology, began)
+    network.heal()
+    check_nothing_is_lost(topology)
+
+
+@pytest.mark.parametrize("when", ["before_the_change", "in_the_change", "in_a_new_file"])
+@flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
     topology = Unattended(world, cables=True)
     old, cable = topology.source, topology.cables[topology.source]
@@ -243,8 +302,14 @@ def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
     topology.cluster.holdfast("member", "lead")
     with old.connect() as client:
         session_id = client.value("SELECT CONNECTION_ID()")
-        commit = world.background(client.sql, "INSERT INTO hf_load.commits VALUES (1, 0, '')")
+        if when == "in_a_new_file":  # another commit waits afterwards
+            old.sql("SET GLOBAL max_binlog_size = 4096")
+        commit = world.background(client.sql, "INSERT INTO hf_load.commits VALUES (1, 0, REPEAT('x', 2000))")
         wait_until(lambda: old.semi_sync()["wait_sessions"])
+        if when == "in_a_new_file":
+            old.sql("SET GLOBAL max_binlog_size = 1 << 30")
+            world.background(old.sql, "INSERT INTO hf_load.commits VALUES (2, 0, '')")
+            time.sleep(3)
         if when == "in_the_change":
             wait_until(lambda: any(flush.statement for flush in flushes))
         old.sql(f"KILL QUERY {session_id}")
@@ -256,7 +321,7 @@ def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
     topology.cluster.wait_variable("failover_reason", "confirmed a commit that the cluster is missing")
     holds_for(lambda: topology.change()["step"] in (None, "", "undoing", "undone"), 20)
     cable.faults.clear()
-    wait_until(lambda: topology.heir.value("SELECT COUNT(*) FROM hf_load.commits") == 1)
+    wait_until(lambda: topology.heir.value("SELECT COUNT(*) FROM hf_load.commits WHERE id = 1") == 1)
 
 
 # ---- candidates

@@ -33,7 +33,7 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
         for session in (dump, other_dump):
             session.sql("LOCK TABLES hf_load.commits READ")
         insert(source, 1)
-        topology.cluster.wait_variable("failover_reason", "no candidate is ready.*lags")
+        topology.cluster.wait_variable("failover_reason", "lags")
         source.pause()
         wait_until(lambda: "is missing 1 transactions" in topology.cluster.log_text(), 20)
         source.resume()

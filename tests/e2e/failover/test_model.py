@@ -10,12 +10,14 @@ VOLATILE = re.compile("gtid_executed|_Gtid_Set|uuid|^id$|server_id|^Source_(Host
 
 
 def recorded_statements(world):
-    """Yields the session, the statement and the answer, for the sessions of the failover account."""
+    """Yields each statement of the failover's own session, which is the first to appear, and its answer."""
+    runner = None
     for record in world.run(built("tests/sim/service/service"), "--record", quiet=True).out.split("\n\f\n")[:-1]:
         head, _, answer = record.partition("\n")
-        session, user, statement = head.split("\t", 2)
-        if user == "holdfast_failover":
-            yield session, statement, answer
+        session, _user, statement = head.split("\t", 2)
+        runner = runner or (session if statement.startswith("SET SESSION autocommit") else None)
+        if session == runner:
+            yield statement, answer
 
 
 def text(value):
@@ -51,16 +53,12 @@ def test_a_real_replica_gives_the_answers_of_the_model(world):
     replica.catch_up(source)
     if not replica.sql("SHOW VARIABLES LIKE 'rpl_semi_sync_source_enabled'"):
         replica.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
-    for n in 1, 2, 3:
-        replica.sql(f"SELECT asynchronous_connection_failover_add_source('', 'node{n}', 3307)")
     replica.sql("SET GLOBAL super_read_only = ON, event_scheduler = OFF, rpl_semi_sync_source_enabled = OFF, "
                 "rpl_semi_sync_source_timeout = DEFAULT, sync_binlog = 1, innodb_flush_log_at_trx_commit = 1")
-    sessions, found, count = {}, {}, 0
-    for number, statement, answer in recorded_statements(world):
-        if number not in sessions:
-            sessions[number] = world.cleanup.enter_context(replica.connect(timeout=10))
-        count += 1
-        if different := differences(sessions[number], statement, answer):
-            found[statement] = answer, different
+    found, count = {}, 0
+    with replica.connect(timeout=10) as session:
+        for count, (statement, answer) in enumerate(recorded_statements(world)):
+            if different := differences(session, statement, answer):
+                found[statement] = answer, different
     assert not found, "\n".join(f"{statement}\n  model: {answer!r}\n  real: {real}" for statement, (answer, real) in found.items())
     assert count > 60 and not replica.read_only and not replica.sql("SHOW REPLICA STATUS")

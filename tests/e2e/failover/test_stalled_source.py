@@ -2,6 +2,7 @@
 import contextlib
 import os
 import random
+import threading
 import time
 
 import pytest
@@ -55,6 +56,23 @@ def test_a_hung_disk_causes_a_failover_and_a_backup_lock_does_not(world):
     topology.check_all_equal()
 
 
+@flavours(full=MARIADB, soak=BOTH)
+def test_readers_that_commit_during_a_backup_lock_cause_no_failover(world):
+    topology = managed(Topology(world, gates=True), stall=4)
+    stopping = threading.Event()
+    world.cleanup.callback(stopping.set)
+
+    def read(session):
+        while not stopping.is_set():
+            session.sql("BEGIN; SELECT 1 FROM hf_load.commits; COMMIT;" * 50)
+
+    with backup_lock(topology.source):
+        for _ in range(80):
+            threading.Thread(target=read, args=[topology.source.connect()], daemon=True).start()
+        holds_for(lambda: is_calm(topology) and "source_disk_hangs" not in kinds(topology.cluster), 25)
+        stopping.set()
+
+
 @flavours(full=MYSQL, soak=BOTH)
 def test_a_frozen_file_system_causes_a_failover(world):
     """The server cannot create a temporary table either."""
@@ -105,7 +123,7 @@ def test_a_stuck_promotion_continues_if_the_server_commits_or_cannot_be_replaced
         assert int(topology.change()["number"]) == 1
         chosen.sql(f"INSERT INTO hf_load.commits VALUES ({next(world.ledger.ids)}, 0, ''); DO SLEEP(0.2)", timeout=10)
     topology.third.kill()
-    wait_until(lambda: "there is no candidate" in topology.cluster.log_text())
+    holds_for(lambda: int(topology.change()["number"]) == 1, 15)
     cable.faults.clear()
     wait_until(lambda: topology.change()["step"] == "done", 30)
     assert topology.cluster.variable("source") == chosen.address

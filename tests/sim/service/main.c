@@ -46,7 +46,6 @@ enum {
         "ALTER SERVER " id " GATE ON"
 
 static const char *const FOLLOW[] = {
-    "SET GLOBAL holdfast_verify = off",
     "SET GLOBAL holdfast_verify_rate = 0",
     "SET GLOBAL holdfast_max_connections = 32",
     "CREATE USER 'guest' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'",

@@ -428,6 +428,7 @@ static void node_make(struct service_node *node, int i)
 
 void service_make(uint64_t seed)
 {
+    clearenv();
     setenv("HOLDFAST_DB_PASSWORD", SOURCE_SIM_PASSWORD, 1);
     service = (struct service){.sim = sim_new(seed), .weak_node = NOBODY, .weak_candidate = NOBODY};
     for (int i = 0; i < NODES; i++) {

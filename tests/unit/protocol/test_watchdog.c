@@ -12,6 +12,8 @@
                                 .link = LINK_IDLE, \
                                 .probes = true, \
                                 .sessions = SESSIONS_COMMIT, \
+                                .stalled_s = 100, \
+                                .oldest_commit_s = 100, \
                                 .oldest_writer_s = 100}; \
         change; \
         UNIT_INT(decide_stall(&f), expected); \
@@ -20,9 +22,13 @@
 static void a_busy_source_has_no_fault(void)
 {
     EXPECT_STALL(STALL_DISK, f.oldest_writer_s = 112);
-    EXPECT_STALL(STALL_NONE, f.oldest_writer_s = 113);
+    EXPECT_STALL(STALL_LARGE, f.oldest_writer_s = 113);
+    EXPECT_STALL(STALL_DISK, (f.oldest_writer_s = 113, f.redo_hangs = true));
+    EXPECT_STALL(STALL_DISK, (f.oldest_writer_s = 10000, f.quiet_s = 300));
+    EXPECT_STALL(STALL_NONE, f.oldest_commit_s = 90);
+    EXPECT_STALL(STALL_NONE, f.stalled_s = f.oldest_commit_s = 1);
     EXPECT_STALL(STALL_NONE, f.sessions = SESSIONS_IDLE);
-    EXPECT_STALL(STALL_NONE, (f.sessions = SESSIONS_AWAIT_ACK, f.link = LINK_BUSY));
+    EXPECT_STALL(STALL_LARGE, (f.sessions = SESSIONS_AWAIT_ACK, f.link = LINK_BUSY));
     EXPECT_STALL(STALL_LOGIN, (f.sessions = SESSIONS_AWAIT_ACK, f.link = LINK_DENIED));
     EXPECT_STALL(STALL_UNKNOWN, f.sessions = SESSIONS_UNKNOWN);
     EXPECT_STALL(STALL_NONE, (f.sessions = SESSIONS_UNKNOWN, f.probes = false));
