@@ -125,6 +125,9 @@ class Network:
                 "burst", "32k", "latency", "100ms", check=False).status:
             pytest.skip("the rate of a line cannot be limited here")
 
+    def widen(self, place):
+        self.world.run(*self.router, "tc", "qdisc", "del", "dev", f"to{place.host.split('.')[2]}", "root")
+
     def received(self, place):
         """The bytes that have arrived in a place so far, with the headers of their packets."""
         lines = self.world.run(*place.enter, "cat", "/proc/net/dev", quiet=True).out.splitlines()

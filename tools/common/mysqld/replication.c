@@ -264,6 +264,18 @@ bool replica_point(struct run *r, struct server *s, const struct env_addr *node)
            replica_start(r, s) && channel_end_change(r, s, 0);
 }
 
+bool replica_leave_lost_node(struct run *r, struct server *s, const struct env_addr *node)
+{
+    const char *p = s->dialect.source;
+    LOCAL_BUF(options, RUN_TEXT_MAX);
+    run_say(r, "The node of %s (%s) is gone, or its disk is hung:", s->name, s->source);
+    buf_printf(&options, "%s_HOST=", p);
+    sql_literal(&options, "", node->host);
+    buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port, s->dialect.keep_gtid_option);
+    channel_restart_receiver(r, s, buf_cstr(&options));
+    return run_ok(r);
+}
+
 void replica_put_detach(const struct server *s, struct buf *sql)
 {
     buf_printf(sql, "STOP %s\nRESET %s ALL\n", s->dialect.replica, s->dialect.replica);
@@ -417,6 +429,30 @@ static bool replica_point_to_catch_up(struct run *r, struct server *s, struct ca
     return run_ok(r) && r->options.dry_run;
 }
 
+/* Restarts only the receiver. MySQL's applier may be in the middle of a transaction, and would wait
+ * a minute for the rest before it stopped. False: the server's node is not lost. */
+static bool replica_move_to_catch_up(struct run *r, struct server *s, struct catch_up *c)
+{
+    struct nodes nodes;
+    struct env_addr to;
+    c->looked_at = clock_seconds();
+    if (!s->receives || !s->applies || !s->by_gtid || s->has_until || r->options.via ||
+        r->options.dry_run || !nodes_read(r, s, &nodes)) {
+        return false;
+    }
+    const struct node_place *node = nodes_find(&nodes, s->source);
+    if (!node || (node->status != MEMBER_IS_UNREACHABLE && !node->disk_hangs) ||
+        !nodes_choose(r, s, &nodes, &to)) {
+        return false;
+    }
+    if (server_claim(r, s, true) && replica_leave_lost_node(r, s, &to)) {
+        server_release(r, s);
+    }
+    c->may_point = false;
+    c->pointed_at = clock_seconds();
+    return true;
+}
+
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
 {
     /* Seconds without progress after which the server's source counts as dead, even if the
@@ -452,7 +488,10 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
     bool stalls = c->may_point && (!s->running || clock_seconds() - c->moved_at >= STALL_S);
     bool misses_node = c->pointed_at > 0 && !s->connected && !r->options.via &&
                        clock_seconds() - c->pointed_at >= CONNECT_S;
-    if (applying || !(stalls || misses_node)) {
+    bool looks_at_node = stalls || (c->pointed_at > 0 && clock_seconds() - c->moved_at >= STALL_S &&
+                                    clock_seconds() - c->looked_at >= STALL_S);
+    if (applying || (looks_at_node && replica_move_to_catch_up(r, s, c)) ||
+        !(stalls || misses_node)) {
         return false;
     }
     s->nodes_missed += misses_node;

@@ -54,6 +54,8 @@ bool replica_continue_numbers(struct run *r, struct server *s);
  * the cluster, chooses the node (node_addresses.h), and gives MySQL the list of all nodes
  * (source_list.h). Needs server_open and run_read_cluster. */
 bool replica_follow_node(struct run *r, struct server *s);
+/* Moves a running replica from a node that is gone to this one. It keeps its account. */
+bool replica_leave_lost_node(struct run *r, struct server *s, const struct env_addr *node);
 /* Waits until the server has all transactions in r->held. may_point: if the server gets nothing
  * from its present source, does replica_follow_node. */
 bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool may_point);
@@ -64,6 +66,7 @@ struct catch_up {
     uint64_t lacks;    /* transactions */
     double moved_at;   /* when that number last changed (clock_seconds) */
     double pointed_at; /* when the server was pointed at a node; 0: it was not */
+    double looked_at;  /* when its node was last checked */
 };
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c);
 /* Returns what the server has received and not applied; the caller frees it. */

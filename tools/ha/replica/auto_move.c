@@ -114,17 +114,6 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
     return list.is_ours && !list.is_current ? MOVE_RENEW_LIST : MOVE_NOTHING;
 }
 
-static void move_to_node(struct run *r, struct server *s, const struct env_addr *node)
-{
-    const char *p = s->dialect.source;
-    LOCAL_BUF(options, RUN_TEXT_MAX);
-    run_say(r, "The node of %s (%s) is gone, or its disk is hung:", s->name, s->source);
-    buf_printf(&options, "%s_HOST=", p);
-    sql_literal(&options, "", node->host);
-    buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port, s->dialect.keep_gtid_option);
-    channel_restart_receiver(r, s, buf_cstr(&options));
-}
-
 /* Without a list, our small retry count would stop the replica at the first outage. MySQL switches
  * the option for the list off only if both threads are stopped, which deletes the relay log. So
  * that option stays on. With an empty list it does nothing. */
@@ -170,7 +159,7 @@ void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, s
         if (task == MOVE_REPAIR) {
             move_repair(r, s, m);
         } else if (task == MOVE_TO_OTHER_NODE) {
-            move_to_node(r, s, &node);
+            replica_leave_lost_node(r, s, &node);
         } else if (task == MOVE_RECONNECT) {
             run_say(r, "The node of %s (%s) has no record of its connection:", s->name, s->source);
             channel_restart_receiver(r, s, NULL);
