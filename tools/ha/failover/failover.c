@@ -279,7 +279,7 @@ static bool failover_attempt(struct failover_run *p)
     }
     CHECK(r->change.step >= SOURCE_CHANGE_UNDOING); /* the first candidate cannot become writable */
     struct failure failure = r->failure;
-    run_recover(r, attempt, "trying the next candidate");
+    run_recover(r, attempt, failure.name == ERROR_interrupted ? NULL : "trying the next candidate");
     if (!run_check_interrupt(r)) { /* it was a signal */
         r->failure = failure;
         return false;
