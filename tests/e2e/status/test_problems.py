@@ -108,8 +108,8 @@ def obey(cluster, problem):
     cluster.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
 
 
-def protect(world, cluster, *words, gate=None):
-    source = world.server("source", config="read_only = ON", gate=gate)
+def protect(world, cluster, *words, **options):
+    source = world.server("source", config="read_only = ON", **options)
     source.sql("SET GLOBAL read_only = OFF")
     source.add_admin("ops")
     ops(cluster, "protect", source.address, *words)
@@ -124,10 +124,11 @@ def candidate_of(world, cluster, source):
     return candidate
 
 
-def manage(world, cluster):
+def manage(world, cluster, network=None):
     """Returns the only candidate of a source with automatic failover."""
-    source = protect(world, cluster, gate=cluster)
-    candidate = world.replica(cluster[1], "candidate", gate=cluster)
+    places = [{"place": network.place()} if network else {} for _ in range(2)]
+    source = protect(world, cluster, gate=cluster, **places[0])
+    candidate = world.replica(cluster[1], "candidate", gate=cluster, **places[1])
     candidate.catch_up(source)
     ops(cluster, "manage", candidate.address)
     cluster.wait_variable("failover", "^ready$")
@@ -228,6 +229,19 @@ def test_voters_that_reach_only_the_leader(world, outputs):
     assert leader.status()["survives"]["nodes"] == 0
     network.heal()
     outputs.expect_end("voters_cut_off")
+
+
+@flavours(full=MARIADB)
+@raises("member_cannot_reach_candidate")
+def test_a_voter_that_cannot_reach_the_candidate(world, outputs):
+    network = world.network()
+    cluster = outputs.new_cluster(places=[network.place() for _ in range(3)])
+    candidate = manage(world, cluster, network)
+    blind = cluster.followers()[0]
+    network.cut(blind, candidate)
+    outputs.expect("member_cannot_reach_candidate", f"node {blind.id}", "holdfast source account")
+    network.heal()
+    outputs.expect_end("member_cannot_reach_candidate")
 
 
 @pytest.mark.full

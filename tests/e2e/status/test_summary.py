@@ -64,7 +64,8 @@ def expect_one_problem(cluster, kind, advice, status=1):
     assert 'kind="failover_not_possible"' in cluster.leader().get("/metrics").text
     text = cluster.holdfast("status").out
     print(text)
-    assert [line for line in text.splitlines()[1:] if len(line) > 80 and "holdfast " not in line] == []
+    below_verdict = text.partition("protected: ")[2].splitlines()[1:]
+    assert [line for line in below_verdict if len(line) > 80 and "holdfast " not in line] == []
 
 
 def managed_pair(world):
@@ -93,7 +94,7 @@ def test_each_fault_of_the_only_candidate_is_one_problem(world):
     expect_one_problem(cluster, "server_condition", "holdfast check")
 
     candidate.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = ''; CREATE DATABASE only_here")
-    topology.refused("errant_transactions", "rejoin", candidate)
+    wait_until(lambda: topology.refused("errant_transactions", "rejoin", candidate))  # the gate ends all sessions once
     expect_one_problem(cluster, "server_refused", "--replace", status=2)  # the alarm local_write is critical
 
 
