@@ -425,6 +425,7 @@ void failover_settings_changed(struct failover *f)
     } else if (!wanted) {
         env_timer_stop(&f->tick);
         sessions_tend(f, false);
+        source_note_hung(f->source, false);
     }
     f->ticking = wanted;
 }

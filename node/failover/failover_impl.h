@@ -60,6 +60,8 @@ struct sessions {
     uint64_t next_at; /* of the next login, or of the statement that keeps the connection alive */
     struct sessions_seen looking, seen; /* the look that is under way, and the last complete one */
     uint64_t answered_at;
+    uint64_t
+        waits_since; /* for the login, or for the answer to a cheap statement; 0: it does not */
 };
 
 struct reach {
@@ -238,6 +240,8 @@ void watchdog_hand_over(struct failover *f, enum handover why);
 
 /* Keeps the connection open. `looks`: it also asks for the sessions, once a second. */
 void sessions_tend(struct failover *f, bool looks);
+bool sessions_hang(
+    const struct failover *f); /* has a cheap statement been unanswered for seconds? */
 struct sessions_seen sessions_last_seen(const struct failover *f);
 
 /* ---- reach.c ---- */

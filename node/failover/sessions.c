@@ -3,10 +3,12 @@
  * That requires the failover account, which sees all sessions. Every voter that may have to ask
  * opens its connection in advance, because blocked clients soon use up max_connections.
  *
- * Failure modes: after an error or without an answer, the state of the sessions is unknown. */
+ * Failure modes: after an error or without an answer, the state of the sessions is unknown. A
+ * source that logs every statement answers none once its disk hangs, and that is evidence too. */
 #include "node/failover/failover_impl.h"
 
 #include "node/source/client.h"
+#include "protocol/binlog/probe.h"
 
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -15,8 +17,9 @@
 
 enum {
     ANSWER_S = 10, /* time limit of a statement */
-    VALID_S = 3,   /* the age at which an answer is void */
-    IDLE_S = 10,   /* between two logins, and between statements that keep the connection alive */
+    HANGS_S = 3,
+    VALID_S = 3, /* the age at which an answer is void */
+    IDLE_S = 10, /* between two logins, and between statements that keep the connection alive */
     QUERY_MAX = 4 << 20 /* bytes */
 };
 
@@ -32,6 +35,27 @@ struct sessions_seen sessions_last_seen(const struct failover *f)
     bool is_valid = s->seen.asked_at > f->watchdog.progress_at &&
                     env_now(f->loop) - s->answered_at < VALID_S * ENV_S;
     return is_valid ? s->seen : (struct sessions_seen){.state = SESSIONS_UNKNOWN};
+}
+
+bool sessions_hang(const struct failover *f)
+{
+    const struct sessions *s = &f->sessions;
+    return s->client && client_heard_at(s->client) && s->waits_since &&
+           env_now(f->loop) - s->waits_since >= HANGS_S * ENV_S;
+}
+
+/* A statement or login that is given up keeps its connection on a hung source, so the time limits
+ * grow while it hangs. */
+static uint64_t sessions_extra_time(const struct failover *f)
+{
+    const struct watchdog *w = &f->watchdog;
+    return w->stall == STALL_HUNG ? 4 * (env_now(f->loop) - w->well_at) : 0;
+}
+
+static void sessions_query(struct failover *f, const char *sql, client_answer *answer)
+{
+    f->sessions.waits_since = env_now(f->loop);
+    client_query(f->sessions.client, sql, ANSWER_S * ENV_S + sessions_extra_time(f), answer);
 }
 
 static void sessions_finish_look(struct failover *f)
@@ -50,6 +74,7 @@ static void writers_answered(void *owner, int status, const struct result *r)
 {
     struct failover *f = owner;
     struct sessions_seen *looking = &f->sessions.looking;
+    f->sessions.waits_since = 0;
     if (!status && r->nrows && r->ncols == 1) {
         uint64_t seconds = strtoull(cell(r, 0, 0), NULL, 10);
         looking->oldest_writer_s = seconds > looking->oldest_writer_s ? seconds
@@ -70,9 +95,15 @@ static bool matches_any(const char *text, const char *const *patterns)
 
 enum { ID, USER, HOST, DATABASE, COMMAND, SECONDS, STATE, STATEMENT };
 
-static enum sessions_state session_state(const struct result *r, size_t row)
+/* A hung read or write of a page stops a transaction before its commit. The probe shows that,
+ * because it changes one row, and waits for a lock for only a second. */
+static enum sessions_state session_state(const struct result *r, size_t row, bool may_queue)
 {
     const char *state = cell(r, row, STATE);
+    if (!may_queue && MATCHES(cell(r, row, USER), PROBE_ACCOUNT "*") &&
+        MATCHES(state, "update", "updating")) {
+        return SESSIONS_COMMIT;
+    }
     if (MATCHES(state, "*semi-sync ACK*")) {
         return SESSIONS_AWAIT_ACK;
     }
@@ -86,9 +117,12 @@ static void sessions_answered(void *owner, int status, const struct result *r)
     struct failover *f = owner;
     struct sessions_seen *looking = &f->sessions.looking;
     uint64_t quiet_s = (env_now(f->loop) - f->watchdog.progress_at) / ENV_S;
+    f->sessions.waits_since = 0;
     if (status || r->ncols <= STATEMENT) {
         return;
     }
+    struct monitor_report monitor;
+    monitor_get_report(f->monitor, &monitor);
     LOCAL_BUF(sql, QUERY_MAX);
     buf_printf(&sql, WRITERS_QUERY, quiet_s, quiet_s);
     for (size_t i = 0; i < r->nrows; i++) {
@@ -96,7 +130,7 @@ static void sessions_answered(void *owner, int status, const struct result *r)
             MATCHES(cell(r, i, USER), "system user")) {
             continue;
         }
-        enum sessions_state state = session_state(r, i);
+        enum sessions_state state = session_state(r, i, monitor.statements_queue);
         uint64_t seconds = strtoull(cell(r, i, SECONDS), NULL, 10);
         looking->state = state > looking->state ? state : looking->state;
         if (state == SESSIONS_COMMIT && seconds > looking->oldest_commit_s) {
@@ -109,7 +143,7 @@ static void sessions_answered(void *owner, int status, const struct result *r)
     }
     buf_str(&sql, ")");
     if (looking->state == SESSIONS_COMMIT && looking->oldest_commit_s) {
-        client_query(f->sessions.client, buf_cstr(&sql), ANSWER_S * ENV_S, writers_answered);
+        sessions_query(f, buf_cstr(&sql), writers_answered);
     } else {
         sessions_finish_look(f);
     }
@@ -119,6 +153,7 @@ static void session_prepared(void *owner, int status, const struct result *r)
 {
     struct failover *f = owner;
     (void)r;
+    f->sessions.waits_since = 0;
     if (status) {
         client_free(&f->sessions.client);
     }
@@ -127,11 +162,10 @@ static void session_prepared(void *owner, int status, const struct result *r)
 /* trx_started is in the system's time zone. */
 static void prepare_session(void *owner)
 {
-    struct failover *f = owner;
-    client_query(
-        f->sessions.client,
+    sessions_query(
+        owner,
         "SET autocommit = 1, time_zone = 'SYSTEM', sql_mode = '', sql_big_selects = 1, wait_timeout = 60",
-        ANSWER_S * ENV_S, session_prepared);
+        session_prepared);
 }
 
 static void connection_failed(void *owner, uint16_t code, const char *why)
@@ -150,6 +184,8 @@ static void sessions_connect(struct failover *f)
     struct source_settings login = servers_login(state, servers_account(state));
     f->sessions.client = client_open(f->loop, &login, f->cluster, &f->sessions.address, &handler,
                                      f);
+    f->sessions.waits_since = env_now(f->loop);
+    client_extend_login(f->sessions.client, sessions_extra_time(f));
     explicit_bzero(&login, sizeof login);
 }
 
@@ -186,12 +222,12 @@ void sessions_tend(struct failover *f, bool looks)
     if (s->client && looks && now - s->looking.asked_at >= ENV_S) {
         s->looking = (struct sessions_seen){.state = SESSIONS_IDLE, .asked_at = now};
         /* information_schema.PROCESSLIST needs a temporary table on the disk in question. */
-        client_query(s->client, "SHOW PROCESSLIST", ANSWER_S * ENV_S, sessions_answered);
+        sessions_query(f, "SHOW PROCESSLIST", sessions_answered);
     } else if (now >= s->next_at) {
         s->next_at = now + IDLE_S * ENV_S;
         if (s->client) {
             prepare_session(f);
-        } else {
+        } else if (looks || f->watchdog.stall != STALL_HUNG) {
             sessions_connect(f);
         }
     }

@@ -173,7 +173,8 @@ static void committed_end_answered(void *owner, int status, const struct result 
 
 bool silence_awaits_committed_end(struct failover *f)
 {
-    if (!committed_end_matters(f) || failover_is_silent(f)) {
+    /* A source that runs no statement cannot run a KILL either. */
+    if (!committed_end_matters(f) || failover_is_silent(f) || f->watchdog.stall == STALL_HUNG) {
         return false;
     }
     if (!f->decision_asked_at) {
@@ -249,6 +250,11 @@ bool silence_ping(struct failover *f)
     static const struct client_handler handler = {.ready = ping_logged_in, .failed = ping_failed};
     uint64_t now = env_now(f->loop), quiet_ns = failover_after_ns(f) / 3;
     bool quiet = now - silence_heard_at(f) >= quiet_ns, old = now - f->opened_at >= quiet_ns;
+    struct source_status link;
+    source_get_status(f->source, &link);
+    if (link.is_hung && !f->closed_at && !(quiet && cluster_leading(f->cluster))) {
+        return false; /* the leader's link hears it, and each ping would stay there */
+    }
     /* A single connection may hang although the source is alive. So try a new connection before
      * failover_after is over. */
     if (f->ping->client && quiet && old && !failover_is_silent(f)) {

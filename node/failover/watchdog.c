@@ -127,6 +127,7 @@ static enum stall watchdog_find_stall(struct failover *f, const struct voters *v
         .sessions = monitor.waiting_s >= LINK_SILENT_S ? SESSIONS_AWAIT_ACK : sessions.state,
         .oldest_commit_s = sessions.oldest_commit_s,
         .oldest_writer_s = sessions.oldest_writer_s,
+        .statements_hang = sessions_hang(f) && monitor.unseen_s >= QUIET_S,
         .redo_hangs = monitor.disk_hangs_s != 0});
 }
 
@@ -179,7 +180,7 @@ static void watchdog_take_finding(struct failover *f, enum stall stall)
     uint64_t now = env_now(f->loop);
     if (stall == STALL_CONNECTING && stall_is_fault(w->stall)) {
         stall = w->stall; /* the fault lasts until a link shows otherwise */
-    } else if (stall == STALL_UNKNOWN && w->stall == STALL_PATH) {
+    } else if (stall == STALL_UNKNOWN && (w->stall == STALL_PATH || w->stall == STALL_HUNG)) {
         w->confirmed_at = 0;
     }
     if (stall == STALL_CHANGE) {
@@ -418,5 +419,7 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
         watchdog_hand_over(f, HANDOVER_FOR_JOB);
     }
     f->wants_handover = false;
+    source_note_hung(f->source,
+                     w->stall == STALL_HUNG && env_now(f->loop) - w->found_at < QUIET_S * ENV_S);
     w->up_at = writes_seem_down(f) ? w->up_at : env_now(f->loop);
 }

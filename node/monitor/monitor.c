@@ -205,8 +205,9 @@ void monitor_next_step(struct monitor *m)
     }
     if (!m->client) {
         if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) ||
-            monitor_has_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS) || m->checking ||
-            (now >= m->retry_at && commits_may_wait(m, &link))) {
+            monitor_has_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS) ||
+            (!link.is_hung &&
+             (m->checking || (now >= m->retry_at && commits_may_wait(m, &link))))) {
             monitor_open_client(m, &link);
         }
         return;
@@ -287,6 +288,7 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
         report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
     }
     report->proof = monitor_get_proof(m);
+    report->statements_queue = m->statements_queue;
     report->disk_hangs_s = monitor_redo_hangs(m) ? m->redo_wait_s : 0;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);

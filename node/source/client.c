@@ -48,6 +48,7 @@ struct client {
     struct result result;
     client_answer *answer;
     struct env_timer timer; /* the time limit; after a failure it calls failed() */
+    uint64_t extra_login_ns;
     uint16_t code;
     char why[ERRMSG_MAX];
     unsigned inside; /* number of our callbacks that are running */
@@ -192,6 +193,9 @@ static void client_timer_fired(struct env_timer *timer)
         c->inside++;
         c->handler->failed(c->owner, c->code, c->why);
         client_leave_callback(c);
+    } else if (c->phase == CLIENT_LOGIN && c->extra_login_ns && client_heard_at(c)) {
+        env_timer_start(&c->timer, c->extra_login_ns);
+        c->extra_login_ns = 0;
     } else if (c->phase == CLIENT_LOGIN) {
         client_fail(c, 2003, "no answer from %s:%u within %u s", c->addr.host,
                     (unsigned)c->addr.port, LOGIN_S);
@@ -407,6 +411,11 @@ bool client_has_tried(const struct client *c)
 int client_stream_error(const struct client *c)
 {
     return c->stream_error;
+}
+
+void client_extend_login(struct client *c, uint64_t ns)
+{
+    c->extra_login_ns = ns;
 }
 
 bool client_idle(const struct client *c)

@@ -47,6 +47,9 @@ void client_free(struct client **client);
 /* Like client_free, but it may block. For the end of the process. */
 void client_end(struct client **client);
 
+/* Once the server has greeted, the login may take so much longer than usual. */
+void client_extend_login(struct client *client, uint64_t ns);
+
 /* Returns when the last bytes of any kind came from the server, by the loop's clock in ns. 0:
  * nothing has come yet. */
 uint64_t client_heard_at(const struct client *client);

@@ -63,6 +63,7 @@ struct source_status {
      * entry is waiting. */
     uint64_t stalled;
     bool waits_for_room; /* see source_wait_for_room */
+    bool is_hung;        /* see source_note_hung */
     uint64_t heard_at;   /* when the last bytes came from a source, ns */
     uint64_t read;       /* bytes that have come on the present connection */
     uint64_t data_end;   /* while streaming: `file` has only probes after this offset */
@@ -78,6 +79,9 @@ void source_leading(struct source *source, bool leading);
 bool source_is_new(const struct source *source);
 /* While `waits` is set, the binlog is not read, so commits wait: the disks have no room for it. */
 void source_wait_for_room(struct source *source, bool waits);
+/* While the source answers no statement, each new connection would stay there for good. So only
+ * those that are needed for an ACK are opened. */
+void source_note_hung(struct source *source, bool is_hung);
 /* Writes a SELECT that returns the connection ids of the dumps that earlier leaders have left on
  * the source, with spaces between them. False: the source is not being read. */
 bool source_put_old_dump_query(const struct source *source, struct buf *sql);

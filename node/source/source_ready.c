@@ -42,6 +42,7 @@ struct source_ready {
     size_t candidate;                /* number of the address to try next, in settings.host */
     struct ready_connection all[READY_CONNECTIONS];
     enum cluster_reach reach; /* result of the last query or login */
+    bool source_is_hung;
     struct recent round_trips;
     uint64_t heard_at, heard_since; /* see struct cluster_contact */
 };
@@ -149,7 +150,7 @@ static void open_missing_connection(struct source_ready *r)
     while (i < READY_CONNECTIONS && r->all[i].usable) {
         i++;
     }
-    if (i < READY_CONNECTIONS && !r->all[i].client) {
+    if (i < READY_CONNECTIONS && !r->all[i].client && !r->source_is_hung) {
         open_ready_connection(r, &r->all[i]);
     }
 }
@@ -249,6 +250,11 @@ enum cluster_reach source_reachable(const struct source *s)
         return s->ready ? s->ready->reach : CLUSTER_REACH_UNKNOWN;
     }
     return s->reach;
+}
+
+void source_note_hung(struct source *s, bool is_hung)
+{
+    s->status.is_hung = s->ready->source_is_hung = is_hung;
 }
 
 void source_get_contact(const struct source *s, struct cluster_contact *contact)

@@ -251,13 +251,13 @@ static void find_stalled_commits(const struct control *control, const struct sou
     uint64_t hangs_s = outage->stall == STALL_DISK && outage->seconds ? outage->seconds
                                                                       : report.disk_hangs_s;
     seconds = outage->stall == STALL_PATH && outage->seconds > seconds ? outage->seconds : seconds;
-    if ((outage->stall == STALL_CLOSED && outage->seconds) ||
+    if (((outage->stall == STALL_CLOSED || outage->stall == STALL_HUNG) && outage->seconds) ||
         (outage->stall == STALL_CHANGE && outage->seconds >= SLOW_CHANGE_S)) {
         problem_advise(
             problem_add(list, PROBLEM_commits_stalled, link->address,
                         "writes have been down for %" PRIu64 " s: %s", outage->seconds,
                         STALL_REASONS[outage->stall]),
-            "Check whether the new source is hung, or has a full disk. To see the last source change",
+            "Check whether the disk of the source is hung or full. To see the last source change",
             "holdfast history");
         return;
     }

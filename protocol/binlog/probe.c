@@ -15,7 +15,7 @@ enum {
 
 void probe_account_name(const char *failover_user, char name[PROBE_NAME_SIZE])
 {
-    snprintf(name, PROBE_NAME_SIZE, "holdfast_probe_%08x",
+    snprintf(name, PROBE_NAME_SIZE, PROBE_ACCOUNT "%08x",
              (unsigned)crc32c_of(0, failover_user, strlen(failover_user)));
 }
 

@@ -11,6 +11,7 @@
 
 #define PROBE_DATABASE "mysql"            /* the table is probe_table of the dialect */
 #define PROBE_KEY "8391157623120752488"   /* of the row; a row event stores it as "holdfast" */
+#define PROBE_ACCOUNT "holdfast_probe_"   /* followed by 8 hexadecimal digits */
 #define PROBE_SAVEPOINT "holdfast_probe_" /* followed by 16 hexadecimal digits */
 
 enum { PROBE_NAME_SIZE = 32 }; /* bytes of the name of a savepoint or of the account */

@@ -25,6 +25,7 @@ const char *const STALL_REASONS[STALLS] = {
     [STALL_LARGE] = "a large transaction seems to be committing",
     [STALL_PATH] = "the source answers, but its commits are not acknowledged",
     [STALL_DISK] = "the source cannot write to its disk",
+    [STALL_HUNG] = "the source answers no statement",
     [STALL_CLOSED] = "the source cannot be made writable"};
 
 /* Both times are rounded, so a small difference means nothing. */
@@ -53,6 +54,9 @@ enum stall decide_stall(const struct stall_facts *f)
     }
     if (f->is_closed) {
         return STALL_CLOSED;
+    }
+    if (f->statements_hang) {
+        return STALL_HUNG;
     }
     if (f->probes && f->redo_hangs) {
         return STALL_DISK;

@@ -26,6 +26,7 @@ enum stall {
     STALL_PATH,
     STALL_DISK,
     STALL_CLOSED,
+    STALL_HUNG,
     STALLS
 };
 
@@ -66,6 +67,7 @@ struct stall_facts {
     uint64_t oldest_commit_s; /* the age of the oldest statement that is committing */
     uint64_t oldest_writer_s; /* the age of the oldest transaction that may be committing */
     bool redo_hangs;
+    bool statements_hang; /* on two connections, although the source greets new ones */
 };
 
 enum stall decide_stall(const struct stall_facts *facts);

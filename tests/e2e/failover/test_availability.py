@@ -143,19 +143,43 @@ def test_an_old_transaction_does_not_hide_a_hung_disk(world):
             check_writes_resume(topology, began)
 
 
-@flavours(full=MYSQL, soak=BOTH)
-def test_abandoned_statements_do_not_pile_up_on_a_hung_source(world):
+LOGS = {"no_log": "", "slow_log": "slow_query_log = 1\nlong_query_time = 0", "general_log": "general_log = 1"}
+
+
+@pytest.mark.parametrize("log", ["slow_log", "general_log"])
+@flavours(full=BOTH)
+def test_the_disk_of_a_source_that_logs_every_statement_hangs(world, log):
     power = Power(world)
-    topology = Unattended(world, network=power.network)
+    topology = under_load(Unattended(world, network=power.network, config=LOGS[log]))
+    began = now()
+    with power.frozen(topology.source):
+        check_writes_resume(topology, began)
+    check_nothing_is_lost(topology)
+
+
+def count_connections(world, server):
+    """Those that the server has not closed."""
+    rows = [line.split() for line in world.run(*server.place.enter, "cat", "/proc/net/tcp", quiet=True).out.splitlines()]
+    return sum(row[1].endswith(f":{server.port:04X}") and row[3] in ("01", "08") for row in rows[1:])
+
+
+@pytest.mark.parametrize("log", ["no_log", "slow_log"])
+@flavours(full=MYSQL, soak=BOTH)
+def test_abandoned_statements_do_not_pile_up_on_a_hung_source(world, log):
+    power = Power(world)
+    topology = Unattended(world, network=power.network, config=LOGS[log])
     topology.set("failover_stall=0")
     wait_proofs(topology.cluster)
-    with topology.source.connect() as session, power.frozen(topology.source):
-        wait_until(lambda: "source_disk_hangs" in kinds(topology.cluster))
-        topology.cluster.holdfast("member", "lead")  # the new leader checks the source's settings
+    with power.frozen(topology.source):
+        wait_until(lambda: kinds(topology.cluster) & {"source_disk_hangs", "commits_stalled"})
+        if log == "no_log":  # a new leader checks the source's settings
+            topology.cluster.holdfast("member", "lead")
         time.sleep(25)
-        before = len(session.sql("SHOW PROCESSLIST"))
+        before = count_connections(world, topology.source)
         time.sleep(40)
-        assert len(session.sql("SHOW PROCESSLIST")) <= before + 4
+        after = count_connections(world, topology.source)
+    print(f"{before} connections, and then {after}")
+    assert after <= before + 4 and after < 80
     assert not topology.change()["number"]
 
 
@@ -361,6 +385,36 @@ def test_one_candidate_does_not_delay_the_other(world, trouble):
     cable.delay = 0
     topology.switch_on(old)
     check_nothing_is_lost(topology)
+
+
+@pytest.mark.parametrize("when", ["with_the_source", "while_it_catches_up"])
+@flavours(full=BOTH)
+def test_the_node_of_the_only_candidate_goes_silent(world, when):
+    topology, network = networked(world)
+    old, candidate = topology.source, topology.heir
+    topology.switch_off(topology.third)
+
+    def its_node():
+        status = candidate.replica_status()
+        return next(node for node in topology.cluster if node.host in (status.get("Source_Host"), status.get("Master_Host")))
+
+    old.sql("CREATE TABLE hf_load.large (id INT AUTO_INCREMENT PRIMARY KEY, filler VARCHAR(2000))")
+    network.narrow(candidate.place, 4)
+    if when == "while_it_catches_up":
+        candidate.sql("STOP REPLICA IO_THREAD")
+    old.sql("BEGIN; INSERT INTO hf_load.large (filler) VALUES (REPEAT('x', 2000));" +
+            "INSERT INTO hf_load.large (filler) SELECT filler FROM hf_load.large;" * 11 + "COMMIT")
+    time.sleep(1)
+    began = now()
+    if when == "with_the_source":
+        network.unplug(old, its_node())
+    else:
+        topology.switch_off(old)
+        time.sleep(3)
+        network.unplug(its_node())
+    network.widen(candidate.place)
+    check_writes_resume(topology, began, 18)  # the replica's own timeout is 20 s in these tests
+    topology.ledger.check(candidate)
 
 
 @flavours(full=MARIADB)

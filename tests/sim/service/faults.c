@@ -46,6 +46,7 @@ static void harm_server(enum fault_kind kind, int i, uint64_t dice, bool begins)
         change_paths(i, ALL_NODES, BOTH_WAYS, begins ? sim_cut : sim_heal);
     } else if (kind == FAULT_SOURCE_DISK || kind == FAULT_CANDIDATE_DISK) {
         s->mysqld->disk_hangs = begins;
+        s->mysqld->blocks_rows = dice % 5 == 0;
     } else {
         s->mysqld->answer_delay = begins ? (100 * ENV_MS) << dice % (i ? 7 : 3) : 0;
     }

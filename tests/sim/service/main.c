@@ -29,7 +29,7 @@
 enum {
     PAUSE_MAX_S = 30,
     PROOF_S = 20,      /* `ready` may be true for so long after it has lost its basis */
-    OUTAGE_SEEN_S = 8, /* and for so long after the last commit */
+    OUTAGE_SEEN_S = 9, /* and for so long after the last commit, if only a probe can show it */
     THREADS_MAX = 40,
     RUN_MAX_S = 200,
     REJOIN_S = 240,

@@ -225,8 +225,8 @@ static void mysqld_ticked(struct env_timer *timer)
 {
     struct mysqld *m = CONTAINER_OF(timer, struct mysqld, tick);
     env_timer_start(timer, TICK_MS * ENV_MS);
-    if (m->has_load && !m->application->sql && !mysqld_is_on(m, "read_only") &&
-        !mysqld_is_on(m, "offline_mode")) {
+    if (m->has_load && !(m->disk_hangs && m->blocks_rows) && !m->application->sql &&
+        !mysqld_is_on(m, "read_only") && !mysqld_is_on(m, "offline_mode")) {
         m->application->sql = mem_str("COMMIT");
         m->application->since = env_now(m->env);
     }

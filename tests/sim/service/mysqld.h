@@ -68,6 +68,7 @@ struct mysqld {
 
     /* Set by the test. */
     bool disk_hangs;
+    bool blocks_rows;      /* a hung write of pages stops each transaction before its commit */
     uint64_t answer_delay; /* ns, for each statement of a client */
     bool has_load;         /* the application writes whenever it may */
     void (*on_statement)(struct mysqld *m, const struct thread *t);

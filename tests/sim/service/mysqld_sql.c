@@ -323,6 +323,9 @@ static bool sql_insert(struct call *c)
             return sql_wait_for_lock(c, 1, LOCK_WAIT_TIMEOUT);
         }
     }
+    if (c->m->disk_hangs && c->m->blocks_rows) {
+        return sql_wait(c, WAITS_FOR_DISK);
+    }
     c->t->has_probe_row = true;
     return true;
 }

@@ -48,6 +48,7 @@ static void any_other_lasting_wait_is_a_fault(void)
     EXPECT_STALL(STALL_DISK, (f.sessions = SESSIONS_IDLE, f.redo_hangs = true));
     EXPECT_STALL(STALL_PATH, (f.sessions = SESSIONS_AWAIT_ACK, f.oldest_writer_s = 1000));
     EXPECT_STALL(STALL_PATH, (f.sessions = SESSIONS_UNKNOWN, f.link = LINK_BROKEN));
+    EXPECT_STALL(STALL_HUNG, (f.sessions = SESSIONS_UNKNOWN, f.statements_hang = true));
     EXPECT_STALL(STALL_CLOSED, f.is_closed = true);
 }
 
