@@ -53,10 +53,10 @@ def test_a_failover_takes_little_longer_than_failover_after(world, topology):
 @pytest.mark.timeout(1200)
 @flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_4, MARIADB_11])
 def test_with_the_gate_writes_are_back_within_a_second(world):
-    """The source restarts by itself at once, as MySQL's unit does it. HOLDFAST_ROUNDS=10 makes 30 kills."""
+    """The source restarts by itself at once, as MySQL's unit does it. HOLDFAST_ROUNDS=6 makes 30 kills."""
     topology, pauses, returns = Unattended(world), [], []
     topology.load(clients=2)
-    for _ in rounds(3):
+    for _ in rounds(5):
         old, began = topology.source, now()
         old.kill()
         world.ledger.wait_commits(10)
