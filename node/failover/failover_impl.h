@@ -247,6 +247,7 @@ struct sessions_seen sessions_last_seen(const struct failover *f);
 /* ---- reach.c ---- */
 
 void reach_tend(struct failover *f, const struct voters *voters);
+bool reach_is_blind(const struct failover *f); /* does it reach no candidate, while others do? */
 
 struct best_candidate {
     const struct record_server *server; /* NULL: there is no candidate */

@@ -17,6 +17,7 @@ enum {
     RETRY_DOUBLINGS = 4,
     TURN_S = 10, /* for a job that has begun although a failover is due */
     REOPEN_HANGS_S = 3,
+    CUT_OFF_S = 5,
     CHECK_EVERY_S = 5,
     REJOIN_RETRY_S = 1, /* it doubles, too, if the rejoin had run for long: that loads the source */
     REJOIN_DOUBLINGS = 10,
@@ -184,6 +185,14 @@ static bool job_blocks_failover(struct failover *f)
                : has_had_turn && f->watchdog.stall == STALL_CLOSED;
 }
 
+/* The job would wait for its only candidate as long as for a slow one. */
+static bool job_is_cut_off(const struct failover *f)
+{
+    const struct lane *lane = &f->lanes[LANE_SOURCE];
+    return lane->running == JOB_FAILOVER && source_change_owns_source(failover_state(f)) &&
+           env_now(f->loop) - lane->began_at >= CUT_OFF_S * ENV_S && reach_is_blind(f);
+}
+
 /* A node that does not lead any more must leave the servers to the new leader. */
 bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
 {
@@ -195,7 +204,8 @@ bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
         env_now(f->loop) - lane->began_at >= REOPEN_HANGS_S * ENV_S) {
         f->reopen_hung_at = env_now(f->loop);
     }
-    return (lane->running == JOB_REOPEN && failover_is_silent(f)) || job_blocks_failover(f);
+    return (lane->running == JOB_REOPEN && failover_is_silent(f)) || job_blocks_failover(f) ||
+           job_is_cut_off(f);
 }
 
 /* Returns the pause after this failure, if it doubles each time. */

@@ -92,14 +92,18 @@ const char *failover_missed_candidate(const struct failover *f, uint64_t node_id
     return NULL;
 }
 
+bool reach_is_blind(const struct failover *f)
+{
+    struct blind_voter self = reach_find_blind(&f->reach, cluster_id(f->cluster));
+    uint64_t limit_s = watchdog_down_ms(f) ? BLIND_IN_OUTAGE_S : BLIND_S;
+    return !f->reach.reached && self.missed && env_now(f->loop) - self.since >= limit_s * ENV_S;
+}
+
 void reach_tend(struct failover *f, const struct voters *voters)
 {
     f->reach.reached = reach_measure(f);
     reach_note_blind(f, voters);
-    struct blind_voter self = reach_find_blind(&f->reach, cluster_id(f->cluster));
-    uint64_t limit_s = watchdog_down_ms(f) ? BLIND_IN_OUTAGE_S : BLIND_S;
-    if (cluster_leading(f->cluster) && !f->reach.reached && self.missed &&
-        env_now(f->loop) - self.since >= limit_s * ENV_S &&
+    if (cluster_leading(f->cluster) && reach_is_blind(f) &&
         !source_change_owns_source(failover_state(f))) {
         watchdog_hand_over(f, HANDOVER_FOR_CANDIDATES);
     }

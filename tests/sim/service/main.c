@@ -29,7 +29,8 @@
 enum {
     PAUSE_MAX_S = 30,
     PROOF_S = 20,      /* `ready` may be true for so long after it has lost its basis */
-    OUTAGE_SEEN_S = 9, /* and for so long after the last commit, if only a probe can show it */
+    OUTAGE_SEEN_S = 8, /* and for so long after the last commit */
+    NEXT_PROBE_S = 5,  /* plus this, if only the next probe can show the outage */
     THREADS_MAX = 40,
     RUN_MAX_S = 200,
     REJOIN_S = 240,
@@ -119,6 +120,16 @@ static size_t count_automatic_failovers(void)
              source_change_is_final(&state->source_changes[i]);
     }
     return n;
+}
+
+static uint64_t outage_seen_s(void)
+{
+    for (int i = 0; i < SERVERS; i++) {
+        if (service.servers[i].mysqld->disk_hangs && service.servers[i].mysqld->blocks_rows) {
+            return OUTAGE_SEEN_S + NEXT_PROBE_S;
+        }
+    }
+    return OUTAGE_SEEN_S;
 }
 
 static bool has_leader(void *arg)
@@ -262,7 +273,7 @@ static void watch_commits(uint64_t limit)
                                                       : steady_since;
         uint64_t pause = now - (committed_at > since ? committed_at : since);
         longest_pause = pause > longest_pause ? pause : longest_pause;
-        if (pause > OUTAGE_SEEN_S * ENV_S || pause > limit) {
+        if (pause > outage_seen_s() * ENV_S || pause > limit) {
             struct failover_report report = leaders_report();
             if (pause > limit) {
                 sim_fail(service.sim, "no commit for %llu s; failover: %s: %.150s", limit / ENV_S,
