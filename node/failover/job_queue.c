@@ -138,7 +138,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     struct source_status link;
     bool is_urgent = which == LANE_CHECK && check_is_urgent(f);
     if (lane->running || !cluster_leading(f->cluster) ||
-        (which == LANE_SOURCE && f->wants_handover) ||
+        (which == LANE_SOURCE && (f->wants_handover || cluster_transferring(f->cluster))) ||
         (env_now(f->loop) < lane->next_at && !is_urgent)) {
         return JOB_NONE;
     }
