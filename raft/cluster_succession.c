@@ -24,6 +24,7 @@
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"
+#include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -57,7 +58,8 @@ enum {
     /* For the same reason the leader waits a second longer for its disk for each 16 MiB of that
      * transaction. Otherwise a disk that is merely busy with it might make it start over for ever.
      */
-    HUNG_EXTRA_MAX_S = 30
+    HUNG_EXTRA_MAX_S = 30,
+    HUNG_EXTRA_FOR_POOL_S = 10
 };
 
 struct succession {
@@ -90,6 +92,13 @@ static uint64_t unfinished_bytes(const struct cluster *c)
 {
     const struct state_file *file = state_file(c->state);
     return file ? file->size - c->state->boundary : 0;
+}
+
+/* Under load, the commits that wait for the next leader fill such a source's thread pool, so that
+ * this leader cannot begin to read. The source then seems dead. */
+static bool source_has_thread_pool(const struct cluster *c)
+{
+    return servers_source_fails(c->state, CHECK_thread_handling);
 }
 
 /* ---- the successor ---- */
@@ -204,7 +213,8 @@ static uint64_t hung_limit(const struct cluster *c, const struct successor *to)
 {
     enum { WRITES_OF_A_SNAPSHOT = 8 };
     uint64_t extra = unfinished_bytes(c) / LARGE_TRANSACTION * ENV_S +
-                     WRITES_OF_A_SNAPSHOT * cluster_disk_us(to->speed) * 1000;
+                     WRITES_OF_A_SNAPSHOT * cluster_disk_us(to->speed) * 1000 +
+                     (source_has_thread_pool(c) ? HUNG_EXTRA_FOR_POOL_S * ENV_S : 0);
     return HUNG_MS * ENV_MS + (extra < HUNG_EXTRA_MAX_S * ENV_S ? extra : HUNG_EXTRA_MAX_S * ENV_S);
 }
 
@@ -294,7 +304,8 @@ static bool is_faster(const struct cluster *c, const struct successor *s,
 
 static bool moves_for_speed(const struct cluster *c)
 {
-    return !strcmp(setting_text(c->state, SETTING_ID_fastest_leader), "on");
+    return !strcmp(setting_text(c->state, SETTING_ID_fastest_leader), "on") &&
+           !source_has_thread_pool(c);
 }
 
 const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,

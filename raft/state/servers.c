@@ -168,6 +168,17 @@ bool servers_next_failed(const struct state *s, size_t *at, struct failed_check 
     return false;
 }
 
+bool servers_source_fails(const struct state *s, enum check_id check)
+{
+    struct failed_check failed;
+    for (size_t at = 0; servers_next_failed(s, &at, &failed);) {
+        if (failed.row->id == check && failed.server.server_id == servers_source_id(s)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct finding_text failed_check_text(const struct failed_check *failed)
 {
     return check_findings_text(failed->found, failed->row->name, failed->server.address);
