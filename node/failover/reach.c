@@ -132,7 +132,7 @@ struct best_candidate reach_find_best(const struct failover *f, const struct vot
                      : seen->at - seen->advanced_at >= STUCK_S * ENV_S ? PROOF_STUCK
                                                                        : PROOF_READY;
         if (!best.server || this.proof > best.proof ||
-            (this.proof == best.proof && this.lag_s <= best.lag_s)) {
+            (this.proof == best.proof && (this.proof != PROOF_READY || this.lag_s <= best.lag_s))) {
             best = this;
         }
     }
