@@ -98,7 +98,7 @@ static uint64_t unfinished_bytes(const struct cluster *c)
  * this leader cannot begin to read. The source then seems dead. */
 static bool source_has_thread_pool(const struct cluster *c)
 {
-    return servers_source_fails(c->state, CHECK_thread_handling);
+    return servers_source_has_thread_pool(c->state);
 }
 
 /* ---- the successor ---- */

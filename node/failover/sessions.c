@@ -7,6 +7,7 @@
  * source that logs every statement answers none once its disk hangs, and that is evidence too. */
 #include "node/failover/failover_impl.h"
 
+#include "node/monitor/source_variables.h"
 #include "node/source/client.h"
 #include "protocol/binlog/probe.h"
 
@@ -37,10 +38,12 @@ struct sessions_seen sessions_last_seen(const struct failover *f)
     return is_valid ? s->seen : (struct sessions_seen){.state = SESSIONS_UNKNOWN};
 }
 
+/* A thread pool answers nothing either while a large commit holds up its threads. */
 bool sessions_hang(const struct failover *f)
 {
     const struct sessions *s = &f->sessions;
-    return s->client && client_heard_at(s->client) && s->waits_since &&
+    return !servers_source_has_thread_pool(failover_state(f)) && s->client &&
+           client_heard_at(s->client) && s->waits_since &&
            env_now(f->loop) - s->waits_since >= HANGS_S * ENV_S;
 }
 
@@ -121,8 +124,9 @@ static void sessions_answered(void *owner, int status, const struct result *r)
     if (status || r->ncols <= STATEMENT) {
         return;
     }
-    struct monitor_report monitor;
-    monitor_get_report(f->monitor, &monitor);
+    const char *concurrency = source_variable(&failover_state(f)->records,
+                                              SOURCE_VARIABLE_innodb_thread_concurrency);
+    bool may_queue = concurrency && strcmp(concurrency, "0") != 0;
     LOCAL_BUF(sql, QUERY_MAX);
     buf_printf(&sql, WRITERS_QUERY, quiet_s, quiet_s);
     for (size_t i = 0; i < r->nrows; i++) {
@@ -130,7 +134,7 @@ static void sessions_answered(void *owner, int status, const struct result *r)
             MATCHES(cell(r, i, USER), "system user")) {
             continue;
         }
-        enum sessions_state state = session_state(r, i, monitor.statements_queue);
+        enum sessions_state state = session_state(r, i, may_queue);
         uint64_t seconds = strtoull(cell(r, i, SECONDS), NULL, 10);
         looking->state = state > looking->state ? state : looking->state;
         if (state == SESSIONS_COMMIT && seconds > looking->oldest_commit_s) {

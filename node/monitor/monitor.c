@@ -288,7 +288,6 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
         report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
     }
     report->proof = monitor_get_proof(m);
-    report->statements_queue = m->statements_queue;
     report->disk_hangs_s = monitor_redo_hangs(m) ? m->redo_wait_s : 0;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);

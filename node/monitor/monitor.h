@@ -42,7 +42,6 @@ struct monitor_report {
     uint64_t hanging_s;
     uint64_t waiting_s;    /* seconds for which commits have been seen to wait, without any ACK */
     uint64_t disk_hangs_s; /* seconds for which the source's redo log has hung; 0: it does not */
-    bool statements_queue; /* innodb_thread_concurrency can make any statement wait for its turn */
     struct proof_report proof;
     char error[512];     /* why the monitor is not connected to the source; "": no error */
     uint16_t error_code; /* MySQL's number of that error */

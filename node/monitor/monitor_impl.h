@@ -100,7 +100,6 @@ struct monitor {
     uint64_t redo_since, redo_synced;
     uint64_t redo_wait_s;     /* the length of that wait at the last sample */
     uint64_t redo_interval_s; /* innodb_flush_log_at_timeout */
-    bool statements_queue;    /* see struct monitor_report */
     uint64_t old_dumps;       /* how many dumps of earlier leaders the source has */
     uint64_t killed_dump;     /* the connection id in our last KILL of one */
     /* number of samples in a row with other semi-sync clients, and without */

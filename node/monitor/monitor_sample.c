@@ -52,8 +52,6 @@ static void variables_answered(void *owner, int status, const struct result *r)
     const char *interval = status ? NULL
                                   : source_variables_answered(r, "innodb_flush_log_at_timeout");
     if (interval) {
-        const char *concurrency = source_variables_answered(r, "innodb_thread_concurrency");
-        m->statements_queue = concurrency && strcmp(concurrency, "0") != 0;
         m->redo_interval_s = strtoull(interval, NULL, 10);
     }
     if (!status && checksum_of_values(r) != m->variables_crc) {

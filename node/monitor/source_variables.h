@@ -1,5 +1,5 @@
 /* source_variables.h: the settings of the source that say how its binlog is written, and so how to
- * read it.
+ * read it. Two more say whether it makes statements wait for their turn.
  *
  * Clients ask a node for these settings, and decode the binlog accordingly. The leader asks the
  * source for them every second, and replicates each change as a record. So every node can answer,
@@ -30,11 +30,13 @@
     X(explicit_defaults_for_timestamp) \
     X(gtid_domain_id) \
     X(gtid_strict_mode) \
+    X(innodb_thread_concurrency) \
     X(log_bin_compress) \
     X(log_bin_compress_min_len) \
     X(log_bin_use_v1_row_events) \
     X(lower_case_table_names) \
-    X(sql_mode)
+    X(sql_mode) \
+    X(thread_handling)
 
 enum source_variable {
 #define SOURCE_VARIABLE_ENUM(name) SOURCE_VARIABLE_##name,

@@ -168,15 +168,11 @@ bool servers_next_failed(const struct state *s, size_t *at, struct failed_check 
     return false;
 }
 
-bool servers_source_fails(const struct state *s, enum check_id check)
+bool servers_source_has_thread_pool(const struct state *s)
 {
-    struct failed_check failed;
-    for (size_t at = 0; servers_next_failed(s, &at, &failed);) {
-        if (failed.row->id == check && failed.server.server_id == servers_source_id(s)) {
-            return true;
-        }
-    }
-    return false;
+    struct record key = {.kind = RECORD_VARIABLE, .variable.name = "thread_handling"};
+    const struct record *found = records_find(&s->records, &key);
+    return found && !strcmp(found->variable.value, "pool-of-threads");
 }
 
 struct finding_text failed_check_text(const struct failed_check *failed)

@@ -57,7 +57,7 @@ struct finding_text failed_check_text(const struct failed_check *failed);
 /* Gives one after the other. Begin with *at = 0. Leaves out servers that were removed, and
  * checks that are waived or do not apply to a server's present role. */
 bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed);
-bool servers_source_fails(const struct state *s, enum check_id check);
+bool servers_source_has_thread_pool(const struct state *s);
 /* decide_promotion with the stored checks. */
 enum fitness servers_fitness(const struct state *s, uint32_t server_id);
 enum fitness servers_fitness_despite(const struct state *s, uint32_t server_id,

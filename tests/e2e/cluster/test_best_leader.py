@@ -190,15 +190,9 @@ def test_a_far_member_gets_each_byte_once_and_leads_only_on_request(world):
 def test_a_source_with_a_thread_pool_pins_the_leader(world):
     network = world.network()
     cluster = world.cluster(places=[network.place(far) for far in (0, 0.080, 0)])
-    source = world.server("source", place=network.place(), options=["--thread-handling=pool-of-threads"])
-    source.add_admin("ops")
-    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
-    cluster.holdfast("source", "account", "--db-user", "ops")
-    wait_until(lambda: "server_condition" in dict(problems(cluster)))
+    world.protected_source(cluster, place=network.place(), options=["--thread-handling=pool-of-threads"])
     cluster.holdfast("member", "lead", "2")
     holds_for(lambda: cluster.leader() is cluster[2], 12)
-    cluster.holdfast("setting", "set", "waive=thread_handling")
-    wait_until(lambda: cluster.leader() is not cluster[2])
 
 
 @flavours(full=MARIADB)
