@@ -145,7 +145,7 @@ static void end_connections_to_master(void)
 
 /* ---- is the master gone? ---- */
 
-static void a_master_that_is_gone_is_replaced_after_three_seconds(void)
+static void a_master_that_is_gone_is_replaced_after_four_seconds(void)
 {
     for (int is_cut = 0; is_cut < 2; is_cut++) {
         begin();
@@ -155,7 +155,7 @@ static void a_master_that_is_gone_is_replaced_after_three_seconds(void)
         for (size_t i = 0; is_cut && i < 3; i++) {
             cut(w.node_hosts[i], w.db);
         }
-        UNIT_TRUE(!world_until(&w, is_due, 2400 * ENV_MS));
+        UNIT_TRUE(!world_until(&w, is_due, 3400 * ENV_MS));
         UNIT_TRUE(world_until(&w, is_due, 800 * ENV_MS));
         UNIT_INT(take_job(LANE_SOURCE), JOB_FAILOVER);
         failover_job_ended(leaders_failover(), LANE_SOURCE, false, "there is no candidate");
@@ -193,7 +193,7 @@ static void a_new_leader_goes_on_counting(void)
 {
     begin();
     sim_crash(w.db, SIM_POWER);
-    world_run(&w, 2 * ENV_S);
+    world_run(&w, 3 * ENV_S);
     sim_crash(world_leader(&w)->host, SIM_KILL);
     UNIT_TRUE(!world_until(&w, is_due, 400 * ENV_MS));
     UNIT_TRUE(world_until(&w, is_due, ENV_S));
@@ -208,7 +208,7 @@ static void a_new_leader_does_not_count_what_the_old_one_has_heard(void)
     cut(w.node_hosts[(leader + 2) % 3], w.db);
     world_run(&w, 20 * ENV_S);
     sim_crash(w.node_hosts[leader], SIM_KILL);
-    UNIT_TRUE(!world_until(&w, is_due, 1400 * ENV_MS));
+    UNIT_TRUE(!world_until(&w, is_due, 2400 * ENV_MS));
     UNIT_TRUE(world_until(&w, is_due, 2 * ENV_S));
     world_free(&w);
 }
@@ -531,7 +531,7 @@ static void cut_gtids_are_recognized(void)
     }
 }
 
-UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_three_seconds),
+UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_four_seconds),
           UNIT_TEST(errors_and_unknown_names_cause_no_failover),
           UNIT_TEST(a_master_that_one_node_reaches_is_not_replaced),
           UNIT_TEST(a_new_leader_goes_on_counting),
