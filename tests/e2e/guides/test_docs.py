@@ -15,7 +15,8 @@ USER_PAGES = [SOURCES / "README.md", *SOURCES.glob("docs/*.md")]
 FOLDERS = ("docs", "node", "packaging", "protocol", "raft", "storage", "tests", "tools")
 
 # Paths that only look like files of the tree: a program that the build makes, and files of other projects.
-NOT_IN_TREE = ("tests/sim/mutant", "docs/TIGER_STYLE.md", "docs/internals/DYNBUF.md", "docs/internals/testing.md")
+NOT_IN_TREE = ("tests/sim/mutant", "tests/sim/service/service", "docs/TIGER_STYLE.md", "docs/internals/DYNBUF.md",
+               "docs/internals/testing.md")
 
 # The beginnings of the commands that no test takes from their page, and why.
 NOT_TAKEN = {
