@@ -191,7 +191,8 @@ def test_a_source_with_a_thread_pool_pins_the_leader(world):
     network = world.network()
     cluster = world.cluster(places=[network.place(far) for far in (0, 0.080, 0)])
     world.protected_source(cluster, place=network.place(), options=["--thread-handling=pool-of-threads"])
-    cluster.holdfast("member", "lead", "2")
+    if cluster.leader() is not cluster[2]:
+        cluster.holdfast("member", "lead", "2")
     holds_for(lambda: cluster.leader() is cluster[2], 12)
 
 
