@@ -107,6 +107,7 @@ def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
     victim.start()
     topology.load(topology.source)
     cluster.add_user("repl")
+    wait_readable(topology)  # until then, the leader may be moving the replica to another node
     topology.heir.replicate_from(victim)
     wait_readable(topology)
     assert node_of(cluster, topology.heir) is victim
