@@ -122,8 +122,18 @@ static void fault_switch(struct service_fault *f, bool begins)
 static void fault_end(void *arg)
 {
     struct service_fault *f = arg;
-    if (f->is_active) {
-        fault_switch(f, false);
+    if (!f->is_active) {
+        return;
+    }
+    fault_switch(f, false);
+    /* That may have healed one direction of a silent machine's paths. Its heartbeats would then
+     * arrive for ever, although TCP stops sending. */
+    for (f = service.faults; f < service.faults + service.n_faults; f++) {
+        if (f->is_active && f->kind == FAULT_SOURCE_SILENT) {
+            harm_server(f->kind, f->victim, f->dice, true);
+        } else if (f->is_active && f->kind == FAULT_SOURCE_CUT) {
+            sim_after(service.sim, ENV_S, cut_both_ways, f);
+        }
     }
 }
 
