@@ -45,7 +45,8 @@ enum {
         1, /* switchover: seconds to wait for the hook; later the leader opens the old source */
     XA_MS = 300,   /* switchover: for prepared XA transactions to end, after writes have stopped */
     RESTORE_S = 3, /* for a job to restore the chosen server; the leader's rejoin can do it later */
-    REPLICATES_S = 5 /* switchover: seconds for the old source to connect to a node */
+    RESTORE_HUNG_S = 1, /* the same if it has missed its deadline, and the next one is waiting */
+    REPLICATES_S = 5    /* switchover: seconds for the old source to connect to a node */
 };
 
 static bool change_is_at(const struct change_runner *c, enum source_change_step step)
@@ -414,7 +415,8 @@ void change_runner_undo(struct change_runner *c)
     c->taken_back = true;
     bool writable = !run_recover(r, attempt, "the old source does not accept writes");
     if (c->is_overdue || r->options.unattended) {
-        run_set_deadline(r, c->to, clock_seconds(), RESTORE_S);
+        bool is_hung = c->is_overdue && !c->planned;
+        run_set_deadline(r, c->to, clock_seconds(), is_hung ? RESTORE_HUNG_S : RESTORE_S);
     }
     if (change_reach(c, &c->new)) {
         change_restore_new(c);
