@@ -199,11 +199,13 @@ static void watchdog_take_finding(struct failover *f, enum stall stall)
     }
 }
 
-/* Converts an age in a report into a time, which is never before the last commit. */
+/* Converts an age in a report into a time. The leader may not have noticed a commit that this node
+ * has only just seen. If its reports still ignore that commit later, this node has seen it late. */
 static uint64_t reported_time(const struct watchdog *w, const struct cluster_member_info *m,
                               uint64_t age_ms)
 {
-    return age_ms < (m->at - w->progress_at) / ENV_MS ? m->at - age_ms * ENV_MS : w->progress_at;
+    uint64_t earliest = m->at - w->progress_at < NOTICED_MS * ENV_MS ? w->progress_at : 0;
+    return age_ms < (m->at - earliest) / ENV_MS ? m->at - age_ms * ENV_MS : earliest;
 }
 
 static void watchdog_follow_leader(struct failover *f, const struct voters *voters)
