@@ -310,10 +310,8 @@ static void report_on_living_source(struct failover *f, struct failover_report *
             report->outage.next.remedy && silence_flap_factor(f) > 1
                 ? "; after two recent failovers (failover_pause), the next one waits six times as long"
                 : "");
-    } else if (watchdog_is_in_doubt(f)) {
-        report_state(
-            report, FAILOVER_WAITING,
-            "no commit has been acknowledged recently, and the leader cannot see the source's sessions");
+    } else if (watchdog_doubt(f)) {
+        report_state(report, FAILOVER_WAITING, watchdog_doubt(f));
     } else if (best.proof == PROOF_STUCK) {
         report->state = FAILOVER_WAITING;
         snprintf(report->reason, sizeof report->reason,

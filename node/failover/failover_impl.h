@@ -226,8 +226,8 @@ struct next_remedy watchdog_next_remedy(const struct failover *f);
 bool failover_is_stalled(const struct failover *f);
 /* Why will it not, whatever the candidates do? NULL: there is no such reason. */
 const char *watchdog_obstacle(const struct failover *f);
-/* Has no commit been acknowledged for a while, without anything that says why? */
-bool watchdog_is_in_doubt(const struct failover *f);
+/* Says what is missing if there is no recent commit, and no finding either. Otherwise NULL. */
+const char *watchdog_doubt(const struct failover *f);
 uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, or only just */
 /* Call it when a source change begins because of failover_is_stalled. */
 void watchdog_spend(struct failover *f, uint64_t change_number);

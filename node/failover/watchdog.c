@@ -375,9 +375,14 @@ uint64_t watchdog_down_ms(const struct failover *f)
     return f->ticking && cluster_leading(f->cluster) && writes_seem_down(f) && lasts ? ms : 0;
 }
 
-bool watchdog_is_in_doubt(const struct failover *f)
+const char *watchdog_doubt(const struct failover *f)
 {
-    return env_now(f->loop) - f->watchdog.found_at >= DOUBT_S * ENV_S || f->watchdog.has_given_up;
+    if (env_now(f->loop) - f->watchdog.found_at >= DOUBT_S * ENV_S || f->watchdog.has_given_up) {
+        return "no commit has been acknowledged recently, and the leader cannot see the source's sessions";
+    }
+    return watchdog_probes(f) && watchdog_is_spent(f)
+               ? "no commit has been acknowledged since the last source was replaced"
+               : NULL;
 }
 
 const char *watchdog_obstacle(const struct failover *f)
