@@ -237,6 +237,16 @@ static void set_up(void)
     sim_run(service.sim, rng_between(sim_rng(service.sim), 3 * ENV_S, 8 * ENV_S));
 }
 
+/* After a switchover the first source is a candidate too, and the source's faults still hit it. */
+static bool server_is_harmed(int server)
+{
+    bool is_harmed = server == service.weak_candidate;
+    for (size_t i = 0; !server && i < service.n_faults; i++) {
+        is_harmed |= service.faults[i].is_active && service.faults[i].kind < FAULT_SOURCE_SLOW;
+    }
+    return is_harmed;
+}
+
 /* The watchdog replaces only one source without a commit in between. */
 static bool is_outside_promise(void)
 {
@@ -245,10 +255,12 @@ static bool is_outside_promise(void)
         return false;
     }
     failover_get_watch(leaders_control()->failover, &watch);
+    const struct state *state = cluster_state(leaders_control()->cluster);
+    const struct source_change *change = source_change_find(state, watch.spent);
     return failover_awaits_recovery(leaders_control()->failover) ||
-           (watch.spent && leaders_report().outage.stall != STALL_CHANGE &&
-            service.weak_candidate + 1 ==
-                (int)servers_source_id(cluster_state(leaders_control()->cluster)));
+           (change && source_change_is_final(change) &&
+            leaders_report().outage.stall != STALL_CHANGE &&
+            server_is_harmed((int)servers_source_id(state) - 1));
 }
 
 /* Runs the faults, until commits have gone on for a while after the last of them. */
