@@ -193,6 +193,16 @@ static bool job_is_cut_off(const struct failover *f)
            env_now(f->loop) - lane->began_at >= CUT_OFF_S * ENV_S && reach_is_blind(f);
 }
 
+/* This node has lost the new source, and the leadership with it. The next leader cannot open that
+ * source while the job here gives signs of life. */
+static bool job_has_lost_new_source(const struct failover *f)
+{
+    const struct source_change *change = source_change_unfinished(failover_state(f));
+    return f->lanes[LANE_SOURCE].running && !cluster_leading(f->cluster) && change &&
+           change->step == SOURCE_CHANGE_FINAL && silence_is_watched(f) &&
+           silence_length(f) >= CUT_OFF_S * ENV_S;
+}
+
 /* A node that does not lead any more must leave the servers to the new leader. */
 bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
 {
@@ -205,7 +215,7 @@ bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
         f->reopen_hung_at = env_now(f->loop);
     }
     return (lane->running == JOB_REOPEN && failover_is_silent(f)) || job_blocks_failover(f) ||
-           job_is_cut_off(f);
+           job_is_cut_off(f) || job_has_lost_new_source(f);
 }
 
 /* Returns the pause after this failure, if it doubles each time. */
