@@ -185,7 +185,8 @@ static bool job_blocks_failover(struct failover *f)
                : has_had_turn && f->watchdog.stall == STALL_CLOSED;
 }
 
-/* The job would wait for its only candidate as long as for a slow one. */
+/* A failover job cannot tell a slow candidate from one that only this node cannot reach, and would
+ * go on waiting for it. The reports of the other voters show the difference. */
 static bool job_is_cut_off(const struct failover *f)
 {
     const struct lane *lane = &f->lanes[LANE_SOURCE];

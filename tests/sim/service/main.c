@@ -237,7 +237,7 @@ static void set_up(void)
     sim_run(service.sim, rng_between(sim_rng(service.sim), 3 * ENV_S, 8 * ENV_S));
 }
 
-/* After a switchover the first source is a candidate too, and the source's faults still hit it. */
+/* Faults of the source always hit server 0, even after a switchover has made it a candidate. */
 static bool server_is_harmed(int server)
 {
     bool is_harmed = server == service.weak_candidate;
