@@ -372,6 +372,27 @@ def test_the_disk_of_the_chosen_candidate_hangs(world, statement):
     check_nothing_is_lost(topology)
 
 
+@flavours(full=MYSQL, soak=BOTH)
+def test_an_abandoned_candidate_gets_a_second_try(world):
+    """The network loses a statement to the first candidate, and the disk of the second one hangs."""
+    topology, disks = with_sick_disks(world, cables=True)
+    under_load(topology)
+    old, first, second = topology.source, topology.heir, topology.third
+    topology.ops("set", first, "--priority", "10")
+    held = [topology.cables[server].hold(matching="^STOP .* IO_THREAD") for server in (first, second)]
+    began = now()
+    topology.switch_off(old)
+    wait_until(lambda: held[1].statement)
+    assert held[0].statement
+    disks[second].hang()
+    check_writes_resume(topology, began)
+    assert not first.value("SELECT @@read_only")
+    held[1].release()
+    disks[second].heal()
+    topology.switch_on(old)
+    check_nothing_is_lost(topology)
+
+
 @pytest.mark.parametrize("trouble", ["slow", "silent"])
 @flavours(default=MARIADB, full=MYSQL)
 def test_one_candidate_does_not_delay_the_other(world, trouble):

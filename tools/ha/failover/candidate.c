@@ -157,6 +157,7 @@ static void candidate_work(struct run *r, void *arg)
 {
     struct candidate *c = arg;
     const struct candidates *list = c->list;
+    double began_at = clock_seconds();
     run_read_cluster(r);
     server_open(r, &c->server, c->address);
     if (candidate_check(r, list->options, list->planned, c)) {
@@ -164,7 +165,7 @@ static void candidate_work(struct run *r, void *arg)
             run_say(r, "  %s is missing %" PRIu64 " transactions%s", c->server.name, c->lacks,
                     c->extra ? ", and has read more from the source than the cluster" : "");
         }
-        c->inspection_s = clock_seconds() - list->began_at;
+        c->inspection_s = clock_seconds() - began_at;
         c->state = CANDIDATE_FIT;
         if (list->prepare) {
             list->prepare(r, c, list->arg);
@@ -278,6 +279,20 @@ void candidate_take(struct candidate *c, struct server *to)
     *to = c->server;
     c->server = (struct server){.conn = NULL};
     c->state = CANDIDATE_OUT;
+    c->taken++;
+}
+
+void candidates_recall(struct run *r, struct candidates *list)
+{
+    for (struct candidate *c = list->all; c < list->all + list->n; c++) {
+        if (c->is_put_aside) {
+            CHECK(c->state == CANDIDATE_OUT);
+            c->is_put_aside = false;
+            side_run_free(c->side_run);
+            c->side_run = side_run_start(r, candidate_work, c);
+            c->state = c->side_run ? CANDIDATE_INSPECTED : CANDIDATE_OUT;
+        }
+    }
 }
 
 void candidates_free(struct candidates *list)

@@ -22,6 +22,8 @@ struct candidate {
     struct server server;
     struct failure failure;
     double inspection_s; /* how long its inspection took */
+    unsigned taken;      /* how often it has been taken */
+    bool is_put_aside;   /* it is out until candidates_recall */
     /* The facts that decide its rank, the most important first. */
     bool may_differ; /* from the source, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
@@ -55,6 +57,8 @@ struct candidate *candidates_best(const struct candidates *list, enum candidate_
 bool candidates_are_left(const struct candidates *list); /* is any of them not out? */
 /* Moves the connection of a ready candidate to *to. */
 void candidate_take(struct candidate *c, struct server *to);
+/* Inspects and prepares again the candidates that were put aside. */
+void candidates_recall(struct run *r, struct candidates *list);
 /* Do two candidates differ only in what they lack? Then the one that catches up first is better. */
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b);
 

@@ -5,7 +5,9 @@
  * one of them has everything. Until then the old source keeps its role, so it can still come back.
  *
  * Failure modes: if a candidate fails, before or during the change, the next one is tried
- * immediately. A candidate that hangs in the change is abandoned if another one is ready. */
+ * immediately. A candidate that hangs in the change is abandoned if another one is ready. The
+ * network may have been at fault, so one that answers afterwards gets a second try, after all
+ * others. */
 #include "tools/ha/failover/procedures.h"
 
 #include "protocol/base/check.h"
@@ -33,6 +35,7 @@ enum {
     DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
     STALLED_S = 2,    /* how long the best candidate may wait for a lock of its clients */
     PREFERRED_S = 1,  /* a candidate that has caught up waits this long for a better one */
+    TRIES_MAX = 2,    /* of one candidate; slow ones must not take turns for ever */
     /* The others are left alone unless the best one needs longer to catch up, or for its change. */
     OTHERS_MS = 200,
     OTHERS_IN_CHANGE_MS = 2000,
@@ -259,10 +262,16 @@ static void failover_promote(struct failover_run *p, struct change_runner *c)
         p->others_at = p->chosen_at + OTHERS_IN_CHANGE_MS / 1000.0;
         r->tick = failover_watch_chosen;
         r->tick_arg = p;
+        if (!candidates_best(&p->candidates, CANDIDATE_READY)) {
+            candidates_recall(r, &p->candidates);
+        }
     }
     change_runner_run(c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_FAILOVER,
                       p->options->force);
     r->tick = NULL;
+    if (chosen) {
+        chosen->is_put_aside = c->is_overdue && c->is_restored && chosen->taken < TRIES_MAX;
+    }
     p->chosen = run_ok(r) ? p->chosen : NULL;
 }
 
