@@ -133,7 +133,8 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
         buf_printf(sql, ", %s_AUTO_POSITION=1", p);
     }
     if (account) {
-        if (s->dialect.has_retry_count) {
+        if (s->dialect.has_retry_count &&
+            !(account->receiver_only && account->list == SOURCE_LIST_ON)) {
             buf_str(sql, ", ");
             source_list_put_options(s, account->list, sql);
         }
@@ -232,7 +233,7 @@ static bool replica_check_gtids_complete(struct run *r, const struct server *s)
     return run_ok(r);
 }
 
-/* Leaves the replication stopped. */
+/* Leaves the receiver stopped, and the applier too unless the account is only for the receiver. */
 static bool replica_set_source(struct run *r, struct server *s, const struct env_addr *node,
                                const struct replica_account *account)
 {
@@ -244,7 +245,9 @@ static bool replica_set_source(struct run *r, struct server *s, const struct env
     if (!s->channels && s->dialect.has_gtid_domains && !server_look(r, s)) {
         return false;
     }
-    if (s->channels) {
+    if (account && account->receiver_only) {
+        server_change(r, s, "STOP %s IO_THREAD", s->dialect.replica);
+    } else if (s->channels) {
         replica_stop(r, s);
     } else if (s->dialect.has_gtid_domains && !s->has_lost_channel) {
         LOCAL_BUF(position, RUN_TEXT_MAX);
@@ -348,7 +351,7 @@ bool replica_lift_account_limit(struct run *r, const struct server *s)
     return run_change(r, "ALTER USER IF EXISTS '%s' TABLES ALL", user);
 }
 
-bool replica_follow_node(struct run *r, struct server *s)
+static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
 {
     /* A source change points the new source before it is followed, and the old one at the end. */
     CHECK(!run_ok(r) || !r->change.has_step || run_is_at(r, SOURCE_CHANGE_CLOSED) ||
@@ -386,12 +389,17 @@ bool replica_follow_node(struct run *r, struct server *s)
     if (s->dialect.has_set_persist) {
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
     }
-    enum source_list_use list = source_list_set(r, s, &nodes);
+    /* MySQL switches the use of the list on or off only while both threads are stopped. */
+    enum source_list_use list = !receiver_only ? source_list_set(r, s, &nodes)
+                                : s->retry_count == SOURCE_LIST_RETRY_COUNT ? SOURCE_LIST_ON
+                                                                            : SOURCE_LIST_UNTOUCHED;
     if (s->applies) {
         channel_begin_change(r, s);
     }
-    replica_set_source(r, s, &node,
-                       &(struct replica_account){.user = user, .password = password, .list = list});
+    replica_set_source(
+        r, s, &node,
+        &(struct replica_account){
+            .user = user, .password = password, .list = list, .receiver_only = receiver_only});
     /* The old password stays valid until the server has accepted the new one. */
     replica_set_password_on_nodes(r, s, user, password);
     replica_start(r, s);
@@ -403,6 +411,11 @@ bool replica_follow_node(struct run *r, struct server *s)
     }
     explicit_bzero(password, sizeof password);
     return run_ok(r);
+}
+
+bool replica_follow_node(struct run *r, struct server *s)
+{
+    return replica_follow(r, s, false);
 }
 
 /* ---- waiting ---- */
@@ -418,10 +431,18 @@ static bool replica_start_applier(struct run *r, struct server *s)
     return server_change(r, s, "START %s SQL_THREAD", s->dialect.replica);
 }
 
+/* MySQL's applier may be in the middle of a transaction, and would wait a minute for the rest
+ * before it stopped. */
+static bool replica_keeps_applier(const struct server *s)
+{
+    return s->dialect.keeps_relay_log && s->applies && s->by_gtid && !s->has_until;
+}
+
 /* The leader may be repairing or moving the server, and a failover cannot wait for that. */
 static bool replica_point_to_catch_up(struct run *r, struct server *s, struct catch_up *c)
 {
-    if (server_claim(r, s, true) && server_look(r, s) && replica_follow_node(r, s)) {
+    if (server_claim(r, s, true) && server_look(r, s) &&
+        replica_follow(r, s, replica_keeps_applier(s))) {
         server_release(r, s);
     }
     c->may_point = false;
@@ -429,8 +450,7 @@ static bool replica_point_to_catch_up(struct run *r, struct server *s, struct ca
     return run_ok(r) && r->options.dry_run;
 }
 
-/* Restarts only the receiver. MySQL's applier may be in the middle of a transaction, and would wait
- * a minute for the rest before it stopped. False: the server's node is not lost. */
+/* Restarts only the receiver, with the same account. False: the server's node is not lost. */
 static bool replica_move_to_catch_up(struct run *r, struct server *s, struct catch_up *c)
 {
     struct nodes nodes;
