@@ -408,7 +408,7 @@ def test_one_candidate_does_not_delay_the_other(world, trouble):
     check_nothing_is_lost(topology)
 
 
-@pytest.mark.parametrize("when", ["with_the_source", "while_it_catches_up"])
+@pytest.mark.parametrize("when", ["with_the_source", "while_it_catches_up", "only_for_the_candidate"])
 @flavours(full=BOTH)
 def test_the_node_of_the_only_candidate_goes_silent(world, when):
     topology, network = networked(world)
@@ -419,9 +419,13 @@ def test_the_node_of_the_only_candidate_goes_silent(world, when):
         status = candidate.replica_status()
         return next(node for node in topology.cluster if node.host in (status.get("Source_Host"), status.get("Master_Host")))
 
+    if when != "with_the_source":  # in both cases the failover cannot know that the node is lost
+        topology.cluster.holdfast("setting", "set", "fastest_leader=off")
+        other = next(node for node in topology.cluster if node is not its_node())
+        lead(topology, its_node() if when == "while_it_catches_up" else other)
     old.sql("CREATE TABLE hf_load.large (id INT AUTO_INCREMENT PRIMARY KEY, filler VARCHAR(2000))")
     network.narrow(candidate.place, 4)
-    if when == "while_it_catches_up":
+    if when != "with_the_source":
         candidate.sql("STOP REPLICA IO_THREAD")
     old.sql("BEGIN; INSERT INTO hf_load.large (filler) VALUES (REPEAT('x', 2000));" +
             "INSERT INTO hf_load.large (filler) SELECT filler FROM hf_load.large;" * 11 + "COMMIT")
@@ -432,7 +436,10 @@ def test_the_node_of_the_only_candidate_goes_silent(world, when):
     else:
         topology.switch_off(old)
         time.sleep(3)
-        network.unplug(its_node())
+        if when == "while_it_catches_up":
+            network.unplug(its_node())
+        else:
+            network.cut(candidate, its_node())
     network.widen(candidate.place)
     check_writes_resume(topology, began, 18)  # the replica's own timeout is 20 s in these tests
     topology.ledger.check(candidate)

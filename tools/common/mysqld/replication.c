@@ -473,12 +473,28 @@ static bool replica_move_to_catch_up(struct run *r, struct server *s, struct cat
     return true;
 }
 
+/* Has the server got nothing from the node that it was pointed at? A broken connection looks good
+ * until the server's own timeout. One large event can take long too, so the patience grows. */
+static bool replica_misses_node(const struct server *s, struct catch_up *c)
+{
+    enum { CONNECT_S = 4, DOUBLINGS = 6 };
+    double now = clock_seconds();
+    if (s->read_position != c->read_position || c->received_at < c->pointed_at) {
+        c->read_position = s->read_position;
+        c->received_at = now;
+    }
+    if (!s->connected) {
+        return now - c->pointed_at >= CONNECT_S;
+    }
+    double patience = CONNECT_S << (s->nodes_missed < DOUBLINGS ? s->nodes_missed : DOUBLINGS);
+    return now - c->received_at >= patience && now - c->moved_at >= patience;
+}
+
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
 {
     /* Seconds without progress after which the server's source counts as dead, even if the
      * connection looks good. */
     const double STALL_S = 1;
-    const double CONNECT_S = 4; /* after that, the server probably cannot reach this node */
     if (!server_look(r, s) || (s->errant_is_accepted && !strict_gtids_pass_errant(r, s))) {
         return false;
     }
@@ -506,8 +522,7 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
     }
     /* Never point a server that is still applying: STOP REPLICA would wait for it. */
     bool stalls = c->may_point && (!s->running || clock_seconds() - c->moved_at >= STALL_S);
-    bool misses_node = c->pointed_at > 0 && !s->connected && !r->options.via &&
-                       clock_seconds() - c->pointed_at >= CONNECT_S;
+    bool misses_node = c->pointed_at > 0 && !r->options.via && replica_misses_node(s, c);
     bool looks_at_node = stalls || (c->pointed_at > 0 && clock_seconds() - c->moved_at >= STALL_S &&
                                     clock_seconds() - c->looked_at >= STALL_S);
     if (applying || (looks_at_node && replica_move_to_catch_up(r, s, c)) ||

@@ -63,10 +63,12 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
  * true or the run fails. */
 struct catch_up {
     bool may_point;
-    uint64_t lacks;    /* transactions */
-    double moved_at;   /* when that number last changed (clock_seconds) */
-    double pointed_at; /* when the server was pointed at a node; 0: it was not */
-    double looked_at;  /* when its node was last checked */
+    uint64_t lacks;         /* transactions */
+    double moved_at;        /* when that number last changed (clock_seconds) */
+    double pointed_at;      /* when the server was pointed at a node; 0: it was not */
+    double looked_at;       /* when its node was last checked */
+    uint64_t read_position; /* of its receiver */
+    double received_at;     /* when that last changed */
 };
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c);
 /* Returns what the server has received and not applied; the caller frees it. */
