@@ -186,7 +186,7 @@ static bool job_blocks_failover(struct failover *f)
 }
 
 /* A failover job cannot tell a slow candidate from one that only this node cannot reach, and would
- * go on waiting for it. The reports of the other voters show the difference. */
+ * continue to wait for it. The reports of the other voters show whether they reach it. */
 static bool job_is_cut_off(const struct failover *f)
 {
     const struct lane *lane = &f->lanes[LANE_SOURCE];
@@ -194,8 +194,8 @@ static bool job_is_cut_off(const struct failover *f)
            env_now(f->loop) - lane->began_at >= CUT_OFF_S * ENV_S && reach_is_blind(f);
 }
 
-/* This node has lost the new source, and the leadership with it. The next leader cannot open that
- * source while the job here gives signs of life. */
+/* Is a job still promoting a server that this node can no longer reach, although it is no longer
+ * the leader? The job must end: while it runs, the next leader cannot make that server writable. */
 static bool job_has_lost_new_source(const struct failover *f)
 {
     const struct source_change *change = source_change_unfinished(failover_state(f));

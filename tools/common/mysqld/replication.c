@@ -389,7 +389,8 @@ static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
     if (s->dialect.has_set_persist) {
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
     }
-    /* MySQL switches the use of the list on or off only while both threads are stopped. */
+    /* MySQL cannot change SOURCE_CONNECTION_AUTO_FAILOVER while its applier runs, so in that case
+     * the replica's list of sources stays as it is. */
     enum source_list_use list = !receiver_only ? source_list_set(r, s, &nodes)
                                 : s->retry_count == SOURCE_LIST_RETRY_COUNT ? SOURCE_LIST_ON
                                                                             : SOURCE_LIST_UNTOUCHED;
@@ -473,8 +474,10 @@ static bool replica_move_to_catch_up(struct run *r, struct server *s, struct cat
     return true;
 }
 
-/* Has the server got nothing from the node that it was pointed at? A broken connection looks good
- * until the server's own timeout. One large event can take long too, so the patience grows. */
+/* Has the replica received nothing for too long from the node that it was pointed at? A replica
+ * reports a broken connection as connected until its network timeout expires, so this watches its
+ * read position. That position also stands still during one large event, so the time limit doubles
+ * with each node that is tried. */
 static bool replica_misses_node(const struct server *s, struct catch_up *c)
 {
     enum { CONNECT_S = 4, DOUBLINGS = 6 };
