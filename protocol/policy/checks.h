@@ -104,6 +104,7 @@ enum {
     C(released, ADMIN, OF_BOTH, DANGER_TWO_SOURCES | DANGER_REWIND, BLOCKS, "the source may have commits that the cluster lacks, and may continue to commit", "Protect the source again with holdfast source protect HOST") \
     C(gate, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, IGNORED, "an old source without the gate may accept writes after a restart, and cannot be rewound", "Run holdfast source manage, which prints the command that installs the gate") \
     C(guard, ADMIN, OF_SOURCE | OF_REPLICAS, 0, ADVISES, "clients could still connect after a write on a replica, or after a demotion", "Restart the server once; switch over first if it is the source") \
+    C(package_scripts, ADMIN, OF_SOURCE | OF_REPLICAS, 0, ADVISES, "the upgrade would hang, with the server down", "Install the gate. Otherwise upgrade with the temporary options in \"Without the gate\" of docs/server-maintenance.md") \
     C(gtid_strict_mode, ADMIN, OF_BOTH, DANGER_FAILOVER, IGNORED, "otherwise MariaDB accepts GTIDs out of order, and a position no longer identifies a history", "Run SET GLOBAL gtid_strict_mode = ON there; the gate sets it again at each start") \
     C(one_domain, ADMIN, OF_SOURCE, DANGER_FAILOVER, IGNORED, "replicas do not preserve order across GTID domains", "Stop writing to the other domains, and then waive this check") \
     C(binlog_checksum, ADMIN, OF_BOTH, DANGER_REWIND, IGNORED, "without checksums, a binlog that a crash has damaged cannot be distinguished from an intact one", "Set binlog_checksum = CRC32 there and in its configuration") \

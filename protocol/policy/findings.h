@@ -27,6 +27,7 @@
 #define FINDINGS(F) \
     F(not_built, "it is not built yet (holdfast replica add $H)") \
     F(closed, "it is closed to clients (holdfast replica rejoin $H)") \
+    F(script_would_hang, "it has no gate, and the script of its MySQL package writes to it during an upgrade") \
     F(same_uuid, "it has the same server_uuid as $1") \
     F(commits_wait, "commits there are waiting for an ACK that will not arrive") \
     F(applier_waits, "commits there are waiting for an ACK that will not arrive (it is a replica: remove the semi-sync lines from its configuration file first)") \

@@ -8,6 +8,7 @@
  *     start.c      turns the gate's decision into the server's options and its init file
  *     guard.c      while it runs: ends a replaced source, and closes a replica that takes a write
  *     leave.c      before an orderly stop
+ *     stopped.c    while its unit is stopped: restricts starts outside the unit
  *     wrapper.c    does all three around the server's command
  *     install.c    makes systemd do all three; systemd.c has its files
  *     override.c   the way out if no node answers
@@ -29,6 +30,8 @@ void gate_wrap(struct run *r, struct local_server *s, const char *host_dir);
 /* `until`: returns when this descriptor is readable; -1: never returns. */
 void gate_guard(struct run *r, const struct local_server *s, int until);
 void gate_leave(struct run *r, const struct local_server *s);
+/* Runs as root. `s` is the server if its unit has just stopped, and NULL if it is starting. */
+void gate_set_options(struct run *r, struct local_server *s, const char *unit);
 void gate_override(struct run *r, const struct local_server *s, bool writable);
 
 /* `unit` NULL: the unit in which the server runs. */

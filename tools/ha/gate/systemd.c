@@ -181,6 +181,12 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
                     "%s was changed manually: its section [X-Holdfast] is incomplete", path);
 }
 
+bool systemd_read_unit(struct run *r, const char *unit, struct installation *in)
+{
+    LOCAL_STR(path) = mem_printf(SYSTEMD_DIR "/%s.d/" SYSTEMD_DROP_IN, unit);
+    return systemd_read_drop_in(r, path, in);
+}
+
 /* ---- files and commands ---- */
 
 void systemd_make_directory_of(const char *path)
@@ -397,8 +403,12 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     systemd_put_nodes(&text);
     buf_str(&text, "\n\n[Service]\n# A crashed source waits for a majority of the nodes.\n"
                    "TimeoutStartSec=infinity\n");
+    struct installation as_root = *in;
+    as_root.credentials[0] = 0; /* root must not obey a file of the server's user */
+    systemd_put_command(r, &as_root, "ExecStartPre=-+", "options starting --unit %n", &text);
     systemd_put_command(r, in, "ExecStartPre=", "run", &text);
     systemd_put_command(r, in, "ExecStop=-", "leave", &text);
+    systemd_put_command(r, &as_root, "ExecStopPost=-+", "options stopped --unit %n", &text);
     buf_str(&text, "\n[X-Holdfast]\n");
     for (const struct field *f = FIELDS; f < FIELDS + N_FIELDS; f++) {
         buf_printf(&text, "%s%s\n", f->key, (const char *)in + f->offset);

@@ -37,6 +37,8 @@ char *systemd_service_of(struct run *r, pid_t pid);
 bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const char *unit,
                   struct installation *in);
 bool systemd_read_drop_in(struct run *r, const char *path, struct installation *in);
+/* The same for the drop-in of a unit, whose name ends with ".service". */
+bool systemd_read_unit(struct run *r, const char *unit, struct installation *in);
 
 /* Returns the directory in which the guard may write; the caller frees the name. */
 char *systemd_state_directory(const struct installation *in);

@@ -659,6 +659,17 @@ static void ask_guard(struct question *q)
     }
 }
 
+/* The packages of Debian and Ubuntu create this account. See tools/ha/gate/stopped.c. */
+static void ask_package_scripts(struct question *q)
+{
+    if (q->s->dialect.has_set_persist && q->in->policy.mode != MODE_COPY && !q->in->urgent &&
+        !known_server_has_gate(&q->known) &&
+        value_is_yes(server_value(
+            q->r, q->s, "SELECT COUNT(*) > 0 FROM mysql.user WHERE User = 'debian-sys-maint'"))) {
+        found(q, FOUND_script_would_hang, "");
+    }
+}
+
 static void ask_gtid_strict_mode(struct question *q)
 {
     if (q->s->dialect.has_gtid_domains && !strict_gtids_are_on(q->r, q->s) &&
