@@ -25,12 +25,14 @@ enum {
     HURRIED_TICK_MS = 20, /* while the source may have just died */
     REPORT_AGE_MAX_S = 3, /* a member's report that is older than this is ignored */
     SHOWN_LAG_S = 3,
-    IMMINENT_S = 3 /* the gate holds a crashed source back for this long, for a failover */
+    PAUSE_RETRY_S = 5, /* between two attempts to end an expired pause */
+    IMMINENT_S = 3     /* the gate holds a crashed source back for this long, for a failover */
 };
 
 bool failover_is_automatic(const struct failover *f)
 {
-    return !strcmp(setting_text(failover_state(f), SETTING_ID_failover), "auto");
+    return !strcmp(setting_text(failover_state(f), SETTING_ID_failover), "auto") &&
+           !setting_number(failover_state(f), SETTING_ID_paused_until);
 }
 
 struct server_status failover_source_status(const struct failover *f)
@@ -327,11 +329,27 @@ static void report_on_living_source(struct failover *f, struct failover_report *
     }
 }
 
+static void report_on_pause(const struct failover *f, uint64_t until,
+                            struct failover_report *report)
+{
+    uint64_t now = env_wall(f->loop) / 1000000;
+    char time[SQL_TIME_SIZE];
+    sql_time_text(until * 1000000, time);
+    report->state = FAILOVER_PAUSED;
+    snprintf(report->reason, sizeof report->reason, "%" PRIu64 " min left, until %s",
+             until > now ? (until - now + 59) / 60 : 0, time);
+}
+
 void failover_get_report(struct failover *f, struct failover_report *report)
 {
-    *report = (struct failover_report){
-        .outage = failover_outage(f), .drill = f->drill_state, .drill_result = f->drill_result};
-    if (!failover_is_automatic(f)) {
+    *report = (struct failover_report){.outage = failover_outage(f),
+                                       .drill = f->drill_state,
+                                       .drill_result = f->drill_result,
+                                       .hold = switchovers_hold_state(f)};
+    uint64_t paused_until = setting_number(failover_state(f), SETTING_ID_paused_until);
+    if (paused_until && !strcmp(setting_text(failover_state(f), SETTING_ID_failover), "auto")) {
+        report_on_pause(f, paused_until, report);
+    } else if (!failover_is_automatic(f)) {
         report->state = FAILOVER_OFF;
     } else if (!cluster_leading(f->cluster)) {
         report->state = FAILOVER_UNKNOWN;
@@ -385,6 +403,19 @@ static uint64_t failover_next_tick(const struct failover *f)
     return (is_fresh ? HURRIED_TICK_MS : TICK_MS) * ENV_MS;
 }
 
+/* A log entry ends the pause, so that the members agree on it whatever their clocks say. */
+static void failover_end_expired_pause(struct failover *f)
+{
+    uint64_t until = setting_number(failover_state(f), SETTING_ID_paused_until);
+    LOCAL_BUF(entry, ENTRY_MAX);
+    if (until && env_wall(f->loop) / 1000000 >= until && env_now(f->loop) >= f->end_pause_at) {
+        env_log(f->loop, ENV_INFO, "failover: the pause has expired");
+        entry_put_setting(&entry, SETTINGS_TABLE[SETTING_ID_paused_until].name, "");
+        cluster_propose(f->cluster, &entry, NULL, NULL);
+        f->end_pause_at = env_now(f->loop) + PAUSE_RETRY_S * ENV_S;
+    }
+}
+
 static void failover_ticked(struct env_timer *timer)
 {
     struct failover *f = CONTAINER_OF(timer, struct failover, tick);
@@ -399,6 +430,7 @@ static void failover_ticked(struct env_timer *timer)
         return;
     }
     released_store(f);
+    failover_end_expired_pause(f);
     fence_renew(f);
     if (failover_is_silent(f)) { /* do not wait for the members' next regular reports */
         cluster_poll(f->cluster, failover_log_decision, f);

@@ -129,8 +129,9 @@ struct failover {
         uint64_t until, term, starts; /* recovery_until, the term and the starts when it began */
         uint64_t heard_at;            /* see failover_hear_guard */
     } recovery;
-    uint64_t due_since; /* since when this node finds a failover necessary and allowed; 0: not */
-    char refusal[512];  /* why the last JOB_FAILOVER failed */
+    uint64_t due_since;    /* since when this node finds a failover necessary and allowed; 0: not */
+    uint64_t end_pause_at; /* the end of an expired pause is not proposed again before this */
+    char refusal[512];     /* why the last JOB_FAILOVER failed */
     char obstacle[800], logged[900];
 
     /* job_queue.c */
@@ -179,7 +180,8 @@ static inline enum mode failover_mode(const struct failover *f)
     return state_mode(failover_state(f));
 }
 
-bool failover_is_automatic(const struct failover *f); /* the setting, whatever the mode */
+bool failover_is_automatic(const struct failover *f); /* the setting, unless it is paused */
+bool failover_has_candidates(const struct failover *f);
 struct server_status failover_source_status(const struct failover *f);
 struct record_server failover_source(const struct failover *f);
 void failover_log_decision(void *failover);

@@ -15,6 +15,8 @@
 
 #define PREFIX "holdfast_"
 
+enum { PAUSE_MAX_S = 7 * 86400 + 60 }; /* a minute is for the difference of the clocks */
+
 /* Looks at the next tokens: [GLOBAL|PERSIST|SESSION|LOCAL] name, or @@[scope.]name. Returns the
  * token with the name, or NULL if it lacks the prefix of settings. *global: was GLOBAL or PERSIST
  * given? */
@@ -64,6 +66,18 @@ static const char *setting_conflict(struct control *control, const struct entry_
     /* Version 0.3 would read a value below its own minimum as zero. */
     if (setting_is(s, "failover_after", "2") && cluster_level(cluster) <= LEVEL_PREVIOUS) {
         return "failover_after must be at least 3 until all nodes are upgraded";
+    }
+    if ((setting_is(s, "https", NULL) || setting_is(s, "paused_until", NULL)) &&
+        cluster_level(cluster) <= LEVEL_PREVIOUS) {
+        return "this needs all nodes to be upgraded";
+    }
+    uint64_t until = setting_is(s, "paused_until", NULL) ? strtoull(s->value, NULL, 10) : 0;
+    uint64_t now = env_wall(control->loop) / 1000000;
+    if (until && (until <= now || until > now + PAUSE_MAX_S)) {
+        return "a pause must end within seven days, by the leader's clock";
+    }
+    if (until && (!is_managed || strcmp(setting_text(state, SETTING_ID_failover), "auto") != 0)) {
+        return "there is nothing to pause, because failovers are not automatic";
     }
     return setting_is(s, "durability", "cluster") ? durability_refusal(control) : NULL;
 }

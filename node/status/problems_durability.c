@@ -62,7 +62,8 @@ static void advise_on_lost_source(const struct control *control, const char *not
     } else if (durability_recovers_from_log(control) && !note[0]) {
         p->action =
             "Wait: a candidate takes over, or the gate recovers the source from the cluster's binlog";
-    } else if (failover.state == FAILOVER_OFF || failover.state == FAILOVER_NOT_POSSIBLE) {
+    } else if (failover.state == FAILOVER_OFF || failover.state == FAILOVER_PAUSED ||
+               failover.state == FAILOVER_NOT_POSSIBLE) {
         problem_advise(
             p,
             "The nodes hold every commit. If no candidate is intact, first restore one with holdfast replica add --replace on its host. Promote a candidate",

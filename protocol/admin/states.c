@@ -17,8 +17,8 @@ const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES] = {[SOURCE_OFF] = "off",
                                                        [SOURCE_STREAMING] = "streaming",
                                                        [SOURCE_REFUSED] = "not following"};
 
-const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES] = {"off",   "unknown", "not possible",
-                                                           "ready", "waiting", "promoting"};
+const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES] = {
+    "off", "unknown", "not possible", "ready", "waiting", "promoting", "paused"};
 
 const char *const DRAIN_STATE_NAMES[DRAIN_STATES] = {"no", "restarting", "drained"};
 

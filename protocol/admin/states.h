@@ -55,6 +55,7 @@ enum failover_state {
     FAILOVER_READY,
     FAILOVER_WAITING, /* the source does not answer the leader, but may answer other members */
     FAILOVER_PROMOTING,
+    FAILOVER_PAUSED,
     FAILOVER_STATES
 };
 

@@ -82,6 +82,8 @@ enum setting_kind {
       "accounts of operators on the database servers; only these may have the right to ignore read_only") \
     X(failover, SETTING_CHOICE, 0, 0, "off|auto", "off", \
       "auto: the cluster promotes the best candidate when the source is gone; needs managed mode") \
+    X(paused_until, SETTING_NUMBER, 0, UINT32_MAX, NULL, "0", \
+      "Unix time until which the source is not replaced automatically; set by holdfast pause; 0: no pause") \
     X(failover_after, SETTING_SECONDS, 2, 86400, NULL, "4", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
     X(failover_stall, SETTING_SECONDS, 0, 86400, NULL, "20", \

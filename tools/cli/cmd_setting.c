@@ -1,8 +1,10 @@
 /* cmd_setting.c: `holdfast setting …`: the settings of the cluster. */
 #include "protocol/base/mem.h"
+#include "protocol/base/units.h"
 #include "tools/cli/cli.h"
 #include "tools/common/mysqld/durability.h"
 
+#include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 
@@ -53,6 +55,21 @@ static void setting_prepare_leaving_managed(struct cli *cli)
     run_begin(&r, &cli->node, &(struct run_options){.json = false});
     durability_try_restoring_syncs(&r);
     (void)run_end(&r, &cli->out);
+}
+
+int cmd_pause(struct cli *cli)
+{
+    const char *duration = cli->nwords ? cli->words[0] : "1h";
+    uint64_t seconds = 0;
+    if (strcmp(duration, "off") != 0 && (!units_parse_duration(duration, &seconds) || !seconds)) {
+        return report_usage("pause: give a duration, such as 30m or 2h, or off");
+    }
+    LOCAL_STR(sql) = mem_printf("SET GLOBAL holdfast_paused_until = %" PRIu64,
+                                seconds ? (uint64_t)time(NULL) + seconds : 0);
+    LOCAL_STR(done) = mem_printf(
+        "For %s, the source is not replaced if it fails or is stopped. To end the pause: holdfast pause off",
+        duration);
+    return cli_done(cli, cli_change(cli, sql), seconds ? done : "The pause has ended.");
 }
 
 int cmd_setting_set(struct cli *cli)

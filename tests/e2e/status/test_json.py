@@ -244,6 +244,7 @@ def check_source_changes(contract, topology):
     assert not contract.ops("source reopen")["reopened"]
     topology.wait_failover_ready()
     assert contract.check("switchover --drill", "--dry-run")["source"] == source.address
+    contract.check("pause", "off")
     topology.set("failover=off")
     assert contract.ops("source resume")["change"] is None
     assert contract.ops("switchover", heir, "--dry-run")["change"]["step"] is None
