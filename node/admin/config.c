@@ -169,6 +169,7 @@ static const struct config_key keys[] = {
     {"http", "listen", ADDRESS(http_listen, PORT_HTTP)},
     {"alarm", "command", PATH(alarm_command)},
     {"failover", "command", PATH(failover_command)},
+    {"failover", "switchover_command", PATH(switchover_command)},
     {"log", "level", CALL(set_level)},
 };
 
@@ -228,6 +229,12 @@ static int check_config_complete(const char *name, struct config *c, struct errm
         return err_set(
             em, E_INVALID,
             "%s: [node] id is missing; set it to a number that no other member of the cluster has or had",
+            name);
+    }
+    if (c->switchover_command[0] && !c->failover_command[0]) {
+        return err_set(
+            em, E_INVALID,
+            "%s: [failover] switchover_command needs command, which releases the clients after a switchover",
             name);
     }
     if (c->n_initial && c->n_join) {

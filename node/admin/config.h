@@ -30,8 +30,9 @@ struct config {
     char join_token_id[64]; /* only `holdfast join` uses it */
     struct env_addr http_listen;
     bool has_http_listen;
-    char alarm_command[1024];    /* path of the program that is run for each alarm; "": none */
-    char failover_command[1024]; /* path of the program that announces a new source; "": none */
+    char alarm_command[1024];      /* path of the program that is run for each alarm; "": none */
+    char failover_command[1024];   /* path of the program that announces a new source; "": none */
+    char switchover_command[1024]; /* path of the program that holds clients meanwhile; "": none */
     enum env_level level;
     unsigned workers; /* threads that serve clients */
     /* Log bytes between two snapshots, and log bytes that are kept for a slow member. 0: the

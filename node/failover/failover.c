@@ -9,7 +9,7 @@
  * because failover_is_due is asked again for it. */
 #include "node/failover/failover_impl.h"
 
-#include "node/admin/control.h"
+#include "node/admin/handler.h"
 #include "node/monitor/quorum.h"
 #include "node/source/client.h"
 
@@ -67,7 +67,7 @@ void failover_get_voters(const struct failover *f, struct voters *voters)
 
 /* ---- obstacles ---- */
 
-static bool failover_has_candidates(const struct failover *f)
+bool failover_has_candidates(const struct failover *f)
 {
     const struct record_server *s;
     for (size_t at = 0; (s = servers_next(failover_state(f), &at));) {

@@ -10,6 +10,7 @@
  * - released.c: was it released while the cluster had no majority?
  * - failover.c: may a replica be promoted?
  * - job_queue.c: which procedure has to run next?
+ * - switchovers.c: has anybody asked for a switchover?
  *
  * The folder also has the statements about database servers (sql_*.c), and what else the leader
  * decides about them: durability.h, verifier.h and flow_control.c.
@@ -102,6 +103,7 @@ struct failover_report {
     } outage;
     enum drill_state drill;
     const char *drill_result; /* the last message of the drill */
+    enum drill_state hold;    /* the switchover hook, while a switchover waits for it */
 };
 
 /* The pointers are valid until the loop runs its next callback. */
@@ -144,8 +146,19 @@ void failover_runner_lives(struct failover *f);
 void failover_runner_gives_up(struct failover *f);
 bool failover_runner_is_gone(const struct failover *f);
 
-/* requests a drill; false: a switchover that was requested is pending or running */
-bool failover_ask_drill(struct failover *f, bool dry);
+/* ---- switchovers.c ---- */
+
+struct switchover_request {
+    char to[MEMBER_ADDRESS_SIZE];         /* "": to the best candidate */
+    unsigned wait_s;                      /* 0: the default */
+    bool kills, is_confirmed, is_dry_run; /* the options --kill, --yes and --dry-run */
+};
+
+/* Returns false if a requested switchover is pending or running already. */
+bool failover_ask_switchover(struct failover *f, const struct switchover_request *request);
+const struct switchover_request *failover_switchover(const struct failover *f);
+/* Call it when the switchover hook has ended its call `hold`. */
+void failover_note_hold(struct failover *f, uint64_t change_number, bool ok);
 /* A server is about to be shut down. Requests a switchover if it is the source and failover=auto.
  */
 void failover_ask_leave(struct failover *f, uint32_t server_id);

@@ -155,11 +155,18 @@ struct failover {
     uint64_t checked_at;      /* see failover_checked_at */
     bool wants_check;
     uint32_t rejoined_last; /* the server of the last JOB_REJOIN */
+    uint64_t switch_at;     /* no requested switchover starts before this time */
+
+    /* switchovers.c */
     enum failover_job wanted_switch;
-    enum drill_state drill_state;
+    struct switchover_request switchover;
+    enum drill_state drill_state; /* of the last switchover that an operator has requested */
     char drill_result[512];
     uint32_t leaving; /* the server that `leave_state` is about */
+    uint64_t leaving_since;
     enum leave_state leave_state;
+    uint64_t held_change; /* the last switchover for which the switchover hook has ended */
+    enum drill_state hold_state;
 
     struct durability_watch durability; /* durability.c */
     struct verifier verifier;           /* verifier.c */
@@ -279,6 +286,14 @@ bool released_is_known(const struct failover *f);
 
 /* Adds a cell: why a server that has lost writes may have commits that the cluster lacks. */
 void sql_put_doubt(struct table *table, const struct control *control, uint32_t server_id);
+
+/* ---- switchovers.c ---- */
+
+/* Call it when the job has ended. Returns true if another switchover is wanted now. */
+bool switchovers_ended(struct failover *f, bool ok, bool has_begun_change, const char *result);
+void switchovers_cancel(struct failover *f, const char *why);
+void switchovers_leading(struct failover *f);
+enum drill_state switchovers_hold_state(const struct failover *f);
 
 /* ---- job_queue.c ---- */
 

@@ -37,5 +37,6 @@ void sql_show_source(struct sql_call *call);
 void sql_alter_source_change(struct sql_call *call);
 void sql_check_login(struct sql_call *call);
 void sql_start_drill(struct sql_call *call);
+void sql_start_switchover(struct sql_call *call);
 
 #endif

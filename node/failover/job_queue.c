@@ -43,18 +43,6 @@ bool failover_runner_is_gone(const struct failover *f)
 
 /* ---- which job? ---- */
 
-static void switch_ended(struct failover *f, bool ok, const char *result)
-{
-    if (f->drill_state == DRILL_RUNNING) {
-        f->drill_state = ok ? DRILL_PASSED : DRILL_FAILED;
-        snprintf(f->drill_result, sizeof f->drill_result, "%s", result);
-    }
-    if (f->leave_state == LEAVE_RUNNING) {
-        f->leave_state = ok ? LEAVE_DONE : LEAVE_FAILED;
-    }
-    f->wanted_switch = JOB_NONE;
-}
-
 static enum reopening choose_reopening(const struct failover *f, const struct source_status *link)
 {
     const struct state_era *era = state_era(failover_state(f));
@@ -76,17 +64,17 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
     bool yields = f->failover_has_failed && (is_unfinished || reopening) && !failover_is_silent(f);
     bool is_due = !yields && failover_is_due(f);
     f->failover_has_failed = false;
-    enum failover_job job =
-        decide_job(&(struct job_facts){.has_account = failover_has_account(f),
-                                       .has_unfinished_change = is_unfinished,
-                                       .runner_is_gone = is_due || failover_runner_is_gone(f),
-                                       .failover_is_due = is_due,
-                                       .reopening = reopening,
-                                       .requested = f->wanted_switch});
+    enum failover_job job = decide_job(&(struct job_facts){
+        .has_account = failover_has_account(f),
+        .has_unfinished_change = is_unfinished,
+        .runner_is_gone = is_due || failover_runner_is_gone(f),
+        .failover_is_due = is_due,
+        .reopening = reopening,
+        .requested = env_now(f->loop) < f->switch_at ? JOB_NONE : f->wanted_switch});
     if (job == JOB_FAILOVER) {
         failover_log_decision(f);
         if (f->wanted_switch) { /* it must not move the role away from the new source */
-            switch_ended(f, false, "the source was lost before the switchover began");
+            switchovers_cancel(f, "the source was lost before the switchover began");
         }
     } else if (job == JOB_REOPEN) {
         f->link_seen = link->since_wall;
@@ -246,7 +234,8 @@ static void job_ended(struct failover *f, enum job_lane which, bool ok, bool is_
                                                : 0) *
                               ENV_S;
     if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
-        switch_ended(f, ok, result);
+        bool repeats = switchovers_ended(f, ok, newest_change(f) != lane->began_change, result);
+        f->switch_at = now + (repeats ? ENV_S : 0);
     } else if (ok) {
         f->checked_at = job == JOB_CHECK ? lane->began_at : f->checked_at;
         lane->failures = 0;
@@ -301,42 +290,6 @@ const char *failover_job_error(const struct failover *f, enum job_lane which)
                                                                                  : NULL;
 }
 
-/* ---- requested switchovers ---- */
-
-bool failover_ask_drill(struct failover *f, bool dry)
-{
-    if (f->wanted_switch) {
-        return false;
-    }
-    f->wanted_switch = dry ? JOB_DRY_SWITCHOVER : JOB_SWITCHOVER;
-    f->drill_state = DRILL_RUNNING;
-    f->drill_result[0] = 0;
-    return true;
-}
-
-void failover_ask_leave(struct failover *f, uint32_t server_id)
-{
-    if (servers_role(failover_state(f), server_id) != SERVER_SOURCE) {
-        return;
-    }
-    f->leaving = server_id;
-    if (failover_mode(f) != MODE_MANAGED || !failover_is_automatic(f)) {
-        f->leave_state = LEAVE_NONE;
-    } else if (f->wanted_switch == JOB_DRY_SWITCHOVER) {
-        f->leave_state = LEAVE_FAILED;
-    } else {
-        f->wanted_switch = JOB_SWITCHOVER;
-        f->leave_state = LEAVE_RUNNING;
-    }
-}
-
-enum leave_state failover_leave_state(const struct failover *f, uint32_t server_id)
-{
-    return server_id == f->leaving ? f->leave_state : LEAVE_NONE;
-}
-
-/* Drops a switchover that was requested but has not started. Otherwise it would start unexpectedly
- * when this node leads again. */
 void job_queue_leading(struct failover *f)
 {
     f->runner_at = env_now(f->loop);
@@ -345,9 +298,5 @@ void job_queue_leading(struct failover *f)
     for (size_t i = 0; i < JOB_LANES; i++) {
         f->lanes[i].failures = 0;
     }
-    if (f->wanted_switch != f->lanes[LANE_SOURCE].running) {
-        f->wanted_switch = JOB_NONE;
-        f->drill_state = DRILL_NONE;
-        f->leave_state = LEAVE_NONE;
-    }
+    switchovers_leading(f);
 }

@@ -1,9 +1,7 @@
 /* jobs.c: starts the programs with which the leader checks and changes the database servers.
  *
  * Happy path: node/failover/job_queue.c names a job. The node runs `holdfast ...` for it, with the
- * failover account, just as an operator would. When a new source takes writes, the node runs the
- * operator's hook ([failover] command), and records in the cluster that it has succeeded. The
- * output of both programs goes to the node's log.
+ * failover account, just as an operator would. Its output goes to the node's log.
  *
  * While the cluster has that account, every node, leader or not, also keeps `holdfast replica
  * watch` running.
@@ -11,11 +9,11 @@
  * Without that account the leader has one job only, with the account by which it follows the
  * source: it switches semi-sync on after a restart of MariaDB.
  *
- * Failure modes: a job that fails is retried. So is the hook, which is killed after HOOK_TIMEOUT_S.
- * If the leader dies before the success is recorded, the next leader runs the hook once more. */
+ * Failure modes: a job that fails is retried. */
 #include "node/failover/jobs.h"
 
 #include "node/failover/durability.h"
+#include "node/failover/hooks.h"
 #include "node/failover/verifier.h"
 #include "node/retention/archive_children.h"
 #include "node/child/child.h"
@@ -34,24 +32,19 @@
 enum {
     LOOK_MS = 100,        /* time between two checks for a new job or an ended child */
     HURRIED_LOOK_MS = 10, /* the same, while clients may be waiting for a new source */
-    HOOK_TIMEOUT_S = 30,  /* timeout of the hook */
-    HOOK_RETRY_S = 10,    /* pause after the hook has failed */
     WATCH_RETRY_S = 2     /* least time between two starts of `replica watch` */
 };
-
-extern char **environ;
 
 struct jobs {
     struct env *loop;
     const struct config *config;
     struct control *control;
     struct env_timer timer;
-    struct child runners[JOB_LANES], hook, replica_watch, verify;
+    struct child runners[JOB_LANES], replica_watch, verify;
     uint64_t verify_stopped_at; /* when it got SIGTERM; 0: it has not */
     struct archive_children archive;
     struct record_failover_account account; /* the one that the running children have got */
-    uint64_t hook_change;  /* number of the source change for which the hook was last started */
-    uint64_t hook_at;      /* earliest time to start the hook again for that change, ns */
+    struct hooks hooks;
     const char *hold_file; /* for tests: no routine check starts while this file exists */
     char break_at[64];     /* for tests: HOLDFAST_BREAK_AT=..., which the jobs inherit */
 };
@@ -78,6 +71,21 @@ static bool add_login(struct jobs *j, struct command_line *line,
     return true;
 }
 
+/* `wait` is room for a number, and must last as long as `line`. */
+static void add_switchover_options(struct command_line *line,
+                                   const struct switchover_request *asked, char wait[16])
+{
+    snprintf(wait, 16, "%u", asked->wait_s);
+    command_line_add(line, "--wait", asked->wait_s ? wait : "");
+    const char *const words[] = {asked->kills ? "--kill" : "", asked->is_confirmed ? "--yes" : "",
+                                 asked->to};
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        if (words[i][0]) {
+            line->words[line->n++] = words[i];
+        }
+    }
+}
+
 static bool start_runner(struct jobs *j, struct child *runner, enum failover_job job,
                          const char *address)
 {
@@ -101,7 +109,14 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
         snprintf(runner->result, sizeof runner->result, SERVERS_PASSWORD_IS_LOST, login.user);
         return false;
     }
-    memcpy(line.words + line.n, words[job], sizeof words[job]);
+    for (const char *const *word = words[job]; *word; word++) {
+        line.words[line.n++] = *word;
+    }
+    char wait[16];
+    if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
+        add_switchover_options(&line, failover_switchover(j->control->failover), wait);
+    }
+    line.words[line.n] = NULL;
     /* without HOME and the other HOLDFAST_..., so that no options of a person apply */
     char *environment[] = {(char *)(uintptr_t)buf_cstr(&password),
                            j->break_at[0] ? j->break_at : NULL, NULL};
@@ -185,45 +200,6 @@ static void tend_verification(struct jobs *j)
     }
 }
 
-static void hook_ended(struct jobs *j, struct cluster *cluster, bool ok)
-{
-    LOCAL_BUF(entry, ENTRY_MAX);
-    env_log(j->loop, ok ? ENV_INFO : ENV_ERROR, "failover: %s has %s change=%" PRIu64,
-            j->config->failover_command, ok ? "announced the new source" : "failed",
-            j->hook_change);
-    j->hook_at = env_now(j->loop) + HOOK_RETRY_S * ENV_S;
-    if (ok) {
-        entry_put_source_change(&entry,
-                                &(struct entry_source_change){.verb = SOURCE_CHANGE_TOLD,
-                                                              .with.number = j->hook_change});
-        cluster_propose(cluster, &entry, NULL, NULL);
-    }
-}
-
-static void tend_hook(struct jobs *j)
-{
-    struct cluster *cluster = j->control->cluster;
-    const struct source_change *h = source_change_untold(cluster_state(cluster));
-    uint64_t now = env_now(j->loop);
-    bool ok;
-    if (j->hook.pid && child_has_ended(&j->hook, &ok)) {
-        hook_ended(j, cluster, ok);
-    } else if (j->hook.pid && now - j->hook.since > HOOK_TIMEOUT_S * ENV_S) {
-        child_signal(&j->hook, SIGKILL);
-    } else if (!j->hook.pid && h && cluster_leading(cluster) &&
-               (h->number != j->hook_change || now >= j->hook_at)) {
-        char number[24], from[MEMBER_ADDRESS_SIZE], to[MEMBER_ADDRESS_SIZE];
-        const char *const argv[] = {j->config->failover_command, number, from, to, NULL};
-        snprintf(number, sizeof number, "%" PRIu64, h->number);
-        source_change_address(h->from_host, h->from_port, from);
-        source_change_address(h->to_host, h->to_port, to);
-        j->hook_change = h->number;
-        if (!child_start(&j->hook, argv, environ)) {
-            hook_ended(j, cluster, false);
-        }
-    }
-}
-
 static void jobs_timer_fired(struct env_timer *timer)
 {
     struct jobs *j = CONTAINER_OF(timer, struct jobs, timer);
@@ -235,11 +211,10 @@ static void jobs_timer_fired(struct env_timer *timer)
     }
     tend_replica_watch(j);
     tend_verification(j);
-    if (j->config->failover_command[0]) {
-        tend_hook(j);
-    }
+    hooks_tend(&j->hooks);
     archive_children_tend(&j->archive, cluster_state(j->control->cluster));
-    bool hurry = j->runners[LANE_SOURCE].pid || failover_is_imminent(failover);
+    bool hurry = j->runners[LANE_SOURCE].pid || failover_is_imminent(failover) ||
+                 source_change_switchover(cluster_state(j->control->cluster));
     env_timer_start(timer, (hurry ? HURRIED_LOOK_MS : LOOK_MS) * ENV_MS);
 }
 
@@ -251,11 +226,11 @@ struct jobs *jobs_begin(struct env *loop, const struct config *config, struct co
     if (place) {
         snprintf(j->break_at, sizeof j->break_at, "HOLDFAST_BREAK_AT=%s", place);
     }
-    j->hook = j->verify = j->replica_watch = (struct child){.loop = loop, .topic = "failover"};
+    j->verify = j->replica_watch = (struct child){.loop = loop, .topic = "failover"};
     for (size_t i = 0; i < JOB_LANES; i++) {
         j->runners[i] = j->replica_watch;
     }
-    j->hook.repeats = true;
+    hooks_begin(&j->hooks, config, control);
     archive_children_begin(&j->archive, loop, config);
     env_timer_open(loop, &j->timer, jobs_timer_fired);
     env_timer_start(&j->timer, 0);
@@ -269,7 +244,7 @@ void jobs_stop(struct jobs *j)
     for (size_t i = 0; i < JOB_LANES; i++) {
         child_signal(&j->runners[i], SIGKILL);
     }
-    child_signal(&j->hook, SIGKILL);
+    hooks_stop(&j->hooks);
     child_signal(&j->verify, SIGKILL);
     /* Not SIGKILL: a replica that is being moved would stay stopped. */
     child_signal(&j->replica_watch, SIGTERM);

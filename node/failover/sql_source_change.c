@@ -11,7 +11,10 @@
 #include "raft/state/servers.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <strings.h>
+
+#define MSG_NEEDS_MANAGED_MODE "a switchover needs managed mode; run holdfast source manage"
 
 /* Returns the reason why the old source's binlog must not be cut at the end of its era. "": cutting
  * is safe. */
@@ -78,7 +81,8 @@ void sql_show_source_changes(struct sql_call *call)
 }
 
 /* SHOW SOURCE: the address at which clients should write. There is no row during a source change,
- * from the end of the old source's era until the new source is writable. */
+ * from the end of the old source's era until the new source is writable. Before that, Draining
+ * says that a switchover has begun, so that the server should get no new connections. */
 void sql_show_source(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
@@ -91,7 +95,8 @@ void sql_show_source(struct sql_call *call)
     if (state->source.host[0] && !strchr(state->source.host, ',') &&
         !(h && h->step > SOURCE_CHANGE_BEGUN && h->step < SOURCE_CHANGE_WRITABLE)) {
         source_change_address(state->source.host, state->source.port, address);
-        TABLE_ROW(table, address, state->source.host, state->source.port);
+        TABLE_ROW(table, address, state->source.host, state->source.port,
+                  source_change_switchover(state) ? "yes" : "no");
     }
     reply_rows(call->reply, table);
 }
@@ -122,7 +127,7 @@ static bool build_source_change(struct control *control, const void *what, struc
     }
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_SWITCHOVER &&
         state_mode(state) != MODE_MANAGED) {
-        obstacle = "a switchover needs managed mode; run holdfast source manage";
+        obstacle = MSG_NEEDS_MANAGED_MODE;
     }
     bool decides = !obstacle && e.verb == SOURCE_CHANGE_STEP &&
                    e.with.step == SOURCE_CHANGE_FINAL && h->kind == SOURCE_CHANGE_AUTO;
@@ -247,6 +252,59 @@ void sql_check_login(struct sql_call *call)
     }
 }
 
+static void start_switchover(struct sql_call *call, const struct switchover_request *request)
+{
+    if (failover_ask_switchover(call->control->failover, request)) {
+        reply_ok(call->reply);
+    } else {
+        sql_fail(call, ERROR_busy, "the leader is already running a switchover");
+    }
+}
+
+/* The failover account's password goes only to the servers that the cluster knows. */
+static bool is_known_server(const struct state *state, const char *address)
+{
+    const struct record_server *s;
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        if (!strcmp(s->address, address)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void sql_start_switchover(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    struct switchover_request request = {.to = ""};
+    struct env_addr to;
+    uint64_t wait_s = 0;
+    if (sql_take_word(call, "TO") && sql_read_server_address(call, &to)) {
+        env_addr_format(&to, request.to, sizeof request.to);
+    }
+    if (sql_take_word(call, "WAIT")) {
+        sql_read_number(call, &wait_s);
+    }
+    request.wait_s = wait_s < UINT32_MAX ? (unsigned)wait_s : UINT32_MAX;
+    request.kills = sql_take_word(call, "KILL");
+    request.is_confirmed = sql_take_word(call, "CONFIRMED");
+    request.is_dry_run = sql_match(call, "DRY RUN");
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (state_mode(state) != MODE_MANAGED) {
+        sql_fail(call, ERROR_step_refused, MSG_NEEDS_MANAGED_MODE);
+    } else if (source_change_unfinished(state)) {
+        sql_fail(call, ERROR_source_changing,
+                 "another source change is not finished; see holdfast history");
+    } else if (request.to[0] && !is_known_server(state, request.to)) {
+        sql_fail(call, ERROR_invalid_argument,
+                 "unknown server %s; name it as holdfast server list does", request.to);
+    } else {
+        start_switchover(call, &request);
+    }
+}
+
 void sql_start_drill(struct sql_call *call)
 {
     bool dry = sql_match(call, "DRY RUN");
@@ -258,9 +316,8 @@ void sql_start_drill(struct sql_call *call)
         sql_fail(call, ERROR_failover_impossible, "a failover would not be possible: %s. %s%s%s",
                  obstacle.text, obstacle.action, obstacle.command ? ": " : "",
                  obstacle.command ? obstacle.command : "");
-    } else if (!failover_ask_drill(call->control->failover, dry)) {
-        sql_fail(call, ERROR_busy, "another drill is running");
     } else {
-        reply_ok(call->reply);
+        start_switchover(call,
+                         &(struct switchover_request){.is_confirmed = true, .is_dry_run = dry});
     }
 }

@@ -299,6 +299,7 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(failover_account), account ? "yes" : "no");
     TABLE_ROW(t, NAME(drill), DRILL_STATE_NAMES[failover.drill]);
     TABLE_ROW(t, NAME(drill_result), failover.drill_result);
+    TABLE_ROW(t, NAME(switchover_hook), DRILL_STATE_NAMES[failover.hold]);
     TABLE_ROW(t, NAME(address), address);
 }
 

@@ -172,7 +172,7 @@
     C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER) O(a, Interrupted, TEXT) \
     O(a, Starts_read_only, TEXT) O(a, Unfinished, NUMBER)
 #define COLUMNS_OF_SOURCE(C, O, a) \
-    C(a, Address, TEXT) C(a, Host, TEXT) C(a, Port, NUMBER)
+    C(a, Address, TEXT) C(a, Host, TEXT) C(a, Port, NUMBER) O(a, Draining, TEXT)
 #define COLUMNS_OF_SOURCE_CHECK(C, O, a) \
     C(a, Name, TEXT) C(a, State, TEXT) C(a, Value, TEXT) C(a, Wanted, TEXT) C(a, Statement, TEXT) \
     C(a, Run, TEXT) C(a, Why, TEXT)

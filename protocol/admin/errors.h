@@ -151,6 +151,8 @@
     E(events_enabled, "scheduled events are still enabled on the old source") \
     E(role_changed, "the role or state of a server has changed during the command") \
     E(drill_failed, "the rehearsed switchover has failed") \
+    E(switchover_failed, "the switchover that the leader ran has failed") \
+    E(hook_failed, "the switchover hook has failed, or has missed its deadline") \
     /* replicas */ \
     E(no_replica, "the cluster knows no replica") \
     E(not_a_replica, "the server has no replication channel") \

@@ -59,7 +59,7 @@ enum failover_state {
     FAILOVER_STATES
 };
 
-/* The last drill that a node ran: Holdfast_drill. */
+/* The state of a program that a node runs on request: Holdfast_drill, Holdfast_switchover_hook. */
 enum drill_state { DRILL_NONE, DRILL_RUNNING, DRILL_PASSED, DRILL_FAILED, DRILL_STATES };
 
 /* The role of a database server in the cluster: the column Role of SHOW SERVERS. */

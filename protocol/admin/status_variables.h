@@ -91,8 +91,9 @@
     V(gate, "", true, "how many of the known database servers have the gate, and what is weaker without it") \
     V(failover_user, "", false, "the name of the failover account on the database servers") \
     V(failover_account, "", false, "does the cluster have an account with which it can change the source?") \
-    V(drill, "", false, "the last drill that this node ran: none, running, passed or failed") \
-    V(drill_result, "", false, "the last message of that drill") \
+    V(drill, "", false, "the last drill or switchover that this node ran for an operator: none, running, passed or failed") \
+    V(drill_result, "", false, "its last message") \
+    V(switchover_hook, "", false, "the switchover hook, while a switchover is at its first step: none, running, passed or failed") \
     V(address, "", false, "where replicas reach this node") \
     V(alarms, "", false, "stored alarms that are open or not acknowledged") \
     V(alarms_dropped, "", false, "alarms that were dropped to make room, before they were acknowledged") \

@@ -190,7 +190,7 @@ enum failover_job {
     JOB_FAILOVER,
     JOB_RESUME,     /* finish or undo a source change whose runner is gone */
     JOB_REOPEN,     /* see decide_reopening */
-    JOB_SWITCHOVER, /* to the best candidate: for a drill, or before the source is shut down */
+    JOB_SWITCHOVER, /* for an operator, for a drill, or before the source is shut down */
     JOB_DRY_SWITCHOVER,
     JOB_CHECK, /* check all known servers, and store the results */
     JOB_REJOIN,

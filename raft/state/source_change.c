@@ -142,6 +142,23 @@ const struct source_change *source_change_untold(const struct state *s)
     return NULL;
 }
 
+const struct source_change *source_change_switchover(const struct state *s)
+{
+    const struct source_change *h = source_change_newest(s);
+    return h && h->kind == SOURCE_CHANGE_SWITCHOVER && h->step == SOURCE_CHANGE_BEGUN ? h : NULL;
+}
+
+const struct source_change *source_change_unreleased(const struct state *s)
+{
+    for (size_t i = s->n_source_changes;
+         i-- && s->source_changes[i].step == SOURCE_CHANGE_UNDONE;) {
+        if (s->source_changes[i].kind == SOURCE_CHANGE_SWITCHOVER) {
+            return s->source_changes[i].told ? NULL : &s->source_changes[i];
+        }
+    }
+    return NULL;
+}
+
 bool source_change_is_final(const struct source_change *h)
 {
     return h->step >= SOURCE_CHANGE_FINAL && h->step <= SOURCE_CHANGE_DONE;
@@ -209,6 +226,9 @@ const char *source_change_obstacle(const struct state *s, const struct entry_sou
     }
     if (!h) {
         return "unknown change; holdfast history lists them";
+    }
+    if (e->verb == SOURCE_CHANGE_TOLD && h->step == SOURCE_CHANGE_UNDONE) {
+        return NULL;
     }
     if (e->verb == SOURCE_CHANGE_TOLD || e->verb == SOURCE_CHANGE_CUT) {
         return source_change_is_final(h) ? NULL : "no other server has become the source";

@@ -47,7 +47,8 @@ struct source_change {
     /* The old source is read-only because of this source change, or of an unfinished one that this
      * one has replaced. So undoing this source change must make the old source writable again. */
     bool stops_old;
-    /* the operator's failover_command has run successfully, to announce the new source */
+    /* The operator's hook has announced the new source, or has released the clients after the
+     * switchover was undone. */
     bool told;
     struct era_end end;
     /* The GTIDs that a rewind has cut from the old source's binlog, in the text format that
@@ -91,6 +92,10 @@ const struct source_change *source_change_unfinished(const struct state *s);
 /* The source change to the present source, if the operator's failover_command has not yet run
  * successfully to announce that source. */
 const struct source_change *source_change_untold(const struct state *s);
+/* Returns the switchover that has begun and has not closed the old source's era yet, or NULL. */
+const struct source_change *source_change_switchover(const struct state *s);
+/* Returns the undone switchover whose clients the operator's hook may still be holding, or NULL. */
+const struct source_change *source_change_unreleased(const struct state *s);
 
 /* Has the new source taken over for good? */
 bool source_change_is_final(const struct source_change *h);

@@ -10,6 +10,7 @@
 #include "tools/rows/verify/results.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static struct run procedure; /* a process runs only one */
@@ -90,7 +91,7 @@ static int procedure_drill(struct cli *cli)
 {
     const struct run_options *o = &cli->options.run;
     if (cli->nwords || o->user || o->password_file || o->via || o->wait || o->waive ||
-        o->loss_reason || cli->options.switchover.allow_errant) {
+        o->loss_reason || cli->options.switchover.allow_errant || cli->options.switchover.kills) {
         return report_usage(
             "switchover --drill: the leader chooses the candidate and uses its own account, so only --dry-run and --yes apply");
     }
@@ -105,8 +106,18 @@ int cmd_switchover(struct cli *cli)
         return procedure_drill(cli);
     }
     struct run *r = procedure_begin(cli);
-    procedure_take_candidates(cli, &cli->options.switchover);
-    switchover_run(r, &cli->options.switchover);
+    const struct run_options *o = &cli->options.run;
+    struct candidate_options *options = &cli->options.switchover;
+    procedure_take_candidates(cli, options);
+    if (o->user || o->password_file || getenv("HOLDFAST_DB_PASSWORD")) {
+        switchover_run(r, options);
+    } else if (cli->nwords > 1 || o->via || o->waive || o->loss_reason || options->allow_errant) {
+        run_fail_usage(
+            r,
+            "switchover: give --db-user with several hosts, --via, --waive, --allow-errant or --accept-data-loss");
+    } else {
+        switchover_by_leader(r, options);
+    }
     return procedure_end(cli, r);
 }
 

@@ -116,7 +116,9 @@ static void job_run(void *arg)
     struct candidate_options best = {.best = true};
     if (!strcmp(job->words, "failover")) {
         failover_run(r, &(struct failover_options){.candidate = best});
-    } else if (!strcmp(job->words, "switchover")) {
+    } else if (!strncmp(job->words, "switchover", strlen("switchover"))) {
+        r->options.yes = strstr(job->words, "--yes");
+        best.kills = strstr(job->words, "--kill");
         switchover_run(r, &best);
     } else if (!strcmp(job->words, "source resume")) {
         resume_change(r);

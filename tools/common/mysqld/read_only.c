@@ -19,9 +19,6 @@
 enum { SESSIONS_TEXT_MAX = 16 << 20 }; /* max bytes of the ids of all sessions */
 enum { ER_NO_SUCH_THREAD = 1094 };
 
-#define CLIENT_SESSIONS \
-    "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() " \
-    "AND USER <> 'system user' AND COMMAND <> 'Daemon' AND COMMAND NOT LIKE 'Binlog Dump%%'"
 #define OTHER_ACCOUNTS \
     CLIENT_SESSIONS " AND CAST(USER AS BINARY) <> CAST(SUBSTRING_INDEX(USER(), '@', 1) AS BINARY)"
 
@@ -69,6 +66,16 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
     return run_ok(r);
 }
 
+bool read_only_kill(struct run *r, struct server *s, const char *id)
+{
+    struct attempt attempt = run_attempt(r);
+    if (!server_ask(r, s, "KILL %s", id) && s->conn) {
+        bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
+        run_recover(r, attempt, has_left ? NULL : "cannot end a session");
+    }
+    return run_ok(r);
+}
+
 /* Kills the sessions that the last query has listed. `which` describes them for the output. */
 static bool kill_listed(struct run *r, struct server *s, const char *which)
 {
@@ -79,10 +86,8 @@ static bool kill_listed(struct run *r, struct server *s, const char *which)
     LOCAL_STR(ids) = mem_str(buf_cstr(&list));
     run_show(r, s->name, "KILL ..., for each %s", which);
     for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
-        struct attempt attempt = run_attempt(r);
-        if (id[0] && !server_ask(r, s, "KILL %s", id) && s->conn) {
-            bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
-            run_recover(r, attempt, has_left ? NULL : "cannot end a session");
+        if (id[0]) {
+            read_only_kill(r, s, id);
         }
     }
     return run_ok(r);

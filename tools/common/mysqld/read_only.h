@@ -5,6 +5,11 @@
 
 #include "tools/common/procedure/server.h"
 
+/* The format of a query for the ids of all client sessions. */
+#define CLIENT_SESSIONS \
+    "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() " \
+    "AND USER <> 'system user' AND COMMAND <> 'Daemon' AND COMMAND NOT LIKE 'Binlog Dump%%'"
+
 /* On MariaDB 12 this sets the level ON, also from a higher one: procedures need table locks. */
 bool read_only_set(struct run *r, struct server *s);
 /* MariaDB 12: move a read-only server to the level NO_LOCK_NO_ADMIN when a procedure has finished
@@ -13,6 +18,8 @@ bool read_only_set(struct run *r, struct server *s);
 bool read_only_can_be_raised(struct run *r, struct server *s);
 bool read_only_raise(struct run *r, struct server *s);
 bool read_only_lower(struct run *r, struct server *s);
+/* Kills one session, unless it has ended already. The statement is not printed. */
+bool read_only_kill(struct run *r, struct server *s, const char *id);
 /* Kills some idle clients if the server is close to max_connections. */
 bool read_only_free_connections(struct run *r, struct server *s);
 /* Kills the clients of a replica if its applier waits for a lock. */

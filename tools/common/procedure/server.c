@@ -656,6 +656,10 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
     for (unsigned i = 0; i < LOCK_TRIES && server_is_usable(r, s); i++) {
         conn_set_timeout(s->conn, LOCK_MS);
         int rv = conn_query(s->conn, sql, &answer, &em);
+        if (rv == E_TIMEOUT && s->unblock) {
+            s->unblock(r, &second);
+            rv = conn_await(s->conn, &answer, &em);
+        }
         bool late = rv == E_TIMEOUT;
         conn_set_timeout(s->conn, r->node->timeout * 1000);
         if (late) {

@@ -43,7 +43,9 @@ struct server {
     bool locked;       /* this connection holds FLUSH TABLES WITH READ LOCK */
     bool was_followed; /* semi_sync_await_cluster has succeeded */
     bool has_lost_clients; /* demotion_end_sessions has run */
-    uint64_t claim_term;   /* the Raft term in which a node's job has claimed it; 0: none has */
+    /* If it is set, server_lock_quickly calls it with a second connection when the lock is late. */
+    void (*unblock)(struct run *r, struct server *second);
+    uint64_t claim_term; /* the Raft term in which a node's job has claimed it; 0: none has */
 
     /* set by server_find_plugin */
     const char *plugin; /* rpl_semi_sync_source or rpl_semi_sync_master; NULL: not installed */

@@ -2,7 +2,7 @@
  *
  * Happy path; the cluster records the step on the left when the work on the right is done:
  *
- *     begun      everything was checked
+ *     begun      everything was checked; in a switchover, the proxies now hold new connections
  *     closed     the old source's era has ended; in a switchover, the cluster has all its commits
  *     following  the new source has applied the whole era, and waits for ACKs
  *     final      the cluster acknowledges the new source; from here on there is no way back
@@ -16,7 +16,9 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "tools/common/client/status.h"
 #include "tools/common/mysqld/backup_sessions.h"
+#include "tools/common/mysqld/client_drain.h"
 #include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/missing_rows.h"
@@ -109,6 +111,28 @@ static void change_await_xa(struct run *r, struct server *s)
     }
 }
 
+/* The leader runs the hook, and kills it at its deadline. No failover can begin during this wait,
+ * so it ends as soon as the old source is lost. */
+static void change_await_hook(struct change_runner *c)
+{
+    enum { LOOK_MS = 20 };
+    struct run *r = c->r;
+    const char *state = NULL; /* a leader of version 0.3 reports none */
+    while (!r->options.dry_run && server_ask(r, &c->old, "DO 1") && run_read_status(r) &&
+           (state = status_value(&r->status, STATUS_switchover_hook)) &&
+           !strcmp(state, DRILL_STATE_NAMES[DRILL_RUNNING])) {
+        clock_sleep(LOOK_MS);
+    }
+    if (run_ok(r) && state && !strcmp(state, DRILL_STATE_NAMES[DRILL_FAILED])) {
+        struct attempt attempt = run_attempt(r);
+        run_fail(r, ERROR_hook_failed, "the switchover hook has failed; see the log of node %s",
+                 run_status(r, STATUS_leader_id));
+        if (c->is_forced) {
+            run_recover(r, attempt, "clients may get errors");
+        }
+    }
+}
+
 static void change_close_era(struct change_runner *c)
 {
     struct run *r = c->r;
@@ -118,10 +142,13 @@ static void change_close_era(struct change_runner *c)
     if (c->planned) {
         run_say(r, "Stop the writes on the old source:");
         change_reach(c, &c->old);
+        change_await_hook(c);
+        client_drain_await_idle(r, &c->old);
         c->stopped_at = clock_seconds();
         change_limit_switchover(c);
-        read_only_stop_all_writes(r, &c->old);
+        client_drain_stop_writes(r, &c->old);
         change_await_xa(r, &c->old);
+        client_drain_finish(r, &c->old);
         semi_sync_await_cluster(r, &c->old);
         CHECK(!run_ok(r) || c->old.dialect.has_super_read_only || c->old.locked);
     }

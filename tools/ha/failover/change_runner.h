@@ -13,6 +13,7 @@ struct change_runner {
     struct server old, new;
     char from[SERVER_NAME_SIZE], to[SERVER_NAME_SIZE]; /* their addresses */
     bool planned;                                      /* a switchover, not a failover */
+    bool is_forced; /* the switchover continues if its hook fails */
     /* when the writes were stopped (clock_seconds; 0: not by this process), and for how long */
     double stopped_at, pause;
     bool demoted;      /* the old source is a replica now */

@@ -10,6 +10,7 @@ struct candidate_options {
     struct server_list named; /* without `best`, exactly one */
     bool best;                /* the best of the named ones, or else of the known candidates */
     bool allow_errant;        /* accept transactions that only that server has */
+    bool kills; /* a switchover kills long statements, and continues without its hook */
 };
 
 struct failover_options {
@@ -18,6 +19,7 @@ struct failover_options {
 };
 
 void switchover_run(struct run *r, const struct candidate_options *options);
+void switchover_by_leader(struct run *r, const struct candidate_options *options);
 void failover_run(struct run *r, const struct failover_options *options);
 void resume_change(struct run *r);
 void reopen_source(struct run *r);

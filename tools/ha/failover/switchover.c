@@ -5,6 +5,7 @@
  * during it, so whatever could fail or take long there is refused here. */
 #include "tools/ha/failover/procedures.h"
 
+#include "tools/common/mysqld/client_drain.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/common/mysqld/errant.h"
 #include "tools/common/mysqld/replication.h"
@@ -62,7 +63,7 @@ static void switchover_await_long_statements(struct run *r, struct server *s)
     }
 }
 
-static void switchover_check_old(struct run *r, struct server *s)
+static void switchover_check_old(struct run *r, struct server *s, bool kills)
 {
     LOCAL_BUF(against, RUN_TEXT_MAX);
     struct causes causes = {.n = 0};
@@ -86,9 +87,9 @@ static void switchover_check_old(struct run *r, struct server *s)
                    error_name_text(s->read_only ? ERROR_server_read_only : ERROR_is_replica));
         switchover_object(&against, s->read_only ? "it is read-only" : "it is itself a replica");
     }
-    if (server_put_long_statements(r, s, LONG_STATEMENT_S, &against)) {
+    if (!kills && server_put_long_statements(r, s, LONG_STATEMENT_S, &against)) {
         causes_add(&causes, error_name_text(ERROR_long_statement));
-        buf_str(&against, ". KILL such statements, or give --wait DURATION");
+        buf_str(&against, ". Give --kill to end such statements, or --wait DURATION");
     }
     if (against.len) {
         run_fail_because(r, ERROR_checks_failed, causes, "%s is not ready for a switchover: %s",
@@ -100,7 +101,7 @@ static void switchover_check_old(struct run *r, struct server *s)
  * source logs what it replicates, and MariaDB does not by default. */
 static void switchover_confirm_direct_replicas(struct run *r, struct change_runner *c)
 {
-    if (r->options.unattended || server_logs_updates(r, &c->old)) {
+    if (server_logs_updates(r, &c->old)) {
         return;
     }
     unsigned long cluster_id = strtoul(run_setting(r, "cluster_server_id"), NULL, 10);
@@ -164,7 +165,7 @@ static void switchover_fill_harmless(struct run *r, struct change_runner *c)
 
 void switchover_run(struct run *r, const struct candidate_options *options)
 {
-    LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true};
+    LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true, .is_forced = options->kills};
     LOCAL_CANDIDATES(candidates) = {.options = options, .planned = true};
     struct env_addr node;
     if (!server_prepare_login(r, options->named) || !switchover_read_cluster(r)) {
@@ -174,13 +175,15 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     change_runner_choose_number(r);
     switchover_check_cluster(r, c.from);
     server_open(r, &c.old, c.from);
-    switchover_await_long_statements(r, &c.old);
+    if (!options->kills) {
+        switchover_await_long_statements(r, &c.old);
+    }
     if (candidates_find(r, &candidates, false)) {
         candidate_take(candidates_best(&candidates, CANDIDATE_READY), &c.new);
     }
     candidates_free(&candidates);
 
-    switchover_check_old(r, &c.old);
+    switchover_check_old(r, &c.old, options->kills);
     switchover_confirm_direct_replicas(r, &c);
     replica_find_node(r, &c.old, NULL, &node);
     switchover_check_disk(r, &c.new);
@@ -188,6 +191,10 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     events_remember(r, &c.old);
     durability_restore_syncs(r); /* first, because that helps the candidate to catch up */
     switchover_await_caught_up(r, &c.new);
+    if (options->kills) { /* this comes last, so that nothing is killed for a refused switchover */
+        client_drain_kill_long(r, &c.old, LONG_STATEMENT_S);
+        switchover_await_caught_up(r, &c.new);
+    }
     durability_restore_syncs(r); /* the source may have relaxed again during a long wait */
     change_runner_run(&c, SOURCE_CHANGE_SWITCHOVER, false);
 }

@@ -387,6 +387,7 @@ static void gate_write_start(struct gate *g)
     if (g->crashed) {
         local_binlog_note_recovery(g->r, g->s);
     }
+    local_leaving_set(g->r, g->s, false);
     start_write(g->r, g->s, g->start);
 }
 

@@ -3,7 +3,7 @@
  *
  * Such a server never reaches the gate without intervention. It is writable, its commits wait for
  * an ACK that never comes, and so it cannot be made read-only. SIGTERM would answer these commits
- * with OK.
+ * with OK. Only a server that `gate leave` has made harmless may finish its shutdown.
  *
  * Happy path: take the server's process, and then ask twice a second. The order matters: an answer
  * from before the process started could be about its predecessor.
@@ -48,6 +48,9 @@ static bool guard_sleep(int until, int ms)
 static void guard_obey(struct asker *a, const struct local_server *s, const struct local_process *p,
                        const struct standing *state)
 {
+    if (state->must_end && local_server_is_leaving(s)) {
+        return; /* it cannot commit, and a clean shutdown spares it a crash recovery */
+    }
     if (state->must_end) {
         run_say(a->r, "The cluster has replaced this source. Sending SIGKILL to process %d.",
                 (int)p->pid);

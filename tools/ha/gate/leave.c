@@ -15,10 +15,11 @@
 #include "tools/ha/gate/relax.h"
 
 enum {
-    SILENCE_S = 2,    /* give up on the cluster if it has not answered for this time */
-    SWITCHOVER_S = 7, /* or if its switchover takes longer than this */
-    LOCAL_S = 2,      /* limit for the login, for read_only, and for the end of waiting commits */
-    POLL_US = 20000,
+    SILENCE_S = 2,     /* give up on the cluster if it has not answered for this time */
+    SWITCHOVER_S = 75, /* or if its attempts at a switchover take longer than this */
+    PROGRESS_S = 3,    /* say after this time what the stop is waiting for */
+    LOCAL_S = 2,       /* limit for the login, for read_only, and for the end of waiting commits */
+    POLL_US = 50000,
     KILLED_MS = 5000 /* wait this long for the end of a killed server */
 };
 
@@ -39,7 +40,7 @@ static bool leave_tell_cluster(struct run *r, const struct local_server *s, stru
 {
     LOCAL_ASKER(a, r, s->server_id);
     double began = clock_seconds(), heard_at = began;
-    bool told = false, known = false;
+    bool told = false, known = false, was_running = false, has_said = false;
     if (leave_is_copy(&a, s)) {
         report_warn("%s. If this machine is a copy, run holdfast gate uninstall", a.error);
         return false;
@@ -49,8 +50,16 @@ static bool leave_tell_cluster(struct run *r, const struct local_server *s, stru
                                 (failures < 2 || clock_seconds() < heard_at + SILENCE_S);) {
         told = told || ask_alter(&a, "LEAVES");
         known = told && ask_state(&a, state);
-        if (known && state->leaving != LEAVE_RUNNING && state->role != SERVER_CHANGING) {
+        if (known && was_running && state->leaving == LEAVE_NONE && state->role == SERVER_SOURCE) {
+            told = was_running = false; /* the request was lost in a leader change */
+        } else if (known && state->leaving != LEAVE_RUNNING && state->role != SERVER_CHANGING) {
             return true;
+        }
+        was_running = was_running || (known && state->leaving == LEAVE_RUNNING);
+        if (was_running && !has_said && clock_seconds() >= began + PROGRESS_S) {
+            has_said = true;
+            run_say(r,
+                    "Waiting for a candidate to take over; holdfast status says why none has yet.");
         }
         failures = known ? 0 : failures + 1;
         heard_at = known ? clock_seconds() : heard_at;
@@ -147,6 +156,8 @@ void gate_leave(struct run *r, const struct local_server *s)
     } else if (known && (state.role == SERVER_REPLICA || state.role == SERVER_UNMANAGED)) {
         run_done(r, "The server may stop (role: %s).", SERVER_ROLE_NAMES[state.role]);
     } else if (leave_stop_commits(r, s)) {
+        local_leaving_set(r, s, true);
+        run_recover(r, attempt, "the guard may kill the server during its shutdown");
         run_done(r, "The server may stop: no commit is waiting for an ACK.");
     } else if (run_recover(r, attempt, "cannot stop the server's commits") &&
                leave_is_harmless(s, known ? &state : NULL)) {

@@ -408,6 +408,25 @@ bool local_server_connect(struct run *r, const struct local_server *s, struct se
     return server_connect(r, session, path);
 }
 
+/* A server closes its socket when its shutdown begins. The file alone would prove nothing, because
+ * somebody may have run `gate leave` without stopping the server. */
+bool local_server_is_leaving(const struct local_server *s)
+{
+    LOCAL_BUF(text, TEXT_MAX);
+    LOCAL_STR(path) = local_socket(s);
+    struct env_addr socket;
+    return local_read(s, GATE_LEFT_FILE, &text)[0] && !env_addr_parse(path, 0, &socket, NULL) &&
+           !conn_is_listening(&socket);
+}
+
+bool local_leaving_set(struct run *r, const struct local_server *s, bool is_leaving)
+{
+    LOCAL_BUF(content, TEXT_MAX);
+    buf_str(&content, "read-only\n");
+    return is_leaving ? local_server_write(r, s, GATE_LEFT_FILE, &content)
+                      : local_server_remove(r, s, GATE_LEFT_FILE);
+}
+
 bool local_server_open(struct run *r, const struct local_server *s, struct server *session)
 {
     LOCAL_STR(path) = local_socket(s);

@@ -9,6 +9,7 @@
  *     holdfast-gate.strict exists while the gate has to set gtid_strict_mode
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *     holdfast-gate.crash  names the binlog file with which the last crash recovery began
+ *     holdfast-gate.left   `gate leave` has proved that no commit waits, or can begin to
  *     holdfast-gate.unsynced exists while the disk may lack commits (unsynced.h)
  *
  * Errors are recorded in the run. The caller owns the struct, which needs no freeing. */
@@ -28,6 +29,7 @@
 #define GATE_NEWS_FILE GATE_NAME ".news"
 #define GATE_UNSYNCED_FILE GATE_NAME ".unsynced"
 #define GATE_CRASH_FILE GATE_NAME ".crash"
+#define GATE_LEFT_FILE GATE_NAME ".left"
 #define GATE_STRICT_FILE GATE_NAME ".strict"
 
 /* NULL: not given. */
@@ -115,6 +117,10 @@ bool local_server_remove(struct run *r, const struct local_server *s,
  * starts without a majority. */
 bool local_strict_read(const struct local_server *s);
 bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict);
+
+/* Returns true if `gate leave` has stopped the server's commits, and its shutdown has begun. */
+bool local_server_is_leaving(const struct local_server *s);
+bool local_leaving_set(struct run *r, const struct local_server *s, bool is_leaving);
 
 enum marker local_marker_read(const struct local_server *s);
 bool local_marker_set(struct run *r, const struct local_server *s, enum marker marker);
