@@ -204,7 +204,7 @@ static int run_node(struct program *p)
     take_drain_file(p);
     daemon_on_refusal(p->daemon, handle_refusal, p);
     notify_begin(p->env, p->daemon);
-    watcher_begin(p->env, &p->config);
+    watcher_begin(daemon_control(p->daemon));
     daemon_begin_renewals(p->daemon);
     p->jobs = jobs_begin(p->env, &p->config, daemon_control(p->daemon));
     free_memory_begin(daemon_control(p->daemon));

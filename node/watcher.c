@@ -1,12 +1,14 @@
-/* watcher.c: runs holdfast-watch as a child of the node, if the configuration needs it.
+/* watcher.c: runs holdfast-watch as a child of the node, if its configuration or the setting
+ * https needs it.
  *
  * Happy path: holdfast-watch is started once, and exits when the node does.
  *
  * Failure modes: if holdfast-watch exits earlier, the reason is in the node's log, because both
- * write to the same standard error. The node restarts it after at most LOOK_S seconds. The node
+ * write to the same standard error. The node restarts it after at most RESTART_S seconds. The node
  * itself does not depend on it. */
 #include "node/watcher.h"
 
+#include "node/admin/members/members.h"
 #include "node/child/child.h"
 #include "node/identity/certificate.h"
 #include "node/sql/sql_session.h"
@@ -25,18 +27,24 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-enum { LOOK_S = 5 /* seconds between two checks whether holdfast-watch still runs */ };
+enum {
+    LOOK_MS = 500, /* between two checks whether holdfast-watch runs as it should */
+    RESTART_S = 5  /* the least time between two starts, after a failure */
+};
 
 extern char **environ;
 
 static struct {
     struct env *loop;
     const struct config *config;
+    const struct control *control;
     struct env_timer timer;
-    pid_t pid; /* 0: the process does not run */
+    pid_t pid;           /* 0: the process does not run */
+    enum node_http http; /* how it was started */
+    uint64_t start_at;   /* it is not started before this time, ns */
 } watcher;
 
-static void start_program(void)
+static void start_program(const struct env_addr *listen)
 {
     char program[1024] = "holdfast-watch", address[300], self[16];
     const struct config *config = watcher.config;
@@ -44,12 +52,12 @@ static void start_program(void)
     const char *argv[18] = {program, "--child", self, "--socket", config->socket};
     size_t n = 5;
     snprintf(self, sizeof self, "%ld", (long)getpid());
-    if (config->has_http_listen) {
-        env_addr_format(&config->http_listen, address, sizeof address);
+    if (watcher.http) {
+        env_addr_format(listen, address, sizeof address);
         argv[n++] = "--listen";
         argv[n++] = address;
     }
-    if (config->has_http_listen && !env_host_is_loopback(config->http_listen.host)) {
+    if (watcher.http == NODE_HTTPS) {
         certificate_find_paths(config, &paths);
         argv[n++] = "--cert";
         argv[n++] = paths.cert;
@@ -72,18 +80,35 @@ static void start_program(void)
     }
 }
 
+static void send_signal(int signum)
+{
+    if (watcher.pid) {
+        (void)kill(watcher.pid, signum);
+    }
+}
+
 static void watcher_timer_fired(struct env_timer *timer)
 {
     int status;
     if (watcher.pid && waitpid(watcher.pid, &status, WNOHANG) == watcher.pid) {
-        env_log(watcher.loop, ENV_WARN, "watch: holdfast-watch exited, restarting it status=%d",
+        env_log(watcher.loop, ENV_WARN, "watch: holdfast-watch exited status=%d",
                 WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
         watcher.pid = 0;
     }
-    if (!watcher.pid) {
-        start_program();
+    struct env_addr listen;
+    enum node_http http = nodes_find_http(watcher.control, &listen);
+    if (http != watcher.http) {
+        send_signal(SIGTERM);
+        watcher.start_at = 0;
     }
-    env_timer_start(timer, LOOK_S * ENV_S);
+    if (!watcher.pid && env_now(watcher.loop) >= watcher.start_at) {
+        watcher.http = http;
+        if (http || watcher.config->alarm_command[0]) {
+            watcher.start_at = env_now(watcher.loop) + RESTART_S * ENV_S;
+            start_program(&listen);
+        }
+    }
+    env_timer_start(timer, LOOK_MS * ENV_MS);
 }
 
 uint32_t watcher_find_uid(void)
@@ -110,31 +135,23 @@ static void watcher_share_socket(struct env *loop, const struct config *config)
     }
 }
 
-void watcher_begin(struct env *loop, const struct config *config)
+void watcher_begin(const struct control *control)
 {
+    struct env *loop = control->loop;
+    const struct config *config = control->config;
     if (config->watch_uid) {
         watcher_share_socket(loop, config);
     }
-    if (!config->has_http_listen && !config->alarm_command[0]) {
-        return;
-    }
+    watcher.control = control;
     watcher.loop = loop;
     watcher.config = config;
     env_timer_open(loop, &watcher.timer, watcher_timer_fired);
     env_timer_start(&watcher.timer, 0);
 }
 
-static void send_signal(int signum)
-{
-    if (watcher.pid) {
-        (void)kill(watcher.pid, signum);
-    }
-}
-
 void watcher_reload(void)
 {
-    if (watcher.loop && watcher.config->has_http_listen &&
-        !env_host_is_loopback(watcher.config->http_listen.host)) {
+    if (watcher.loop && watcher.http == NODE_HTTPS) {
         /* the timer starts it again, and the new process reads the new certificate */
         send_signal(SIGTERM);
     }

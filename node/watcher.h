@@ -1,6 +1,6 @@
 /* watcher.h: runs the program holdfast-watch beside the node, if the configuration has [http]
- * listen or [alarm] command. That program answers HTTP requests about this node's health, and runs
- * a command for each alarm (tools/watch/watch.h).
+ * listen or [alarm] command, or the setting https is on. That program answers HTTP requests about
+ * this node's health, and runs a command for each alarm (tools/watch/watch.h).
  *
  * main.c calls these functions on the loop. */
 #ifndef HOLDFAST_NODE_WATCHER_H
@@ -9,9 +9,9 @@
 #include "node/daemon.h"
 
 uint32_t watcher_find_uid(void); /* for config.watch_uid */
-/* Also opens the node's socket to the machine's service holdfast-watch. `config` must exist until
- * the process ends. */
-void watcher_begin(struct env *loop, const struct config *config);
+/* Also opens the node's socket to the machine's service holdfast-watch. `control` must exist until
+ * watcher_stopping. */
+void watcher_begin(const struct control *control);
 void watcher_reload(void); /* call it when the certificate may have changed */
 /* Tells holdfast-watch that the node is about to end, so that load balancers stop using the
  * node. */

@@ -115,7 +115,8 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
         .leader_id = cluster_leader(c),
         .drain = cluster_drain_of(c, c->id),
         .log_health = (uint8_t)rio_health(c->rio),
-        .chosen_term = c->chosen_term};
+        .chosen_term = c->chosen_term,
+        .incarnation = cluster_incarnation(c, c->id)};
     snprintf(r->loss, sizeof r->loss, "%s", cluster_losses_report(c));
     snprintf(r->version, sizeof r->version, "%s", c->version);
     snprintf(r->serves_at, sizeof r->serves_at, "%s", c->serves_at);

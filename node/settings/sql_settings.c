@@ -11,6 +11,7 @@
 #include "raft/state/settings.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 
 #define PREFIX "holdfast_"

@@ -4,6 +4,9 @@
 
 #include "node/admin/handler.h"
 
+/* proxies.c */
+void sql_report_proxy(struct sql_call *call);
+
 /* sql_alarm.c */
 void sql_show_alarms(struct sql_call *call);
 void sql_acknowledge_alarm(struct sql_call *call);

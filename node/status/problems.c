@@ -19,7 +19,13 @@ struct problems {
     struct control *control;
     struct env_timer timer;
     struct problem_list known; /* kind, subject and time of the problems at the last look */
+    struct outdated_proxy proxies[OUTDATED_PROXIES_MAX];
 };
+
+struct outdated_proxy *problems_proxies(struct problems *problems)
+{
+    return problems->proxies;
+}
 
 static uint64_t problems_first_found(const struct problem_list *known, const struct problem *p,
                                      uint64_t now)
@@ -51,6 +57,7 @@ void problems_find(struct control *control, struct problem_list *list)
     inventory_note_term(control);
     if (!leader || leader == cluster_id(control->cluster)) {
         problems_find_of_cluster(control, list);
+        problems_find_of_proxies(control, list);
     }
     problems_find_of_node(control, list);
     problem_list_link_causes(list);

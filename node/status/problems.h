@@ -9,6 +9,7 @@
  *     problems_replicas.c      stopped and stranded replicas        on the leader
  *     problems_archive.c       an archive that falls behind         on the leader
  *     problems_backups.c       overdue, failed and damaged backups  on the leader
+ *     proxies.c                proxies with an outdated file        on the leader
  *     problems_node.c          this node's disk, files, logins      on every node
  *
  * protocol/admin/problem_kinds.h has the kinds. node/services.c owns struct problems, which
@@ -25,6 +26,15 @@ void problems_free(struct problems *problems);
 /* Adds the problems that this node is responsible for (enum problem_scope). Each has its `since`.
  * A problem with a `cause` is not shown to the operator, but keeps its metric. */
 void problems_find(struct control *control, struct problem_list *list);
+
+/* A proxy whose configuration is incomplete: see proxies.c. */
+enum { OUTDATED_PROXIES_MAX = 32 };
+struct outdated_proxy {
+    char address[64], missing[MEMBER_ADDRESS_SIZE];
+    uint64_t seen_at; /* ns; 0: the slot is free */
+};
+struct outdated_proxy *problems_proxies(struct problems *problems); /* returns all the slots */
+void problems_find_of_proxies(const struct control *control, struct problem_list *list);
 
 /* problems_cluster.c: adds the problems with SCOPE_CLUSTER, as far as this node knows them. */
 void problems_find_of_cluster(const struct control *control, struct problem_list *list);

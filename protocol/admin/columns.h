@@ -54,7 +54,7 @@
  *
  * O(a, name, type) is a column that may be absent:
  * - SERVER: Interrupted, Starts_read_only and Unfinished exist only for version 0.3 (previous.h).
- * - EVENT: Time is sent only if the statement asks for it.
+ * - EVENT, CERTIFICATE: the optional columns are sent only if the statement asks for them.
  * - All others are new in this version, so a node of version 0.3 does not send them. */
 #define SESSION_COLUMNS(C, a) \
     C(a, Node, NUMBER) C(a, Server_id, LONG) C(a, Address, TEXT) C(a, Account, TEXT) \
@@ -85,7 +85,8 @@
     C(a, Size, NUMBER) C(a, Stored, NUMBER) C(a, Started, TEXT) C(a, Finished, TEXT) \
     C(a, Verified, TEXT) C(a, Rehearsed, TEXT) O(a, Needs_from, TEXT) O(a, Gtids, TEXT)
 #define COLUMNS_OF_CERTIFICATE(C, O, a) \
-    C(a, Node, NUMBER) C(a, Certificate, TEXT) C(a, Note, TEXT) C(a, Address, TEXT)
+    C(a, Node, NUMBER) C(a, Certificate, TEXT) C(a, Note, TEXT) C(a, Address, TEXT) \
+    O(a, Https, TEXT) O(a, Key, TEXT)
 #define COLUMNS_OF_CHANGE(C, O, a) \
     C(a, Number, NUMBER) C(a, Kind, TEXT) C(a, Step, TEXT) C(a, Since, TEXT) C(a, Old, TEXT) \
     C(a, New, TEXT) C(a, File, TEXT) C(a, Position, NUMBER) C(a, Cut, TEXT) C(a, Era, NUMBER) \

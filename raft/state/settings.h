@@ -26,6 +26,8 @@ enum setting_kind {
       "authentication plugin of new accounts that do not specify one; any: whichever of the two the client supports") \
     X(max_connections, SETTING_NUMBER, 0, 20000, NULL, "0", \
       "maximum number of clients on each node, of which one account may have three quarters; replicas and gates have a reserve; 0: as many as file descriptors allow, up to 20000") \
+    X(https, SETTING_CHOICE, 0, 0, "off|on", "off", \
+      "on: each node without [http] listen answers health checks and serves its metrics, at its port for clients plus 6000; set by holdfast generate") \
     X(replica_queue, SETTING_BYTES, 64 << 10, 1 << 30, NULL, "256K", \
       "maximum bytes queued for one slow replica") \
     X(replica_queue_all, SETTING_BYTES, 1 << 20, 1ull << 40, NULL, "32M", \

@@ -42,6 +42,7 @@ enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
  * false: not given. */
 struct command_options {
     bool all; /* all clusters of this machine */
+    const char *listen;
     bool force_restart, outdated, drill, mdoc, markdown, spare_host;
     struct {
         bool source, servers;
@@ -209,6 +210,13 @@ bool procedure_abort(const struct cli *cli, const char *message);
  * options.archive.access, and its account to cli->node unless the user has named a node. */
 struct backup_host cli_use_backup_host(struct cli *cli);
 void cli_use_backup_host_to_restore(struct cli *cli); /* also completes options.restore */
+
+/* ---- cmd_certificates.c ---- */
+
+/* Fails if certificates that come over the connection to the node could be forged. */
+int cli_check_trusted_connection(const struct cli *cli, const char *command);
+/* Appends the self-signed certificates in an answer to SHOW CLUSTER CERTIFICATES. */
+void cli_join_certificates(const struct result *r, struct buf *file);
 
 /* ---- cmd_gtid.c ---- */
 

@@ -13,17 +13,24 @@
 
 enum { FILE_MAX = 1 << 20 /* bytes */ };
 
-static bool certificates_connection_is_trusted(const struct node *node)
+int cli_check_trusted_connection(const struct cli *cli, const char *command)
 {
+    const struct node *node = &cli->node;
     bool local = true;
     for (size_t i = 0; i < node->naddrs; i++) {
         local = local && node->addrs[i].is_path;
     }
-    return local || tls_choice_mode(&node->tls) >= TLS_VERIFY_CA;
+    if (local || tls_choice_mode(&node->tls) >= TLS_VERIFY_CA) {
+        return OUTCOME_OK;
+    }
+    return report_usage(
+        "%s: over a connection that is not verified, the certificates could be forged.\n"
+        "Run this command on a node, without --host; or give --ssl-ca, for example with the previous file",
+        command);
 }
 
 /* With the members in the order of their ids, each node prints the same file. */
-static void certificates_join(const struct result *r, struct buf *file)
+void cli_join_certificates(const struct result *r, struct buf *file)
 {
     unsigned long long id = 0;
     for (size_t row; (row = rows_next_by_number(r, CERTIFICATE_Node, &id)) < r->nrows;) {
@@ -67,13 +74,11 @@ int cmd_member_certificates(struct cli *cli)
 {
     LOCAL_RESULT(r);
     LOCAL_BUF(file, FILE_MAX);
-    if (!certificates_connection_is_trusted(&cli->node)) {
-        return report_usage(
-            "member certificates: over a connection that is not verified, the certificates could be forged.\n"
-            "Run this command on a node, without --host; or give --ssl-ca, for example with the previous file");
+    if (cli_check_trusted_connection(cli, "member certificates")) {
+        return OUTCOME_USAGE;
     }
     int rv = node_query(&cli->node, "SHOW CLUSTER CERTIFICATES", &r);
-    certificates_join(&r, &file);
+    cli_join_certificates(&r, &file);
     for (size_t row = 0; row < r.nrows; row++) {
         rv = certificates_check_member(&r, row, buf_cstr(&file)) ? OUTCOME_FAILED : rv;
     }

@@ -111,22 +111,25 @@ static int answer_leader(struct watch *watch, struct buf *text)
     return value_is_yes(status_value(&status, STATUS_leads)) ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
+bool watch_has_majority(struct watch *watch)
+{
+    LOCAL_RESULT(r);
+    return !node_query(&watch->node, "SHOW STATUS LIKE 'Holdfast_voters%'", &r) &&
+           strtoul(status_shown(&r, STATUS_voters_up), NULL, 10) >
+               strtoul(status_shown(&r, STATUS_voters), NULL, 10) / 2;
+}
+
 /* A load balancer must tell "no" (404) from "unknown" (503). Only a majority can say no. While the
  * source is unknown, the load balancer asks other nodes, and keeps the last source. */
 static int answer_source(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(r);
-    if (node_query(&watch->node, "SHOW STATUS LIKE 'Holdfast_voters%'", &r)) {
-        return HTTP_UNAVAILABLE;
-    }
-    /* Without a majority SHOW SOURCE fails only after a second, in which nobody else is answered.
-     */
-    if (strtoul(status_shown(&r, STATUS_voters_up), NULL, 10) <=
-            strtoul(status_shown(&r, STATUS_voters), NULL, 10) / 2 ||
-        node_try(&watch->node, "SHOW SOURCE", &r)) {
+    if (!watch_has_majority(watch) || node_try(&watch->node, "SHOW SOURCE", &r)) {
         buf_str(text, "unknown: no majority of the cluster answers\n");
         return HTTP_UNAVAILABLE;
     }
+    const char *draining = r.nrows ? rows_optional(&r, 0, SOURCE_Draining) : NULL;
+    watch->source_is_draining = draining && value_is_yes(draining);
     buf_printf(text, "%s\n",
                r.nrows ? rows_text(&r, 0, SOURCE_Address) : "no server is the source now");
     return r.nrows ? HTTP_OK : HTTP_NOT_FOUND;

@@ -10,6 +10,8 @@
 #include "tools/watch/watch.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/base/word_list.h"
+#include "tools/common/client/quote.h"
 
 #include <arpa/inet.h>
 #include <microhttpd.h>
@@ -24,7 +26,8 @@ enum {
     /* A machine allows 10x as many: one load balancer checks all its clusters, and the checks of a
      * frozen node stay open for seconds. */
     MACHINE_FACTOR = 10,
-    IDLE_S = 30 /* seconds after which a silent connection is closed */
+    REPORT_MS = 20, /* the least time between two reports of proxies */
+    IDLE_S = 30     /* seconds after which a silent connection is closed */
 };
 
 static const char SILENT[] = "the node does not answer\n";
@@ -53,6 +56,9 @@ struct response {
     const char *type;
     struct buf *text;
     char location[LOCAL_NAME_SIZE + sizeof "cluster//?only"]; /* of a redirection */
+    /* the headers of an answer to /proxy/source; "" and false in any other answer */
+    char source[sizeof((struct env_addr *)0)->host + sizeof "[]:65535"];
+    bool is_draining;
 };
 
 static void respond(struct response *r, int code, const char *line)
@@ -94,6 +100,16 @@ static bool names_foreign_host(struct MHD_Connection *c)
              !inet_pton(AF_INET6, addr.host, &binary)));
 }
 
+static void find_client(struct MHD_Connection *c, char client[CLIENT_SIZE])
+{
+    const struct sockaddr *from =
+        MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    client[0] = 0;
+    (void)getnameinfo(
+        from, from->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6),
+        client, CLIENT_SIZE, NULL, 0, NI_NUMERICHOST);
+}
+
 static bool admit(struct MHD_Connection *c, struct watch *watch, struct response *r)
 {
     if (!server.needs_login && names_foreign_host(c)) {
@@ -101,12 +117,8 @@ static bool admit(struct MHD_Connection *c, struct watch *watch, struct response
         return false;
     }
     const char *header = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization");
-    const struct sockaddr *from =
-        MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
-    char client[CLIENT_SIZE] = "";
-    (void)getnameinfo(
-        from, from->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6),
-        client, sizeof client, NULL, 0, NI_NUMERICHOST);
+    char client[CLIENT_SIZE];
+    find_client(c, client);
     int code = server.needs_login ? login_check(watch, client, header) : HTTP_OK;
     if (code == HTTP_UNAUTHORIZED) {
         respond(r, code,
@@ -155,9 +167,63 @@ static void answer_is_source(struct watch *watch, const char *name, struct respo
     if (r->code == HTTP_UNAVAILABLE) {
         respond(r, r->code, "unknown\n");
     } else if (r->code == HTTP_OK && watch_names_source(r->text, name)) {
-        respond(r, HTTP_OK, "yes\n");
+        respond(r, HTTP_OK, watch->source_is_draining ? "draining\n" : "yes\n");
     } else {
         respond(r, HTTP_NOT_FOUND, "no\n");
+    }
+}
+
+/* Names the source only if the proxy has named it first. */
+static void answer_proxy_source(struct watch *watch, const char *knows, struct response *r)
+{
+    answer_path(watch, find_path("/source"), r);
+    if (r->code == HTTP_UNAVAILABLE) {
+        respond(r, r->code, "unknown\n");
+        return;
+    }
+    const char *text = buf_cstr(r->text);
+    snprintf(r->source, sizeof r->source, "%.*s", (int)strcspn(text, "\n"), text);
+    if (r->code != HTTP_OK || !list_has_word(knows, r->source)) {
+        snprintf(r->source, sizeof r->source, "none");
+    }
+    r->is_draining = watch->source_is_draining;
+    respond(r, HTTP_OK, "the answer is in the headers\n");
+}
+
+/* Each report becomes a statement on the leader, so their rate is limited. The proxy repeats a
+ * report that gets 503 with another node, or a few seconds later. */
+static void answer_proxy_report(struct MHD_Connection *c, struct watch *watch, const char *knows,
+                                struct response *r)
+{
+    LOCAL_BUF(sql, 3 * PROXY_KNOWS_MAX);
+    LOCAL_RESULT(answer);
+    char client[CLIENT_SIZE];
+    find_client(c, client);
+    sql_literal(&sql, "REPORT PROXY ", client);
+    sql_literal(&sql, " KNOWS ", knows);
+    respond(r, HTTP_UNAVAILABLE, "try again\n");
+    if (!watch_lock(watch)) {
+        return;
+    }
+    if (clock_seconds() - watch->reported_at >= REPORT_MS / 1000.0 && watch_has_majority(watch)) {
+        if (!node_try(&watch->node, buf_cstr(&sql), &answer)) {
+            respond(r, HTTP_OK, "ok\n");
+        }
+        watch->reported_at = clock_seconds();
+    }
+    watch_unlock(watch);
+}
+
+static void answer_proxy(struct MHD_Connection *c, struct watch *watch, const char *question,
+                         struct response *r)
+{
+    const char *knows = MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "knows");
+    if (!knows || strlen(knows) > PROXY_KNOWS_MAX) {
+        respond(r, HTTP_BAD_REQUEST, "this path is for the file of holdfast generate haproxy\n");
+    } else if (!strcmp(question, "report")) {
+        answer_proxy_report(c, watch, knows, r);
+    } else {
+        answer_proxy_source(watch, knows, r);
     }
 }
 
@@ -182,6 +248,8 @@ static void answer_node(struct MHD_Connection *c, struct watch *watch, const cha
     const struct path *path = find_path(url);
     if (source) {
         answer_is_source(watch, source, r);
+    } else if (!strcmp(url, "/proxy/source") || !strcmp(url, "/proxy/report")) {
+        answer_proxy(c, watch, url_after(url, "/proxy/"), r);
     } else if (replica || !strcmp(url, "/replicas")) {
         answer_readers(c, watch, replica, r);
     } else if (!(path && path->is_open) && !admit(c, watch, r)) {
@@ -275,6 +343,10 @@ static enum MHD_Result send_response(struct MHD_Connection *c, const struct resp
     if (response->code == HTTP_UNAUTHORIZED) {
         MHD_add_response_header(r, "WWW-Authenticate",
                                 "Basic realm=\"holdfast\", charset=\"UTF-8\"");
+    }
+    if (response->source[0]) {
+        MHD_add_response_header(r, "Holdfast-Source", response->source);
+        MHD_add_response_header(r, "Holdfast-Draining", response->is_draining ? "yes" : "no");
     }
     if (response->location[0]) {
         MHD_add_response_header(r, "Location", response->location);

@@ -8,6 +8,8 @@
  * The paths need no login, so a reason names no other server and quotes no error. */
 #include "tools/watch/watch.h"
 
+#include "protocol/base/word_list.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -51,22 +53,12 @@ static int readers_judge(const struct topology_item *item, uint64_t allowed, str
     return HTTP_UNAVAILABLE;
 }
 
-static bool list_has(const char *list, const char *word)
-{
-    size_t n = strlen(word);
-    for (const char *at = list; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL) {
-        if (strcspn(at, ",") == n && !memcmp(at, word, n)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool readers_is_ignored(const struct topology_item *item, const char *ignore)
 {
     char id[24];
     snprintf(id, sizeof id, "%" PRIu64, item->id);
-    return list_has(ignore, id) || list_has(ignore, item->known ? item->address : "unknown");
+    return list_has_word(ignore, id) ||
+           list_has_word(ignore, item->known ? item->address : "unknown");
 }
 
 /* Without any replica the answer is no: the replicas may still be below the source, where nobody

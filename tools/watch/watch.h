@@ -116,7 +116,8 @@ struct watch {
     struct watch *next;           /* in machine.c */
     atomic_uint users;
     atomic_bool is_removed;
-    atomic_bool is_stopping; /* the node has told us that it is about to end */
+    atomic_bool is_stopping;        /* the node has told us that it is about to end */
+    atomic_bool source_is_draining; /* by the last answer to /source, a switchover has begun */
     struct logins logins;
     struct history history;
     struct hook hook; /* only the node's thread uses it */
@@ -126,6 +127,7 @@ struct watch {
     struct node node;
     struct answer *answers;   /* one for each of PATHS */
     struct topology topology; /* for /replica/NAME and /replicas */
+    double reported_at;       /* when it was last told of a proxy (clock_seconds) */
     double topology_at;       /* when the node was asked for it (clock_seconds); 0: never */
 };
 
@@ -197,6 +199,9 @@ struct path {
     bool is_open;
 };
 
+/* Ask this before a statement that needs a majority. Without one, the statement would fail only
+ * after a second or more, in which no other request is answered. */
+bool watch_has_majority(struct watch *watch);
 /* Answers /source/NAME from the answer to /source: is this server the source? */
 bool watch_names_source(const struct buf *source, const char *name);
 void watch_put_overview_page(struct buf *text);

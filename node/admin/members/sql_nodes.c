@@ -7,7 +7,10 @@
 #include "node/admin/members/handlers.h"
 #include "node/admin/members/members.h"
 #include "node/monitor/quorum.h"
+#include "protocol/admin/ports.h"
+#include "raft/state/settings.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 const char *nodes_address(const struct control *control, const struct cluster_member_info *m)
@@ -24,6 +27,38 @@ void nodes_own_address(const struct control *control, char address[MEMBER_ADDRES
     if (control->address.host[0]) {
         env_addr_format(&control->address, address, MEMBER_ADDRESS_SIZE);
     }
+}
+
+struct node_key nodes_key(const struct cluster_member_info *m)
+{
+    struct node_key key;
+    snprintf(key.text, sizeof key.text, "%s/%" PRIx64, m->serves_at, m->incarnation);
+    return key;
+}
+
+struct node_key nodes_own_key(const struct control *control)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    for (size_t i = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX); i--;) {
+        if (infos[i].self) {
+            return nodes_key(&infos[i]);
+        }
+    }
+    return (struct node_key){""};
+}
+
+enum node_http nodes_find_http(const struct control *control, struct env_addr *addr)
+{
+    const struct config *config = control->config;
+    if (config->has_http_listen) {
+        *addr = config->http_listen;
+        return env_host_is_loopback(addr->host) ? NODE_HTTP : NODE_HTTPS;
+    }
+    *addr = config->mysql_listen;
+    addr->port += PORT_HTTPS_OFFSET;
+    bool is_on = !strcmp(setting_text(cluster_state(control->cluster), SETTING_ID_https), "on");
+    return is_on && config->has_mysql_listen && addr->port > PORT_HTTPS_OFFSET ? NODE_HTTPS
+                                                                               : NODE_NO_HTTP;
 }
 
 enum member_status nodes_status(const struct cluster_member_info *m)

@@ -1,4 +1,5 @@
-"""Applications behind packaging/monitoring/haproxy.cfg, with TLS, while nodes die, hang or are cut off."""
+"""Applications behind the HAProxy of `holdfast generate haproxy`, while nodes die, hang or are cut off."""
+import shutil
 import time
 
 import pytest
@@ -40,7 +41,7 @@ def freeze_machine(node):
 
 
 def wait_nodes_up(haproxy, nodes):
-    wait_for(lambda: haproxy.up("holdfast"), [str(node) for node in nodes])
+    wait_for(lambda: haproxy.up("nodes"), [str(node) for node in nodes])
 
 
 def give_role(cluster, node, leads):
@@ -102,7 +103,7 @@ def test_readers_get_the_replicas_that_are_current_or_else_the_source(world, top
 def name_the_source_by_hand(world, haproxy, server):
     """Runs the command of the runbook, which names db1."""
     command = printed_line("emergencies.md", "echo 'experimental-mode")
-    world.run("sh", "-c", haproxy.adapt(command.replace("db1", str(server))))
+    world.run("sh", "-c", haproxy.adapt(command.replace("db1:3306", server.address)))
 
 
 @pytest.mark.parametrize("fault", [kill, freeze_machine])
@@ -116,7 +117,7 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
     mends = [fault(cluster[2]), fault(cluster[3])]
     wait_nodes_up(haproxy, [cluster[1]])
     wait_for(lambda: cluster[1].get(f"/source/{source.address}").status, 503)
-    holds_for(lambda: haproxy.up("mysql") == [source.address], 5)
+    holds_for(lambda: haproxy.up("source") == [source.address], 5)
     readers.check()
     cluster[1].holdfast("source", "release", "--db-user", "ops", "--accept-data-loss=test")
     writers.check()
@@ -138,16 +139,16 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
     wait_for(haproxy.writers.reaches, topology.heir.port)
     for mend in mends:
         mend()
-    wait_for(lambda: haproxy.up("mysql"), [source.address])
+    wait_for(lambda: haproxy.up("source"), [source.address])
     assert haproxy.writers.reaches() == source.port
 
 
 @flavours(full=MARIADB)
 def test_new_clients_reach_only_the_source_while_other_servers_still_count_as_up(world, topology):
     haproxy, old = Haproxy(world, topology), topology.source
-    haproxy.command(f"disable health mysql/{old.address}")  # as if its check waited for a node that hangs
+    haproxy.command(f"disable health source/{old.address}")  # as if its check waited for a node that hangs
     topology.switch(topology.heir)
-    wait_until(lambda: topology.source.address in haproxy.up("mysql"))
+    wait_until(lambda: topology.source.address in haproxy.up("source"))
     assert {haproxy.writers.reaches() for _ in range(6)} == {topology.source.port}
 
     for _ in range(5):
@@ -162,7 +163,7 @@ def test_between_two_sources_there_is_no_last_source_to_keep(world, topology):
     command = world.start(*cluster[1].command(*topology.ops_words("switchover", topology.heir, "--wait", "30")),
                           env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="switch.log")
     wait_until(lambda: command.paused)
-    wait_for(lambda: haproxy.up("mysql"), [])
+    wait_for(lambda: haproxy.up("source"), [])
     assert cluster[1].get(f"/source/{topology.source.address}").status == 404
 
     cluster[2].kill()
@@ -189,10 +190,41 @@ def test_a_node_that_is_cut_off_does_not_keep_clients_at_the_old_source(world):
     network.cut(cluster[3], cluster[1], cluster[2])
     wait_for(haproxy.writers.reaches, new.port)
     assert {haproxy.writers.reaches() for _ in range(20)} == {new.port}
-    wait_for(lambda: haproxy.up("mysql"), [new.address])
+    wait_for(lambda: haproxy.up("source"), [new.address])
     with pytest.raises(SqlError):
         session.sql("DO 1")
 
     cluster[1].kill()
     cluster[2].kill()
     holds_for(lambda: haproxy.writers.reaches() == new.port, 3)
+
+
+@flavours(full=MARIADB)
+def test_a_new_client_waits_for_the_failover_of_a_dead_source(world, topology):
+    topology.enable_failover()
+    haproxy, old = Haproxy(world, topology), topology.source
+    old.kill()
+    with haproxy.writers.connect() as session:
+        assert session.value("SELECT @@port") != old.port and not session.value("SELECT @@read_only")
+
+
+@flavours(full=MARIADB)
+def test_a_replaced_node_makes_the_file_outdated_until_it_is_generated_again(world, topology):
+    cluster, haproxy = topology.cluster, Haproxy(world, topology)
+
+    def outdated():
+        return [problem["text"] for problem in cluster.json("status")["problems"] if problem["kind"] == "proxy_outdated"]
+
+    holds_for(lambda: not outdated(), 6)
+    node = cluster.followers()[0]
+    node.kill()
+    shutil.rmtree(node.dir / "data")
+    cluster.holdfast("member", "replace", str(node.id), "--no-wait")
+    node.join_through(cluster.leader())
+    node.start()
+    wait_until(outdated)
+    haproxy.process.kill()
+    haproxy.generate()
+    haproxy.start()
+    wait_for(outdated, [], 12)
+    wait_nodes_up(haproxy, cluster)

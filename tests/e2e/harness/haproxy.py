@@ -1,11 +1,11 @@
-"""HAProxy with packaging/monitoring/haproxy.cfg as it is printed. Only addresses and paths are replaced."""
+"""HAProxy with the file of `holdfast generate haproxy`. Only its own addresses, paths and user are replaced."""
 import csv
 import re
 import socket
 import threading
 
 from .network import LOOPBACK
-from .programs import SOURCES, need
+from .programs import need
 from .server import PASSWORD
 from .sql import Session, SqlError
 from .timing import wait_for, wait_until
@@ -20,14 +20,14 @@ class Port:
         self.bind = self.socket or f"127.0.0.1:{self.number}"
         self.target = self.number or self  # for world.load()
 
-    def connect(self):
+    def connect(self, timeout=30):
         where = {"unix_socket": str(self.socket)} if self.socket else {"host": "127.0.0.1", "port": self.number}
-        return Session(user="app", password=PASSWORD, timeout=30, **where)
+        return Session(user="app", password=PASSWORD, timeout=timeout, **where)
 
     def reaches(self):
-        """The port of the server that a new client gets. None: the client is refused."""
+        """The port of the server that a new client gets. None: the client is refused, or has to wait."""
         try:
-            with self.connect() as session:
+            with self.connect(2.5) as session:
                 return session.value("SELECT @@port")
         except SqlError:
             return None
@@ -35,24 +35,26 @@ class Port:
 
 class Haproxy:
     def __init__(self, world, topology, place=LOOPBACK):
-        """The nodes need TLS: Topology(world, http="tls")."""
         self.world, self.topology, self.place = world, topology, place
         self.socket = world.dir / "haproxy.sock"
         self.writers, self.readers = Port(world, "writers", place), Port(world, "readers", place)
+        ports = {"8300": world.port(), "8301": world.port()}
         self.names = {
-            "127.0.0.1:3306": self.writers.bind, "127.0.0.1:3308": self.readers.bind,
-            "8300": world.port(), "8301": world.port(), "/run/haproxy/admin.sock": self.socket,
-            "/etc/haproxy/holdfast-ca.pem": world.file(
-                "holdfast-ca.pem", topology.cluster.holdfast("member", "certificates", quiet=True).out),
-            **{f"{server}:3306": server.address for server in topology.servers},
-            **{f"{node}:8307": node.http_address for node in topology.cluster}}
-        self.config = world.file("haproxy.cfg", self.adapt((SOURCES / "packaging/monitoring/haproxy.cfg").read_text()))
+            "127.0.0.1:3306\n": f"{self.writers.bind}\n",
+            "127.0.0.1:3308\n": f"{self.readers.bind}\n", "holdfast-3306-": f"holdfast-{ports['8300']}-",
+            **{f"{before}{port}": f"{before}{ports[port]}" for before in ("port ", "127.0.0.1:") for port in ports},
+            "/var/lib/haproxy/admin.sock": self.socket, "user haproxy": "", "group haproxy": ""}
+        self.generate()
         if place is not LOOPBACK:
             # A client on a Unix socket sends its password in clear. MySQL refuses that over TCP, unless it is cached.
             for server in topology.servers:
                 server.sql("DO 1", user="app", password=PASSWORD)
         self.start()
         wait_for(self.writers.reaches, topology.source.port)
+
+    def generate(self):
+        self.config = self.world.file("haproxy.cfg", self.adapt(
+            self.topology.cluster.holdfast("generate", "haproxy", quiet=True).out))
 
     def adapt(self, text):
         return re.sub("|".join(map(re.escape, self.names)), lambda found: str(self.names[found[0]]), text)
@@ -61,7 +63,7 @@ class Haproxy:
         self.world.note("HAProxy starts")
         self.process = self.world.start(*self.place.enter, need("haproxy") / "bin/haproxy", "-db", "-n", "200",
                                         "-f", self.config, log="haproxy.log")
-        wait_until(lambda: self.up("holdfast") is not None, 10, "HAProxy runs")
+        wait_until(lambda: self.up("nodes") is not None, 10, "HAProxy runs")
 
     def command(self, line):
         with socket.socket(socket.AF_UNIX) as admin:
@@ -72,7 +74,7 @@ class Haproxy:
     def up(self, proxy):
         """The names of the servers that this part of the configuration uses now."""
         return [row["svname"] for row in csv.DictReader(self.command("show stat -1 4 -1"))
-                if row["# pxname"] == proxy and row["status"].startswith("UP")]
+                if row["# pxname"] == proxy and row["status"].startswith("UP") and row["svname"] != "nowhere"]
 
 
 class Clients:

@@ -14,8 +14,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (Browser, BusySource, Haproxy, MARIADB, MYSQL, PASSWORD, SickDisk, Topology, check_times, flavours,
-                     holds_for, limit, need, now, printed_file, wait_for, wait_until)
+from harness import (Browser, BusySource, MARIADB, MYSQL, PASSWORD, SickDisk, check_times, flavours,
+                     holds_for, limit, need, now, wait_for, wait_until)
 from harness.fleet import Fleet
 from harness.machine import Machine
 from harness.node import Answer
@@ -234,33 +234,6 @@ def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
 
     wait_for(lambda: sorted(call[-1] for call in hook.calls() if call[:2] == ["begins", "no_source"]), ["blog", "shop"])
     assert host.pids() == pids
-
-
-class HaproxyOfMachines(Haproxy):
-    """The recipe with the two lines that name the cluster."""
-
-    def adapt(self, text):
-        lines = printed_file("routing.md", "option httpchk GET /cluster/shop/livez")
-        return super().adapt(text.replace("    option httpchk GET /livez\n", lines))
-
-
-@flavours(full=MARIADB)
-def test_haproxy_asks_the_machines_about_one_cluster(world):
-    topology = Topology(world, gates=True, http="tls").prepare()
-    for node in topology.cluster:
-        machine, port = world.dir / f"machine{node.id}", world.port()
-        machine.mkdir()
-        (machine / "shop.conf").write_text(f"[node]\nid = {node.id}\n[mysql]\nsocket = {node.socket}\n")
-        (machine / "watch.ini").write_text(
-            f"[http]\nlisten = 127.0.0.1:{port}\nssl_cert = {node.dir}/data/server-cert.pem\n"
-            f"ssl_key = {node.dir}/data/server-key.pem\nlogins_file = /dev/null\n")
-        world.start(built("holdfast-watch"), "--all", "--dir", machine, log=f"machine{node.id}.log")
-        node.http_address = f"127.0.0.1:{port}"
-    haproxy = HaproxyOfMachines(world, topology)
-    topology.cluster.followers()[0].kill()
-    wait_for(lambda: len(haproxy.up("holdfast")), 2)
-    topology.ops("switchover", topology.servers[1])
-    wait_for(haproxy.writers.reaches, topology.servers[1].port)
 
 
 @pytest.mark.soak

@@ -9,7 +9,7 @@ from harness.spare import Spare
 from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
-ONLY_TEXT = {"help", "completion", "recover", "debug", "tap"}
+ONLY_TEXT = {"generate haproxy", "generate prometheus", "help", "completion", "recover", "debug", "tap"}
 INTERNAL = {"gate leave", "balance"}  # `help all` does not list them
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"gate run", "gate leave", "gate override", "gate install", "gate uninstall"}

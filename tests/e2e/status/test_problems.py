@@ -607,6 +607,21 @@ def test_replicas_that_get_or_apply_nothing(world, outputs):
 
 
 @flavours(full=MARIADB)
+@raises("proxy_outdated")
+def test_a_proxy_that_does_not_know_a_new_candidate(world, outputs):
+    cluster = outputs.new_cluster()
+    source = protect(world, cluster)
+
+    def report_like_haproxy():
+        while not world.closing.wait(2):
+            cluster[1].get(f"/proxy/report?knows={source.address}")
+
+    candidate = candidate_of(world, cluster, source)
+    world.supervise(report_like_haproxy)
+    assert candidate.address in outputs.expect("proxy_outdated", command="holdfast generate haproxy", seconds=120)["text"]
+
+
+@flavours(full=MARIADB)
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster = outputs.new_cluster()
