@@ -61,6 +61,7 @@ nav:
           - emergencies.md
           - monitoring.md
           - operations.md
+          - server-maintenance.md
           - disk-space.md
           - many-clusters.md
           - durability.md

@@ -70,17 +70,17 @@ def setup_steps():
                    "## 3. Create an operator account", "## 4. Protect the source")
 
 
-def wire(world, machines):
+def wire(world, machines, addresses=ADDRESSES):
     switch = world.start("unshare", "--net", "sh", "-ec",
                          "ip link add switch up type bridge; echo; exec sleep infinity", log=subprocess.PIPE)
     if not switch.popen.stdout.readline():
         pytest.skip("a bridge cannot be made here")
     for name, machine in machines.items():
         world.run(*machine.place.enter, "sh", "-ec", f"ip link add eth0 up type veth peer name {name} netns {switch.pid}; "
-                  f"ip address add {ADDRESSES[name]}/24 dev eth0", quiet=True)
+                  f"ip address add {addresses[name]}/24 dev eth0", quiet=True)
         world.run("nsenter", f"--net=/proc/{switch.pid}/ns/net", "ip", "link", "set", name, "master", "switch", "up",
                   quiet=True)
-        machine.write("/etc/hosts", "127.0.0.1 localhost\n" + "".join(f"{ADDRESSES[other]} {other}\n" for other in machines))
+        machine.write("/etc/hosts", "127.0.0.1 localhost\n" + "".join(f"{addresses[other]} {other}\n" for other in machines))
 
 
 def start_servers(machines):
@@ -123,13 +123,17 @@ def check_services(machine):
                                                r"printf 'GET /clusters.json HTTP/1.0\r\n\r\n' >&8; cat <&8", quiet=True).out)
 
 
-def watch(person):
-    """The alarm hook notes its arguments on each machine."""
+def install_alarm_hook(person):
+    """The hook notes its arguments on each machine."""
     for name in NODES:
         machine = person.machines[name]
         machine.write("/usr/local/bin/page-me", f'#!/bin/sh\necho "$# $1 $2 $9" >>{PAGED}\n', 0o755)
         machine.write("/etc/holdfast/watch.ini", printed_file("monitoring.md", "[alarm]"))
         person.follow(printed("monitoring.md", "## The alarm hook"), name)
+
+
+def watch(person):
+    install_alarm_hook(person)
     person.follow(printed("checks.md", "# Server checks", "## Accounts that ignore read_only"))
     assert "db2:3306" in person.follow(printed("replicas.md", "## Check replication lag"))
     wait_until(lambda: person.follow(printed("routing.md", "## Other load balancers")).startswith("yes"))

@@ -1,4 +1,5 @@
 """The harness for tests with real servers. docs/internals/testing.md shows how to write and run such a test."""
+from .application import Pool, Requests
 from .browser import Browser
 from .busy_source import BusySource
 from .cli import check_refusal
@@ -25,7 +26,7 @@ __all__ = [
     "ALL", "BOTH", "BUILD", "Browser", "BusySource", "Clients", "CommandFailed", "Fleet", "Haproxy", "MARIADB", "MARIADB_11",
     "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "NEWEST", "OLDER", "PASSWORD", "Pair", "Reader", "SOURCES",
     "DEFAULT_RECOVERY", "Power", "SickDisk", "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
-    "Attended", "check_refusal", "check_times", "flavours", "holds_for",
+    "Attended", "Pool", "Requests", "check_refusal", "check_times", "flavours", "holds_for",
     "limit", "need", "need_program", "now", "printed", "printed_file", "printed_line", "rounds", "substitute",
     "wait_for", "wait_until", "with_slack",
 ]

@@ -15,6 +15,7 @@ from collections import namedtuple
 
 CLIENT_COMPRESS, CLIENT_SSL, CLIENT_ZSTD, CLIENT_QUERY_ATTRIBUTES = 1 << 5, 1 << 11, 1 << 26, 1 << 27
 COM_QUERY = b"\x03"
+SEMI_SYNC_ACK = b"\xef"
 
 Statement = namedtuple("Statement", "user text")
 
@@ -51,6 +52,7 @@ class Cable:
         self.statements = []
         self.delay = 0  # seconds, for all that passes in either direction
         self.passes_refusals = False  # while the server's port is closed, close ours too
+        self.drops_acks = False
         self.closed = False
         self.faults, self.sockets, self.lock = [], set(), threading.Lock()
         self.whole = threading.Event()
@@ -205,7 +207,7 @@ class Connection:
             self.log_in(header, body)
         elif header[3] == 0 and body[:1] == COM_QUERY:
             self.query(header, body)
-        else:
+        elif not (self.cable.drops_acks and body[:1] == SEMI_SYNC_ACK):
             self.send(self.server, header + body)
 
     def log_in(self, header, body):

@@ -108,12 +108,16 @@ class Machine:
         file.chmod(mode)
 
     def install(self, package):
-        """Installs a Debian package from the archive, with this machine's network and apt settings."""
+        """Installs a Debian package from the archive, with this machine's network and apt settings.
+
+        Its file stays in /var/cache/apt/archives, so that a test can install it again without a network.
+        """
+        (self.root / "etc/apt/apt.conf.d/docker-clean").unlink(missing_ok=True)
         self.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 0o755)
         proxies = [f"{name}={value}" for name, value in os.environ.items() if name.lower().endswith("_proxy")]
         done = self.world.run(*self.in_new_namespaces(
             *proxies, "DEBIAN_FRONTEND=noninteractive", "sh", "-c",
-            f"apt-get install -y --no-install-recommends --download-only {package} || exit 77; "
+            f"apt-get install -y --no-install-recommends --reinstall --download-only {package} || exit 77; "
             f"apt-get install -y --no-install-recommends --reinstall {package}"), check=False, quiet=True, timeout=300)
         if done.status == 77:
             pytest.skip(f"{package} cannot be downloaded: {done.err.strip()[-200:]}")

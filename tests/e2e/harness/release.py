@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from .programs import SOURCES, need_program
+from .programs import SOURCES, clients_cache, need_program
 
 VERSION = re.search(r"(?m)^VERSION=(.*)", (SOURCES / "configure").read_text())[1]
 
@@ -19,7 +19,7 @@ apt-config dump | grep -E '^Acquire::(Check-|http|Retries|ForceIP)' >"$3/etc/apt
 echo 'exit 101' | install /dev/stdin "$3/usr/sbin/policy-rc.d"
 mount -t proc proc "$3/proc"
 chroot "$3" apt-get update
-DEBIAN_FRONTEND=noninteractive chroot "$3" apt-get install -y --no-install-recommends rpm mariadb-server
+DEBIAN_FRONTEND=noninteractive chroot "$3" apt-get install -y --no-install-recommends $4
 rm "$3/usr/sbin/policy-rc.d" "$3"/var/cache/apt/archives/*.deb
 """
 
@@ -51,13 +51,25 @@ def need_root():
 
 def clean_root(suite):
     """A minimal Debian with systemd, rpm and MariaDB, as the base of a Machine. It is kept for the next run."""
-    root = released("work") / suite
+    return bootstrap(released("work") / suite, suite, "rpm mariadb-server")
+
+
+def unstable_debian():
+    """Returns a root of the only Debian release that has MySQL. It can run the programs that were built here."""
+    clients_cache().mkdir(parents=True, exist_ok=True)
+    return bootstrap(clients_cache().parent / "debian-sid", "sid",
+                     "mysql-server-core mysql-client perl psmisc iproute2 "
+                     "libuv1t64 libisal2 libinih1 libmicrohttpd12t64 libasan8 libubsan1")
+
+
+def bootstrap(root, suite, packages):
     if not root.exists():
         need_root()
         need_program("debootstrap")
         new = root.with_suffix(".new")
         shutil.rmtree(new, ignore_errors=True)
-        subprocess.run(["unshare", "--mount", "--pid", "--kill-child", "bash", "-ec", BOOTSTRAP, "-", SOURCES, suite, new],
+        subprocess.run(["unshare", "--mount", "--pid", "--kill-child", "bash", "-ec", BOOTSTRAP, "-", SOURCES, suite, new,
+                        packages],
                        check=True, stdin=subprocess.DEVNULL)
         new.rename(root)
     return root

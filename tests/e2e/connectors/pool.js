@@ -1,0 +1,36 @@
+// An application with a connection pool: node pool.js PORT RATE FIRST_ID.
+// It starts RATE transactions a second, or as many as it can if RATE is 0, and never retries one.
+// For each it prints a line: the id of its row, when it began and ended (CLOCK_MONOTONIC), and "ok" or the error.
+const mysql = require("mysql2/promise");
+
+const [port, rate, firstId] = process.argv.slice(2).map(Number);
+const SIZE = 10;
+const pool = mysql.createPool({host: "127.0.0.1", port, user: "app", password: "secret", connectionLimit: SIZE,
+                               allowPublicKeyRetrieval: true});
+const now = () => Number(process.hrtime.bigint()) / 1e9;
+let nextId = firstId;
+
+async function commit() {
+    const id = nextId++, began = now();
+    let outcome = "ok", connection;
+    try {
+        connection = await pool.getConnection();
+        await connection.beginTransaction();
+        await connection.query("INSERT INTO hf_load.commits VALUES (?, 0, '')", [id]);
+        await connection.query("UPDATE hf_load.commits SET filler = 'pool' WHERE id = ?", [id]);
+        await connection.commit();
+    } catch (error) {
+        outcome = error.code || error.message.replace(/\s/g, "_");
+        await connection?.rollback().catch(() => {});
+    }
+    connection?.release();
+    console.log(id, began, now(), outcome);
+}
+
+if (rate) {
+    setInterval(commit, 1000 / rate);
+} else {
+    for (let i = 0; i < SIZE; i++) {
+        (async () => { for (;;) await commit(); })();
+    }
+}
