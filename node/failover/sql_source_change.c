@@ -298,7 +298,7 @@ void sql_start_switchover(struct sql_call *call)
         sql_fail(call, ERROR_source_changing,
                  "another source change is not finished; see holdfast history");
     } else if (request.to[0] && !is_known_server(state, request.to)) {
-        sql_fail(call, ERROR_invalid_argument,
+        sql_fail(call, ERROR_unknown_server,
                  "unknown server %s; name it as holdfast server list does", request.to);
     } else {
         start_switchover(call, &request);

@@ -104,7 +104,7 @@ def test_a_session_that_keeps_a_table_locked_is_killed(world, topology):
 
 @flavours(full=MARIADB)
 def test_the_leader_sends_its_password_only_to_known_servers(world, topology):
-    refused_by_leader(topology, "invalid_argument", f"127.0.0.1:{world.port()}")
+    refused_by_leader(topology, "unknown_server", f"127.0.0.1:{world.port()}")
     refused_by_leader(topology, "usage", topology.heir, topology.third)
 
 
