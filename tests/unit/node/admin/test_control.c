@@ -414,7 +414,7 @@ static void settings_are_kept(void)
         {"SET GLOBAL holdfast_replica_queue = 1M, @x = 1", "1235 "},
         {"SHOW VARIABLES LIKE 'holdfast%'",
          "Variable_name,Value|holdfast_cluster_server_id,4294967295|holdfast_default_auth,mysql_native_password|"
-         "holdfast_max_connections,0|holdfast_replica_queue,1048576|"},
+         "holdfast_max_connections,0|holdfast_https,off|holdfast_replica_queue,1048576|"},
         {"CREATE USER u IDENTIFIED BY 'geheim'", "OK"},
         {"SHOW USERS", "*|u,%,,mysql_native_password,no,no,all,no,~,~"},
     };
