@@ -151,7 +151,7 @@ class Application:
 def switch_over(shop, application, what):
     began = now()
     for _ in range(20):
-        shop.node.run("holdfast", "switchover", quiet=True)
+        shop.node.run("env", "-u", "HOLDFAST_DB_PASSWORD", "holdfast", "switchover", quiet=True)
         shop.wait_ready()
         application.pool.wait_commits(20)
     return application.measure(what, began)
