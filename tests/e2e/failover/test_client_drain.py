@@ -66,8 +66,20 @@ def test_a_pool_notices_only_a_pause(world, topology):
 
 
 @flavours(full=MARIADB)
+def test_a_session_that_begins_to_commit_while_it_is_killed_still_waits_for_its_ack(world, topology):
+    """The sessions of a saturated pool are idle only for an instant. The source counts each commit without an ACK."""
+    pool = Pool(world, Haproxy(world, topology).writers.number, rate=0)
+    for _ in range(10):
+        by_leader(topology, topology.heir)
+        pool.wait_commits(30)
+    assert topology.cluster.json("alarm", "list") == []
+    pool.stop()
+    world.ledger.check(topology.source)
+
+
+@flavours(full=MARIADB)
 def test_no_session_is_killed_while_a_commit_waits_for_its_ack(world):
-    """On MariaDB, KILL would commit the waiting transaction."""
+    """A client that is killed then could not know whether it has committed."""
     topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
     with source.connect("app", password=PASSWORD) as idle:

@@ -1,9 +1,10 @@
 /* client_drain.h: ends the client sessions of a source before a switchover, with as few errors for
  * the clients as possible.
  *
- * On MariaDB, KILL releases a commit that waits for its ACK. So nothing here kills a session that
- * is committing, nor any session while ACKs are not arriving. A session can still begin to commit
- * between our look and our KILL. The caller therefore takes the source's final position afterwards.
+ * A client that is killed during its commit cannot know the outcome. So nothing here kills a
+ * session that is committing, nor any session while ACKs are not arriving. A session can still
+ * begin to commit between our look and our KILL. That commit waits for its ACK as usual
+ * (`kill_session` in the dialect), and the caller takes the source's final position afterwards.
  *
  * The sessions of Holdfast's own accounts, and of the account that runs the procedure, stay. */
 #ifndef HOLDFAST_TOOLS_COMMON_MYSQLD_CLIENT_DRAIN_H

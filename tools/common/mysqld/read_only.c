@@ -69,7 +69,7 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
 bool read_only_kill(struct run *r, struct server *s, const char *id)
 {
     struct attempt attempt = run_attempt(r);
-    if (!server_ask(r, s, "KILL %s", id) && s->conn) {
+    if (!server_ask(r, s, "%s %s", s->dialect.kill_session, id) && s->conn) {
         bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
         run_recover(r, attempt, has_left ? NULL : "cannot end a session");
     }
