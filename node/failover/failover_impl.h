@@ -207,6 +207,8 @@ void failover_get_voters(const struct failover *f, struct voters *voters);
 /* ---- silence.c ---- */
 
 uint64_t silence_length(const struct failover *f);
+/* Has the source closed its connection, and does it refuse a new one? */
+bool silence_process_has_ended(const struct failover *f);
 /* The time until failover_is_silent, if the source stays silent. */
 uint64_t silence_remaining(const struct failover *f);
 /* How many times as long as usual a failover has to wait, because of recent ones. */
@@ -238,6 +240,8 @@ const char *watchdog_obstacle(const struct failover *f);
 /* Says what is missing if there is no recent commit, and no finding either. Otherwise NULL. */
 const char *watchdog_doubt(const struct failover *f);
 uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, or only just */
+/* Fills in the cause of a source change that is beginning, and since when writes have been down. */
+void watchdog_describe_outage(const struct failover *f, struct source_change *change);
 /* Call it when a source change begins because of failover_is_stalled. */
 void watchdog_spend(struct failover *f, uint64_t change_number);
 

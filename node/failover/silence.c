@@ -65,7 +65,7 @@ static uint64_t silence_heard_at(const struct failover *f)
     return at > f->heard_at ? at : f->heard_at;
 }
 
-static bool silence_process_has_ended(const struct failover *f)
+bool silence_process_has_ended(const struct failover *f)
 {
     struct source_status link;
     source_get_status(f->source, &link);

@@ -76,6 +76,10 @@ void sql_show_source_changes(struct sql_call *call)
                   h->cut, h->end.era, h->end.server_id, h->end.crc);
         TABLE_6(table, doubt_about_end(call->control->cluster, &h->end), h->end.fenced_until,
                 h->stops_old ? "yes" : "no", h->tables, h->from_id, h->to_id);
+        uint64_t ms;
+        table_text(table, h->cause[0] ? h->cause : NULL);
+        bool is_known = source_change_down_ms(h, &ms);
+        table_number_if(table, is_known, ms);
     }
     reply_rows(call->reply, table);
 }
@@ -153,6 +157,9 @@ static bool build_source_change(struct control *control, const void *what, struc
         watchdog_spend(control->failover, e.with.number);
     }
     e.with.since = env_wall(control->loop);
+    if (e.verb == SOURCE_CHANGE_BEGIN) {
+        watchdog_describe_outage(control->failover, &e.with);
+    }
     failover_judge_end(control->failover, &e.with.end);
     failover_runner_lives(control->failover);
     entry_put_source_change(entry, &e);

@@ -22,6 +22,7 @@
 #include "protocol/wire/packet.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum {
     QUIET_S = 4,       /* longer than the interval of the probe; then the sessions are watched */
@@ -373,6 +374,47 @@ uint64_t watchdog_down_ms(const struct failover *f)
     uint64_t now = env_now(f->loop), ms = (now - w->well_at) / ENV_MS;
     bool lasts = ms >= REPORTED_S * 1000 && now - w->up_at >= NOTICED_MS * ENV_MS;
     return f->ticking && cluster_leading(f->cluster) && writes_seem_down(f) && lasts ? ms : 0;
+}
+
+static const char *outage_cause(const struct failover *f, enum source_change_kind kind)
+{
+    if (kind == SOURCE_CHANGE_SWITCHOVER && f->leave_state == LEAVE_RUNNING) {
+        return "the source's service was stopped";
+    }
+    if (kind != SOURCE_CHANGE_AUTO) {
+        return "an operator asked for it";
+    }
+    if (failover_is_silent(f)) {
+        return servers_source_is_unrecovered(failover_state(f)) ? "the source's host crashed"
+               : silence_process_has_ended(f)                   ? "the source's process ended"
+                                                                : "the source did not answer";
+    }
+    switch (f->watchdog.stall) {
+    case STALL_DISK: return "the source could not write to its disk";
+    case STALL_HUNG: return "the source answered no statement";
+    case STALL_CLOSED: return "the source could not be made writable";
+    default: return "the source's commits were not acknowledged";
+    }
+}
+
+/* The watchdog counts from the last commit, which on an idle source is seconds before the fault. So
+ * the silence decides, unless writes had been down well before it began. */
+void watchdog_describe_outage(const struct failover *f, struct source_change *change)
+{
+    uint64_t down = watchdog_down_ms(f) * ENV_MS;
+    if (failover_is_silent(f)) {
+        uint64_t silent = silence_length(f);
+        if (silence_process_has_ended(f) && env_now(f->loop) - f->closed_at < silent) {
+            silent = env_now(f->loop) - f->closed_at;
+        }
+        down = down > silent + QUIET_S * ENV_S ? down : silent;
+    }
+    if (change->kind == SOURCE_CHANGE_SWITCHOVER) {
+        change->down_since = change->since;
+    } else if (down) {
+        change->down_since = change->since - down / 1000;
+    }
+    snprintf(change->cause, sizeof change->cause, "%s", outage_cause(f, change->kind));
 }
 
 const char *watchdog_doubt(const struct failover *f)

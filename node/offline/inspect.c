@@ -143,7 +143,7 @@ static int print_small(const struct entry_head *head, struct cur *body)
         }
         break;
     case ENTRY_SOURCE_CHANGE:
-        rv = entry_read_source_change(body, &source_change);
+        rv = entry_read_source_change(body, head->level, &source_change);
         if (!rv) {
             printf(" change=%" PRIu64 " verb=%d step=%s", source_change.with.number,
                    source_change.verb, SOURCE_CHANGE_STEP_NAMES[source_change.with.step]);

@@ -501,6 +501,11 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             "holdfast check HOST --db-user USER");
     } else if (a->kind == ALARM_LOCAL_WRITE) {
         problem_advise(p, MSG_REVERT_LOCAL_WRITE, "holdfast check %s --db-user USER", a->source);
+    } else if (a->kind == ALARM_FAILOVER) {
+        problem_advise(
+            p,
+            "Look for the cause in the error log and the system log of the old source. Then acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->kind == ALARM_ARCHIVE_GAP) {
         problem_advise(p,
                        "Repair the archive, take a new base backup, and then acknowledge the alarm",

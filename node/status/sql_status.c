@@ -286,6 +286,7 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(source_rewindable), risk[0] ? "no" : "yes");
     TABLE_ROW(t, NAME(source_rewindable_reason), risk);
     put_newest_source_change(f, t);
+    TABLE_ROW(t, NAME(failovers), f->state->failovers);
     TABLE_ROW(t, NAME(mode), setting_text(f->state, SETTING_ID_mode));
     TABLE_ROW(t, NAME(waivers), setting_text(f->state, SETTING_ID_waive));
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);

@@ -133,3 +133,22 @@ tests:
     promql_expr_test:
       - {expr: 'count by (cluster) (ALERTS{alertname="HoldfastBackupOverdue",alertstate="firing"})', eval_time: 1450m, exp_samples: [{labels: '{cluster="east"}', value: 1}]}
       - {expr: 'count by (cluster) (ALERTS{alertname="HoldfastRehearsalOld",alertstate="firing"})', eval_time: 8m, exp_samples: [{labels: '{cluster="east"}', value: 1}]}
+  - name: a failover is reported at once, even if it is acknowledged at once; a node that catches up is none
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_failovers_total{cluster="east",instance="a"}', values: '4x29 5x40'}
+      - {series: 'holdfast_failovers_total{cluster="west",instance="a"}', values: '4x70'}
+      - {series: 'holdfast_failovers_total{cluster="west",instance="b"}', values: '4x28 0 4x40'}
+      - {series: 'holdfast_failovers_total{cluster="north",instance="a"}', values: '1x70'}
+      - {series: 'holdfast_problem{cluster="north",kind="failover",severity="warning"}', values: '_x40 1x30'}
+    alert_rule_test:
+      - {alertname: HoldfastFailover, eval_time: 29m, exp_alerts: []}
+      - alertname: HoldfastFailover
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: east}
+            exp_annotations:
+              summary: "east: The source has failed, and was replaced automatically."
+              action: "Run: holdfast -C east history"
+    promql_expr_test:
+      - {expr: 'count by (cluster) (ALERTS{alertstate="firing",cluster!=""})', eval_time: 60m, exp_samples: [{labels: '{cluster="north"}', value: 1}]}

@@ -10,7 +10,7 @@ groups:
         expr: holdfast_disk_free_bytes / clamp_min(-deriv(holdfast_disk_free_bytes[1h]), 0)
       # The nodes' own list of problems. Each alert has the labels kind, severity and subject of its problem.
       - alert: HoldfastProblem
-        expr: max by (cluster, kind, severity, subject) (holdfast_problem) > 0
+        expr: max by (cluster, kind, severity, subject) (holdfast_problem{kind!="failover"}) > 0
         for: 1m
         annotations:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Holdfast reports the problem {{ $labels.kind }} of {{ $labels.subject }}."
@@ -28,6 +28,16 @@ groups:
         annotations:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Commits are not protected. If the source is lost now, so are its newest transactions."
           action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
+      # All nodes have the same count. increase() would mistake a node that restarts or catches up for a failover.
+      - alert: HoldfastFailover
+        expr: >-
+          max by (cluster) (holdfast_failovers_total)
+          > max by (cluster) (max_over_time(holdfast_failovers_total[1h] offset 15m))
+          or max by (cluster) (holdfast_problem{kind="failover"})
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The source has failed, and was replaced automatically."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}history"
       - alert: HoldfastCommitsWait
         expr: max by (cluster) (holdfast_source_waiting_seconds) >= 5 or max by (cluster) (holdfast_leader) == 0
         for: 15s

@@ -91,7 +91,8 @@
     C(a, Number, NUMBER) C(a, Kind, TEXT) C(a, Step, TEXT) C(a, Since, TEXT) C(a, Old, TEXT) \
     C(a, New, TEXT) C(a, File, TEXT) C(a, Position, NUMBER) C(a, Cut, TEXT) C(a, Era, NUMBER) \
     C(a, Server_id, NUMBER) C(a, Checksum, NUMBER) C(a, Doubt, TEXT) C(a, Fenced_until, NUMBER) \
-    C(a, Stops_old, TEXT) C(a, Tables, TEXT) C(a, Old_id, NUMBER) C(a, New_id, NUMBER)
+    C(a, Stops_old, TEXT) C(a, Tables, TEXT) C(a, Old_id, NUMBER) C(a, New_id, NUMBER) \
+    O(a, Cause, TEXT) O(a, Writes_down_ms, NUMBER)
 #define COLUMNS_OF_CONDITION(C, O, a) \
     C(a, Server_id, NUMBER) C(a, Name, TEXT) C(a, Text, TEXT)
 #define COLUMNS_OF_CUT(C, O, a) \

@@ -98,6 +98,7 @@ enum problem_scope {
     K(replica_stopped, OTHER, CLUSTER, 15, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
     K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not moved to another one") \
     K(risky_setting, OTHER, SOURCE, 15, "a source setting is risky, although commits are protected") \
+    K(failover, OTHER, CLUSTER, 0, "the cluster has replaced the source automatically; remains until acknowledged") \
     K(loss_window, OTHER, CLUSTER, 0, "commits returned before the cluster had them; remains until acknowledged") \
     K(loss_accepted, OTHER, CLUSTER, 0, "an operator has overridden a refusal with --accept-data-loss; remains until acknowledged") \
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; remains until acknowledged") \

@@ -75,6 +75,7 @@
     V(change_from, "", false, "") \
     V(change_to, "", false, "") \
     V(change_since, "", false, "") \
+    V(failovers, "holdfast_failovers_total", false, "automatic failovers of this cluster; the same on every node") \
     V(mode, "", false, "copy, protected or managed") \
     V(waivers, "", false, "the checks that are waived, separated by commas") \
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \

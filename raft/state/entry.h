@@ -194,7 +194,8 @@ struct entry_reset {
  * - ARCHIVE_GAP: files were purged before they were archived; `from` and `to` name the first and
  *   the last one.
  * - LOCAL_WRITE: the replica that `source` names has logged the data change `from`.
- * - HOLD_GIVEN_UP: files from `from` on are no longer held for the reader that `source` names. */
+ * - HOLD_GIVEN_UP: files from `from` on are no longer held for the reader that `source` names.
+ * - FAILOVER: the cluster has automatically replaced the server that `source` names. */
 #define ALARM_KINDS(X) \
     X(LOSS_WINDOW, 1, loss_window) \
     X(OTHER_CLIENT, 2, other_client) \
@@ -205,7 +206,8 @@ struct entry_reset {
     X(COMMITS_LOST, 7, commits_lost) \
     X(LOSS_ACCEPTED, 8, loss_accepted) \
     X(KEY_CHANGED, 9, key_changed) \
-    X(LOCAL_WRITE, 10, local_write)
+    X(LOCAL_WRITE, 10, local_write) \
+    X(FAILOVER, 11, failover)
 
 enum alarm_kind {
 #define ALARM_ENUM(name, number, text) ALARM_##name = number,

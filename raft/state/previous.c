@@ -127,8 +127,14 @@ void previous_convert_entry(struct buf *entry)
     struct cur body;
     struct record record = {.kind = RECORD_SERVER};
     struct entry_server e;
+    struct entry_source_change change;
     LOCAL_BUF(old, ENTRY_MAX);
     if (entry->err || entry_read(entry->data, entry->len, &head, &body)) {
+        return;
+    }
+    if (head.kind == ENTRY_SOURCE_CHANGE && !entry_read_source_change(&body, head.level, &change)) {
+        entry_put_source_change_at(&old, LEVEL_PREVIOUS, &change);
+        buf_move(entry, &old);
         return;
     }
     if (head.kind == ENTRY_SERVER && !entry_read_server(&body, head.level, &e)) {

@@ -43,30 +43,48 @@ static const struct field source_change_fields[] = {
     F(flag, told),
     F(u64, end.era), F(u32, end.server_id), F(text, end.file), F(u64, end.offset), F(u32, end.crc),
     F(text, end.cluster), F(text, end.doubt), F(u64, end.fenced_until), F(text, cut), F(text, tables)};
+static const struct field outage_fields[] = {F(text, cause), F(u64, down_since), F(u64, down_until)};
 #undef F
 /* clang-format on */
 
-static void source_change_get(struct cur *c, struct source_change *h)
+/* Version 0.3 stores nothing about the outage. */
+static void source_change_put(struct buf *b, uint32_t level, const struct source_change *h)
+{
+    fields_put(b, h, FIELDS(source_change_fields));
+    if (level > LEVEL_PREVIOUS) {
+        fields_put(b, h, FIELDS(outage_fields));
+    }
+}
+
+static void source_change_get(struct cur *c, uint32_t level, struct source_change *h)
 {
     *h = (struct source_change){0};
     fields_get(c, h, FIELDS(source_change_fields));
+    if (level > LEVEL_PREVIOUS) {
+        fields_get(c, h, FIELDS(outage_fields));
+    }
     if (h->kind >= SOURCE_CHANGE_KINDS || h->step >= SOURCE_CHANGE_STEPS) {
         cur_fail(c);
     }
 }
 
-void entry_put_source_change(struct buf *b, const struct entry_source_change *e)
+void entry_put_source_change_at(struct buf *b, uint32_t level, const struct entry_source_change *e)
 {
     entry_begin(b, ENTRY_SOURCE_CHANGE);
     buf_u8(b, (uint8_t)e->verb);
-    fields_put(b, &e->with, FIELDS(source_change_fields));
+    source_change_put(b, level, &e->with);
     entry_end(b);
 }
 
-int entry_read_source_change(struct cur *body, struct entry_source_change *e)
+void entry_put_source_change(struct buf *b, const struct entry_source_change *e)
+{
+    entry_put_source_change_at(b, FEATURE_LEVEL, e);
+}
+
+int entry_read_source_change(struct cur *body, uint32_t level, struct entry_source_change *e)
 {
     e->verb = (enum source_change_verb)cur_u8(body);
-    source_change_get(body, &e->with);
+    source_change_get(body, level, &e->with);
     if (!cur_done(body)) {
         return E_MALFORMED;
     }
@@ -92,19 +110,23 @@ static struct source_change *source_change_add(struct state *s)
     return &s->source_changes[s->n_source_changes++];
 }
 
-void source_changes_encode(const struct state *s, struct buf *b)
+void source_changes_encode(const struct state *s, uint32_t level, struct buf *b)
 {
     buf_u8(b, (uint8_t)s->n_source_changes);
     for (size_t i = 0; i < s->n_source_changes; i++) {
-        fields_put(b, &s->source_changes[i], FIELDS(source_change_fields));
+        source_change_put(b, level, &s->source_changes[i]);
+    }
+    if (level > LEVEL_PREVIOUS) {
+        buf_u64(b, s->failovers);
     }
 }
 
-void source_changes_decode(struct cur *c, struct state *s)
+void source_changes_decode(struct cur *c, uint32_t level, struct state *s)
 {
     for (unsigned n = cur_u8(c); n && cur_ok(c); n--) {
-        source_change_get(c, source_change_add(s));
+        source_change_get(c, level, source_change_add(s));
     }
+    s->failovers = level > LEVEL_PREVIOUS ? cur_u64(c) : 0;
 }
 
 /* ---- questions ---- */
@@ -173,6 +195,13 @@ bool source_change_has_closed(const struct state *s, uint64_t era)
 {
     const struct source_change *h = source_change_newest(s);
     return h && h->end.era == era && h->step <= SOURCE_CHANGE_DONE && !MUTATED(ERA_CLOSED);
+}
+
+/* Another leader may have recorded the end, by a clock that is behind. */
+bool source_change_down_ms(const struct source_change *h, uint64_t *ms)
+{
+    *ms = h->down_until > h->down_since ? (h->down_until - h->down_since) / 1000 : 0;
+    return h->down_until > h->down_since;
 }
 
 void source_change_address(const char *host, uint16_t port, char text[MEMBER_ADDRESS_SIZE])
@@ -307,7 +336,9 @@ static void source_change_begin(struct state *s, const struct source_change *wit
                                 .to_port = with->to_port,
                                 .from_id = from_id,
                                 .to_id = with->to_id,
-                                .stops_old = stops_old};
+                                .stops_old = stops_old,
+                                .down_since = with->down_since};
+    memcpy(h->cause, with->cause, sizeof h->cause);
     memcpy(h->from_host, s->source.host, sizeof h->from_host);
     memcpy(h->to_host, with->to_host, sizeof h->to_host);
 }
@@ -381,7 +412,8 @@ void source_change_apply(struct state *s, const struct entry_source_change *e)
             source_change_close_era(s, h, &e->with.end);
         } else if (h->step == SOURCE_CHANGE_FOLLOWING) {
             source_change_follow(s, h->to_host, h->to_port);
-
+        } else if (h->step == SOURCE_CHANGE_WRITABLE && h->down_since) {
+            h->down_until = e->with.since;
         } else if (h->step == SOURCE_CHANGE_UNDOING && h->end.era) {
             source_change_follow(s, h->from_host, h->from_port);
         }

@@ -57,6 +57,13 @@ struct source_change {
     /* The tables that the transactions in `cut` changed: a line "database<TAB>table" for each,
      * or "*" if they are too many. A rejoin compares them on the old and the new source. */
     char tables[2048];
+
+    /* These stay empty if the source change began at LEVEL_PREVIOUS. */
+
+    char cause[100]; /* for people, in the past tense */
+    /* When clients could last write on the old source, and when the new source became writable: the
+     * leader's wall clock, in microseconds. 0: unknown. */
+    uint64_t down_since, down_until;
 };
 
 enum source_change_verb {
@@ -75,9 +82,11 @@ struct entry_source_change {
 };
 
 void entry_put_source_change(struct buf *b, const struct entry_source_change *e);
-int entry_read_source_change(struct cur *body, struct entry_source_change *e);
-void source_changes_encode(const struct state *s, struct buf *b);
-void source_changes_decode(struct cur *c, struct state *s);
+/* `level` is the feature level of the format. */
+void entry_put_source_change_at(struct buf *b, uint32_t level, const struct entry_source_change *e);
+int entry_read_source_change(struct cur *body, uint32_t level, struct entry_source_change *e);
+void source_changes_encode(const struct state *s, uint32_t level, struct buf *b);
+void source_changes_decode(struct cur *c, uint32_t level, struct state *s);
 
 bool source_change_step_may_follow(enum source_change_step step, enum source_change_step next);
 /* Returns the reason why the entry cannot be applied to this state; NULL: it can be applied. */
@@ -110,6 +119,8 @@ bool source_change_has_closed(const struct state *s, uint64_t era);
  * which is still dead. The next attempt has to record the end of era 1, because era 2 has the files
  * of db2. */
 const struct era_end *source_change_earlier_end(const struct state *s);
+/* Gets the time for which clients could not write, in milliseconds. False: it is unknown. */
+bool source_change_down_ms(const struct source_change *h, uint64_t *ms);
 /* Writes "host:port". */
 void source_change_address(const char *host, uint16_t port, char text[MEMBER_ADDRESS_SIZE]);
 /* Appends the GTIDs that rewinds have cut from old sources (source_change.cut of all remembered

@@ -637,10 +637,48 @@ static int state_apply_source(struct state *s, struct cur *body, struct state_ef
     return rv;
 }
 
+static struct alarm *state_begin_alarm(struct state *s, const struct alarm *alarm);
+
+/* The alarm is part of the entry that decides the failover, so no change of leader can lose it. The
+ * next step adds the length of the outage. Version 0.3 does not know this alarm, and a source
+ * change that has begun at its feature level has no cause. */
+static void state_note_failover(struct state *s, const struct source_change *h)
+{
+    struct alarm *alarm = NULL;
+    char to[MEMBER_ADDRESS_SIZE], outage[64] = "";
+    uint64_t ms;
+    if (h->kind != SOURCE_CHANGE_AUTO || !h->cause[0] || !source_change_is_final(h)) {
+        return;
+    }
+    if (h->step == SOURCE_CHANGE_FINAL) {
+        s->failovers++;
+        alarm = state_begin_alarm(
+            s, &(struct alarm){.kind = ALARM_FAILOVER, .since = h->since, .until = h->since});
+        source_change_address(h->from_host, h->from_port, alarm->source);
+    }
+    for (size_t i = s->n_alarms; !alarm && i--;) {
+        if (s->alarms[i].kind == ALARM_FAILOVER && s->alarms[i].since == h->since) {
+            alarm = &s->alarms[i];
+        }
+    }
+    if (source_change_down_ms(h, &ms)) {
+        snprintf(outage, sizeof outage, "; writes were down for %llu.%llu s",
+                 (unsigned long long)(ms / 1000), (unsigned long long)(ms % 1000 / 100));
+    }
+    source_change_address(h->to_host, h->to_port, to);
+    if (alarm) {
+        char from[sizeof alarm->source];
+        memcpy(from, alarm->source, sizeof from);
+        snprintf(alarm->text, sizeof alarm->text,
+                 "automatic failover from %.150s to %.150s, because %s%s", from, to, h->cause,
+                 outage);
+    }
+}
+
 static int state_apply_source_change(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct entry_source_change e;
-    int rv = entry_read_source_change(body, &e);
+    int rv = entry_read_source_change(body, effect->head.level, &e);
     if (rv || source_change_obstacle(s, &e)) {
         effect->status = E_CONTRADICTION;
         return rv;
@@ -650,6 +688,9 @@ static int state_apply_source_change(struct state *s, struct cur *body, struct s
     effect->stepped = e.verb == SOURCE_CHANGE_BEGIN || e.verb == SOURCE_CHANGE_STEP;
     effect->redirected = effect->stepped && h->end.era &&
                          (h->step < SOURCE_CHANGE_FINAL || h->step == SOURCE_CHANGE_UNDOING);
+    if (effect->stepped) {
+        state_note_failover(s, h);
+    }
     if (effect->stepped && h->step == SOURCE_CHANGE_CLOSED) {
         state_cut_tail(s, effect);
     }
@@ -667,13 +708,17 @@ static void state_drop_eras(struct state *s, uint64_t oldest)
     memmove(s->eras, s->eras + n, s->n_eras * sizeof *s->eras);
 }
 
-/* Any reader can cause alarms about errant replicas, so those must not displace the others. */
+/* Any reader can cause alarms about errant replicas, so those must not displace the others.
+ * Neither must a series of failovers displace an alarm about lost commits. */
 static unsigned state_alarm_worth(const struct alarm *a)
 {
     if (a->kind == ALARM_ERRANT_REPLICA) {
         return a->acknowledged ? 0 : 2;
     }
-    return !a->until ? 4 : !a->acknowledged || a->kind == ALARM_LOSS_ACCEPTED ? 3 : 1;
+    if (a->kind == ALARM_FAILOVER) {
+        return a->acknowledged ? 0 : 3;
+    }
+    return !a->until ? 5 : !a->acknowledged || a->kind == ALARM_LOSS_ACCEPTED ? 4 : 1;
 }
 
 /* Makes room for a new alarm: drops the oldest of those that are worth the least. */
@@ -1007,7 +1052,7 @@ void state_encode(const struct state *s, struct buf *b)
         entry_alarm_put(b, &s->alarms[i]);
     }
     records_encode(&s->records, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, b);
-    source_changes_encode(s, b);
+    source_changes_encode(s, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, b);
     state_members_encode(&s->members, b);
 }
 
@@ -1080,7 +1125,7 @@ static int state_decode_rest(struct cur *c, bool is_previous, struct state *s)
     if (rv) {
         return rv;
     }
-    source_changes_decode(c, s);
+    source_changes_decode(c, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, s);
     state_members_decode(c, &s->members);
     return !cur_done(c)                                       ? E_MALFORMED
            : is_previous && s->members.level < LEVEL_PREVIOUS ? E_OBSOLETE

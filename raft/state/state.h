@@ -86,6 +86,7 @@ struct state {
     struct entry_setting *settings;
     size_t n_settings;
     struct records records;
+    uint64_t failovers;   /* automatic ones that have become final; each has raised an alarm */
     struct alarm *alarms; /* oldest first, at most STATE_ALARMS_MAX */
     size_t n_alarms;
     uint64_t last_alarm; /* id of the newest alarm */

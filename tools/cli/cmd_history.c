@@ -1,22 +1,43 @@
 /* cmd_history.c: `holdfast history`: switchovers, failovers and accepted data losses. */
 #include "tools/cli/cli.h"
 
+#include "protocol/base/units.h"
+#include "tools/common/client/grid.h"
+
+#include <inttypes.h>
 #include <string.h>
 
-/* SQL and JSON have other names for the kinds than the commands, and scripts depend on them. */
-static const char *history_translate(const char *column, const char *value)
+static void history_print_changes(struct buf *b, const struct result *r)
 {
+    /* SQL and JSON have other names for the kinds than the commands, and scripts depend on them. */
     static const char *const words[SOURCE_CHANGE_KINDS] = {
         [SOURCE_CHANGE_SWITCHOVER] = "switchover",
         [SOURCE_CHANGE_FAILOVER] = "failover",
         [SOURCE_CHANGE_AUTO] = "automatic failover",
     };
-    for (size_t i = 0; !strcmp(column, "Kind") && i < SOURCE_CHANGE_KINDS; i++) {
-        if (!strcmp(value, SOURCE_CHANGE_KIND_NAMES[i])) {
-            return words[i];
+    static const char *const titles[] = {"no",  "since", "kind",  "step", "writes down",
+                                         "old", "new",   "cause", "cut"};
+    LOCAL_GRID(grid, titles);
+    for (size_t i = 0; i < r->nrows; i++) {
+        const char *name = rows_text(r, i, CHANGE_Kind),
+                   *down = rows_optional(r, i, CHANGE_Writes_down_ms);
+        int kind = state_name_find(SOURCE_CHANGE_KIND_NAMES, SOURCE_CHANGE_KINDS, name);
+        uint64_t ms;
+        grid_add(&grid, rows_text(r, i, CHANGE_Number));
+        grid_add(&grid, rows_text(r, i, CHANGE_Since));
+        grid_add(&grid, kind < 0 ? name : words[kind]);
+        grid_add(&grid, rows_text(r, i, CHANGE_Step));
+        if (down && units_parse_number(down, &ms)) {
+            grid_printf(&grid, "%" PRIu64 ".%" PRIu64 " s", ms / 1000, ms % 1000 / 100);
+        } else {
+            grid_add(&grid, NULL);
         }
+        grid_add(&grid, rows_text(r, i, CHANGE_Old));
+        grid_add(&grid, rows_text(r, i, CHANGE_New));
+        grid_add(&grid, rows_optional(r, i, CHANGE_Cause));
+        grid_add(&grid, rows_text(r, i, CHANGE_Cut));
     }
-    return value;
+    grid_print(b, &grid, 0);
 }
 
 static int history_print_losses(struct cli *cli)
@@ -27,8 +48,8 @@ static int history_print_losses(struct cli *cli)
     for (size_t i = r.nrows; !rv && i--;) {
         if (!strcmp(rows_text(&r, i, ALARM_Kind), "loss_accepted")) {
             buf_str(&cli->out, title);
-            out_text(&cli->out, "  ", rows_text(&r, i, ALARM_Since), "");
-            out_text(&cli->out, "  ", rows_text(&r, i, ALARM_Text), "\n");
+            grid_put_note(&cli->out, 2, "%s  %s", rows_text(&r, i, ALARM_Since),
+                          rows_text(&r, i, ALARM_Text));
             title = "";
         }
     }
@@ -40,10 +61,7 @@ int cmd_history(struct cli *cli)
     LOCAL_RESULT(r);
     int rv = node_query(&cli->node, "SHOW SOURCE CHANGES", &r);
     if (!rv && r.nrows && !cli->json) {
-        static const enum answer_column shown[] = {CHANGE_Number, CHANGE_Kind,     CHANGE_Step,
-                                                   CHANGE_Since,  CHANGE_Old,      CHANGE_New,
-                                                   CHANGE_File,   CHANGE_Position, CHANGE_Cut};
-        out_named_columns(&cli->out, &r, shown, sizeof shown / sizeof *shown, history_translate);
+        history_print_changes(&cli->out, &r);
     } else if (!rv) {
         cli_print_rows(cli, &r, "There has been no switchover and no failover.");
     }

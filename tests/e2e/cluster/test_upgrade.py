@@ -128,6 +128,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
         topology.wait_writes()
     assert not any(map(previous.runs, (*cluster, *topology.servers)))
     fail_over()
+    assert [alarm["kind"] for alarm in cluster.json("alarm", "list")].count("failover") == 1  # version 0.3 has none
     topology.check_all_equal()
     topology.check_one_source()
     uploads.check()

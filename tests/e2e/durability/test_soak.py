@@ -128,6 +128,7 @@ class Soak:
         self.backup.wait(1800)
         self.start_backup().wait(1800)
         assert not list((self.world.dir / "staging").iterdir())
+        topology.acknowledge_failovers()
         wait_for(lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(120))
         self.world.run(built("holdfast"), "archive", "verify", f"file://{self.world.dir}/archive", timeout=900)
 

@@ -40,6 +40,7 @@ def kill_sources(world, topology, count):
 def test_a_dead_source_is_replaced(world, topology):
     kill_sources(world, topology, 1)
     topology.wait_failover_ready()
+    assert [alarm["kind"] for alarm in topology.cluster.json("alarm", "list")] == ["failover"]
 
 
 @pytest.mark.alone

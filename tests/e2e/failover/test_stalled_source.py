@@ -169,7 +169,8 @@ def test_an_unacknowledged_probe_is_rewound(world):
     topology.update_roles()
     topology.bring_back(old)
     change = cluster.any().rows("SHOW SOURCE CHANGES")[0]
-    assert change["Cut"] and not change["Tables"] and not cluster.json("alarm", "list")
+    assert change["Cut"] and not change["Tables"]
+    assert [alarm["kind"] for alarm in cluster.json("alarm", "list")] == ["failover"]
     topology.check_all_equal()
 
 

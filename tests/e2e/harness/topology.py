@@ -17,12 +17,13 @@ PARALLEL_APPLIERS = ("loose-slave_parallel_threads = 16\nloose-slave_parallel_mo
 
 class Topology:
     def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
-                 http=True, options=(), account=True):
+                 http=True, options=(), account=True, pager=False):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
         of its own. `config` and `options` are those of Server, for all servers. With http="tls", the nodes answer
-        HTTPS. Without `account`, the nodes have no failover account.
+        HTTPS. Without `account`, the nodes have no failover account. With `pager`, self.pager is their
+        alarm hook.
         """
         def place():
             return network.place() if network else LOOPBACK
@@ -34,9 +35,10 @@ class Topology:
         self.world, self.ledger, self.has_gates = world, world.ledger, gates
         if not gates:
             self.servers = start_servers(config=f"read_only = ON\n{config}")
-        self.hook = world.hook("announce")
+        self.hook, self.pager = world.hook("announce"), pager and world.hook("page-me")
         self.cluster = world.cluster(http=http, places=[place() for _ in range(3)],
-                                     config={"failover": {"command": self.hook.path}})
+                                     config={"failover": {"command": self.hook.path},
+                                             **({"alarm": {"command": self.pager.path}} if pager else {})})
         if world.quiet:
             self.set("probe=off")
             self.set("verify_rate=0")
@@ -161,6 +163,11 @@ class Topology:
         """The hook's last call has the number of the change, the old source and the new one."""
         wait_for(lambda: self.hook.calls()[-1:],
                  [[self.change()["number"], self.third.address, self.source.address]], 10)
+
+    def acknowledge_failovers(self):
+        for alarm in self.cluster.json("alarm", "list"):
+            if alarm["kind"] == "failover" and not alarm["acknowledged"]:
+                self.cluster.holdfast("alarm", "ack", alarm["id"])
 
     # ---- servers that come back
 

@@ -14,10 +14,11 @@ MONITORING = SOURCES / "packaging/monitoring"
 
 
 class Prometheus:
-    def __init__(self, world, cluster):
+    def __init__(self, world, cluster, hurried=True):
         # Five seconds here stand for the minutes of the rules. How fast a disk fills is left to the rules' own
         # tests, because other programs write to this machine's disk.
-        rules = re.sub(r"(?m)^( *for:) .*", r"\1 5s", (MONITORING / "holdfast.rules.yml").read_text())
+        rules = (MONITORING / "holdfast.rules.yml").read_text()
+        rules = re.sub(r"(?m)^( *for:) .*", r"\1 5s", rules) if hurried else rules
         world.file("rules.yml", re.sub("instance:holdfast_disk_full:seconds < .* or ", "", rules))
         config = world.file("prometheus.yml", json.dumps({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"}, "rule_files": ["rules.yml"],

@@ -153,6 +153,17 @@ def test_a_relaxed_source_loses_its_guard_and_then_its_writes(world, outputs):
         outputs.expect("server_lost_writes", source.address, "holdfast replica add", seconds=120)
 
 
+@flavours(full=MARIADB)
+@raises("failover")
+def test_an_automatic_failover(world, outputs):
+    cluster = outputs.new_cluster()
+    manage(world, cluster)
+    source = next(server for server in world.servers if server.address == cluster.variable("source"))
+    source.kill()
+    obey(cluster, outputs.expect("failover", source.address, "holdfast alarm ack"))
+    outputs.expect_end("failover")
+
+
 @flavours(full=MYSQL)
 @raises("key_changed", "loss_accepted")
 def test_a_changed_key_and_an_accepted_risk(world, outputs):

@@ -239,7 +239,7 @@ def test_the_page_draws_the_tree_and_the_last_change(world, topology):
                  rf"\|{stopped.address} replica, candidate, [0-9.]+ applier stopped, lag [1-9]",
                  rf"\|{delayed.address} replica, [0-9.]+ replicating, lag [1-9].*intentionally delayed by 10 min",
                  r"Automatic failover\W*(ready|not possible)", rf"Candidates\W*{stopped.address}\|", "Nobody right now",
-                 rf"Recent events.*ago Switchover from {delayed.address} to {source.address}\.", absent=" gone")
+                 rf"Recent events.*ago Switchover from {delayed.address} to {source.address}, because", absent=" gone")
     assert f"|{source.address} replica" not in text
 
     node.http_address = f"someone:{PASSWORD}@{node.http_address}"
@@ -260,7 +260,9 @@ def test_the_page_answers_at_a_glance_and_names_the_server_that_takes_over(world
           "2 of 2 verified", r"Restorable\|\d+ \w+ back\|No restore has been rehearsed", "A backup was completed")
     topology.heir.locally("INSERT INTO hf_load.commits VALUES (1, 1, '')")
     old.kill()
-    scene(browser, "failed-over", node, rf"Recent events.*Automatic failover from {old.address} to {preferred.address}\.",
+    scene(browser, "failed-over", node,
+          rf"Recent events.*Automatic failover from {old.address} to {preferred.address}, because the source's process "
+          r"ended; writes were down for \d+\.\d s\.",
           rf"Data differs\|The source differs from {topology.heir.address}", "Nobody right now")
 
 

@@ -1172,22 +1172,28 @@ static void a_rotation_does_not_hide_different_transactions(void)
     UNIT_TRUE(files_sum_after_rotation(1) != files_sum_after_rotation(2));
 }
 
-static void claims_of_readers_do_not_displace_other_alarms(void)
+static void flood_with_alarms(enum alarm_kind kept, enum alarm_kind flood)
 {
     struct state *s = state_new();
     struct state_effect e;
     struct buf b;
     for (size_t i = 0; i < 2 * STATE_ALARMS_MAX; i++) {
         buf_init(&b, ENTRY_MAX);
-        entry_put_alarm(&b, &(struct entry_alarm){
-                                .verb = ALARM_BEGIN,
-                                .alarm = {.kind = i ? ALARM_ERRANT_REPLICA : ALARM_COMMITS_LOST,
-                                          .since = 1,
-                                          .until = 1}});
+        entry_put_alarm(
+            &b, &(struct entry_alarm){.verb = ALARM_BEGIN,
+                                      .alarm = {.kind = i ? flood : kept, .since = 1, .until = 1}});
         UNIT_INT(apply(s, &b, &e), 0);
     }
-    UNIT_INT(s->alarms[0].kind, ALARM_COMMITS_LOST);
+    UNIT_INT(s->alarms[0].kind, kept);
+    UNIT_UINT(s->n_alarms, STATE_ALARMS_MAX);
     state_free(s);
+}
+
+static void frequent_alarms_do_not_displace_graver_ones(void)
+{
+    flood_with_alarms(ALARM_COMMITS_LOST, ALARM_ERRANT_REPLICA);
+    flood_with_alarms(ALARM_COMMITS_LOST, ALARM_FAILOVER);
+    flood_with_alarms(ALARM_FAILOVER, ALARM_ERRANT_REPLICA);
 }
 
 /* ---- server states ---- */
@@ -1226,7 +1232,7 @@ static void transitions_are_enforced(void)
     state_free(s);
 }
 
-UNIT_MAIN("state", UNIT_TEST(claims_of_readers_do_not_displace_other_alarms),
+UNIT_MAIN("state", UNIT_TEST(frequent_alarms_do_not_displace_graver_ones),
           UNIT_TEST(a_rotation_does_not_hide_different_transactions),
           UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back),
           UNIT_TEST(files_grow_and_are_cut), UNIT_TEST(proof_does_not_depend_on_the_cuts),
