@@ -271,6 +271,14 @@ static void report_obstacle(struct failover_report *report, struct failover_obst
     report->command = obstacle.command;
 }
 
+/* A source change that is under way is no obstacle that anybody has to remove. */
+static void report_on_change(const struct failover *f, struct failover_report *report)
+{
+    bool is_planned = source_change_newest(failover_state(f))->kind == SOURCE_CHANGE_SWITCHOVER;
+    report_state(report, is_planned ? FAILOVER_WAITING : FAILOVER_PROMOTING,
+                 STALL_REASONS[STALL_CHANGE]);
+}
+
 static void report_on_lost_source(struct failover *f, struct failover_report *report)
 {
     struct failover_obstacle obstacle = failover_obstacle(f);
@@ -356,6 +364,9 @@ void failover_get_report(struct failover *f, struct failover_report *report)
     } else if (failover_awaits_recovery(f)) {
         report_state(report, FAILOVER_WAITING,
                      "the source is starting, and has recovery_wait seconds for that");
+    } else if (source_change_unfinished(failover_state(f)) && !failover_runner_is_gone(f) &&
+               failover_obstacle(f).text == OBSTACLES[BLOCKER_CHANGE].text) {
+        report_on_change(f, report);
     } else if (failover_is_stalled(f) || failover_is_silent(f)) {
         report_on_lost_source(f, report);
     } else {

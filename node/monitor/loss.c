@@ -60,6 +60,15 @@ static struct gtid_set *gtids_between(const char *from, const struct gtid_set *t
     return between;
 }
 
+uint64_t loss_count(const char *from, const struct gtid_set *to)
+{
+    struct gtid_set *before, *between = gtids_between(from, to, &before);
+    uint64_t n = between ? gtid_lacking_count(between, before) : 0;
+    gtid_set_free(before);
+    gtid_set_free(between);
+    return n;
+}
+
 void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost)
 {
     enum { NAMED_MAX = 300 };

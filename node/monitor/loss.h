@@ -52,6 +52,8 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s);
  *   lost     how many such transactions the source counted. It counts none while its semi-sync is
  *            switched off, so a smaller number proves nothing, and the text says "up to". */
 void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost);
+/* The number of transactions from the beginning of a window up to `to`; 0: none, or unknown. */
+uint64_t loss_count(const char *from, const struct gtid_set *to);
 
 /* The counters of `source` (host:port), as the record that is replicated for the next leader. */
 struct record loss_record(const struct loss *loss, const char *source);

@@ -84,13 +84,11 @@ static void begin_loss_window(struct monitor *m)
 {
     const struct gtid_set *before = gtids_before_window(m);
     struct alarm a = {.kind = ALARM_LOSS_WINDOW};
-    if (m->loss.lost) {
-        snprintf(a.text, sizeof a.text,
-                 "transactions committed without protection: %" PRIu64 " so far", m->loss.lost);
-    } else {
-        snprintf(a.text, sizeof a.text,
-                 "transactions are committing without protection: the source's semi-sync is OFF");
-    }
+    /* A count would be out of date within a second. */
+    snprintf(a.text, sizeof a.text, "%s",
+             m->loss.lost
+                 ? "transactions have committed without protection"
+                 : "transactions are committing without protection: the source's semi-sync is OFF");
     monitor_propose_alarm(m, ALARM_BEGIN, &a,
                           before ? before : cluster_state(m->cluster)->executed);
 }

@@ -33,6 +33,9 @@ struct problem {
     char code[FINDING_CODE_SIZE]; /* of the first finding, if it shows a stored check; otherwise ""
                                    */
     enum problem_detail detail;
+    /* An election or a switchover causes it for a moment, without any fault. It is shown as a
+     * warning, although its kind is critical. problems_find clears this if it lasts. */
+    bool is_passing;
     struct problem *cause; /* the problem of which this one is a consequence; NULL: none */
 };
 

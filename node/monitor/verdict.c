@@ -15,6 +15,8 @@
 /* clang-format off */
 #define MSG_PASSWORD_EXPIRED \
     "The password of the cluster's account has expired. If you created that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For the account holdfast"
+#define MSG_AWAIT_CHECKS \
+    "Wait: the leader repeats the checks automatically. If this persists, see whether the source is overloaded or has reached max_connections"
 /* clang-format on */
 
 enum {
@@ -69,10 +71,12 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
                         "the source %s does not wait for ACKs (semi-sync is off)", link->address),
             "Its newest commits are lost if it dies. Enable protection", link->address);
     } else if (!link->registered) {
-        problem_add(list, PROBLEM_source_disconnected, link->address,
-                    "the source %s waits for ACKs, and the cluster has not registered for them yet",
-                    link->address)
-            ->action = "Wait: the leader reconnects automatically";
+        struct problem *p = problem_add(
+            list, PROBLEM_source_disconnected, link->address,
+            "the source %s waits for ACKs, and the cluster has not registered for them yet",
+            link->address);
+        p->action = "Wait: the leader reconnects automatically";
+        p->is_passing = true;
     }
 }
 
@@ -96,10 +100,11 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
             list, PROBLEM_settings_unchecked, link->address, "the source's settings %s%s%s",
             checks->n ? "can no longer be checked" : "have not been checked yet",
             report->error[0] ? ": " : "", report->error);
+        p->is_passing = !checks->n && !report->error[0];
         if (report->error[0] && report->error_code == ER_ACCESS_DENIED) {
             advise_password(p);
         } else {
-            problem_advise(p, "If this persists, run the checks now", "holdfast check");
+            p->action = MSG_AWAIT_CHECKS;
         }
     }
     for (size_t i = 0; i < checks->n; i++) {
@@ -107,10 +112,11 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
         char subject[SOURCE_ADDRESS_SIZE + 64];
         if (check_is_missing(c, DANGER_COMMITS) && !reported) {
             reported = true;
-            problem_advise(problem_add(list, PROBLEM_settings_unchecked, link->address,
-                                       "the source's %s could not be checked: %s", c->name,
-                                       c->value),
-                           "If this persists, run the checks now", "holdfast check");
+            struct problem *p = problem_add(list, PROBLEM_settings_unchecked, link->address,
+                                            "the source's %s could not be checked: %s", c->name,
+                                            c->value);
+            p->action = MSG_AWAIT_CHECKS;
+            p->is_passing = c->id == CHECK_other_clients && checks->settling;
         }
         if (c->state != GRADE_CRITICAL) {
             continue;
@@ -177,9 +183,10 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
                              : code == ER_ACCESS_DENIED || is_password_expired(code)
                                  ? PROBLEM_source_login_refused
                                  : PROBLEM_source_disconnected;
-    struct problem *p = problem_add(list, kind, link->address, "not following %s (%s%s%s)",
-                                    link->address, SOURCE_PHASE_NAMES[link->phase],
-                                    link->error[0] ? ": " : "", link->error);
+    struct problem *p = problem_add(list, kind, link->address, "not following %s: %s",
+                                    link->address,
+                                    link->error[0] ? link->error : SOURCE_PHASE_NAMES[link->phase]);
+    p->is_passing = kind == PROBLEM_source_disconnected && !link->error[0];
     if (kind == PROBLEM_source_unreachable) {
         advise_failover(p, state);
     } else if (is_password_expired(code)) {
@@ -270,6 +277,7 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
                                   : "Start all nodes that initial_cluster lists";
     }
     p->since = facts->leaderless_since;
+    p->is_passing = facts->formed;
 }
 
 void verdict_find_problems(const struct verdict_facts *facts, struct problem_list *list)
@@ -288,9 +296,10 @@ void verdict_find_problems(const struct verdict_facts *facts, struct problem_lis
         verdict_advise_protect(problem_add(list, PROBLEM_no_source, "cluster", "no source is set"),
                                "Name the server to protect", "HOST");
     } else if (!state->source.running && source_change_owns_source(state)) {
-        problem_advise(
-            problem_add(list, PROBLEM_source_changing, "cluster", "the source is being changed"),
-            "Wait. To see the progress", "holdfast history");
+        struct problem *p = problem_add(list, PROBLEM_source_changing, "cluster",
+                                        "the source is being changed");
+        problem_advise(p, "Wait. To see the progress", "holdfast history");
+        p->is_passing = source_change_newest(state)->kind == SOURCE_CHANGE_SWITCHOVER;
     } else if (!state->source.running) {
         verdict_advise_protect(
             problem_add(list, PROBLEM_source_stopped, address, "following %s is stopped", address),

@@ -6,6 +6,7 @@
 #include "node/status/problems.h"
 
 #include "node/admin/handler.h"
+#include "node/failover/failover.h"
 #include "node/replicas/roster.h"
 #include "node/retention/inventory.h"
 #include "node/retention/uploaders.h"
@@ -13,7 +14,10 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
-enum { LOOK_S = 5 /* seconds between two looks while nobody asks */ };
+enum {
+    LOOK_S = 5,    /* seconds between two looks while nobody asks */
+    PASSING_S = 10 /* seconds within which an election or a switchover has to restore the verdict */
+};
 
 struct problems {
     struct control *control;
@@ -48,6 +52,19 @@ static void name_cluster_in_command(const struct control *control, struct proble
     }
 }
 
+/* One problem may follow another, and one leader another. So the time counts from the loss of the
+ * verdict, or from the last commit, whatever the age of the problem. */
+static bool trouble_has_lasted(const struct control *control)
+{
+    char reason[64];
+    uint64_t since;
+    struct failover_report failover;
+    failover_get_report(control->failover, &failover);
+    (void)monitor_verdict(control->monitor, reason, sizeof reason, &since);
+    return env_wall(control->loop) >= since + PASSING_S * UINT64_C(1000000) ||
+           failover.outage.seconds >= PASSING_S;
+}
+
 void problems_find(struct control *control, struct problem_list *list)
 {
     struct problems *problems = control->problems;
@@ -63,6 +80,7 @@ void problems_find(struct control *control, struct problem_list *list)
     problem_list_link_causes(list);
     for (struct problem *p = list->first; p; p = p->next) {
         name_cluster_in_command(control, p);
+        p->is_passing = p->is_passing && !trouble_has_lasted(control);
         if (!p->since) {
             p->since = problems_first_found(&problems->known, p, now);
             problem_add(&known, p->kind, p->subject, "%s", "")->since = p->since;

@@ -6,9 +6,11 @@
 #include "node/admin/handler.h"
 #include "node/retention/holds.h"
 #include "node/failover/failover.h"
+#include "node/monitor/loss.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/quorum.h"
 #include "node/monitor/verdict.h"
+#include "node/replicas/roster.h"
 #include "node/serve/session.h"
 #include "raft/state/servers.h"
 
@@ -149,6 +151,18 @@ static void find_damaged_logs(const struct control *control,
     }
 }
 
+/* If the source's machine is off, the voters notice that one after the other. Meanwhile it looks as
+ * if some of them were shut out. After a source change, their reports are still about the old
+ * source. */
+static bool source_may_be_down(const struct control *control)
+{
+    enum { SILENT_MS = 1500 }; /* three heartbeats */
+    struct source_status link;
+    source_get_status(control->source, &link);
+    return link.phase != SOURCE_STREAMING || source_is_new(control->source) ||
+           (!link.waits_for_room && env_now(control->loop) - link.heard_at >= SILENT_MS * ENV_MS);
+}
+
 static void find_member_problems(const struct control *control, struct problem_list *list)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -201,7 +215,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                            "When the maintenance is over, run on that machine", "holdfast undrain");
         }
         find_blind_voter(control, m, list);
-        if (quorum_is_shut_out(infos, n, i)) {
+        if (quorum_is_shut_out(infos, n, i) && !source_may_be_down(control)) {
             verdict_advise_protect(
                 problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
                             "%s cannot log in to the source: commits stop if it becomes leader",
@@ -452,8 +466,18 @@ static struct problem *add_failed_check(const struct failed_check *failed,
     return p;
 }
 
-static void find_server_problems(const struct state *state, struct problem_list *list)
+/* Every long ALTER TABLE makes the candidates lag. That delays a failover, as the line "failover"
+ * of status says, but needs no operator unless it lasts. */
+static bool is_ordinary_lag(const struct control *control, const struct failed_check *failed)
 {
+    enum { ORDINARY_LAG_S = 600 };
+    const struct sighting *seen = roster_sighting(control, failed->server.server_id);
+    return failed->row->id == CHECK_lag && (!seen->has_lag || seen->lag < ORDINARY_LAG_S);
+}
+
+static void find_server_problems(const struct control *control, struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
     struct failed_check failed;
     const struct record_server *s;
     for (size_t at = 0; (s = servers_next(state, &at));) {
@@ -462,7 +486,10 @@ static void find_server_problems(const struct state *state, struct problem_list 
         }
     }
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
-        memcpy(add_failed_check(&failed, list)->code, failed.found->all[0].code, FINDING_CODE_SIZE);
+        if (!is_ordinary_lag(control, &failed)) {
+            memcpy(add_failed_check(&failed, list)->code, failed.found->all[0].code,
+                   FINDING_CODE_SIZE);
+        }
     }
 }
 
@@ -546,7 +573,15 @@ static void find_stored_alarms(const struct state *state, struct problem_list *l
     for (size_t i = 0; i < state->n_alarms; i++) {
         const struct alarm *a = &state->alarms[i];
         if ((!a->until || !a->acknowledged) && a->kind && a->kind < sizeof kinds / sizeof *kinds) {
-            struct problem *p = problem_add(list, kinds[a->kind], a->source, "%s", a->text);
+            char count[48] = "";
+            uint64_t lost = a->kind == ALARM_LOSS_WINDOW && !a->until
+                                ? loss_count(a->from, state->executed)
+                                : 0;
+            if (lost) {
+                snprintf(count, sizeof count, "; up to %" PRIu64 " so far", lost);
+            }
+            struct problem *p = problem_add(list, kinds[a->kind], a->source, "%s%s", a->text,
+                                            count);
             p->since = a->since;
             p->alarm = a->id;
             advise_on_alarm(p, a);
@@ -578,7 +613,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_risky_settings(control, link.address, list);
     find_failover_problems(control, list);
     find_change_problems(control, list);
-    find_server_problems(state, list);
+    find_server_problems(control, list);
     problems_find_of_durability(control, list);
     find_read_only_source(control, &link, list);
     problems_find_of_replicas(control, list);

@@ -25,8 +25,9 @@ static void put_problems(struct table *table, const struct problem_list *list, u
         }
         char since[SQL_TIME_SIZE];
         sql_time_text(p->since, since);
-        TABLE_ROW(table, PROBLEM_KIND_ROWS[p->kind].name, problem_severity(p->kind), p->subject,
-                  since, p->text, p->action, p->command, node);
+        TABLE_ROW(table, PROBLEM_KIND_ROWS[p->kind].name,
+                  p->is_passing ? SEVERITY_WARNING : problem_severity(p->kind), p->subject, since,
+                  p->text, p->action, p->command, node);
         table_number_if(table, p->alarm, p->alarm);
         table_text(table, p->code[0] ? p->code : NULL);
     }
@@ -48,6 +49,17 @@ static void copy_problems(struct table *to, const struct table *from, bool criti
     }
 }
 
+static bool still_leads(const struct cluster *cluster, uint64_t id)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX);
+    bool is_up = false;
+    for (size_t i = 0; i < n; i++) {
+        is_up |= infos[i].id == id && infos[i].up;
+    }
+    return is_up && cluster_leader(cluster) == id;
+}
+
 static void put_silent_leader(const struct control *control, uint64_t leader, const char *why,
                               struct table *table)
 {
@@ -57,6 +69,7 @@ static void put_silent_leader(const struct control *control, uint64_t leader, co
                                     ", does not answer (%s), so the state of the source is unknown",
                                     leader, why);
     p->since = env_wall(control->loop);
+    p->is_passing = !still_leads(control->cluster, leader);
     problem_advise(p, "If the members do not elect another leader within seconds, check them",
                    "holdfast member list");
     put_problems(table, &list, cluster_id(control->cluster));

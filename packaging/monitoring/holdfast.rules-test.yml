@@ -152,3 +152,10 @@ tests:
               action: "Run: holdfast -C east history"
     promql_expr_test:
       - {expr: 'count by (cluster) (ALERTS{alertstate="firing",cluster!=""})', eval_time: 60m, exp_samples: [{labels: '{cluster="north"}', value: 1}]}
+  - name: a replica reboots, and another stays down
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_problem{cluster="east",kind="replica_stopped",severity="warning"}', values: '1x6 stale'}
+      - {series: 'holdfast_problem{cluster="west",kind="replica_stopped",severity="warning"}', values: '1x20'}
+    promql_expr_test:
+      - {expr: 'count by (cluster) (last_over_time(ALERTS{alertname="HoldfastProblem",alertstate="firing"}[1h]))', eval_time: 4m, exp_samples: [{labels: '{cluster="west"}', value: 1}]}

@@ -10,11 +10,16 @@ groups:
         expr: holdfast_disk_free_bytes / clamp_min(-deriv(holdfast_disk_free_bytes[1h]), 0)
       # The nodes' own list of problems. Each alert has the labels kind, severity and subject of its problem.
       - alert: HoldfastProblem
-        expr: max by (cluster, kind, severity, subject) (holdfast_problem{kind!="failover"}) > 0
+        expr: max by (cluster, kind, severity, subject) (holdfast_problem{severity!="warning"}) > 0
         for: 1m
-        annotations:
+        annotations: &problem
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Holdfast reports the problem {{ $labels.kind }} of {{ $labels.subject }}."
           action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
+      # A warning has to outlast the reboot of a replica.
+      - alert: HoldfastProblem
+        expr: max by (cluster, kind, severity, subject) (holdfast_problem{severity="warning", kind!="failover"}) > 0
+        for: 2m
+        annotations: *problem
       # Commits may be unprotected for a minute although each single problem is short, as with a source that keeps restarting.
       # A cluster of which no node tells the verdict counts as not protected.
       - alert: HoldfastNotProtected

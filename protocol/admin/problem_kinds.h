@@ -35,7 +35,8 @@ enum problem_scope {
 
 /* K(name, effect, scope, delay, meaning). delay: seconds that the problem must last before the
  * alarm hook runs. It is not 0 for problems that an election, a restart or a switchover causes for
- * a moment. Problems are listed in this order, the critical ones first. */
+ * a moment, and is 90 for those that the reboot of a replica causes. Problems are listed in this
+ * order, the critical ones first. */
 #define PROBLEM_KINDS(K) \
     K(not_a_member, UNPROTECTED, NODE, 15, "this node is empty, and is waiting for member add or member replace") \
     K(single_voter, UNPROTECTED, CLUSTER, 15, "the cluster has one voter, so each commit is on one node's disk only") \
@@ -82,7 +83,7 @@ enum problem_scope {
     K(voters_cut_off, WEAKENED, CLUSTER, 5, "the other voters can reach the leader but not each other, so commits stop if the leader fails") \
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it becomes leader") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
-    K(failover_not_possible, OTHER, CLUSTER, 15, "automatic failover is on, but the cluster could not promote a replica now") \
+    K(failover_not_possible, OTHER, CLUSTER, 90, "automatic failover is on, but the cluster could not promote a replica now") \
     K(member_cannot_reach_candidate, OTHER, CLUSTER, 5, "a voter cannot log in to a candidate that other voters reach, so it could not promote that server") \
     K(proxy_outdated, OTHER, CLUSTER, 60, "an HAProxy has a configuration that is missing a database server or a node; it could not follow a source change to that server") \
     K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
@@ -91,11 +92,11 @@ enum problem_scope {
     K(server_detached, OTHER, CLUSTER, 0, "a source change has left a server behind, and an operator has to make it a replica") \
     K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
     K(procedure_fails, OTHER, CLUSTER, 15, "the leader keeps failing to check the database servers, to open the source, to resume a source change, or to rejoin a server") \
-    K(server_condition, OTHER, CLUSTER, 15, "a database server fails a check for a safe failover") \
+    K(server_condition, OTHER, CLUSTER, 90, "a database server fails a check for a safe failover") \
     K(source_differs, OTHER, CLUSTER, 0, "the source's data differs from a replica's, and the log or another replica agrees with that replica") \
     K(replica_differs, OTHER, CLUSTER, 0, "a replica's data differs from the source's, so it is not promoted automatically") \
     K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica keeps failing, or has to omit a table") \
-    K(replica_stopped, OTHER, CLUSTER, 15, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
+    K(replica_stopped, OTHER, CLUSTER, 90, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
     K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not moved to another one") \
     K(risky_setting, OTHER, SOURCE, 15, "a source setting is risky, although commits are protected") \
     K(failover, OTHER, CLUSTER, 0, "the cluster has replaced the source automatically; remains until acknowledged") \

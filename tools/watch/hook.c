@@ -50,8 +50,6 @@ struct seen_problem {
     char *field[FIELDS];
     enum problem_scope scope;
     double first_at, last_at; /* when it was first and last in the list (clock_seconds) */
-    uint64_t reporter;        /* the node that reports it, and since when */
-    double reporter_at;
     enum { NOT_TOLD, TOLD_HERE, TOLD_BY_LEADER } told;
 };
 
@@ -161,10 +159,13 @@ static void hook_take_row(struct hook *hook, const struct result *rows, size_t r
         return;
     }
     struct seen_problem *p = hook_remember(hook, rows, row, now);
-    uint64_t reporter = strtoull(rows_text(rows, row, PROBLEM_Node), NULL, 10);
-    p->reporter_at = p->reporter == reporter ? p->reporter_at : now;
-    p->reporter = reporter;
     p->scope = scope;
+    if (kind) { /* a new leader takes it for a passing one, but the hook runs only if it has lasted
+                 */
+        mem_free(p->field[SEVERITY]);
+        p->field[SEVERITY] =
+            mem_str(problem_severity((enum problem_kind)(kind - PROBLEM_KIND_ROWS)));
+    }
     if (scope == SCOPE_LINK) {
         hook->linkless_at = now;
         p->first_at = hook_outage_began(hook, p->first_at);
@@ -176,7 +177,7 @@ static void hook_take_row(struct hook *hook, const struct result *rows, size_t r
     if (own && overdue >= 0 && hook_start(hook, p, "begins")) {
         p->told = TOLD_HERE;
         hook->changed = true;
-    } else if (!own && overdue >= TOLD_BY_LEADER_S && now - p->reporter_at >= TOLD_BY_LEADER_S) {
+    } else if (!own && overdue >= TOLD_BY_LEADER_S) {
         p->told = TOLD_BY_LEADER;
     }
 }

@@ -169,7 +169,7 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
     site.commit()
 
     # The next run protects the source, and ends with the verdict of status.
-    assert re.search(r"^protected: no .*one voter", site.protect().out, re.M)
+    assert re.search(r"^protected: no, .*one voter", site.protect().out, re.M)
 
     interrupt_at("already on", "second.log")
     assert [source.semi_sync()[name] for name in ("clients", "status")] == [1, "ON"]

@@ -191,5 +191,5 @@ def test_each_commit_without_an_ack_is_named_by_an_alarm_until_that_is_acknowled
     pair.wait_registered()
     check_newest_window(3)
     assert len(node.json("alarm", "list")) == 3
-    assert re.match(r"protected: no since 20[0-9-]+T[0-9:]+Z \(one voter, no redundancy\)\n",
+    assert re.match("protected: no, because the cluster has only one voter\n",
                     node.holdfast("status").out)

@@ -21,6 +21,7 @@ pytestmark = pytest.mark.background
 raises = pytest.mark.raises_problems
 
 EFFECTS = dict(re.findall(r"^ +K\((\w+), (\w+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M))
+DELAYS = dict(re.findall(r"^ +K\((\w+), \w+, \w+, (\d+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M))
 
 
 class Outputs:
@@ -64,7 +65,11 @@ class Outputs:
             told = calls[-1][6:]
             assert advice in told or kind == "source_differs" and told[-1].startswith(command), told
 
-            status = node.holdfast("status", quiet=True).unwrapped
+            screen = node.holdfast("status", quiet=True)
+            assert re.fullmatch(r"(protected|writes): [^()]{1,88}", screen.out.splitlines()[0]), screen.out
+            assert not [line for line in screen.out.splitlines()  # commands and paths stay whole, for pasting
+                        if len(line) > 100 and not line.startswith(" " * 6) and len(line.split()) > 1]
+            status = screen.unwrapped
             assert f"{p['severity']}: {kind} ({p['subject']}) since " in status and advice in status
 
             labels = f'kind="{kind}",severity="{p["severity"]}",subject="{p["subject"]}"'
@@ -75,7 +80,7 @@ class Outputs:
             return p
 
         self.found.add(kind)
-        return wait_until(everywhere, seconds, f"{kind} is in all five outputs")
+        return wait_until(everywhere, seconds + int(DELAYS[kind]), f"{kind} is in all five outputs")
 
     def expect_consequence(self, kind, cause, words):
         """Waits until `kind` is only a metric, and the text of the problem `cause` has these words for it."""
@@ -506,6 +511,7 @@ def test_a_failover_that_would_not_work(world, outputs):
 
     cluster.holdfast("setting", "set", "waive=writable")  # or the gate would answer the write first
     cluster.holdfast("setting", "set", "probe=off")  # or the next GTID would stop its replication
+    cluster.holdfast("setting", "set", "verify_rate=0")  # or replica_differs would take its place before the hook runs
     candidate.sql("CREATE DATABASE only_here")
     assert candidate.address in outputs.expect("server_condition")["text"]
     outputs.expect_consequence("failover_not_possible", "server_condition", "a failover is not possible")

@@ -62,11 +62,13 @@ def test_missing_nodes_are_in_the_verdict_and_in_the_exit_status(world):
 
     lost.kill()
     assert leader.holdfast("status", "--check", check=False).status == 1  # its problems are unknown at once
-    wait_check(leader, 1, f"HOLDFAST WARNING - protected: yes, but node {lost.id} has been unreachable for ")
+    wait_check(leader, 1, f"HOLDFAST WARNING - protected: yes, but node {lost.id} is unreachable\n")
 
     before = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     leader.kill()
-    wait_check(last, 2, "(quorum lost: 1 of 3 voters answers")
+    wait_check(last, 1, "protected: unknown, because commits wait")  # an election would look the same
+    wait_check(last, 2, "protected: no, because commits wait")
+    assert "quorum lost: 1 of 3 voters answers" in last.status()["protected_reason"]
     assert last.status()["protected_since"] >= before
 
     last.kill()

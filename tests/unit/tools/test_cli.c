@@ -1,7 +1,9 @@
 /* test_cli: the program holdfast, run as users run it, against a made-up node: what it sends, what
  * it prints, and how it ends. See also cli_program.h. */
-#include "protocol/base/buf.h"
+#include "protocol/admin/problem_kinds.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/watchdog.h"
+#include "protocol/base/buf.h"
 #include "tests/unit/tools/cli_program.h"
 #include "tests/unit/unit.h"
 
@@ -106,7 +108,7 @@ static void status_for_people(void)
           {"SHOW CLUSTER MEMBERS", MEMBER_ROWS},
           {"SHOW CLUSTER REPLICAS", "Server_Id#\tHost\tPort#"});
     struct ran r = cli_run("", "-S", node.socket, "status", "--verbose", NULL);
-    const char *first = "protected: no (one voter, no redundancy)\n";
+    const char *first = "protected: no, because the cluster has only one voter\n";
     UNIT_TRUE(strncmp(buf_cstr(&r.out), first, strlen(first)) == 0);
     UNIT_TRUE(cli_has(&r.out, "\nleader:        1\n"));
     UNIT_TRUE(cli_has(
@@ -206,6 +208,78 @@ static void the_check_is_as_bad_as_the_worst_problem(void)
     expect_check(PROBLEM_COLUMNS "\nk\tunheard of\ts\tT\tt\tA\tc\t1\t1", 2, "HOLDFAST CRITICAL");
     /* an older node does not know the statement */
     expect_check("ERR 1064 syntax", 3, "HOLDFAST UNKNOWN");
+}
+
+/* Returns the first line of `holdfast status`, which has to be short and without parentheses. */
+static char *first_line(const char *variables, const char *problems)
+{
+    LOCAL_STR(status) = mem_printf(
+        "Variable_name\tValue\nHoldfast_node_id\t1\nHoldfast_leader_id\t1\n%s", variables);
+    LOCAL_STR(rows) = mem_printf(PROBLEM_COLUMNS "%s", problems);
+    const struct fake_answer answers[] = {{"SHOW STATUS", status}, {"SHOW PROBLEMS", rows}};
+    struct fake_node node;
+    fake_node_start(&node, answers, 2, false, NULL);
+    struct ran r = cli_run("", "-S", node.socket, "status", NULL);
+    const char *out = buf_cstr(&r.out);
+    size_t n = strcspn(out, "\n");
+    char *line = mem_printf("%.*s", (int)n, out);
+    UNIT_TRUE(n && n <= 100 && !strchr(line, '('));
+    cli_ran_free(&r);
+    fake_node_stop(&node);
+    return line;
+}
+
+#define PROTECTED(value) "Holdfast_protected\t" value
+#define PROBLEM(kind, severity) \
+    "\n" kind "\t" severity "\tnode 18446744073709551615\tT\ta (b (c))\tA\tc\t1\t1"
+
+static void every_state_has_a_short_first_line(void)
+{
+    for (enum problem_kind kind = 0; (int)kind < PROBLEM_KINDS_COUNT; kind++) {
+        enum problem_effect effect = PROBLEM_KIND_ROWS[kind].effect;
+        LOCAL_STR(row) = mem_printf(PROBLEM("%s", "%s"), PROBLEM_KIND_ROWS[kind].name,
+                                    problem_severity(kind));
+        LOCAL_STR(line) =
+            first_line(effect == EFFECT_UNPROTECTED ? PROTECTED("no") : PROTECTED("yes"), row);
+        const char *start = effect == EFFECT_UNPROTECTED ? "protected: no, because "
+                                                         : "protected: yes, but ";
+        if (effect == EFFECT_OTHER) {
+            UNIT_STR(line, "protected: yes");
+        } else if (strncmp(line, start, strlen(start)) != 0 || strstr(line, "a critical problem")) {
+            UNIT_STR(PROBLEM_KIND_ROWS[kind].name, "a kind with a row in headline.c");
+        }
+    }
+    for (enum stall stall = STALL_CONNECTING; stall < STALLS; stall++) {
+        LOCAL_STR(variables) = mem_printf(
+            "Holdfast_protected\tno\nHoldfast_writes_down_seconds\t86400\nHoldfast_next_action\tleader change\n"
+            "Holdfast_next_action_seconds\t120\nHoldfast_writes_down_reason\t%s",
+            STALL_REASONS[stall]);
+        LOCAL_STR(line) = first_line(variables, "");
+        UNIT_TRUE(strstr(line, "; leader change in 120 s") != NULL);
+    }
+}
+
+static void the_first_line_names_the_gravest_problem(void)
+{
+    static const char *const cases[][3] = {
+        {PROTECTED("no"), PROBLEM("single_voter", "critical") PROBLEM("second_source", "critical"),
+         "protected: no, and an old source accepts writes too"},
+        {PROTECTED("no"),
+         PROBLEM("archive_gap", "critical") PROBLEM("source_unreachable", "critical"),
+         "protected: no, because the source does not answer"},
+        {PROTECTED("no"),
+         PROBLEM("member_unreachable", "warning") PROBLEM("source_changing", "warning"),
+         "protected: unknown, because the source is being changed"},
+        {PROTECTED("yes"), PROBLEM("semi_sync_off", "critical"),
+         "protected: no, because the source does not wait for ACKs"},
+        {PROTECTED("no"), PROBLEM("member_unreachable", "warning"),
+         "protected: unknown, because the cluster's state has just changed"},
+        {PROTECTED("yes"), PROBLEM("from_the_future", "critical"),
+         "protected: yes, but there is a critical problem"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        LOCAL_STR(line) = first_line(cases[i][0], cases[i][1]);
+        UNIT_STR(line, cases[i][2]);
+    }
 }
 
 static void another_server_is_recognized(void)
@@ -503,8 +577,7 @@ static void history_shows_accepted_losses(void)
     struct ran r = cli_run("", "-S", node.socket, "history", NULL);
     EXPECT(
         r, 0,
-        "-       failover    -     -      auto  -    -     -         -\n"
-        "-       switchover  -     -      db1   -    -     -         -\n\nAccepted data losses:\n  T1  by ops\n",
+        "KIND        OLD\nfailover    auto\nswitchover  db1\n\nAccepted data losses:\n  T1  by ops\n",
         "");
     r = cli_run("", "-S", node.socket, "--format=json", "history", NULL);
     EXPECT(r, 0, "\"kind\": \"promote\"", "");
@@ -685,6 +758,8 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(no_node_is_3), UNIT_TEST(status_for_people),
           UNIT_TEST(status_summarizes_by_host_name), UNIT_TEST(status_for_programs),
           UNIT_TEST(the_check_is_as_bad_as_the_worst_problem),
+          UNIT_TEST(every_state_has_a_short_first_line),
+          UNIT_TEST(the_first_line_names_the_gravest_problem),
           UNIT_TEST(another_server_is_recognized), UNIT_TEST(source_set_quotes),
           UNIT_TEST(source_set_knows_tls_and_compression), UNIT_TEST(source_starts_and_stops),
           UNIT_TEST(source_show_knows_both_flavours), UNIT_TEST(user_add_creates_and_grants),

@@ -170,9 +170,9 @@ static void summary_cells(const struct summary *s, char cells[COLUMNS][CELL_SIZE
     snprintf(cells[0], CELL_SIZE, "%s", s->name);
     snprintf(cells[1], CELL_SIZE, "%s", STATE_NAMES[s->state]);
     snprintf(cells[2], CELL_SIZE, "%s",
-             !s->leader.nrows          ? "?"
-             : summary_is_protected(s) ? "yes"
-                                       : "no");
+             summary_is_protected(s)                            ? "yes"
+             : !s->leader.nrows || s->state == CHECK_IS_WARNING ? "?"
+                                                                : "no");
     snprintf(cells[3], CELL_SIZE, "%s", source[0] ? source : s->own.nrows ? "-" : "?");
     snprintf(cells[4], CELL_SIZE, "%s%s",
              !leader[0]             ? "?"

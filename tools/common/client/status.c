@@ -11,6 +11,7 @@
 #include "tools/common/client/status_impl.h"
 
 #include "protocol/admin/problem_kinds.h"
+#include "tools/common/client/headline.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,25 +36,6 @@ const char *status_time(const struct result *status, enum status_variable variab
     return seconds && strftime(text, TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm))
                ? text
                : NULL;
-}
-
-void status_verdict(struct buf *b, const struct result *status)
-{
-    const char *reason = status_shown(status, STATUS_protected_reason),
-               *since = status_shown(status, STATUS_protected_since),
-               *weakness = status_shown(status, STATUS_protected_but);
-    if (status_is_protected(status)) {
-        out_text(b, weakness[0] ? "protected: yes, but " : "protected: yes", weakness, "\n");
-        return;
-    }
-    buf_str(b, "protected: no");
-    if (since[0]) {
-        out_text(b, " since ", since, "");
-    }
-    if (reason[0]) {
-        out_text(b, " (", reason, ")");
-    }
-    buf_str(b, "\n");
 }
 
 /* ---- JSON ---- */
@@ -175,19 +157,18 @@ static void status_print_json(struct buf *b, const struct report *r)
 
 enum status_check status_judge(const struct result *status, const struct result *problems)
 {
-    if (!status_is_protected(status)) {
-        return CHECK_IS_CRITICAL;
-    }
     if (!problems) {
-        return CHECK_IS_UNKNOWN;
+        return status_is_protected(status) ? CHECK_IS_UNKNOWN : CHECK_IS_CRITICAL;
     }
     for (size_t i = 0; i < problems->nrows; i++) {
         if (strcmp(rows_text(problems, i, PROBLEM_Severity), SEVERITY_WARNING) != 0) {
             return CHECK_IS_CRITICAL;
         }
     }
-    /* The statement has a warning for each member whose problems are missing. */
-    return problems->nrows || problems->warnings ? CHECK_IS_WARNING : CHECK_IS_OK;
+    /* The statement has a warning for each member whose problems are missing. Without a critical
+     * problem, the verdict is missing only for the moment of an election or a switchover. */
+    return problems->nrows || problems->warnings || !status_is_protected(status) ? CHECK_IS_WARNING
+                                                                                 : CHECK_IS_OK;
 }
 
 void status_begin_check(struct buf *out, enum status_check state)
@@ -201,7 +182,7 @@ static enum status_check status_print_check(struct buf *out, const struct report
     enum status_check state = status_judge(r->status,
                                            r->problems.em.text[0] ? NULL : &r->problems.rows);
     status_begin_check(out, state);
-    status_verdict(out, r->status);
+    headline_put(out, r->status, r->problems.em.text[0] ? NULL : &r->problems.rows);
     if (r->problems.em.text[0]) {
         out_text(out, "  the problems are unknown: ", r->problems.em.text, "\n");
     }

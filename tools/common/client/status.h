@@ -25,8 +25,6 @@ void status_begin_check(struct buf *out, enum status_check state); /* "HOLDFAST 
  * it runs another version. A caller that decides something must treat that as an error. */
 const char *status_value(const struct result *status, enum status_variable variable);
 
-void status_verdict(struct buf *b, const struct result *status); /* the line "protected: ..." */
-
 /* ---- status_source.c ---- */
 
 /* Print what is known about the source. `replica` is the answer to SHOW REPLICA STATUS, whose

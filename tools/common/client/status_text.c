@@ -7,6 +7,8 @@
 #include "protocol/admin/states.h"
 #include "protocol/base/mem.h"
 #include "protocol/policy/durability.h"
+#include "tools/common/client/grid.h"
+#include "tools/common/client/headline.h"
 #include "tools/common/client/topology.h"
 
 #include <stdarg.h>
@@ -312,15 +314,15 @@ static void put_outage(struct buf *b, const struct result *status)
         snprintf(next, sizeof next, "; a %.20s is due now", action);
     }
     if (VALUE(writes_down_reason)[0]) {
-        put_line(b, "writes: down for %s s: %s%s", VALUE(writes_down_seconds),
-                 VALUE(writes_down_reason), next);
+        put_wrapped(b, SIZE_MAX, 0, 0, "writes: down for %s s: %s%s", VALUE(writes_down_seconds),
+                    VALUE(writes_down_reason), next);
     }
 }
 
 void status_print_summary(struct buf *b, const struct report *r)
 {
     put_outage(b, r->status);
-    status_verdict(b, r->status);
+    headline_put(b, r->status, r->problems.em.text[0] ? NULL : &r->problems.rows);
     put_mode_and_failover(b, r->status);
     put_recent_change(b, r->status);
     put_survival_and_archive(b, r->status);

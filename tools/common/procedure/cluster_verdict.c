@@ -2,6 +2,8 @@
 #include "tools/common/procedure/cluster_verdict.h"
 
 #include "protocol/admin/problem_kinds.h"
+#include "tools/common/client/grid.h"
+#include "tools/common/client/headline.h"
 #include "tools/common/client/status.h"
 
 /* For some seconds after the link has connected, the source still counts our own ended connections
@@ -16,6 +18,7 @@ static bool cluster_verdict_may_change(const struct problem_kind_row *kind)
            kind == &PROBLEM_KIND_ROWS[PROBLEM_no_leader];
 }
 
+/* Leaves the problems in r->rows. */
 static enum cluster_verdict cluster_verdict_ask(struct run *r, bool *may_change)
 {
     enum cluster_verdict word = CLUSTER_VERDICT_ONE_VOTER;
@@ -54,7 +57,10 @@ enum cluster_verdict cluster_verdict_print(struct run *r)
         return CLUSTER_VERDICT_UNKNOWN;
     }
     json_bool(&r->json, "protected", word == CLUSTER_VERDICT_PROTECTED);
-    status_verdict(&verdict, &r->status);
+    headline_put(&verdict, &r->status, &r->rows);
+    if (word != CLUSTER_VERDICT_PROTECTED) {
+        grid_put_note(&verdict, 2, "%s", status_shown(&r->status, STATUS_protected_reason));
+    }
     run_print(r, &verdict);
     return word;
 }

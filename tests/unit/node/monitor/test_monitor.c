@@ -604,7 +604,7 @@ static void the_verdict_says_why(void)
     report.unseen_s = 0;
     checks.results[0].state = GRADE_UNKNOWN;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
-    UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "holdfast check");
+    UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "");
     checks.results[0].state = GRADE_CRITICAL;
     snprintf(checks.results[0].value, sizeof checks.results[0].value, "AFTER_COMMIT");
     facts.voters = 1;

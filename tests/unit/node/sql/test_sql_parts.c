@@ -206,7 +206,7 @@ static void verdicts(void)
     UNIT_STR(text, "one voter, no redundancy; following db1:3306 is stopped");
     state.source.running = true;
     UNIT_TRUE(!verdict(&f, text, sizeof text));
-    UNIT_TRUE(strstr(text, "not following db1:3306 (") && strstr(text, ": refused)"));
+    UNIT_TRUE(strstr(text, "not following db1:3306: refused") != NULL);
     status = (struct source_status){.phase = SOURCE_STREAMING, .address = "[fd00::1]:3306"};
     UNIT_TRUE(!verdict(&f, text, sizeof text));
     UNIT_TRUE(strstr(text, "semi-sync is off") != NULL);
