@@ -95,7 +95,7 @@ bool failover_find_profile_fault(const struct state *state, struct failed_check 
 #define MANAGE_COMMAND "holdfast source manage --db-user USER"
 #define PROTECT_COMMAND "holdfast source protect HOST --db-user USER"
 #define CORRECT_ACTION \
-    "If the source is lost, an operator has to run holdfast failover. Otherwise see what has to be corrected"
+    "If the source is lost, an operator has to run holdfast failover. Otherwise remove the reported cause, and protect the source again"
 
 /* clang-format off */
 static const struct failover_obstacle OBSTACLES[] = {
@@ -105,8 +105,8 @@ static const struct failover_obstacle OBSTACLES[] = {
     [BLOCKER_NOT_FOLLOWING] = {"the cluster does not follow a source", "Protect the source", PROTECT_COMMAND},
     [BLOCKER_ADDRESS_LIST] = {"the cluster does not follow exactly one address", "Protect the source under one address", PROTECT_COMMAND},
     [BLOCKER_GATE] = {NULL, "Install the gate; this prints the command for the database hosts", MANAGE_COMMAND},
-    [BLOCKER_FENCE] = {NULL, CORRECT_ACTION, "holdfast check --db-user USER"},
-    [BLOCKER_PROFILE] = {NULL, CORRECT_ACTION, "holdfast check --db-user USER"},
+    [BLOCKER_FENCE] = {NULL, CORRECT_ACTION, PROTECT_COMMAND},
+    [BLOCKER_PROFILE] = {NULL, "", NULL}, /* the action is the remedy of the check */
 };
 /* clang-format on */
 
@@ -137,6 +137,9 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
                                                                   : NO_GATE_FINDING);
         obstacle.text = f->obstacle;
     }
+    if (blocker == BLOCKER_PROFILE && is_outside_profile) {
+        obstacle.action = fault.row->remedy;
+    }
     CHECK(!obstacle.text == (blocker == BLOCKER_NONE));
     return obstacle;
 }
@@ -145,8 +148,10 @@ static struct failover_obstacle failover_unfit(struct failover *f, const struct 
 {
     snprintf(f->obstacle, sizeof f->obstacle, "no candidate is ready; %s: %s", s->address,
              servers_unfitness_text(failover_state(f), s->server_id).text);
-    return (struct failover_obstacle){f->obstacle, "See why each candidate is not ready",
-                                      "holdfast check --db-user USER"};
+    return (struct failover_obstacle){
+        f->obstacle,
+        "A server that is rejoining needs nothing. Otherwise remove the reported cause, or name another candidate",
+        "holdfast replica set HOST --candidate --db-user USER"};
 }
 
 /* Returns what is missing from the proof that a failover would succeed now. */

@@ -42,6 +42,26 @@ void problem_advise(struct problem *p, const char *action, const char *command, 
     p->action = action;
 }
 
+void problem_advise_on_check(struct problem *p, enum check_id check, const char *server,
+                             const char *then)
+{
+    LOCAL_BUF(remedy, TEXT_SIZE);
+    check_put_remedy(check, server, &remedy);
+    mem_free(p->own_action);
+    p->action = p->own_action = mem_printf("%s%s", buf_cstr(&remedy), then);
+}
+
+void problem_advise_on_setting(struct problem *p, const struct check_result *c, const char *source)
+{
+    if (c->statement[0]) {
+        problem_advise(
+            p, "Run this on the source, and correct its configuration if that sets the old value",
+            "%s", c->statement);
+    } else {
+        problem_advise_on_check(p, c->id, source, "");
+    }
+}
+
 struct node_subject problem_node(uint64_t id)
 {
     struct node_subject subject;
@@ -74,6 +94,7 @@ void problem_list_free(struct problem_list *list)
         list->first = p->next;
         mem_free(p->subject);
         mem_free(p->text);
+        mem_free(p->own_action);
         mem_free(p->command);
         mem_free(p);
     }

@@ -10,6 +10,7 @@
 
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/policy/findings.h"
+#include "protocol/policy/setting_checks.h"
 
 #include <stddef.h>
 #include <stdint.h>
@@ -28,6 +29,7 @@ struct problem {
     uint64_t since;
     char *text;         /* what is wrong: in lower case, without a full stop and without advice */
     const char *action; /* what to do: a constant that begins with a capital, without a full stop */
+    char *own_action;   /* `action`, if it is no constant; see problem_advise_on_check */
     char *command;      /* the command or statement that the action refers to; NULL: none */
     uint64_t alarm;     /* id of the stored alarm that this problem shows; 0: none */
     char code[FINDING_CODE_SIZE]; /* of the first finding, if it shows a stored check; otherwise ""
@@ -54,6 +56,12 @@ struct problem *problem_add(struct problem_list *list, enum problem_kind kind, c
                             const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 void problem_advise(struct problem *p, const char *action, const char *command, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* Advises the remedy of a check that this server has failed, followed by the constant `then`. */
+void problem_advise_on_check(struct problem *p, enum check_id check, const char *server,
+                             const char *then);
+/* Advises the statement that corrects a setting of the source, or else the remedy of its check. */
+void problem_advise_on_setting(struct problem *p, const struct check_result *c, const char *source);
 
 /* problem_causes.c: sets `cause` in each problem that is a consequence of another one, and adds the
  * consequences to the text of the root cause. Call it once, on the complete list. */

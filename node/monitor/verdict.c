@@ -57,12 +57,12 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
      * counters show it earlier. */
     bool counters_on = report && report->counters.on;
     if (link->semi_sync && report && report->counters.known && !counters_on) {
-        problem_advise(
+        verdict_advise_protect(
             problem_add(list, PROBLEM_semi_sync_off, link->address,
                         "the source %s commits without waiting (its semi-sync status is OFF)",
                         link->address),
-            "After a timeout it resumes waiting automatically. Check whether semi-sync was disabled, and whether its timeout is too short",
-            "holdfast check");
+            "After a timeout it resumes waiting automatically. If semi-sync was disabled, or its timeout is too short, protect it again",
+            link->address);
     } else if (link->semi_sync || link->catching_up) {
         return;
     } else if (!counters_on) {
@@ -82,11 +82,10 @@ static void find_semi_sync_off(struct problem_list *list, const struct source_st
 
 static void find_early_commits(struct problem_list *list, const struct source_status *link)
 {
-    problem_advise(
-        problem_add(list, PROBLEM_commits_return_early, link->address,
-                    "a probe on %s returned before the cluster had acknowledged it", link->address),
-        "Disconnect any other semi-sync client from the source. Then disable and re-enable semi-sync there, which discards a stray ACK. To check the settings",
-        "holdfast check");
+    problem_add(list, PROBLEM_commits_return_early, link->address,
+                "a probe on %s returned before the cluster had acknowledged it", link->address)
+        ->action =
+        "Disconnect any other semi-sync client from the source. Then disable and re-enable semi-sync there, which discards a stray ACK";
 }
 
 static void find_unsafe_settings(struct problem_list *list, const struct source_status *link,
@@ -133,7 +132,7 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
             problem_advise(p, "Move the source's replicas to the nodes",
                            "holdfast replica move HOST --db-user USER");
         } else {
-            problem_advise(p, "Get the statement that corrects it", "holdfast check");
+            problem_advise_on_setting(p, c, link->address);
         }
     }
 }

@@ -38,6 +38,9 @@ void problems_find_of_proxies(const struct control *control, struct problem_list
 
 /* problems_cluster.c: adds the problems with SCOPE_CLUSTER, as far as this node knows them. */
 void problems_find_of_cluster(const struct control *control, struct problem_list *list);
+/* `replica rejoin` compares a server with the source, so nobody is told to run it without one. */
+bool problems_rejoin_must_wait(const struct control *control);
+#define PROBLEMS_AWAIT_SOURCE "It can rejoin only when the cluster has a source again"
 /* problems_replicas.c: the part of those that is about replicas. Only for the leader. */
 void problems_find_of_replicas(const struct control *control, struct problem_list *list);
 /* problems_archive.c: the part that is about the archive. Only for the leader. */

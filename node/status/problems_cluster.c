@@ -336,10 +336,10 @@ static void find_risky_settings(const struct control *control, const char *addre
         char subject[SOURCE_ADDRESS_SIZE + 64];
         if (c->state == GRADE_WARN) {
             snprintf(subject, sizeof subject, "%s %s", address, c->name);
-            problem_advise(
-                problem_add(list, PROBLEM_risky_setting, subject,
-                            "%s of the source: %s (wanted: %s)", c->name, c->value, c->wanted),
-                "See why it matters, and the statement that corrects it", "holdfast check");
+            problem_advise_on_setting(problem_add(list, PROBLEM_risky_setting, subject,
+                                                  "%s of the source: %s (wanted: %s)", c->name,
+                                                  c->value, c->wanted),
+                                      c, address);
         }
     }
     if (setting_checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
@@ -387,15 +387,27 @@ static void find_failover_problems(const struct control *control, struct problem
     }
 }
 
-static void add_server_for_operator(const struct record_server *s, enum server_state state,
-                                    struct problem_list *list)
+bool problems_rejoin_must_wait(const struct control *control)
+{
+    struct source_status link;
+    source_get_status(control->source, &link);
+    return link.phase != SOURCE_STREAMING;
+}
+
+static void add_server_for_operator(const struct control *control, const struct record_server *s,
+                                    enum server_state state, struct problem_list *list)
 {
     if (state != STATE_BLOCKED && state != STATE_REFUSED) {
-        problem_advise(
-            problem_add(list, PROBLEM_server_detached, s->address, "%s: %s", s->address,
-                        SERVER_STATE_MEANINGS[state]),
-            "Keep clients away from it. If it is permanently lost, run holdfast replica remove. Otherwise make it a replica once it is running",
-            "holdfast replica rejoin %s --db-user USER", s->address);
+        struct problem *p = problem_add(list, PROBLEM_server_detached, s->address, "%s: %s",
+                                        s->address, SERVER_STATE_MEANINGS[state]);
+        if (problems_rejoin_must_wait(control)) {
+            p->action = "Keep clients away from it. " PROBLEMS_AWAIT_SOURCE;
+        } else {
+            problem_advise(
+                p,
+                "Keep clients away from it. If it is permanently lost, run holdfast replica remove. Otherwise make it a replica once it is running",
+                "holdfast replica rejoin %s --db-user USER", s->address);
+        }
         return;
     }
     struct problem *p = problem_add(list, PROBLEM_server_refused, s->address, "%s was refused: %s",
@@ -438,7 +450,26 @@ static void find_read_only_source(const struct control *control, const struct so
     }
 }
 
-static struct problem *add_failed_check(const struct failed_check *failed,
+/* Only the leader's checks notice a correction automatically, and they need the failover account.
+ */
+static void advise_on_failed_check(const struct control *control, const struct failed_check *failed,
+                                   struct problem *p)
+{
+    enum check_id id = failed->row->id;
+    if (problems_rejoin_must_wait(control) &&
+        (id == CHECK_rejoined || id == CHECK_restart || id == CHECK_non_innodb_restart ||
+         id == CHECK_by_gtid)) {
+        p->action = PROBLEMS_AWAIT_SOURCE;
+    } else if (servers_account(cluster_state(control->cluster))) {
+        problem_advise_on_check(p, id, failed->server.address, "");
+    } else {
+        problem_advise_on_check(p, id, failed->server.address, ". Then let the cluster know");
+        problem_advise(p, p->action, "holdfast check --db-user USER");
+    }
+}
+
+static struct problem *add_failed_check(const struct control *control,
+                                        const struct failed_check *failed,
                                         struct problem_list *list)
 {
     const char *address = failed->server.address;
@@ -460,8 +491,7 @@ static struct problem *add_failed_check(const struct failed_check *failed,
     } else {
         snprintf(subject, sizeof subject, "%s %s", address, failed->row->name);
         p = problem_add(list, PROBLEM_server_condition, subject, "%s: %s", address, found.text);
-        problem_advise(p, "See why it matters and what to do, and check the servers again",
-                       "holdfast check --db-user USER");
+        advise_on_failed_check(control, failed, p);
     }
     return p;
 }
@@ -482,12 +512,12 @@ static void find_server_problems(const struct control *control, struct problem_l
     const struct record_server *s;
     for (size_t at = 0; (s = servers_next(state, &at));) {
         if (servers_rejoining(state, s) == REJOIN_BY_OPERATOR) {
-            add_server_for_operator(s, servers_status(state, s->server_id).state, list);
+            add_server_for_operator(control, s, servers_status(state, s->server_id).state, list);
         }
     }
     for (size_t at = 0; servers_next_failed(state, &at, &failed);) {
         if (!is_ordinary_lag(control, &failed)) {
-            memcpy(add_failed_check(&failed, list)->code, failed.found->all[0].code,
+            memcpy(add_failed_check(control, &failed, list)->code, failed.found->all[0].code,
                    FINDING_CODE_SIZE);
         }
     }
@@ -557,8 +587,16 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
         problem_advise(
             p, "Let the replica catch up. Or stop it, purge the files, and rebuild it later",
             "holdfast log purge --to %s --force", a->from);
+    } else if (a->kind == ALARM_OTHER_CLIENT) {
+        problem_advise(p, "Move the source's other semi-sync replicas to the nodes",
+                       "holdfast replica move HOST --db-user USER");
+    } else if (a->kind == ALARM_LOSS_WINDOW) {
+        verdict_advise_protect(
+            p,
+            "The window closes when commits wait for the cluster again. If that does not happen within seconds, protect the source again",
+            a->source);
     } else {
-        problem_advise(p, "Find the setting or the replica that causes it", "holdfast check");
+        p->action = "Remove the reported cause. The alarm then ends automatically";
     }
 }
 

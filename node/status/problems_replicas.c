@@ -22,12 +22,17 @@ static void find_absent_replica(const struct control *control, const struct reco
     const struct state *state = cluster_state(control->cluster);
     uint64_t seconds = roster_absent_for(control, s->server_id) / ENV_S;
     if (seconds >= ABSENT_S && state_mode(state) != MODE_COPY && !servers_account(state)) {
-        problem_advise(
-            problem_add(list, PROBLEM_replica_stopped, s->address,
-                        "%s has not been connected to any node for %" PRIu64 " s", s->address,
-                        seconds),
-            "Start the server if it is down. Unless its replication was stopped or moved intentionally, repair and restart it",
-            "holdfast replica rejoin %s --db-user USER", s->address);
+        struct problem *p = problem_add(list, PROBLEM_replica_stopped, s->address,
+                                        "%s has not been connected to any node for %" PRIu64 " s",
+                                        s->address, seconds);
+        if (problems_rejoin_must_wait(control)) {
+            p->action = "Start the server if it is down. " PROBLEMS_AWAIT_SOURCE;
+        } else {
+            problem_advise(
+                p,
+                "Start the server if it is down. Unless its replication was stopped or moved intentionally, repair and restart it",
+                "holdfast replica rejoin %s --db-user USER", s->address);
+        }
     }
 }
 
@@ -105,8 +110,10 @@ static void find_stranded_replicas(const struct control *control, uint64_t node,
                         (uint32_t)connection_number(connections, row, AT_LOCAL_REPLICA_Server_id));
         char host[MEMBER_ADDRESS_SIZE];
         connection_host(connections, row, host);
-        buf_printf(&names, "%s%s (server_id %" PRIu32 ")", n > 1 ? ", " : "",
-                   known.address[0] ? known.address : host, known.server_id);
+        buf_printf(&names, "%s%s", n > 1 ? ", " : "", known.address[0] ? known.address : host);
+        if (!known.address[0]) {
+            buf_printf(&names, " (server_id %" PRIu32 ")", known.server_id);
+        }
         buf_printf(&addresses, "%s%s", known.address[0] ? " " : "", known.address);
     }
     if (n > NAMED_MAX) {

@@ -27,3 +27,12 @@ bool check_has(const struct check_row *c, unsigned dangers, enum check_effect le
 {
     return c->dangers & dangers && c->effect >= least;
 }
+
+void check_put_remedy(enum check_id check, const char *server, struct buf *text)
+{
+    const char *rest = CHECK_ROWS[check].remedy;
+    for (const char *host; (host = strstr(rest, "HOST")); rest = host + strlen("HOST")) {
+        buf_printf(text, "%.*s%s", (int)(host - rest), rest, server);
+    }
+    buf_str(text, rest);
+}

@@ -12,6 +12,8 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_CHECKS_H
 #define HOLDFAST_PROTOCOL_POLICY_CHECKS_H
 
+#include "protocol/base/buf.h"
+
 #include <stdbool.h>
 
 /* The dangers if a check fails; a row may have several. */
@@ -50,29 +52,29 @@ enum {
 
 #define DANGER_ALL_THREE (DANGER_COMMITS | DANGER_TWO_SOURCES | DANGER_REWIND)
 
-/* C(name, asked, servers, dangers, effect, why it matters, remedy). The remedy of a SETTING is a
- * statement, which checks.c makes in the server's dialect. */
+/* C(name, asked, servers, dangers, effect, why it matters, remedy). HOST in a remedy stands for the
+ * server. For a SETTING, setting_checks.c also makes a statement in the server's dialect. */
 #define CHECKS(C) \
-    C(read_only, SETTING, OF_SOURCE, 0, WARNS, "a read-only source commits nothing, so its semi-sync may be off", "") \
-    C(semi_sync, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "without it commits do not wait for an ACK", "") \
-    C(wait_point, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise other clients see a transaction before it is safe", "") \
-    C(timeout, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_TWO_SOURCES, WARNS, "after this time a commit returns without an ACK", "") \
-    C(wait_without_replica, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise commits do not wait while the cluster is not connected", "") \
-    C(acks_wanted, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "commits hang if they wait for more ACKs than there are semi-sync replicas", "") \
-    C(other_clients, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "another semi-sync replica may send the ACK for a transaction that the cluster lacks", "") \
-    C(sync_binlog, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may be missing transactions that the cluster holds, and then it cannot be followed", "") \
-    C(innodb_flush_log_at_trx_commit, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may be missing rows that it had committed, although its GTIDs are complete", "") \
-    C(binlog_error_action, SETTING, OF_BOTH, DANGER_ALL_THREE, BLOCKS, "otherwise the source continues without a binlog if it cannot write it", "") \
-    C(gtid_mode, SETTING, OF_SOURCE, DANGER_FAILOVER, WARNS, "without GTIDs, a server's missing transactions cannot be identified after a failover", "") \
+    C(read_only, SETTING, OF_SOURCE, 0, WARNS, "a read-only source commits nothing, so its semi-sync may be off", "Make it writable with holdfast source reopen, or waive this check") \
+    C(semi_sync, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "without it commits do not wait for an ACK", "Run holdfast source protect HOST") \
+    C(wait_point, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise other clients see a transaction before it is safe", "Set the semi-sync wait_point to AFTER_SYNC, or run holdfast source protect HOST") \
+    C(timeout, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_TWO_SOURCES, WARNS, "after this time a commit returns without an ACK", "Raise the semi-sync timeout to an hour or more, or run holdfast source protect HOST") \
+    C(wait_without_replica, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise commits do not wait while the cluster is not connected", "Set the semi-sync wait_no_replica (or wait_no_slave) to ON, or run holdfast source protect HOST") \
+    C(acks_wanted, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "commits hang if they wait for more ACKs than there are semi-sync replicas", "Lower the number of ACKs that a commit waits for") \
+    C(other_clients, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "another semi-sync replica may send the ACK for a transaction that the cluster lacks", "Move the other semi-sync replicas to the nodes with holdfast replica move") \
+    C(sync_binlog, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may be missing transactions that the cluster holds, and then it cannot be followed", "Set sync_binlog = 1 there and in its configuration") \
+    C(innodb_flush_log_at_trx_commit, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_REWIND, BLOCKS, "after a crash the source may be missing rows that it had committed, although its GTIDs are complete", "Set innodb_flush_log_at_trx_commit = 1 there and in its configuration") \
+    C(binlog_error_action, SETTING, OF_BOTH, DANGER_ALL_THREE, BLOCKS, "otherwise the source continues without a binlog if it cannot write it", "Set binlog_error_action = ABORT_SERVER there and in its configuration") \
+    C(gtid_mode, SETTING, OF_SOURCE, DANGER_FAILOVER, WARNS, "without GTIDs, a server's missing transactions cannot be identified after a failover", "Set enforce_gtid_consistency = ON, and raise gtid_mode step by step to ON") \
     C(binlog_format, SETTING, OF_BOTH, DANGER_REWIND | DANGER_UNDO, WARNS, "a statement may have a different effect on a replica, and can neither be rewound nor undone (open connections keep the old format)", "Set binlog_format = ROW there and in its configuration, and let the clients reconnect") \
-    C(binlog_row_image, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise the binlog omits old values, and holdfast undo refuses most changes (open connections keep the old value)", "") \
-    C(binlog_row_value_options, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "with PARTIAL_JSON, holdfast undo refuses updates of JSON columns", "") \
-    C(binlog_row_metadata, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log show has to ask the source for the names of columns, and has none for rows from before an ALTER TABLE; FULL makes the binlog larger", "") \
-    C(statements_logged, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log find can neither show nor search the statement that has changed rows; ON makes the binlog larger", "") \
-    C(persisted_globals_load, SETTING, OF_BOTH, DANGER_COMMITS, WARNS, "otherwise the server starts writable and without semi-sync, unless it has the gate", "") \
-    C(retention, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "binlog files that the source purges before the cluster has copied them are lost to the cluster", "") \
-    C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to enable semi-sync after a restart of MariaDB", "") \
-    C(password_expiry, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "once the password of the cluster's account has expired, the next leader cannot log in, and commits hang", "") \
+    C(binlog_row_image, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise the binlog omits old values, and holdfast undo refuses most changes (open connections keep the old value)", "Set binlog_row_image = FULL on all servers and in their configuration") \
+    C(binlog_row_value_options, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "with PARTIAL_JSON, holdfast undo refuses updates of JSON columns", "Clear binlog_row_value_options on all servers and in their configuration") \
+    C(binlog_row_metadata, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log show has to ask the source for the names of columns, and has none for rows from before an ALTER TABLE; FULL makes the binlog larger", "Set binlog_row_metadata = FULL on all servers and in their configuration") \
+    C(statements_logged, SETTING, OF_SOURCE, DANGER_UNDO, ADVISES, "otherwise holdfast log find can neither show nor search the statement that has changed rows; ON makes the binlog larger", "Set binlog_rows_query_log_events (MariaDB: binlog_annotate_row_events) to ON on all servers and in their configuration") \
+    C(persisted_globals_load, SETTING, OF_BOTH, DANGER_COMMITS, WARNS, "otherwise the server starts writable and without semi-sync, unless it has the gate", "Install the gate, or remove persisted_globals_load from its configuration and restart it") \
+    C(retention, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "binlog files that the source purges before the cluster has copied them are lost to the cluster", "Set binlog_expire_logs_seconds (older servers: expire_logs_days) to a day or more, also in its configuration") \
+    C(grants, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "the cluster's account needs them to read the binlog, to check the source, and to enable semi-sync after a restart of MariaDB", "Grant REPLICATION SLAVE and REPLICATION CLIENT to the cluster's account; on MariaDB also REPLICATION MASTER ADMIN") \
+    C(password_expiry, SETTING, OF_SOURCE, DANGER_COMMITS, WARNS, "once the password of the cluster's account has expired, the next leader cannot log in, and commits hang", "Run ALTER USER ... PASSWORD EXPIRE NEVER for the cluster's account") \
     C(filters, SETTING, OF_BOTH, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "filtered changes are not in the binlog, and so not in the cluster", "Remove binlog-do-db and binlog-ignore-db from its configuration, and restart it") \
     C(reachable, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the server must be reachable at its address, and accept the login", "Start the server, or correct the account. If it is permanently lost, replace a source with holdfast failover, or forget a replica with holdfast replica remove HOST") \
     C(rejoined, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its data is incomplete, or has not been compared with the source's", "Finish holdfast replica add HOST, or run holdfast replica rejoin HOST") \
@@ -161,6 +163,8 @@ extern const struct check_row CHECK_ROWS[CHECK_COUNT];
 extern const char *const CHECK_EFFECT_NAMES[CHECK_BLOCKS + 1];
 
 const struct check_row *check_find(const char *name); /* NULL: the name is unknown */
+/* Appends the remedy, with this address for HOST. */
+void check_put_remedy(enum check_id check, const char *server, struct buf *text);
 /* Does the check endanger one of `dangers`, with this effect or a stronger one? */
 bool check_has(const struct check_row *c, unsigned dangers, enum check_effect least);
 

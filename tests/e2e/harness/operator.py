@@ -63,7 +63,8 @@ class Operator:
     def attend(self, problems):
         """Leaves out last resorts ("Only if its disk is lost"), and commands with a placeholder other than USER."""
         advice = {problem["command"]: problem for problem in problems
-                  if problem["command"] and "Only if" not in problem["action"] and "HOST" not in problem["command"]}
+                  if (problem["command"] or "").startswith("holdfast ") and "Only if" not in problem["action"]
+                  and "HOST" not in problem["command"]}
         self.waiting = {command: self.waiting.get(command, now()) for command in advice}
         command = min(self.waiting, key=self.waiting.get, default=None)
         if command and now() > self.waiting[command] + PATIENCE:

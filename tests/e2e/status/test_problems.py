@@ -52,6 +52,7 @@ class Outputs:
             assert p, node.status()["problems"]
             assert p["text"] and p["action"] and p["since"] and (p["command"] or "").startswith(command or "")
             advice = p["command"] or p["action"]
+            assert p["command"] != "holdfast check", "a problem has to carry its own remedy"
 
             verdict, words = node.status(), re.match(r"\D*", p["text"])[0]  # its numbers may change meanwhile
             if EFFECTS[kind] == "UNPROTECTED":
@@ -378,8 +379,8 @@ def test_a_source_with_wrong_settings(world, outputs):
     source = world.protected_source(cluster)
     source.sql("SET GLOBAL binlog_format = MIXED; SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
     cluster.holdfast("check", "--source", check=False)
-    outputs.expect("unsafe_setting", "wait_point", "holdfast check")
-    outputs.expect("risky_setting", "binlog_format", "holdfast check")
+    outputs.expect("unsafe_setting", "wait_point", "SET ")
+    outputs.expect("risky_setting", "binlog_format", "SET ")
 
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE unprotected")
     outputs.expect("semi_sync_off", source.address)
@@ -402,7 +403,7 @@ def test_a_protection_that_is_weakened(world, outputs):
 
     source.add_user("repl")
     world.replica(source, options=["--rpl-semi-sync-slave-enabled"])
-    outputs.expect("other_client", source.address, "holdfast check")
+    outputs.expect("other_client", source.address, "holdfast replica move")
     cluster.holdfast("check", "--source", check=False)
     outputs.expect("unsafe_setting", "other_clients")
 
@@ -593,6 +594,9 @@ def test_an_old_source_that_takes_writes(world, outputs):
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     cluster.holdfast("failover", candidate.address, "--db-user", "ops", "--yes", "--accept-data-loss=test")
     detached = outputs.expect("server_detached", source.address, f"holdfast replica rejoin {source.address}")
+    candidate.pause()
+    wait_until(lambda: not outputs.listed("server_detached")["command"], what="no rejoin is advised without a source")
+    candidate.resume()
     source.start("--read-only=OFF")
     assert outputs.expect("second_source", source.address, "holdfast check")["severity"] == "critical"
     source.sql("SET GLOBAL read_only = ON")

@@ -91,7 +91,7 @@ def test_each_fault_of_the_only_candidate_is_one_problem(world):
     topology.wait_failover_ready()
 
     candidate.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = 'scratch'; START REPLICA")
-    expect_one_problem(cluster, "server_condition", "holdfast check")
+    expect_one_problem(cluster, "server_condition", f"holdfast verify {candidate.address}")
 
     candidate.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = ''; CREATE DATABASE only_here")
     wait_until(lambda: topology.refused("errant_transactions", "rejoin", candidate))  # the gate ends all sessions once

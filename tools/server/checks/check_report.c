@@ -57,16 +57,6 @@ struct finding_text check_report_text(const struct check_report *report, enum ch
     return check_findings_text(&found, CHECK_ROWS[check].name, server);
 }
 
-void check_put_remedy(enum check_id check, const char *server, struct buf *text)
-{
-    const char *rest = CHECK_ROWS[check].remedy;
-    rest = rest[0] ? rest : "Correct that setting there and in its configuration";
-    for (const char *host; (host = strstr(rest, "HOST")); rest = host + strlen("HOST")) {
-        buf_printf(text, "%.*s%s", (int)(host - rest), rest, server);
-    }
-    buf_str(text, rest);
-}
-
 /* ---- the cluster's record ---- */
 
 static struct finding finding_read(const struct row_reader *row)

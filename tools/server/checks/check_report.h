@@ -24,8 +24,6 @@ struct check_findings check_report_get(const struct check_report *report, enum c
 /* Returns a clause about the server; "": the check has not failed. */
 struct finding_text check_report_text(const struct check_report *report, enum check_id check,
                                       const char *server);
-/* Appends the remedy for a failed check of this server. */
-void check_put_remedy(enum check_id check, const char *server, struct buf *text);
 
 /* Read and replace what the cluster has stored about a server. They need run_read_cluster. */
 bool check_report_load(struct run *r, uint32_t server_id, struct check_report *report);
