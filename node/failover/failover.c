@@ -319,12 +319,9 @@ static void report_on_living_source(struct failover *f, struct failover_report *
                                                "If another server would do better, promote it",
                                                "holdfast failover HOST --force --db-user USER"});
     } else if (stall != STALL_NONE) {
-        report->state = FAILOVER_WAITING;
-        snprintf(
-            report->reason, sizeof report->reason, "%s%s", STALL_REASONS[stall],
-            report->outage.next.remedy && silence_flap_factor(f) > 1
-                ? "; after two recent failovers (failover_pause), the next one waits six times as long"
-                : "");
+        report_state(report, FAILOVER_WAITING, STALL_REASONS[stall]);
+        report->is_flapping = report->outage.next.remedy == REMEDY_FAILOVER &&
+                              silence_flap_factor(f) > 1;
     } else if (watchdog_doubt(f)) {
         report_state(report, FAILOVER_WAITING, watchdog_doubt(f));
     } else if (best.proof == PROOF_STUCK) {
@@ -396,8 +393,8 @@ void failover_log_decision(void *failover)
     failover_get_report(f, &r);
     /* A candidate's lag changes all the time. */
     bool shows_reason = r.reason[0] && r.state != FAILOVER_READY;
-    snprintf(text, sizeof text, "%s%s%s", FAILOVER_STATE_NAMES[r.state], shows_reason ? ": " : "",
-             shows_reason ? r.reason : "");
+    snprintf(text, sizeof text, "%s%s%s%s", FAILOVER_STATE_NAMES[r.state], shows_reason ? ": " : "",
+             shows_reason ? r.reason : "", r.is_flapping ? "; " FAILOVER_FLAP_DELAY : "");
     if (strcmp(text, f->logged) != 0) {
         env_log(f->loop,
                 failover_is_silent(f) || r.outage.seconds || failover_mode(f) != MODE_MANAGED

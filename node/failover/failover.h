@@ -95,6 +95,7 @@ struct failover_report {
     enum failover_state state;
     /* why a failover is not possible, what it waits for, or how long it would take; may be "" */
     char reason[800];
+    bool is_flapping;             /* it waits longer than usual, because of recent failovers */
     const char *action, *command; /* if a failover is not possible: those of the obstacle */
     struct outage {
         uint64_t seconds; /* 0: writes are not down, and the rest is void */
@@ -105,6 +106,8 @@ struct failover_report {
     const char *drill_result; /* the last message of the drill */
     enum drill_state hold;    /* the switchover hook, while a switchover waits for it */
 };
+
+#define FAILOVER_FLAP_DELAY "delayed by two recent failovers (failover_pause)"
 
 /* The pointers are valid until the loop runs its next callback. */
 void failover_get_report(struct failover *f, struct failover_report *report);

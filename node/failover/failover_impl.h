@@ -131,7 +131,7 @@ struct failover {
     } recovery;
     uint64_t due_since;    /* since when this node finds a failover necessary and allowed; 0: not */
     uint64_t end_pause_at; /* the end of an expired pause is not proposed again before this */
-    char refusal[512];     /* why the last JOB_FAILOVER failed */
+    char refusal[800];     /* why the last JOB_FAILOVER failed */
     char obstacle[800], logged[900];
 
     /* job_queue.c */

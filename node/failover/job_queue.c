@@ -6,6 +6,8 @@
  * Failure modes: a job that fails is retried, after an increasing delay. If writes are down,
  * another leader gets a try first. A job that is in the way of a failover is killed. */
 #include "node/failover/failover_impl.h"
+#include "protocol/base/mem.h"
+#include "protocol/base/text.h"
 #include "protocol/dialect/dialect.h"
 
 #include <stdio.h>
@@ -215,7 +217,8 @@ static uint64_t lane_failed(struct lane *lane, const char *what, const char *res
     lane->failures++;
     lane->error[0] = 0;
     if (what) {
-        snprintf(lane->error, sizeof lane->error, "the leader cannot %s: %s", what, result);
+        LOCAL_STR(error) = mem_printf("the leader cannot %s: %s", what, result);
+        text_shorten(lane->error, sizeof lane->error, error);
     }
     return pause;
 }
@@ -242,7 +245,7 @@ static void job_ended(struct failover *f, enum job_lane which, bool ok, bool is_
     } else if (job == JOB_CHECK) {
         (void)lane_failed(lane, "check the database servers", result, 0, 0);
     } else if (job != JOB_REJOIN) {
-        snprintf(f->refusal, sizeof f->refusal, "%s", job == JOB_FAILOVER ? result : "");
+        text_shorten(f->refusal, sizeof f->refusal, job == JOB_FAILOVER ? result : "");
         lane->next_at = now + lane_failed(lane,
                                           job == JOB_REOPEN ? "open the source after its restart"
                                           : job == JOB_RESUME && is_broken

@@ -8,6 +8,8 @@
  * candidate is ready, for example because the only one is restarting, too. */
 #include "node/failover/failover_impl.h"
 
+#include "protocol/base/text.h"
+
 #include <stdio.h>
 
 enum { LEAVE_RETRY_S = 45 }; /* systemd normally allows 90 s for the whole stop */
@@ -76,7 +78,7 @@ bool switchovers_ended(struct failover *f, bool ok, bool has_begun_change, const
     }
     if (f->drill_state == DRILL_RUNNING) {
         f->drill_state = ok ? DRILL_PASSED : DRILL_FAILED;
-        snprintf(f->drill_result, sizeof f->drill_result, "%s", result);
+        text_shorten(f->drill_result, sizeof f->drill_result, result);
     }
     return f->wanted_switch;
 }

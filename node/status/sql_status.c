@@ -290,7 +290,13 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(mode), setting_text(f->state, SETTING_ID_mode));
     TABLE_ROW(t, NAME(waivers), setting_text(f->state, SETTING_ID_waive));
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
-    TABLE_ROW(t, NAME(failover_reason), failover.reason);
+    TABLE_ROW(t, NAME(failover_reason));
+    if (failover.is_flapping) {
+        table_printf(t, "%s; failover in %llu s, " FAILOVER_FLAP_DELAY, failover.reason,
+                     (unsigned long long)(failover.outage.next.in_ms + 999) / 1000);
+    } else {
+        table_text(t, failover.reason);
+    }
     put_outage(&failover.outage, t);
     put_durability(f, t);
     put_gates(f, t);

@@ -1,6 +1,9 @@
 /* text.c: decides which characters of untrusted text may be written to a terminal or a log. */
 #include "protocol/base/text.h"
 
+#include <stdio.h>
+#include <string.h>
+
 /* Returns the length of the valid UTF-8 character at `p`; 0: there is none. */
 static size_t text_utf8_length(const uint8_t *p, size_t n)
 {
@@ -64,4 +67,19 @@ size_t text_printable_length(const void *text, size_t n)
         at += c.length;
     }
     return at;
+}
+
+void text_shorten(char *to, size_t size, const char *text)
+{
+    size_t n = strlen(text), room = size - sizeof "...";
+    bool fits = n < size;
+    if (!fits) {
+        for (n = room; n && text[n - 1] != ' ';) {
+            n--;
+        }
+        for (n = n ? n : room; n && (text[n] & 0xc0) == 0x80;) { /* one long word */
+            n--;
+        }
+    }
+    snprintf(to, size, "%.*s%s", (int)n, text, fits ? "" : "...");
 }

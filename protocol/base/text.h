@@ -19,5 +19,8 @@ struct text_char {
 struct text_char text_decode(const void *text, size_t n);
 /* Returns the number of bytes before the first character that is not printable. */
 size_t text_printable_length(const void *text, size_t n);
+/* Copies a message. One that does not fit ends after a whole word, with "...". `size` is at
+ * least 4. */
+void text_shorten(char *to, size_t size, const char *text);
 
 #endif

@@ -2,6 +2,7 @@
 #include "protocol/policy/findings.h"
 
 #include "protocol/base/buf.h"
+#include "protocol/base/text.h"
 #include "protocol/base/check.h"
 
 #include <stdio.h>
@@ -82,6 +83,6 @@ struct finding_text check_findings_text(const struct check_findings *f, const ch
         buf_str(&text, i ? "; " : "");
         finding_put(&f->all[i], check, server, &text);
     }
-    snprintf(result.text, sizeof result.text, "%s", buf_cstr(&text));
+    text_shorten(result.text, sizeof result.text, buf_cstr(&text));
     return result;
 }

@@ -93,6 +93,8 @@ def test_only_the_third_automatic_failover_waits_longer(world):
         topology.wait_whole()
         began = now()
         network.unplug(topology.source)
+        if is_third:
+            topology.cluster.wait_variable("failover_reason", r"; failover in 1\d s, .*failover_pause")
         pause = check_writes_resume(topology, began, PROMISE if is_third else 12)
         assert not is_third or pause > 15
         network.heal()

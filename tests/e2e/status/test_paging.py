@@ -129,6 +129,22 @@ def test_a_frozen_source_is_not_said_to_be_back(world):
     assert "is back" not in "".join(result.out for result in results) + topology.cluster.log_text()
 
 
+@flavours(full=MARIADB)
+def test_a_long_error_of_a_failover_ends_after_a_whole_word(world):
+    topology = Unattended(world)
+    cluster = topology.cluster
+    topology.set("failover=off")
+    for server in topology.heir, topology.third:
+        server.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = 'scratch', GLOBAL slave_exec_mode = IDEMPOTENT, "
+                   "GLOBAL gtid_domain_id = 7, GLOBAL tx_read_only = ON, GLOBAL binlog_format = MIXED, "
+                   "GLOBAL binlog_checksum = NONE; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600")
+    topology.switch_off(topology.source)
+    topology.set("failover=auto")
+    cluster.wait_variable("failover_reason", "^there is no candidate")
+    shown = cluster.leader().variables()["failover_reason"]
+    assert shown.endswith(" ...") and shown.removesuffix("...") in cluster.log_text()
+
+
 # ---- routine work
 
 @flavours(full=BOTH)
