@@ -230,12 +230,25 @@ static void cluster_is_leading(void *owner, bool leading)
     retention_leading(d->control.retention, leading);
 }
 
+/* Operators need to know when a source change began and why, and when writes resumed or it was
+ * given up. The steps in between are logged only at debug level. */
 static void log_source_change(const struct daemon *d)
 {
     const struct source_change *h = source_change_newest(cluster_state(d->cluster));
-    env_log(d->loop, ENV_INFO, "source: change=%llu kind=%s step=%s old=%s:%u new=%s:%u",
+    bool matters = h->step == SOURCE_CHANGE_BEGUN || h->step == SOURCE_CHANGE_WRITABLE ||
+                   h->step >= SOURCE_CHANGE_UNDOING;
+    char more[sizeof h->cause + 16] = "";
+    uint64_t ms;
+    if (h->step == SOURCE_CHANGE_BEGUN && h->cause[0]) {
+        snprintf(more, sizeof more, ": %s", h->cause);
+    } else if (source_change_down_ms(h, &ms)) {
+        snprintf(more, sizeof more, " writes_down_ms=%llu", (unsigned long long)ms);
+    }
+    env_log(d->loop, matters ? ENV_INFO : ENV_DEBUG,
+            "source: change=%llu kind=%s step=%s old=%s:%u new=%s:%u%s",
             (unsigned long long)h->number, SOURCE_CHANGE_KIND_NAMES[h->kind],
-            SOURCE_CHANGE_STEP_NAMES[h->step], h->from_host, h->from_port, h->to_host, h->to_port);
+            SOURCE_CHANGE_STEP_NAMES[h->step], h->from_host, h->from_port, h->to_host, h->to_port,
+            more);
 }
 
 static void cluster_applied(void *owner, const struct state_effect *effect)

@@ -73,8 +73,11 @@ static void child_take_line(struct child *child, int which)
     if (stream->n && which == CHILD_RESULT) {
         memcpy(child->result, stream->line, stream->n + 1);
     } else if (stream->n && !child->quiet && strcmp(stream->line, child->last_error) != 0) {
-        env_log(child->loop, which == CHILD_ERRORS ? ENV_WARN : ENV_INFO, "%s: %s", child->topic,
-                stream->line);
+        env_log(child->loop,
+                which == CHILD_ERRORS ? ENV_WARN
+                : child->is_brief     ? ENV_DEBUG
+                                      : ENV_INFO,
+                "%s: %s", child->topic, stream->line);
         snprintf(child->last_error, sizeof child->last_error, "%s",
                  which == CHILD_ERRORS && !child->repeats ? stream->line : "");
     }
@@ -121,6 +124,9 @@ bool child_has_ended(struct child *child, bool *ok)
     } else if (!*ok && !child->result[0]) {
         snprintf(child->result, sizeof child->result,
                  "the program exited with status %d; see the leader's log", WEXITSTATUS(status));
+    }
+    if (*ok && child->is_brief && child->result[0]) {
+        env_log(child->loop, ENV_INFO, "%s: %s", child->topic, child->result);
     }
     if (child->is_broken && child->quiet) {
         env_log(child->loop, ENV_ERROR, "%s: %s", child->topic, child->result);

@@ -23,7 +23,10 @@ struct child {
     struct env *loop;
     const char *topic; /* begins each line in the log */
     bool quiet;        /* its output is not logged, because it runs all the time */
-    bool repeats;      /* an error is logged even if it equals the line before it */
+    /* Its standard output, which has every SQL statement, is logged only at debug level. Its result
+     * is logged instead. */
+    bool is_brief;
+    bool repeats; /* an error is logged even if it equals the line before it */
 
     pid_t pid;      /* also its process group; 0: the child is not running */
     uint64_t since; /* when it was started, ns; 0: never */

@@ -387,7 +387,9 @@ void failover_log_decision(void *failover)
     struct failover *f = failover;
     struct failover_report r;
     char text[sizeof f->logged];
-    if (!f->ticking || !failover_is_automatic(f)) {
+    /* A source change logs its own steps. */
+    if (!f->ticking || !failover_is_automatic(f) ||
+        (source_change_unfinished(failover_state(f)) && !failover_runner_is_gone(f))) {
         return;
     }
     failover_get_report(f, &r);

@@ -122,6 +122,7 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
                            j->break_at[0] ? j->break_at : NULL, NULL};
     bool started = child_start(runner, line.words, environment);
     runner->quiet = job == JOB_CHECK || job == JOB_VERIFY; /* the latter may print rows */
+    runner->is_brief = !runner->quiet && job != JOB_WATCH_REPLICAS;
     return started;
 }
 
@@ -190,6 +191,9 @@ static void tend_verification(struct jobs *j)
             verifier_ended(control, false, verify->result);
         }
     } else if (child_has_ended(verify, &ok)) {
+        if (ok && !j->verify_stopped_at) {
+            verifier_log_pass(control);
+        }
         verifier_ended(control, ok || j->verify_stopped_at, verify->result);
         j->verify_stopped_at = 0;
     } else if (!j->verify_stopped_at && (is_busy || verifier_must_stop(control))) {

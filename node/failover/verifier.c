@@ -110,6 +110,17 @@ bool verifier_must_stop(const struct control *control)
            servers_status(state, server_id).state != STATE_REPLICA;
 }
 
+void verifier_log_pass(const struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
+    uint32_t server_id = control->failover->verifier.running->server_id;
+    enum server_match match = servers_status(state, server_id).match;
+    env_log(control->loop,
+            match == MATCH_DIFFERS || match == MATCH_SOURCE_ODD ? ENV_WARN : ENV_INFO,
+            "verify: a pass has ended server=%s result=%s", servers_get(state, server_id).address,
+            SERVER_MATCH_NAMES[match]);
+}
+
 void verifier_ended(struct control *control, bool ok, const char *error)
 {
     struct verifier_turn *turn = control->failover->verifier.running;

@@ -15,6 +15,7 @@ struct control;
 /* False: nothing is due. */
 bool verifier_take(struct control *control, char address[MEMBER_ADDRESS_SIZE]);
 bool verifier_must_stop(const struct control *control);
+void verifier_log_pass(const struct control *control); /* the job has reached the end of its pass */
 void verifier_ended(struct control *control, bool ok, const char *error);
 void verifier_find_problems(const struct control *control, struct problem_list *list);
 

@@ -30,7 +30,15 @@ static void note_check_changes(struct monitor *m)
         }
         if (now->state != before) {
             m->variables_crc = 0;
-            env_log(m->loop, now->state <= GRADE_OK ? ENV_INFO : ENV_WARN,
+            /* Each new leader or source would repeat the advice, and what is unknown for a moment.
+             */
+            bool is_routine = now->state == GRADE_ADVICE ||
+                              (now->id == CHECK_other_clients && now->state <= GRADE_OK &&
+                               before <= GRADE_OK);
+            env_log(m->loop,
+                    is_routine               ? ENV_DEBUG
+                    : now->state <= GRADE_OK ? ENV_INFO
+                                             : ENV_WARN,
                     "source: check=%s state=%s value=%s%s%s", now->name,
                     check_grade_text(now->state), now->value, now->statement[0] ? " fix=" : "",
                     now->statement);

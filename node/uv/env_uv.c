@@ -20,6 +20,9 @@
 #include <stdio.h>
 #include <sys/random.h>
 #include <sys/socket.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -88,6 +91,22 @@ static void write_log_line(const char *text, size_t n)
     pthread_mutex_unlock(&log_lock);
 }
 
+static bool logs_to_journal;
+
+/* The journal adds its own timestamp. A program that inherits the variable may have another
+ * standard error, so systemd puts the device and the inode of the stream into it. */
+static void detect_journal(void)
+{
+    const char *stream = getenv("JOURNAL_STREAM");
+    char ours[48];
+    struct stat st;
+    if (stream && !fstat(STDERR_FILENO, &st)) {
+        snprintf(ours, sizeof ours, "%llu:%llu", (unsigned long long)st.st_dev,
+                 (unsigned long long)st.st_ino);
+        logs_to_journal = !strcmp(stream, ours);
+    }
+}
+
 /* Writes the line with one system call, so that lines of several threads do not mix. Control
  * characters become spaces, so that a peer cannot forge a log line. */
 static void log_line(struct env *env, enum env_level level, const char *line)
@@ -109,7 +128,10 @@ static void log_line(struct env *env, enum env_level level, const char *line)
         out[i] = ' ';
     }
     out[len++] = '\n';
-    write_log_line(out, len);
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, detect_journal);
+    size_t skipped = logs_to_journal ? strcspn(out, " ") + 1 : 0;
+    write_log_line(out + skipped, len - skipped);
 }
 
 static void fatal_line(struct env *env, const char *line)

@@ -129,6 +129,29 @@ def test_a_frozen_source_is_not_said_to_be_back(world):
     assert "is back" not in "".join(result.out for result in results) + topology.cluster.log_text()
 
 
+@flavours(full=MYSQL)
+def test_the_journal_has_a_failover_in_a_few_lines_and_the_end_of_each_verification(world):
+    topology = busy(world)
+    cluster, node = topology.cluster, topology.cluster.followers()[0]
+    node.stop()
+    node.wrapper = ["env", f"JOURNAL_STREAM={node.log.stat().st_dev}:{node.log.stat().st_ino}"]
+    node.start()
+    wait_until(lambda: cluster.holdfast("member", "lead", node.id))
+    topology.set("verify_interval=1")
+    wait_until(lambda: f"a pass has ended server={topology.heir.address} result=verified" in node.log_text())
+    topology.set("verify_rate=0")
+    topology.wait_whole()
+    before = len(node.log_text())
+    topology.switch_off(topology.source)
+    topology.wait_failover()
+    lines = node.log_text()[before:].splitlines()
+    print(*lines, sep="\n")
+    assert all(re.match("(INFO|WARN) ", line) for line in lines)
+    story = dict.fromkeys(re.sub("; retrying .*", "", line) for line in lines if re.search(" main: (source|failover):", line))
+    assert len(story) <= 14 and not [line for line in story if "> " in line]
+    assert re.search("process ended.*writes_down_ms=", "".join(story))
+
+
 @flavours(full=MARIADB)
 def test_a_long_error_of_a_failover_ends_after_a_whole_word(world):
     topology = Unattended(world)
