@@ -536,8 +536,8 @@ static bool build_server(struct control *control, const void *what, struct reply
         return true;
     }
     return servers_put_entry(state, &e, entry) ||
-           reply_fail(reply, ERROR_step_refused, "this is not possible for server %" PRIu32 ": %s",
-                      s->server_id,
+           reply_fail(reply, ERROR_step_refused, "this is not possible for %s: %s",
+                      servers_name(state, s->server_id).text,
                       SERVER_STATE_MEANINGS[servers_status(state, s->server_id).state]);
 }
 

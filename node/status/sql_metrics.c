@@ -239,13 +239,21 @@ static void put_replica_unsent_seconds(struct metric_rows *r)
     put_replica_unsent_bytes(r);
 }
 
+static void begin_server_sample(const struct metric_rows *r, const struct record_server *s)
+{
+    LOCAL_BUF(address, 2 * sizeof s->address);
+    put_label_value(&address, s->address);
+    begin_sample(r, NULL, "{address=\"%s\",replica=\"%lu\"}", buf_cstr(&address),
+                 (unsigned long)s->server_id);
+}
+
 static void put_sightings(struct metric_rows *r, bool delay)
 {
     const struct record_server *s;
     for (size_t at = 0; (s = roster_next_replica(r->control, &at));) {
         const struct sighting *seen = roster_sighting(r->control, s->server_id);
         if (seen->has_lag) {
-            begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)s->server_id);
+            begin_server_sample(r, s);
             table_number(r->table, delay ? seen->delay : seen->lag);
         }
     }
@@ -266,7 +274,7 @@ static void put_replica_verified_timestamp_seconds(struct metric_rows *r)
     const struct state *state = cluster_state(r->control->cluster);
     const struct record_server *s;
     for (size_t at = 0; (s = roster_next_replica(r->control, &at));) {
-        begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)s->server_id);
+        begin_server_sample(r, s);
         table_number(r->table, verification_time(verifications_get(state, s->server_id)));
     }
 }

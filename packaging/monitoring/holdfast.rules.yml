@@ -59,12 +59,12 @@ groups:
           action: "Set a limit with holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}setting set max_binlog_total_size=SIZE, or enlarge the disk."
       # The lag of what is applied, without a delay that is wanted. It is known only for servers that the cluster has recorded.
       - alert: HoldfastReplicaLag
-        expr: max by (cluster, replica) (holdfast_replica_lag_seconds - holdfast_replica_delay_seconds) > 300
+        expr: max by (cluster, address, replica) (holdfast_replica_lag_seconds - holdfast_replica_delay_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The replica with server_id {{ $labels.replica }} lags by {{ $value }} s."
-          action: "It applies too slowly, or not at all. Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}topology"
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The replica {{ or $labels.address $labels.replica }} lags by {{ $value }} s."
+          action: "It applies too slowly, or not at all. Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}server list"
       # Of any other client a node knows only what it has sent. Watch the SQL thread on such a replica itself.
       - alert: HoldfastReplicaReadsSlowly
         expr: holdfast_replica_unsent_seconds > 300

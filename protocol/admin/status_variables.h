@@ -145,7 +145,7 @@
     M(member_lag_entries, "log entries that the member has not applied yet") \
     M(member_disk_seconds, "how long a small write to the member's disk takes") \
     M(member_commit_seconds, "what the cluster would add to each commit if this member led") \
-    M(replica_lag_seconds, "age of the oldest transaction that a known replica has not applied; the label is its server_id; there is no sample while that is unknown") \
+    M(replica_lag_seconds, "age of the oldest transaction that a known replica has not applied; the labels are its address and its server_id; there is no sample while that is unknown") \
     M(replica_delay_seconds, "the part of that lag that is intentional (SOURCE_DELAY)") \
     M(replica_verified_timestamp_seconds, "when the last full verification of a known replica began; 0: it is unverified, or differs") \
     M(replica_unsent_bytes, "binlog that this node has not sent to one of its replicas yet; the label is its server_id") \

@@ -15,6 +15,17 @@ struct record_server servers_get(const struct state *s, uint32_t server_id)
     return found ? found->server : key.server;
 }
 
+struct server_name servers_name(const struct state *s, uint32_t server_id)
+{
+    struct record_server server = servers_get(s, server_id);
+    struct server_name name;
+    memcpy(name.text, server.address, sizeof name.text);
+    if (!name.text[0]) {
+        snprintf(name.text, sizeof name.text, "server_id %lu", (unsigned long)server_id);
+    }
+    return name;
+}
+
 const struct record_failover_account *servers_account(const struct state *s)
 {
     const struct record *r = records_get(&s->records, RECORD_FAILOVER_ACCOUNT);

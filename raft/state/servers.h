@@ -30,6 +30,11 @@ bool servers_source_is_unrecovered(const struct state *s);
 
 enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server);
 bool servers_forbids_writes(const struct state *s, const struct record_server *server);
+/* What people call a server: its address, or "server_id N" if the cluster knows none. */
+struct server_name {
+    char text[MEMBER_ADDRESS_SIZE];
+};
+struct server_name servers_name(const struct state *s, uint32_t server_id);
 /* Is there an unacknowledged ALARM_LOCAL_WRITE for the server with this address? */
 bool servers_has_write_alarm(const struct state *s, const char *address);
 /* Can `cut` (see struct source_change) be the unacknowledged tail of this replaced server? */

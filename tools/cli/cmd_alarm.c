@@ -1,12 +1,23 @@
 /* cmd_alarm.c: `holdfast alarm …`: the alarms that the cluster stores. */
 #include "tools/cli/cli.h"
 
+#include "tools/common/client/grid.h"
+
 #include <limits.h>
 #include <stdio.h>
 
 int cmd_alarm_list(struct cli *cli)
 {
-    return cli_list(cli, "SHOW ALARMS", "There are no alarms.");
+    static const char *const titles[] = {"id",    "kind",   "state", "acknowledged", "since",
+                                         "until", "source", "text",  "from gtid",    "to gtid"};
+    LOCAL_RESULT(r);
+    int rv = node_query(&cli->node, "SHOW ALARMS", &r);
+    if (!rv && r.nrows && !cli->json) {
+        grid_print_rows(&cli->out, &r, titles, sizeof titles / sizeof *titles, 0);
+    } else if (!rv) {
+        cli_print_rows(cli, &r, "There are no alarms.");
+    }
+    return rv;
 }
 
 int cmd_alarm_ack(struct cli *cli)

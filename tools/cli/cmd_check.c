@@ -88,7 +88,7 @@ static int check_only_source(struct cli *cli)
     } else if (!rv) {
         static const enum answer_column shown[] = {SOURCE_CHECK_Name, SOURCE_CHECK_State,
                                                    SOURCE_CHECK_Value, SOURCE_CHECK_Wanted};
-        out_named_columns(&cli->out, &r, shown, sizeof shown / sizeof *shown, NULL);
+        out_named_columns(&cli->out, &r, shown, sizeof shown / sizeof *shown);
         check_print_advice(&cli->out, &r);
     }
     return check_outcome(cli, rv, check_settings_block(&r));

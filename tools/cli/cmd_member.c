@@ -35,7 +35,14 @@ enum {
 
 int cmd_member_list(struct cli *cli)
 {
-    return cli_list(cli, "SHOW CLUSTER MEMBERS", "The cluster has no members yet.");
+    LOCAL_RESULT(r);
+    int rv = node_query(&cli->node, "SHOW CLUSTER MEMBERS", &r);
+    if (!rv && r.nrows && !cli->json) {
+        status_put_members(&cli->out, &r, 0);
+    } else if (!rv) {
+        cli_print_rows(cli, &r, "The cluster has no members yet.");
+    }
+    return rv;
 }
 
 /* ---- changes ---- */

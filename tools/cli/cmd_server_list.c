@@ -10,6 +10,7 @@
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
+#include "tools/common/client/grid.h"
 #include "tools/common/client/topology.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/procedure/known_servers.h"
@@ -242,109 +243,94 @@ static void listing_put_json(struct buf *out, const struct server_listing *l)
 
 /* ---- text ---- */
 
-enum { ID, ADDRESS, ROLE, STATE, DATA, GATE, NODE, REPLICATION, LAG, UNSENT, ACCOUNT, CELLS };
-
 static void listing_describe(const struct server_listing *l, const struct server_line *line,
-                             struct buf *cells)
+                             struct grid *grid)
 {
     const struct topology_item *item = line->item;
+    const char *stored = RECORD(SERVER_State) ? RECORD(SERVER_State) : "",
+               *connection = CONNECTION(REPLICA_State) ? CONNECTION(REPLICA_State) : "";
+    bool is_source = item->kind == TOPOLOGY_SOURCE && item != &NOT_OBSERVED,
+         is_recorded = line->record != NO_ROW;
     uint64_t node = listing_node(l, line), unsent;
-    const char *texts[CELLS] = {[ID] = line->server_id,
-                                [ADDRESS] = line->address,
-                                [ROLE] = line->role,
-                                [STATE] = RECORD(SERVER_State),
-                                [DATA] = RECORD(SERVER_Data),
-                                [GATE] = RECORD(SERVER_Gate),
-                                [REPLICATION] = item->replication == REPLICATION_UNKNOWN
-                                                    ? CONNECTION(REPLICA_State)
-                                                    : REPLICATION_STATE_NAMES[item->replication],
-                                [ACCOUNT] = CONNECTION(REPLICA_Account)};
-    for (size_t c = 0; c < CELLS; c++) {
-        out_text(&cells[c], "", texts[c] ? texts[c] : "", "");
+    if (line->address[0]) {
+        grid_add(grid, line->address);
+    } else {
+        grid_printf(grid, "server_id %s", line->server_id);
     }
-    if (value_is_yes(RECORD(SERVER_Candidate)) && item->kind == TOPOLOGY_REPLICA) {
-        buf_str(&cells[ROLE], ", candidate");
-    }
-    if (node) {
-        buf_printf(&cells[NODE], "%" PRIu64, node);
-    }
+    grid_add(grid, is_source ? "source"
+                   : is_recorded
+                       ? topology_role_word(stored, value_is_yes(RECORD(SERVER_Candidate)))
+                       : line->role);
+    grid_add(grid, !is_source ? topology_state_word(stored, item->replication, connection)
+                   : strcmp(stored, SERVER_STATE_NAMES[STATE_SOURCE]) ? stored
+                                                                      : "");
+    grid_printf(grid, "%.0" PRIu64, node); /* 0 prints nothing */
     if (item->has_lag) {
-        buf_printf(&cells[LAG], "%s%" PRIu64 " s", item->lag_is_exact ? "" : ">= ", item->lag);
-    } else if (strcmp(line->role, SERVER_ROLE_NAMES[SERVER_SOURCE]) != 0) {
-        buf_str(&cells[LAG], "unknown");
+        grid_printf(grid, "%s%" PRIu64 " s", item->lag_is_exact ? "" : ">= ", item->lag);
+    } else {
+        grid_add(grid, is_source ? "" : "unknown");
     }
-    if (CONNECTION(REPLICA_Unsent_bytes) &&
-        units_parse_number(CONNECTION(REPLICA_Unsent_bytes), &unsent)) {
-        buf_str(&cells[UNSENT], units_size_text(unsent).text);
-    }
+    bool has_unsent = CONNECTION(REPLICA_Unsent_bytes) &&
+                      units_parse_number(CONNECTION(REPLICA_Unsent_bytes), &unsent);
+    grid_add(grid, has_unsent ? units_size_text(unsent).text : "");
+    grid_add(grid, RECORD(SERVER_Data));
+    grid_add(grid, RECORD(SERVER_Gate));
+    grid_add(grid, line->server_id);
+    /* The cluster names the account of a recorded server itself, so that would only be another
+     * name. */
+    grid_add(grid, is_recorded ? "" : CONNECTION(REPLICA_Account));
 }
 
 static void listing_put_table(struct buf *b, const struct server_listing *l)
 {
-    static const char *const titles[CELLS] = {"SERVER ID", "ADDRESS", "ROLE",   "STATE",
-                                              "DATA",      "GATE",    "NODE",   "REPLICATION",
-                                              "LAG",       "UNSENT",  "ACCOUNT"};
-    size_t n = (l->n + 1) * CELLS, width[CELLS] = {0};
-    struct buf *cells = mem_array(n, sizeof *cells);
-    for (size_t i = 0; i < n; i++) {
-        buf_init(&cells[i], CLI_STATEMENT_MAX);
-        buf_str(&cells[i], i < CELLS ? titles[i] : "");
-    }
+    static const char *const titles[] = {"address", "role", "state", "node", "lag",
+                                         "unsent",  "data", "gate",  "id",   "account"};
+    LOCAL_GRID(grid, titles);
     for (size_t i = 0; i < l->n; i++) {
-        listing_describe(l, &l->lines[i], cells + (i + 1) * CELLS);
+        listing_describe(l, &l->lines[i], &grid);
     }
-    for (size_t i = 0; i < n; i++) {
-        width[i % CELLS] = cells[i].len > width[i % CELLS] ? cells[i].len : width[i % CELLS];
-    }
-    for (size_t i = 0; i < n; i++) {
-        bool is_last = i % CELLS == CELLS - 1;
-        buf_printf(b, "%-*s%s", is_last ? 0 : (int)width[i % CELLS],
-                   cells[i].len ? buf_cstr(&cells[i]) : "-", is_last ? "\n" : "  ");
-        buf_free(&cells[i]);
-    }
-    mem_free(cells);
+    grid_print(b, &grid, 0);
 }
 
 /* Appends the facts that only some servers have. */
 static void listing_put_notes(struct buf *b, const struct server_listing *l,
                               const struct server_line *line)
 {
-    const char *id = line->server_id, *differences = unless_empty(RECORD(SERVER_Differences));
+    LOCAL_STR(name) = line->address[0] ? mem_str(line->address)
+                                       : mem_printf("server_id %s", line->server_id);
+    const char *differences = unless_empty(RECORD(SERVER_Differences));
     const struct topology_item *item = line->item;
     if (unless_empty(RECORD(SERVER_Refusal))) {
-        buf_printf(b, "Server %s is refused: ", id);
-        out_text(b, "", RECORD(SERVER_Refusal), "\n");
+        grid_put_note(b, 0, "%s is refused: %s", name, RECORD(SERVER_Refusal));
     }
     if (item->error[0]) {
-        buf_printf(b, "Server %s: ", id);
-        out_text(b, "", item->error, "\n");
+        grid_put_note(b, 0, "%s: %s", name, item->error);
     }
     if (!item->node && item->upstream[0]) {
-        buf_printf(b, "Server %s reads from ", id);
-        out_text(b, "", item->upstream, ".\n");
+        grid_put_note(b, 0, "%s reads from %s.", name, item->upstream);
     }
     if (item->delay) {
-        buf_printf(b, "Server %s is intentionally delayed by %" PRIu64 " s.\n", id, item->delay);
+        grid_put_note(b, 0, "%s is intentionally delayed by %" PRIu64 " s.", name, item->delay);
     }
     const char *priority = RECORD(SERVER_Priority);
     if (priority && strcmp(priority, "0") != 0) {
-        buf_printf(b, "Server %s has priority %s.\n", id, priority);
+        grid_put_note(b, 0, "%s has priority %s.", name, priority);
     }
     if (differences || unless_empty(RECORD(SERVER_Verified_seconds_ago))) {
         char verified[40];
         topology_describe_verification(&l->records, line->record, verified, sizeof verified);
-        buf_printf(b, "Server %s: %s%s", id, differences ? "" : "fully verified ", verified);
-        out_text(b, differences ? " in " : "", differences ? differences : "", ".\n");
+        grid_put_note(b, 0, "%s: %s%s%s%s.", name, differences ? "" : "fully verified ", verified,
+                      differences ? " in " : "", differences ? differences : "");
     }
     int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
                                      rows_text(&l->records, line->record, SERVER_Durability));
     if (durability > SYNC_DURABLE) {
-        buf_printf(b, "Server %s %s.\n", id,
-                   durability == SYNC_RELAXED ? "is relaxed: only the nodes sync its commits"
-                                              : "has lost its unsynced writes");
+        grid_put_note(b, 0, "%s %s.", name,
+                      durability == SYNC_RELAXED ? "is relaxed: only the nodes sync its commits"
+                                                 : "has lost its unsynced writes");
     }
     if (value_is_yes(RECORD(SERVER_Filtered))) {
-        buf_printf(b, "Server %s cannot become the source: " KNOWN_SERVER_FILTERED ".\n", id);
+        grid_put_note(b, 0, "%s cannot become the source: " KNOWN_SERVER_FILTERED ".", name);
     }
 }
 
@@ -361,8 +347,8 @@ static void listing_put_text(struct buf *b, const struct server_listing *l)
     for (size_t i = 0; i < l->alarms.nrows; i++) {
         const char *address = listing_errant_address(l, i);
         if (address) {
-            out_text(b, "Errant replica ", address, ": ");
-            out_text(b, "", rows_text(&l->alarms, i, ALARM_Text), "\n");
+            grid_put_note(b, 0, "Errant replica %s: %s", address,
+                          rows_text(&l->alarms, i, ALARM_Text));
         }
     }
 }

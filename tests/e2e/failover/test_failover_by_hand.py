@@ -75,7 +75,7 @@ class Site:
 
     def errant_line(self, node, server):
         """What `server list` says about a server's errant transactions, or ""."""
-        lines = node.holdfast("server", "list", quiet=True).out.splitlines()
+        lines = node.holdfast("server", "list", quiet=True).out.replace("\n  ", " ").splitlines()
         return next((line for line in lines if f"{server.address}: it has " in line), "")
 
 

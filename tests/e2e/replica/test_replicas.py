@@ -278,8 +278,8 @@ def test_the_lag_is_that_of_what_is_applied(world, protected):
     [stopped] = problems(cluster, "replica_stopped")
     assert stopped["subject"] == replica.address
     assert "intentionally" in stopped["action"] and "START REPLICA" not in stopped["action"]
-    assert f'holdfast_replica_delay_seconds{{replica="{other.port}"}} 600' in node.get("/metrics").text
-    assert float(re.search(rf'holdfast_replica_lag_seconds{{replica="{replica.port}"}} (\S+)', node.get("/metrics").text)[1]) > 6
+    assert f'holdfast_replica_delay_seconds{{address="{other.address}",replica="{other.port}"}} 600' in node.get("/metrics").text
+    assert float(re.search(rf'holdfast_replica_lag_seconds{{.*,replica="{replica.port}"}} (\S+)', node.get("/metrics").text)[1]) > 6
     assert min(seen(node, each)["connection"]["lag_seconds"] for each in (replica, other)) > 6
     text = node.holdfast("server", "list").out
     assert "delayed by 600 s" in text and "applier stopped" in text

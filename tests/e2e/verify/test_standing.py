@@ -40,7 +40,7 @@ def wait_listed(topology, server, value, field="verification"):
 
 def verified_at(topology, server):
     metrics = topology.cluster.leader().get("/metrics").text
-    return int(re.search(rf'replica_verified_timestamp_seconds{{replica="{server.port}"}} (\d+)', metrics)[1])
+    return int(re.search(rf'replica_verified_timestamp_seconds{{.*,replica="{server.port}"}} (\d+)', metrics)[1])
 
 
 def verify_continuously(topology):

@@ -113,8 +113,7 @@ static void status_for_people(void)
     UNIT_TRUE(cli_has(&r.out, "\nleader:        1\n"));
     UNIT_TRUE(cli_has(
         &r.out,
-        "ID  ADDRESS         ROLE   STATE   VERSION  APPLIED  SELF  LAG  SEEN  DISK MS  COMMIT MS  NOTE  GOAL  SITE\n"
-        "   1  127.0.0.1:4307  voter  leader  0.1.0         42  yes   -    -     -        -          -     -     -\n"));
+        "  ID  ADDRESS         ROLE   STATE   VERSION\n  1   127.0.0.1:4307  voter  leader  0.1.0\n"));
     UNIT_TRUE(cli_has(&r.out, "  acknowledged:  mysql-bin.000002:4711\n"));
     UNIT_TRUE(cli_has(&r.out, "Replica connections:\n  none\n"));
     EXPECT(
@@ -589,7 +588,7 @@ static void history_shows_accepted_losses(void)
         "SHOW STATUS", "Variable_name\tValue\nHoldfast_leader_id\t" id \
     }
 #define SERVER_ROWS \
-    "Server_id#\tAddress\tRole\tCandidate\tGate\tState\tData\n2\tdb2\treplica\tyes\tyes\ts\td"
+    "Server_id#\tAddress\tRole\tCandidate\tGate\tState\tData\n2\tdb2\treplica\tyes\tyes\treplica\td"
 #define TOPOLOGY_ROWS \
     "Kind\tId#\tAddress\tRole\tNode#\tKnown\tCandidate\tReplication\tLag_seconds#\tLag_exact\n" \
     "source\t1\tdb1\tsource\t\\N\t\\N\t\\N\t\\N\t\\N\t\\N\n" \
@@ -609,14 +608,14 @@ static void server_list_has_one_line_for_each(void)
                         "5\tloss_window\tno\tdb6\t0-6-1\tanother thing"});
     struct ran r = cli_run("", "-S", node.socket, "server", "list", NULL);
     UNIT_TRUE(!cli_has(&r.out, "db5") && !cli_has(&r.out, "db6"));
-    EXPECT(
-        r, 0,
-        "2          db2      replica, candidate  s      d     yes   3     replicating  9 s      -       repl\n"
-        "1          db1      source              -      -     -     -     -            -        -       -\n"
-        "2          c:1      reader              -      -     -     1     gone         unknown  -       cdc\n"
-        "-          db4      reader              -      -     -     -     -            unknown  -       -\n"
-        "Errant replica db4: it has one\n",
-        "");
+    EXPECT(r, 0,
+           "ADDRESS  ROLE       STATE        NODE  LAG      DATA  GATE  ID  ACCOUNT\n"
+           "db2      candidate  replicating  3     9 s      d     yes   2\n"
+           "db1      source     -            -     -        -     -     1\n"
+           "c:1      reader     gone         1     unknown  -     -     2   cdc\n"
+           "db4      reader     unknown      -     unknown\n"
+           "Errant replica db4: it has one\n",
+           "");
     r = cli_run("", "-S", node.socket, "--format=json", "server", "list", NULL);
     UNIT_TRUE(cli_has(&r.out, "\"gtids\": \"0-4-7\"") && cli_has(&r.out, "\"lag_seconds\": 9"));
     EXPECT(r, 0, "\"confirmed\": true", "");
@@ -635,6 +634,52 @@ static void server_list_needs_no_leader(void)
     struct ran r = cli_run("", "-S", node.socket, "--format=json", "server", "list", NULL);
     UNIT_TRUE(cli_has(&r.out, "\"data\": \"d\""));
     EXPECT(r, 0, "\"confirmed\": false", "out of date");
+    fake_node_stop(&node);
+}
+
+#define LONG_NAME "db-orders-02" DOMAIN
+#define LONG_GTIDS \
+    "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,4e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,5e11fa47-71ca-11e1-9e33-c80aa9429562:1-5"
+#define LONG_TEXT "some words " LONG_NAME " and more words " LONG_GTIDS " until the very last word"
+
+/* Its lines have to fit 100 columns, and to contain all of `wanted` apart from line breaks. */
+static void expect_narrow(struct ran r, const char *wanted)
+{
+    LOCAL_BUF(joined, 1 << 16);
+    size_t column = 0;
+    for (const char *c = buf_cstr(&r.out); *c; c++) {
+        column = *c == '\n' ? 0 : column + 1;
+        UNIT_REQUIRE(column <= 100);
+        buf_bytes(&joined, c, *c != '\n' && *c != ' ');
+    }
+    UNIT_TRUE(cli_has(&joined, wanted));
+    cli_ran_free(&r);
+}
+
+static void lists_fit_100_columns_and_lose_nothing(void)
+{
+    START(
+        node, LEADER_IS("1"),
+        {"SHOW ALARMS",
+         "Id#\tKind\tSince\tSource\tFrom_gtid\tText\n3\tloss_accepted\t2026-01-01T00:00:00Z\t" LONG_NAME
+         "\t" LONG_GTIDS "\t" LONG_TEXT},
+        {"SHOW SOURCE CHANGES", "Kind\tOld\tNew\tCut\tCause\tWrites_down_ms#\nauto\t" LONG_NAME
+                                "\t" LONG_NAME "\t" LONG_GTIDS "\tit broke\t4250"},
+        {"SHOW CLUSTER MEMBERS",
+         "Id#\tAddress\tClient_address\tNote\n1\t" LONG_NAME "\t" LONG_NAME "\t" LONG_TEXT},
+        {"SHOW SERVERS", "Server_id#\tAddress\tCandidate\tState\tRefusal\n2\t" LONG_NAME
+                         "\tyes\tdeposed\t" LONG_TEXT},
+        {"SHOW TOPOLOGY",
+         "Kind\tId#\tAddress\tKnown\tCandidate\tReplication\nreplica\t2\t" LONG_NAME
+         "\tyes\tyes\tunreachable"},
+        {"SHOW CLUSTER REPLICAS", "Node#"});
+    expect_narrow(cli_run("", "-S", node.socket, "alarm", "list", NULL),
+                  LONG_GTIDS "untiltheverylastword");
+    expect_narrow(cli_run("", "-S", node.socket, "history", NULL), "automaticfailover4.2s");
+    expect_narrow(cli_run("", "-S", node.socket, "member", "list", NULL),
+                  LONG_GTIDS "untiltheverylastword");
+    expect_narrow(cli_run("", "-S", node.socket, "server", "list", NULL),
+                  LONG_NAME "oldsourceunreachable");
     fake_node_stop(&node);
 }
 
@@ -770,4 +815,5 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(logs_are_verified_file_by_file), UNIT_TEST(events_are_asked_for_as_told),
           UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(history_shows_accepted_losses),
           UNIT_TEST(server_list_has_one_line_for_each), UNIT_TEST(server_list_needs_no_leader),
+          UNIT_TEST(lists_fit_100_columns_and_lose_nothing),
           UNIT_TEST(alarms_are_listed_and_acknowledged), UNIT_TEST(sql_is_sent_as_it_is))

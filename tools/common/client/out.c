@@ -100,7 +100,7 @@ static bool out_is_number(const struct result *r, size_t column)
 
 /* Formats a cell as it will be printed. Row SIZE_MAX: the title. */
 static void out_format_cell(struct buf *cell, const struct result *r, size_t row, size_t column,
-                            enum out_titles titles, out_translate *translate)
+                            enum out_titles titles)
 {
     size_t n;
     buf_reset(cell);
@@ -118,8 +118,6 @@ static void out_format_cell(struct buf *cell, const struct result *r, size_t row
         buf_str(cell, titles == TITLES_RAW ? "NULL" : "-");
     } else if (n == 0 && titles == TITLES_HUMAN) {
         buf_str(cell, "-");
-    } else if (translate) {
-        out_text(cell, "", translate(result_column_name(r, column), value), "");
     } else {
         out_plain(cell, value, n);
     }
@@ -131,14 +129,13 @@ void out_table(struct buf *b, const struct result *r, enum out_titles titles, un
 }
 
 static void out_put_table(struct buf *b, const struct result *r, const size_t *columns,
-                          size_t n_columns, enum out_titles titles, unsigned indent,
-                          out_translate *translate)
+                          size_t n_columns, enum out_titles titles, unsigned indent)
 {
     LOCAL_BUF(cell, b->max);
     size_t *width = mem_array(n_columns, sizeof *width);
     for (size_t line = 0; line <= r->nrows; line++) {
         for (size_t i = 0; i < n_columns; i++) {
-            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles, translate);
+            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles);
             size_t n = out_count_characters(buf_cstr(&cell), cell.len);
             width[i] = n > width[i] ? n : width[i];
         }
@@ -146,7 +143,7 @@ static void out_put_table(struct buf *b, const struct result *r, const size_t *c
     for (size_t line = 0; line <= r->nrows; line++) {
         out_put_spaces(b, indent);
         for (size_t i = 0; i < n_columns; i++) {
-            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles, translate);
+            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles);
             size_t room = width[i] - out_count_characters(buf_cstr(&cell), cell.len);
             bool right = out_is_number(r, columns[i]), last = i + 1 == n_columns;
             out_put_spaces(b, right ? room : 0);
@@ -168,12 +165,12 @@ void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum o
     for (size_t i = 0; i < n_columns; i++) {
         columns[i] = i;
     }
-    out_put_table(b, r, columns, n_columns, titles, indent, NULL);
+    out_put_table(b, r, columns, n_columns, titles, indent);
     mem_free(columns);
 }
 
 void out_named_columns(struct buf *b, const struct result *r, const enum answer_column *names,
-                       size_t n, out_translate *translate)
+                       size_t n)
 {
     size_t *columns = mem_array(n, sizeof *columns);
     for (size_t i = 0; i < n; i++) {
@@ -181,7 +178,7 @@ void out_named_columns(struct buf *b, const struct result *r, const enum answer_
         CHECK(column >= 0);
         columns[i] = (size_t)column;
     }
-    out_put_table(b, r, columns, n, TITLES_HUMAN, 0, translate);
+    out_put_table(b, r, columns, n, TITLES_HUMAN, 0);
     mem_free(columns);
 }
 

@@ -36,11 +36,9 @@ void out_table(struct buf *b, const struct result *r, enum out_titles titles, un
 void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum out_titles titles,
                  unsigned indent);
 
-/* A table of `n` columns of an answer. `translate` returns the text to print for a value, and may
- * be NULL. */
-typedef const char *out_translate(const char *column, const char *value);
+/* A table of `n` columns of an answer. */
 void out_named_columns(struct buf *b, const struct result *r, const enum answer_column *names,
-                       size_t n, out_translate *translate);
+                       size_t n);
 /* Appends each row as lines "name: value". */
 void out_vertical(struct buf *b, const struct result *r);
 

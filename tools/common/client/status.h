@@ -25,6 +25,9 @@ void status_begin_check(struct buf *out, enum status_check state); /* "HOLDFAST 
  * it runs another version. A caller that decides something must treat that as an error. */
 const char *status_value(const struct result *status, enum status_variable variable);
 
+/* The answer to SHOW CLUSTER MEMBERS, as a table. */
+void status_put_members(struct buf *b, const struct result *members, size_t indent);
+
 /* ---- status_source.c ---- */
 
 /* Print what is known about the source. `replica` is the answer to SHOW REPLICA STATUS, whose

@@ -36,10 +36,14 @@ static void put_wrapped(struct buf *b, size_t width, size_t indent, size_t hangi
     for (const char *line = text; *line; indent = hanging) {
         size_t n = 0;
         while (line[n]) {
-            /* A command within the text counts as one word, up to the next punctuation mark. */
+            /* A command within the text counts as one word, up to the next punctuation mark, if it
+             * fits a line. */
             const char *word = line + n + (line[n] == ' ');
             word += *word == '(';
-            word += strncmp(word, "holdfast ", strlen("holdfast ")) ? 0 : strcspn(word, ".,;)");
+            size_t command = strncmp(word, "holdfast ", strlen("holdfast "))
+                                 ? 0
+                                 : strcspn(word, ".,;)");
+            word += indent + command < SCREEN_WIDTH ? command : 0;
             size_t end = (size_t)(word - line) + strcspn(word, " ");
             if (n && indent + end > width) {
                 break;
@@ -235,14 +239,12 @@ static bool describe_replica(const struct report *r, size_t row, struct table_li
 {
     const char *state = stored_state(r, row);
     bool is_known = value_is_yes(ITEM(TOPOLOGY_Known));
-    if (!strcmp(state, "replica")) {
-        bool is_observed = strcmp(ITEM(TOPOLOGY_Replication),
-                                  REPLICATION_STATE_NAMES[REPLICATION_UNKNOWN]);
-        state = is_observed || !ITEM(TOPOLOGY_State)[0] ? ITEM(TOPOLOGY_Replication)
-                                                        : ITEM(TOPOLOGY_State);
-    }
-    SET(ROLE, "%s", value_is_yes(ITEM(TOPOLOGY_Candidate)) ? "candidate" : "replica");
-    SET(STATE, "%s", state);
+    int seen = state_name_find(REPLICATION_STATE_NAMES, REPLICATION_STATES,
+                               ITEM(TOPOLOGY_Replication));
+    SET(ROLE, "%s", topology_role_word(state, value_is_yes(ITEM(TOPOLOGY_Candidate))));
+    SET(STATE, "%s",
+        topology_state_word(state, seen < 0 ? REPLICATION_UNKNOWN : (enum replication_state)seen,
+                            ITEM(TOPOLOGY_State)));
     if (!is_known) {
         SET(ADDRESS, "%s (id %s)", ITEM(TOPOLOGY_Address), ITEM(TOPOLOGY_Id));
     }
@@ -261,35 +263,17 @@ static bool describe_replica(const struct report *r, size_t row, struct table_li
 
 static void put_table(struct buf *b, const struct table_line *lines, size_t n)
 {
-    size_t width[CELLS] = {0}, total = 0;
-    bool has_verified = false;
-    for (size_t i = 0; i < n; i++) {
-        for (size_t c = 0; c < CELLS; c++) {
-            size_t length = strlen(lines[i].cell[c]);
-            width[c] = length > width[c] ? length : width[c];
-        }
-        has_verified |= i && lines[i].cell[VERIFIED][0];
+    static const char *const titles[CELLS] = {"role", "address", "state", "lag", "verified"};
+    LOCAL_GRID(grid, titles);
+    for (size_t i = 0; i < n * CELLS; i++) {
+        grid_add(&grid, lines[i / CELLS].cell[i % CELLS]);
     }
-    for (size_t c = 0; c < CELLS; c++) {
-        total += width[c] + (c ? 2 : 0);
-    }
-    has_verified &= total <= SCREEN_WIDTH; /* `server list` shows it too */
-    for (size_t i = 0; i < n; i++) {
-        size_t last = has_verified && lines[i].cell[VERIFIED][0] ? VERIFIED
-                      : lines[i].cell[LAG][0]                    ? LAG
-                                                                 : STATE;
-        for (size_t c = 0; c < last; c++) {
-            out_text(b, "", lines[i].cell[c], "  ");
-            buf_printf(b, "%*s", (int)(width[c] - strlen(lines[i].cell[c])), "");
-        }
-        out_text(b, "", lines[i].cell[last], "\n");
-    }
+    grid_print(b, &grid, 0);
 }
 
 static void put_topology(struct buf *b, const struct report *r)
 {
     struct table_line *lines = mem_array(r->topology.rows.nrows + 1, sizeof *lines), *line = lines;
-    *line++ = (struct table_line){{"ROLE", "ADDRESS", "STATE", "LAG", "VERIFIED"}};
     for (size_t row = 0; row < r->topology.rows.nrows; row++) {
         *line = (struct table_line){{""}};
         SET(ADDRESS, "%s", ITEM(TOPOLOGY_Address));
@@ -362,12 +346,20 @@ static void status_put_archive(struct buf *b, const struct result *status)
     out_pair(b, 2, width, "lag (s)", status_shown(status, STATUS_archive_lag_seconds));
 }
 
+void status_put_members(struct buf *b, const struct result *members, size_t indent)
+{
+    static const char *const titles[] = {"id",   "address", "role",      "state", "version",
+                                         "lag",  "disk ms", "commit ms", "site",  "client address",
+                                         "goal", "note"};
+    grid_print_rows(b, members, titles, sizeof titles / sizeof *titles, indent);
+}
+
 void status_print_details(struct buf *b, const struct report *r)
 {
     buf_str(b, "\n");
     status_put_node(b, &r->own);
     if (status_begin_part(b, "Members", &r->members)) {
-        out_table(b, &r->members.rows, TITLES_HUMAN, 2);
+        status_put_members(b, &r->members.rows, 2);
     }
     buf_str(b, "\nSource:\n");
     if (status_shown(r->status, STATUS_source)[0]) {
@@ -379,6 +371,9 @@ void status_print_details(struct buf *b, const struct report *r)
         status_put_archive(b, r->status);
     }
     if (status_begin_part(b, "Replica connections", &r->replicas)) {
-        out_table(b, &r->replicas.rows, TITLES_HUMAN, 2);
+        static const char *const titles[] = {"node",     "server id",    "address",     "account",
+                                             "state",    "unsent bytes", "lag seconds", "file",
+                                             "position", "since"};
+        grid_print_rows(b, &r->replicas.rows, titles, sizeof titles / sizeof *titles, 2);
     }
 }

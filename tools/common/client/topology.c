@@ -76,6 +76,33 @@ bool topology_is_awaited(const struct topology_item *item)
            (item->known || strcmp(item->state, REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0);
 }
 
+/* A server is called a candidate only while its state lets it be promoted. */
+const char *topology_role_word(const char *stored, bool is_candidate)
+{
+    switch (state_name_find(SERVER_STATE_NAMES, SERVER_STATES, stored)) {
+    case STATE_DEMOTED:
+    case STATE_DEPOSED:
+    case STATE_DETACHED:
+    case STATE_REJOINING:
+    case STATE_BLOCKED: return "old source";
+    case STATE_REFUSED: return "replica";
+    default: return is_candidate ? "candidate" : "replica";
+    }
+}
+
+/* That a server is down explains why it has not rejoined, unless it was refused anyway. */
+const char *topology_state_word(const char *stored, enum replication_state seen,
+                                const char *connection)
+{
+    int state = state_name_find(SERVER_STATE_NAMES, SERVER_STATES, stored);
+    if (state == STATE_BLOCKED || state == STATE_REFUSED ||
+        (stored[0] && state != STATE_REPLICA && seen != REPLICATION_UNREACHABLE)) {
+        return stored;
+    }
+    return seen == REPLICATION_UNKNOWN && connection[0] ? connection
+                                                        : REPLICATION_STATE_NAMES[seen];
+}
+
 void topology_describe_verification(const struct result *rows, size_t row, char *text, size_t size)
 {
     const char *match = rows_text(rows, row, TOPOLOGY_Verification),

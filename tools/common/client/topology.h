@@ -40,6 +40,12 @@ void topology_free(struct topology *t);
  * that has left, or for a replica that is delayed on purpose. */
 bool topology_is_awaited(const struct topology_item *item);
 
+/* The one word for the role of a replica, and the one for its state. `stored` is the column State
+ * of SHOW SERVERS, and `connection` its state on a node; either may be "". */
+const char *topology_role_word(const char *stored, bool is_candidate);
+const char *topology_state_word(const char *stored, enum replication_state seen,
+                                const char *connection);
+
 /* "12 min ago", "no" or "differs", for a row of SHOW TOPOLOGY or SHOW SERVERS; "": unknown. */
 void topology_describe_verification(const struct result *rows, size_t row, char *text, size_t size);
 
