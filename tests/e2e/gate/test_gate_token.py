@@ -1,6 +1,8 @@
 """`holdfast gate install TOKEN`, without systemd. test_gate_systemd.py has the same with it."""
 import json
+import os
 import re
+import shutil
 
 from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, Topology, check_refusal, flavours, wait_for, wait_until
 from harness.node import Node
@@ -57,6 +59,36 @@ class Site:
         self.source.gate_file = self.credentials()
         self.source.restart()
         wait_until(lambda: not self.source.read_only)
+
+
+@flavours(full=MARIADB)
+def test_status_works_on_a_database_host(world):
+    site = Site(world)
+    site.ops("account")
+    site.install(site.token())
+
+    def status(*words, user=None):
+        return world.run(*["setpriv", f"--reuid={user}"] * bool(user), built("holdfast"), "status", *words, check=False,
+                         env={"HOLDFAST_DIR": str(site.dir), "HOME": "/nonexistent"})
+
+    site.cluster.wait_protected()
+    text = status().out
+    assert text.startswith("protected: yes\n") and "unknown" not in text.partition("Problems:")[2], text
+    assert all(node.address in text for node in site.cluster)
+    document = json.loads(status("--format", "json").out)
+    assert (document["problems"], document["replicas"], len(document["members"])) == ([], [], 3)
+
+    # With systemd the file is here. It names only the node of the token, but the list beside it has all.
+    credentials = site.credentials().rename(site.dir / "gate-mariadb.cnf")
+    site.cluster[1].kill()
+    wait_until(lambda: status().out.startswith("protected: yes, but node 1 "))
+    if os.geteuid() == 0:
+        world.dir.chmod(0o755)
+        check_refusal(status("--format", "json", user="nobody"), "needs_root")
+
+    shutil.copy(credentials, site.dir / "gate-other.cnf")
+    check_refusal(status("--format", "json"), "usage: gate-mariadb.cnf(.|\n)*gate-other.cnf")
+    assert status("--check").status == 3
 
 
 @flavours(default=MARIADB, soak=BOTH)

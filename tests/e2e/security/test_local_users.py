@@ -117,6 +117,17 @@ def test_the_servers_user_cannot_pass_off_a_directory_of_root_as_the_data_direct
     assert not list(world.dir.rglob("holdfast-gate.open")) and result.status == 1
 
 
+@pytest.mark.full
+def test_status_uses_the_gates_credentials_only_as_their_owner(world, victim):
+    """The server's user chooses the file of ssl-ca. Root would open it."""
+    gates = world.dir / "gates"
+    gates.mkdir()
+    world.file("gates/gate-mysql.cnf", f"[client]\nhost = 127.0.0.1:1\nuser = gate_1\nssl-ca = {victim}\n")
+    shutil.chown(gates / "gate-mysql.cnf", NOBODY, NOBODY)
+    result = world.run(built("holdfast"), "status", env={"HOLDFAST_DIR": str(gates)}, check=False)
+    assert f"{victim}: Permission denied" in result.err
+
+
 def test_root_follows_no_link_in_place_of_the_gates_credentials(world, victim):
     data, config = made_up_server(world)
     victim.write_text(f"[client]\n{CANARY}")

@@ -676,7 +676,7 @@ static void roles_decide(void)
         const char *text;
         uint32_t roles; /* one of these roles is enough; 0: no role is needed */
     } cases[] = {
-        {"SHOW CLUSTER MEMBERS", SQL_MONITOR},
+        {"SHOW CLUSTER MEMBERS", SQL_MONITOR | ROLE_GATE},
         {"SHOW REPLICA STATUS", SQL_MONITOR},
         {"SHOW SLAVE STATUS", SQL_MONITOR},
         {"SHOW BINARY LOG STATUS", SQL_MONITOR},
