@@ -1,4 +1,5 @@
-/* history.c: commits per second and ACK times during the last hour, for the status page.
+/* history.c: commits per second, ACK times and replica lag during the last hour, for the status
+ * page.
  *
  * The leader has only counters of all commits since its start. So every HISTORY_STEP_S seconds this
  * program notes them, and the differences give the rate and the times in between. While no node
@@ -63,6 +64,23 @@ static double quantile_ms(const struct sample *from, const struct sample *to, do
     return all > 0 ? lower * 1000 : -1;
 }
 
+/* The lag of the replica that lags most, beyond its intended delay. -1: no lag is known. */
+static double read_highest_lag(struct node *node)
+{
+    LOCAL_RESULT(r);
+    double highest = -1;
+    (void)node_try(node, "SHOW TOPOLOGY", &r);
+    for (size_t i = 0; i < r.nrows; i++) {
+        const char *lag = rows_text(&r, i, TOPOLOGY_Lag_seconds);
+        double unwanted = strtod(lag, NULL) -
+                          strtod(rows_text(&r, i, TOPOLOGY_Delay_seconds), NULL);
+        if (lag[0] && highest < (unwanted > 0 ? unwanted : 0)) {
+            highest = unwanted > 0 ? unwanted : 0;
+        }
+    }
+    return highest;
+}
+
 void history_take_sample(struct history *history, struct node *node)
 {
     struct sample from = history->newest, *to = &history->newest;
@@ -72,12 +90,14 @@ void history_take_sample(struct history *history, struct node *node)
     }
     bool known = from.n_buckets && to->n_buckets && from.term == to->term &&
                  to->transactions >= from.transactions;
+    double lag_s = read_highest_lag(node);
     pthread_mutex_lock(&history->lock);
     history->points[history->next] = (struct history_point){
         .wall = (long long)time(NULL),
         .rate = known ? (to->transactions - from.transactions) / (to->at - from.at) : -1,
         .median_ms = known ? quantile_ms(&from, to, 0.5) : -1,
-        .p99_ms = known ? quantile_ms(&from, to, 0.99) : -1};
+        .p99_ms = known ? quantile_ms(&from, to, 0.99) : -1,
+        .lag_s = lag_s};
     history->next = (history->next + 1) % HISTORY_SAMPLES;
     pthread_mutex_unlock(&history->lock);
 }
@@ -91,8 +111,8 @@ static void put_number(struct buf *text, double value)
     }
 }
 
-/* Answers with [[time, commits per second, median ms, 99th percentile ms], ...]. Unknown values are
- * null. */
+/* Answers with [[time, commits per second, median ms, 99th percentile ms, lag s], ...]. Unknown
+ * values are null. */
 int history_answer(struct watch *watch, struct buf *text)
 {
     struct history *history = &watch->history;
@@ -106,6 +126,7 @@ int history_answer(struct watch *watch, struct buf *text)
             put_number(text, p->rate);
             put_number(text, p->median_ms);
             put_number(text, p->p99_ms);
+            put_number(text, p->lag_s);
             buf_str(text, "]");
             comma = ",";
         }

@@ -62,7 +62,7 @@ struct history {
     /* A ring. Each point describes the time between two samples; a negative value is unknown. */
     struct history_point {
         long long wall; /* the end of that time, in seconds since 1970; 0: there is no point */
-        double rate, median_ms, p99_ms;
+        double rate, median_ms, p99_ms, lag_s;
     } points[HISTORY_SAMPLES];
     size_t next; /* index in `points` */
 };

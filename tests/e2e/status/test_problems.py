@@ -77,7 +77,7 @@ class Outputs:
             assert f"holdfast_problem{{{labels}}} " in self.cluster[p["node_id"]].get("/metrics").text
 
             page = self.browser.text(node)
-            assert kind.replace("_", " ").capitalize() in page and advice in page, page
+            assert re.search(rf"(?i)\|{re.escape(words)}[^|]*\|[^|]*{re.escape(advice)}[^|]*\|\w+ {kind},", page), page
             return p
 
         self.found.add(kind)

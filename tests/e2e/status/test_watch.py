@@ -36,7 +36,7 @@ def metric(node, sample):
 
 
 def has_ack_sample(node):
-    return any(None not in sample for sample in json.loads(node.get("/history.json").text))
+    return any(None not in sample[:4] for sample in json.loads(node.get("/history.json").text))
 
 
 def watch_pids(node):
@@ -204,23 +204,23 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
         wait_until(lambda: has_ack_sample(other))
         scene(browser, "healthy", other, r"\|Protected\|Every commit is on the disks.*nothing to do",
               r"acknowledged\|[0-9.,]+ ms", rf"\|{other.id} \(this one\) follower", rf"\|{leader.id} leader",
-              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected, (nothing left to send|.* not sent yet)", absent="What to do")
+              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected, (nothing left to send|.* not sent yet)", absent=r"Problems\|")
 
         third.kill()
         scene(browser, "dead-node", other, r"\|Protected, with a warning\|.*the next failure stops commits",
-              rf"What to do\|Member unreachable: node {third.id}\|Start holdfastd.*member replace {third.id}",
+              rf"Problems\|Node {third.id} has been unreachable[^|]*\|Start holdfastd.*member replace {third.id}",
               rf"\|{third.id} unreachable")
 
     leader.kill()
     scene(browser, "no-majority", other, r"\|This node sees no leader\|.*Commits are waiting",
-          r"What to do\|No leader\|Start the nodes.*Only if commits hang.*holdfast source release",
+          r"Problems\|Quorum lost[^|]*\|Start the nodes.*Only if commits hang.*holdfast source release",
           rf"\|{leader.id} unreachable", rf"\|{third.id} unreachable", absent="member replace")
 
     cluster.start()
     cluster.wait_protected()
     source.kill()
     scene(browser, "no-source", other, r"\|The source does not answer\|.*is safe",
-          r"What to do\|Source unreachable.*Start the source again.*holdfast failover HOST")
+          r"Problems\|Not following[^|]*\|Start the source again.*holdfast failover HOST")
 
 
 @flavours(full=MARIADB)
@@ -236,7 +236,8 @@ def test_the_page_draws_the_tree_and_the_last_change(world, topology):
     stopped.sql("STOP REPLICA SQL_THREAD")
     topology.load(source)
     text = scene(browser, "tree", node, "Topology: 2 replicas", rf"\|{source.address} source, 1",
-                 rf"\|{stopped.address} replica, candidate, [0-9.]+ applier stopped, lag [1-9]",
+                 r"Highest replica lag\|[1-9]\d* s\|",
+                 rf"\|{stopped.address} candidate, [0-9.]+ applier stopped, lag [1-9]",
                  rf"\|{delayed.address} replica, [0-9.]+ replicating, lag [1-9].*intentionally delayed by 10 min",
                  r"Automatic failover\W*(ready|not possible)", rf"Candidates\W*{stopped.address}\|", "Nobody right now",
                  rf"Recent events.*ago Switchover from {delayed.address} to {source.address}, because", absent=" gone")
@@ -276,5 +277,5 @@ def test_the_page_counts_200_replicas_and_lists_20(world):
                           log="readers.log", stdin=subprocess.PIPE)
     wait_until(lambda: "held" in readers.output, 120)
     text = scene(browser, "200-replicas", cluster[1], r"\|Protected\|", "Topology: 200 replicas",
-                 "200 of 200 are connected", "Show all 200", absent="What to do")
+                 "200 of 200 are connected", "Show all 200", absent=r"Problems\|")
     assert len(re.findall(r"\) replica +connected", text)) == 20
