@@ -17,6 +17,11 @@
 #include <errno.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_ACCOUNT_EXISTS \
+    "the account prometheus exists, so Prometheus has to keep its file holdfast-password. For a new password, first run: holdfast user drop prometheus"
+/* clang-format on */
+
 enum {
     FILE_MAX = 16 << 20, /* bytes */
     LISTEN_S = 5,        /* for a node to start its holdfast-watch */
@@ -226,8 +231,7 @@ static int generate_account(struct cli *cli, const char *dir)
     int rv = OUTCOME_OK;
     if (!node_try(&cli->node, "SHOW GRANTS FOR " PROMETHEUS_ACCOUNT, &grants)) {
         if (access(path, F_OK)) {
-            report_warn(
-                "the account prometheus exists, so Prometheus has to keep its file holdfast-password. For a new password, first run: holdfast user drop prometheus");
+            report_warn(MSG_ACCOUNT_EXISTS);
         }
     } else if (!(rv = random_hex(text, PASSWORD_BYTES))) {
         buf_str(&password, text);
