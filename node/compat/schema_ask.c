@@ -58,7 +58,7 @@ static void offer_binlog_search(const struct schema_question *q, struct reply *r
         size_t n = strlen(reply->message);
         snprintf(
             reply->message + n, sizeof reply->message - n, "%s",
-            ". Or set binlog_row_metadata=FULL on the source: then the binlog contains the columns of each table that is written to");
+            ". Or set binlog_row_metadata=FULL on the source and its candidates: then the binlog contains the columns of each table that is written to");
         reply->loop_values = sql_vars_new();
         /* if this fails because the text is too long, the binlog is not searched */
         (void)sql_vars_set(reply->loop_values, SQL_COLUMNS, q->columns);

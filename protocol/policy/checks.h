@@ -23,7 +23,8 @@ enum danger {
     DANGER_FAILOVER = 4,    /* the server may be unable to become the source, or to hand over */
     DANGER_REWIND = 8,      /* after a crash the source may need a rebuild */
     DANGER_UNDO = 16,       /* a wrong statement may be hard to find, or impossible to take back */
-    DANGER_ROWS = 32        /* rows may be missing although the GTIDs are complete */
+    DANGER_ROWS = 32,       /* rows may be missing although the GTIDs are complete */
+    DANGER_CLIENTS = 64 /* applications may fail on this server, although it works for Holdfast */
 };
 
 /* The table has the effect outside of managed mode; see policy_effect. */
@@ -128,6 +129,7 @@ enum {
     C(binlog_alter_two_phase, ADMIN, OF_BOTH, DANGER_REWIND, WARNS, "after a failover during ALTER TABLE, the replicas keep that table locked, and the old source needs a rebuild", "Set binlog_alter_two_phase = OFF there and in its configuration") \
     C(thread_handling, ADMIN, OF_BOTH, 0, WARNS, "commits that wait for an ACK occupy the thread pool, so after a change of leader a healthy source may seem dead and be replaced", "Set thread_handling = one-thread-per-connection in its configuration, and restart it") \
     C(init_connect, ADMIN, OF_BOTH, 0, WARNS, "if it writes, the cluster's own login waits for an ACK, and so do all commits", "Remove the write, or exempt the cluster's account with CONNECTION ADMIN (MySQL: CONNECTION_ADMIN) and waive this check") \
+    C(variables, ADMIN, OF_CANDIDATE, DANGER_CLIENTS, WARNS, "applications may behave differently after its promotion", "Set the same values on both servers, also in their configuration. holdfast check --db-user USER shows the values") \
     C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover chooses it last", "Upgrade the other servers, or remove it with holdfast replica remove HOST") \
     C(untested, ADMIN, OF_BOTH, 0, ADVISES, "Holdfast's tests do not run with this release series", "Rehearse a failover and a restore before you rely on them") \
     C(by_gtid, ADMIN, OF_CANDIDATE, 0, WARNS, "after a crash it may apply transactions twice; an upgrade to MariaDB 12.3.2 resets this option", "Run holdfast replica rejoin HOST") \

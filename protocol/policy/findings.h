@@ -74,6 +74,7 @@
     F(locked_out, "the cluster's account could not log in while the server is offline. It needs:$1") \
     F(backup_lock, "a backup holds LOCK INSTANCE FOR BACKUP") \
     F(read_lock, "a session holds FLUSH TABLES WITH READ LOCK") \
+    F(other_variables, "its variables differ from the source's: $1") \
     F(newer, "its version $1 is newer than that of $2") \
     F(untested, "its version $1 is untested") \
     F(by_position, "it replicates with MASTER_USE_GTID other than slave_pos") \

@@ -39,6 +39,7 @@ struct setting_row {
 };
 
 static const char ON_SOURCE[] = "on the source";
+static const char ON_ALL[] = "on the source, and on every server that may replace it";
 static const char ON_REPLICA[] =
     "on that other replica, and remove that setting from its configuration file";
 
@@ -567,7 +568,10 @@ void setting_checks_answer(struct setting_checks *c, int status, const struct re
         out->is_waived = true;
     }
     if (out->statement[0] && !out->where[0]) {
-        out->where = ON_SOURCE;
+        /* Semi-sync depends on the server's role, and changes of accounts are replicated. */
+        bool is_for_source = row->semi_sync || row->id == CHECK_semi_sync ||
+                             row->id == CHECK_grants || row->id == CHECK_password_expiry;
+        out->where = is_for_source ? ON_SOURCE : ON_ALL;
     }
 }
 

@@ -643,5 +643,5 @@ def test_settings_that_can_lock_a_new_leader_out_are_reported(topology):
     topology.heir.options += ["--thread-handling=pool-of-threads", "--init-connect=call audit.login()"]
     topology.third.sql("SET GLOBAL init_connect = 'SET NAMES utf8mb4, sql_safe_updates = 1'")
     topology.heir.restart()
-    wait_for(lambda: sorted(topology.conditions(topology.heir)), ["init_connect", "thread_handling"])
-    assert not topology.conditions(topology.third)
+    wait_for(lambda: sorted(topology.conditions(topology.heir)), ["init_connect", "thread_handling", "variables"])
+    wait_for(lambda: topology.conditions(topology.third), ["variables"])  # its init_connect differs, but is harmless

@@ -130,6 +130,15 @@ static bool sql_show_variables(struct call *c)
     return true;
 }
 
+static bool sql_show_all_variables(struct call *c)
+{
+    buf_str(c->out, "Variable_name\tValue");
+    for (const struct variable *v = c->m->variables; v->name; v++) {
+        buf_printf(c->out, "\n%s\t%s", v->name, v->value);
+    }
+    return true;
+}
+
 /* read_only waits for the commits that are under way. */
 static bool sql_set(struct call *c)
 {
@@ -503,6 +512,8 @@ static const struct statement {
     {"SELECT @@*", .run = sql_select_variables},
     {"SHOW REPLICA STATUS", .run = sql_show_replica_status},
     {"SHOW GLOBAL VARIABLES WHERE Variable_name LIKE '%slave%' *", .answer = "Variable_name\tValue\nreplica_skip_errors\tOFF"},
+    {"SHOW GLOBAL VARIABLES", .run = sql_show_all_variables},
+    {"SELECT CONCAT_WS(*CONVERT_TZ(*", .answer = "-\n0 0"},
     {"SHOW GLOBAL VARIABLES *", .run = sql_show_variables},
     {"SHOW GLOBAL STATUS LIKE 'Uptime'", .run = sql_show_uptime},
     {"SHOW GLOBAL STATUS *semi_sync*", .run = sql_show_counters},

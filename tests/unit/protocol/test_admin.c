@@ -163,8 +163,8 @@ static void the_documents_have_the_problem_kinds(void)
 
 static void the_documents_have_the_checks(void)
 {
-    static const char *const dangers[] = {"commits", "one source", "failover",
-                                          "rewind",  "undo",       "rows"};
+    static const char *const dangers[] = {"commits", "one source", "failover", "rewind",
+                                          "undo",    "rows",       "clients"};
     LOCAL_BUF(table, PAGE_MAX);
     buf_str(
         &table,

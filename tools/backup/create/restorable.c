@@ -128,7 +128,7 @@ bool restorable_check(struct creation *c)
             [0]) {
         run_fail(
             c->r, ERROR_not_restorable,
-            "the applier has temporary tables, which later statements of the binlog may need, and no backup includes. Use binlog_format = ROW on the source");
+            "the applier has temporary tables, which later statements of the binlog may need, and no backup includes. Use binlog_format = ROW on the source and its candidates");
     }
     return run_ok(c->r);
 }

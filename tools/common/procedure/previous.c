@@ -46,6 +46,11 @@ bool previous_stores_sentences(struct run *r)
     return !level || strtoul(level, NULL, 10) < LEVEL_WITH_CODES;
 }
 
+bool previous_lacks_check(struct run *r, enum check_id check)
+{
+    return CHECK_ROWS[check].dangers & DANGER_CLIENTS && previous_stores_sentences(r);
+}
+
 struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum check_id check,
                                       const struct check_findings *found)
 {

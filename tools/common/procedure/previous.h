@@ -18,6 +18,8 @@ bool previous_store_marks(struct run *r, struct attempt attempt, const struct kn
 /* Until the feature level has risen, the cluster stores one sentence for a failed check instead of
  * its findings. Nodes of every version accept that, so it also applies if the level is unknown. */
 bool previous_stores_sentences(struct run *r);
+/* A leader of version 0.3 would refuse the result of a check that is new in this version. */
+bool previous_lacks_check(struct run *r, enum check_id check);
 struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum check_id check,
                                       const struct check_findings *found);
 /* Reads a row of SHOW SERVER CONDITIONS. */

@@ -63,6 +63,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             .policy = run_policy(r),
                             .planned = planned,
                             .urgent = !planned,
+                            .source_variables = c->list->source_variables,
                             .allow_errant = options->allow_errant};
     LOCAL_BUF(against, RUN_TEXT_MAX);
     struct causes causes = {.n = 0};
@@ -110,6 +111,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     if (!r->options.unattended) {
         promotion_warn(s, &in);
     }
+    c->caveat = promotion_caveat(s, &in);
     candidate_measure(r, &in, c);
     c->extra = planned ? 0
                        : c->extra; /* while the source lives, the cluster gets them in a moment */

@@ -21,9 +21,10 @@ struct candidate {
     struct side_run *side_run;
     struct server server;
     struct failure failure;
-    double inspection_s; /* how long its inspection took */
-    unsigned taken;      /* how often it has been taken */
-    bool is_put_aside;   /* it is out until candidates_recall */
+    double inspection_s;        /* how long its inspection took */
+    unsigned taken;             /* how often it has been taken */
+    bool is_put_aside;          /* it is out until candidates_recall */
+    struct finding_text caveat; /* why applications may not work there; "": no reason is known */
     /* The facts that decide its rank, the most important first. */
     bool may_differ; /* from the source, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
@@ -33,7 +34,8 @@ struct candidate {
 
 struct candidates {
     const struct candidate_options *options;
-    bool planned; /* for a switchover */
+    bool planned;                                    /* for a switchover */
+    const struct global_variables *source_variables; /* NULL: they are not compared */
     /* Continues the side run of a fit candidate; may be NULL. It should return when is_over is
      * set. */
     void (*prepare)(struct run *r, struct candidate *c, void *arg);

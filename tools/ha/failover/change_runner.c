@@ -347,8 +347,9 @@ static void change_tidy_up(struct change_runner *c)
 static void change_say_result(struct change_runner *c)
 {
     struct run *r = c->r;
+    const char *but = c->caveat.text[0] ? ", but applications may not work there: " : "";
     if (r->options.dry_run) {
-        run_done(r, "%s can become the source.", c->to);
+        run_done(r, "%s can become the source%s%s.", c->to, but, c->caveat.text);
         return;
     }
     run_say(r, "%s", "");
@@ -384,8 +385,8 @@ static void change_say_result(struct change_runner *c)
     /* A node must be free for its next job. Its status shows the verdict. */
     c->judged = !r->options.unattended;
     bool protected = c->judged && cluster_verdict_print(r) == CLUSTER_VERDICT_PROTECTED;
-    run_done(r, "%s is the source%s (change %" PRIu64 ").", c->to,
-             protected ? ", and is protected" : "", r->change.number);
+    run_done(r, "%s is the source%s (change %" PRIu64 ")%s%s.", c->to,
+             protected ? ", and is protected" : "", r->change.number, but, c->caveat.text);
 }
 
 /* ---- the way back ---- */

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_HA_FAILOVER_CHANGE_RUNNER_H
 #define HOLDFAST_TOOLS_HA_FAILOVER_CHANGE_RUNNER_H
 
+#include "protocol/policy/findings.h"
 #include "tools/common/procedure/server.h"
 
 /* The deadline for the steps before "final", if something else can be done after it. */
@@ -13,7 +14,8 @@ struct change_runner {
     struct server old, new;
     char from[SERVER_NAME_SIZE], to[SERVER_NAME_SIZE]; /* their addresses */
     bool planned;                                      /* a switchover, not a failover */
-    bool is_forced; /* the switchover continues if its hook fails */
+    bool is_forced;             /* the switchover continues if its hook fails */
+    struct finding_text caveat; /* that of the chosen candidate */
     /* when the writes were stopped (clock_seconds; 0: not by this process), and for how long */
     double stopped_at, pause;
     bool demoted;      /* the old source is a replica now */

@@ -166,7 +166,9 @@ static void switchover_fill_harmless(struct run *r, struct change_runner *c)
 void switchover_run(struct run *r, const struct candidate_options *options)
 {
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true, .is_forced = options->kills};
-    LOCAL_CANDIDATES(candidates) = {.options = options, .planned = true};
+    LOCAL_VARIABLES(variables);
+    LOCAL_CANDIDATES(candidates) = {
+        .options = options, .planned = true, .source_variables = &variables};
     struct env_addr node;
     if (!server_prepare_login(r, options->named) || !switchover_read_cluster(r)) {
         return;
@@ -178,8 +180,11 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     if (!options->kills) {
         switchover_await_long_statements(r, &c.old);
     }
+    variables_read(r, &c.old, &variables);
     if (candidates_find(r, &candidates, false)) {
-        candidate_take(candidates_best(&candidates, CANDIDATE_READY), &c.new);
+        struct candidate *best = candidates_best(&candidates, CANDIDATE_READY);
+        c.caveat = best->caveat;
+        candidate_take(best, &c.new);
     }
     candidates_free(&candidates);
 

@@ -186,7 +186,8 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
     }
 }
 
-static void preflight_inspect(struct run *r, struct preflight *p, struct preflight_server *e)
+static void preflight_inspect(struct run *r, struct preflight *p, struct preflight_server *e,
+                              const struct global_variables *source_variables)
 {
     bool is_managed = p->policy.mode == MODE_MANAGED;
     struct attempt attempt = run_attempt(r);
@@ -196,6 +197,7 @@ static void preflight_inspect(struct run *r, struct preflight *p, struct preflig
                             .planned = true,
                             .advises = is_managed,
                             .allow_errant = p->allow_errant,
+                            .source_variables = source_variables,
                             .source = p->is_followed || !p->source ? NULL : &p->source->server};
     if (e->is_open && p->source) {
         inspect_server(r, &e->server, &e->inspection);
@@ -216,6 +218,7 @@ static void preflight_inspect(struct run *r, struct preflight *p, struct preflig
 bool preflight_run(struct run *r, struct preflight *p, struct server_list named)
 {
     LOCAL_BUF(waivers, RUN_TEXT_MAX);
+    LOCAL_VARIABLES(source_variables);
     p->obstacles.max = RUN_TEXT_MAX;
     p->may_waive = p->policy;
     p->is_followed = run_source_phase(r) != SOURCE_OFF && run_status(r, STATUS_gtid_executed)[0];
@@ -235,8 +238,11 @@ bool preflight_run(struct run *r, struct preflight *p, struct server_list named)
         known_candidates_each(r, (struct server_list){.n = 0}, preflight_add, p);
     }
     preflight_find_source(r, p);
+    if (p->source) {
+        variables_read(r, &p->source->server, &source_variables);
+    }
     for (size_t i = 0; i < p->n && run_ok(r); i++) {
-        preflight_inspect(r, p, &p->all[i]);
+        preflight_inspect(r, p, &p->all[i], &source_variables);
     }
     if (p->obstacles.len) {
         run_fail_because(r, ERROR_checks_failed, p->causes,

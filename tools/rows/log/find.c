@@ -244,7 +244,7 @@ static void warn_of_missing_statement(struct search *s, const struct log_txn *tx
         text, sizeof text,
         "the source has not logged the statements of %s, so --text cannot find it. Search with "
         "--table and --kind.\nThis is normal for an undo. To log other statements, run "
-        "SET GLOBAL %s = ON, and add it to the server's configuration",
+        "SET GLOBAL %s = ON on the source and its candidates, and add it to their configuration",
         name, is_mariadb ? "binlog_annotate_row_events" : "binlog_rows_query_log_events");
     warn(s, text);
 }

@@ -99,6 +99,9 @@ bool check_store(struct run *r, uint32_t server_id, enum check_id check,
                  const struct check_findings *found)
 {
     LOCAL_BUF(words, RUN_TEXT_MAX);
+    if (previous_lacks_check(r, check)) {
+        return run_ok(r);
+    }
     if (previous_stores_sentences(r)) {
         sql_literal(&words, "", previous_sentence(r, server_id, check, found).text);
     } else {

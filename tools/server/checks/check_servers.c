@@ -162,8 +162,26 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
     check_suspend_strict_mode(r, s, in);
 }
 
+static void check_say_variables(struct run *r, const struct global_variables *own,
+                                const struct global_variables *source)
+{
+    struct variable_difference d;
+    json_open(&r->json, "variables", '[');
+    for (size_t at = 0; variables_next_difference(own, source, &at, &d);) {
+        run_say(r, "    %s is '%s', but '%s' on the source", d.name, d.value, d.source_value);
+        json_open(&r->json, NULL, '{');
+        json_str(&r->json, "name", d.name);
+        json_str(&r->json, "value", d.value);
+        json_str(&r->json, "source_value", d.source_value);
+        json_close(&r->json, '}');
+    }
+    json_close(&r->json, ']');
+}
+
+/* `own` and `source` are the variables whose differences are shown, or NULL. */
 static unsigned check_say(struct run *r, const struct known_server *k,
-                          const struct check_report *report, bool is_current)
+                          const struct check_report *report, bool is_current,
+                          const struct global_variables *own, const struct global_variables *source)
 {
     const char *role = known_server_is_source(r, k) ? "source"
                        : k->candidate               ? "candidate"
@@ -194,9 +212,12 @@ static unsigned check_say(struct run *r, const struct known_server *k,
         n++;
         blocking += effect == CHECK_BLOCKS;
         run_say(r, "  %s (%s): %s", row->name, CHECK_EFFECT_NAMES[effect], sentence.text);
+        json_open(&r->json, NULL, '{');
+        if (id == CHECK_variables && variables_are_known(own)) {
+            check_say_variables(r, own, source);
+        }
         run_say(r, "    Why it matters: %s.", row->why);
         run_say(r, "    %s.", buf_cstr(&remedy));
-        json_open(&r->json, NULL, '{');
         json_str(&r->json, "name", row->name);
         json_str(&r->json, "effect", CHECK_EFFECT_NAMES[effect]);
         json_open(&r->json, "codes", '[');
@@ -244,16 +265,30 @@ static void check_await_channel(struct run *r, struct server *s)
     }
 }
 
-/* Returns the number of checks that block something. */
-static unsigned check_server(struct run *r, const struct known_server *k)
+/* A difference does not end because the source cannot be asked. */
+static void check_keep_variables(struct run *r, uint32_t server_id, struct check_report *report)
+{
+    struct check_report stored;
+    if (check_report_load(r, server_id, &stored) && stored.failed.has[CHECK_variables]) {
+        check_report_add(report, CHECK_variables,
+                         check_report_get(&stored, CHECK_variables).all[0]);
+    }
+}
+
+/* Returns the number of checks that block something. The source has to be checked first, because
+ * that fills in `source_variables`. */
+static unsigned check_server(struct run *r, const struct known_server *k,
+                             struct global_variables *source_variables)
 {
     LOCAL_SERVER(s);
+    LOCAL_VARIABLES(own_variables);
     bool is_source = known_server_is_source(r, k);
     struct inspection in = {.as = is_source                                      ? OF_SOURCE
                                   : k->candidate || check_judges_all_replicas(r) ? OF_CANDIDATE
                                                                                  : OF_OTHER,
                             .policy = run_policy(r),
                             .measures_lag = true,
+                            .source_variables = source_variables,
                             .advises = !r->options.unattended};
     struct check_report report;
     struct attempt attempt = run_attempt(r);
@@ -267,9 +302,17 @@ static unsigned check_server(struct run *r, const struct known_server *k)
     }
     check_await_channel(r, &s);
     inspect_server(r, &s, &in);
+    if (is_source) {
+        variables_read(r, &s, source_variables);
+    } else if (in.found.failed.has[CHECK_variables] && !r->options.unattended) {
+        variables_read(r, &s, &own_variables); /* only an operator is shown their values */
+    }
     run_clear_deadline(r);
     if (run_ok(r)) {
         report = in.found;
+        if (in.as == OF_CANDIDATE && !variables_are_known(source_variables)) {
+            check_keep_variables(r, k->server_id, &report);
+        }
     } else {
         check_note_unreachable(r, attempt, k->server_id, &report);
         if (is_source) {
@@ -283,7 +326,7 @@ static unsigned check_server(struct run *r, const struct known_server *k)
         check_remember(r, &s, &in, &report);
         run_recover(r, storing, "cannot store the result for a server");
     }
-    unsigned blocking = check_say(r, k, &report, true);
+    unsigned blocking = check_say(r, k, &report, true, &own_variables, source_variables);
     for (enum check_id id = 0; is_source && id < CHECK_COUNT; id++) {
         if (CHECK_ROWS[id].asked == ASKED_SETTING && !policy_excludes(&in.policy, id)) {
             check_report_drop(&report, id); /* the leader's monitor has newer answers */
@@ -297,12 +340,15 @@ static unsigned check_say_stored(struct run *r, const struct known_server *k)
 {
     struct check_report report;
     bool is_current = run_status_is_yes(r, STATUS_failover_account);
-    return check_report_load(r, k->server_id, &report) ? check_say(r, k, &report, is_current) : 0;
+    return check_report_load(r, k->server_id, &report)
+               ? check_say(r, k, &report, is_current, NULL, NULL)
+               : 0;
 }
 
 bool check_servers(struct run *r)
 {
     unsigned blocking = 0, checked = 0, unfit = 0, fit = 0;
+    LOCAL_VARIABLES(source_variables);
     bool is_live = r->options.user || r->options.unattended;
     if (!(is_live ? server_prepare_login(r, (struct server_list){.n = 0}) : run_connect(r)) ||
         !run_read_cluster(r)) {
@@ -310,10 +356,20 @@ bool check_servers(struct run *r)
     }
     r->connect_quickly = true;
     json_open(&r->json, "servers", '[');
+    uint32_t source_id = 0;
+    for (size_t i = 0; i < known_servers_count(r) && !source_id; i++) {
+        const struct known_server *k = &r->servers[i];
+        if (k->address[0] && known_server_is_source(r, k)) {
+            source_id = k->server_id;
+            blocking = is_live ? check_server(r, k, &source_variables) : check_say_stored(r, k);
+            checked++;
+        }
+    }
     for (size_t i = 0; i < known_servers_count(r) && run_ok(r); i++) {
-        if (r->servers[i].address[0]) {
-            unsigned n = (is_live ? check_server : check_say_stored)(r, &r->servers[i]);
-            if (known_server_is_source(r, &r->servers[i]) || !check_judges_all_replicas(r)) {
+        const struct known_server *k = &r->servers[i];
+        if (k->address[0] && k->server_id != source_id) {
+            unsigned n = is_live ? check_server(r, k, &source_variables) : check_say_stored(r, k);
+            if (!check_judges_all_replicas(r)) {
                 blocking += n;
             } else {
                 *(n ? &unfit : &fit) += 1;

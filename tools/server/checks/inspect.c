@@ -36,7 +36,7 @@
 #include <string.h>
 
 enum {
-    NAMED_MAX = 160, /* max bytes of GTIDs in a finding */
+    NAMED_MAX = 160, /* max bytes of GTIDs or names in a finding */
     LAG_S = 3        /* a replica lags if it needs longer than this for what the cluster holds */
 };
 
@@ -605,6 +605,31 @@ static void ask_version(struct question *q)
             LOCAL_STR(version) = mem_printf("%u.%u", ours / 100, ours % 100);
             found_two(q, FOUND_newer, version, k->address);
         }
+    }
+}
+
+/* The finding has no values, because some are long and some are secret. */
+static void ask_variables(struct question *q)
+{
+    LOCAL_VARIABLES(own);
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    struct variable_difference d;
+    unsigned unnamed = 0;
+    if (variables_are_known(q->in->source_variables)) {
+        variables_read(q->r, q->s, &own);
+    }
+    for (size_t at = 0; variables_next_difference(&own, q->in->source_variables, &at, &d);) {
+        if (unnamed || names.len + strlen(d.name) > NAMED_MAX) {
+            unnamed++;
+        } else {
+            buf_printf(&names, "%s%s", names.len ? ", " : "", d.name);
+        }
+    }
+    if (unnamed) {
+        buf_printf(&names, " and %u more", unnamed);
+    }
+    if (names.len) {
+        found(q, FOUND_other_variables, buf_cstr(&names));
     }
 }
 

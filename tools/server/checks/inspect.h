@@ -7,6 +7,7 @@
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/server/checks/check_report.h"
+#include "tools/server/checks/variables.h"
 
 struct inspection {
     /* The caller sets these. */
@@ -22,6 +23,8 @@ struct inspection {
     const struct check_set *only; /* NULL: all checks that apply */
     /* The future source, if the cluster does not follow it yet; otherwise NULL. */
     struct server *source;
+    /* If this is NULL or unknown, the check `variables` is left out. */
+    const struct global_variables *source_variables;
 
     struct check_report found;
     uint32_t suspect; /* for missing_rows_store */

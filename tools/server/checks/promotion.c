@@ -47,6 +47,24 @@ void promotion_warn(const struct server *s, const struct inspection *in)
     }
 }
 
+/* The first failed check is described, and the others are only named, so that all of them fit. */
+struct finding_text promotion_caveat(const struct server *s, const struct inspection *in)
+{
+    struct finding_text caveat;
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    for (enum check_id id = 0; id < CHECK_COUNT; id++) {
+        if (in->found.failed.has[id] && CHECK_ROWS[id].dangers & DANGER_CLIENTS &&
+            policy_effect(&in->policy, id) != CHECK_IGNORED) {
+            buf_printf(&text, "%s [%s]",
+                       text.len ? "; it also fails the check"
+                                : check_report_text(&in->found, id, s->name).text,
+                       CHECK_ROWS[id].name);
+        }
+    }
+    snprintf(caveat.text, sizeof caveat.text, "%s", buf_cstr(&text));
+    return caveat;
+}
+
 void promotion_find_doubt(struct run *r, struct server *s, char *doubt, size_t size)
 {
     struct inspection in = {.as = OF_CANDIDATE, .policy.mode = MODE_PROTECTED, .rows_only = true};
