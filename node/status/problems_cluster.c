@@ -482,6 +482,10 @@ static struct problem *add_failed_check(const struct control *control,
             p,
             "Run SET GLOBAL read_only = ON there immediately. Then list what only that server has",
             "holdfast check %s --db-user USER", address);
+    } else if (failed->row->id == CHECK_blocked_hosts &&
+               failed->server.server_id == servers_source_id(cluster_state(control->cluster))) {
+        p = problem_add(list, PROBLEM_host_blocked, address, "%s: %s", address, found.text);
+        p->action = failed->row->remedy;
     } else if (failed->row->id == CHECK_administrators) {
         p = problem_add(list, PROBLEM_privileged_account, "cluster", "%s", found.text);
         problem_advise(

@@ -62,6 +62,7 @@ enum problem_scope {
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and does not wait for ACKs, so clients can commit on two servers (split brain)") \
     K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; remains until acknowledged") \
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
+    K(host_blocked, URGENT, CLUSTER, 0, "the source refuses all connections from a host, such as a proxy, because of max_connect_errors; only detected with performance_schema") \
     K(failover_ended, URGENT, CLUSTER, 0, "failover=auto is set, but the cluster is only in protected mode") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \

@@ -74,6 +74,9 @@
     F(locked_out, "the cluster's account could not log in while the server is offline. It needs:$1") \
     F(backup_lock, "a backup holds LOCK INSTANCE FOR BACKUP") \
     F(read_lock, "a session holds FLUSH TABLES WITH READ LOCK") \
+    F(blocks_hosts, "it refuses all connections from $1, because of max_connect_errors") \
+    F(may_block, "it blocks a host after $1 interrupted logins in a row") \
+    F(may_block_unseen, "it blocks a host after $1 interrupted logins in a row, and without performance_schema that cannot be detected") \
     F(other_variables, "its variables differ from the source's: $1") \
     F(newer, "its version $1 is newer than that of $2") \
     F(untested, "its version $1 is untested") \

@@ -1,8 +1,11 @@
 """A candidate on which Holdfast works, but applications would not, is reported beforehand."""
+import socket
+
 import pytest
 
-from harness import (MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, Topology, flavours, holds_for,
-                     wait_for)
+from harness import (MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
+                     flavours, holds_for, wait_for)
+from harness.sql import Session
 
 pytestmark = pytest.mark.background
 
@@ -95,3 +98,69 @@ def test_advice_on_a_setting_is_also_for_the_candidates(protected):
     assert list(differences(protected, protected.heir)) == ["binlog_row_metadata"]
     protected.heir.sql(advice["statement"])
     assert not differences(protected, protected.heir)
+
+
+# ---- blocked hosts
+
+def give_up_login(proxy, server, user="app"):
+    """Logs in like a client without TLS that may not fetch the server's key: it hangs up unless the password is cached.
+
+    Returns the first bytes of the server's last answer.
+    """
+    def attempt():
+        with socket.create_connection((server.host, server.port), 20) as connection:
+            answer = connection.recv(1000)[4:]
+            if answer[0] != 0xff and not server.is_mariadb:
+                capabilities = 0x200 | 0x8000 | 0x80000  # protocol 4.1, secure connection, plugin
+                login = (capabilities.to_bytes(4, "little") + bytes([0, 0, 0, 1, 45]) + bytes(23) + user.encode()
+                         + b"\0\x20" + b"x" * 32 + b"caching_sha2_password\0")
+                connection.sendall(len(login).to_bytes(3, "little") + b"\1" + login)
+                answer = connection.recv(1000)[4:]
+            return answer[:3]
+
+    return proxy.call(attempt)
+
+
+def login_error(proxy, server):
+    try:
+        proxy.call(lambda: Session(host=server.host, port=server.port, user="ops", password=PASSWORD)).close()
+    except SqlError as error:
+        return error.args[0]
+
+
+@flavours(full=[MYSQL_8_4, MARIADB], soak=[*NEWEST, MYSQL_8_0])
+def test_one_application_cannot_lock_out_all_clients_of_a_proxy_unannounced(world):
+    network = world.network()
+    topology = Topology(world, gates=True, network=network).prepare()
+    cluster, heir, proxy = topology.cluster, topology.heir, network.place()
+    assert "max_connect_errors" not in conditions(topology, heir)  # it has skip_name_resolve
+    heir.resolve_names(proxy, *cluster, *topology.servers)
+    heir.restart()
+    topology.wait_state(heir, "replica")
+    assert conditions(topology, heir)["max_connect_errors"]["codes"] == ["may_block_unseen"]
+    heir.options.append("--performance-schema=ON")
+    heir.restart()
+    topology.wait_state(heir, "replica")
+    warning = conditions(topology, heir)["max_connect_errors"]
+    assert warning["codes"] == ["may_block"]
+    wait_for(lambda: topology.conditions(heir), ["max_connect_errors", "variables"])
+    assert "[max_connect_errors]" in topology.switch(heir).out
+
+    assert login_error(proxy, heir) is None
+    answers = {give_up_login(proxy, heir) for _ in range(110)}
+    assert heir.is_mariadb or b"\x01\x04" in answers  # the server has asked for the full authentication
+    assert login_error(proxy, heir) == 1129
+
+    def blocked():
+        return [(p["subject"], p["severity"], proxy.host in p["text"])
+                for p in cluster.json("status")["problems"] if p["kind"] == "host_blocked"]
+
+    wait_for(blocked, [(heir.address, "critical", True)])
+    assert cluster.holdfast("status", "--check", check=False).status == 2
+
+    heir.sql("SET GLOBAL " + warning["remedy"].removeprefix("Set ").split(" there")[0])
+    assert login_error(proxy, heir) is None
+    for _ in range(300):
+        give_up_login(proxy, heir)
+    assert login_error(proxy, heir) is None
+    wait_for(lambda: (blocked(), topology.conditions(heir)), ([], []))

@@ -197,6 +197,12 @@ class Server(SqlEndpoint):
         else:
             self.locally("INSTALL PLUGIN validate_password SONAME 'validate_password.so'")
 
+    def resolve_names(self, *places):
+        """From its next start on, the server has a host cache, as by default, and finds names for these places."""
+        hosts = self.world.file(f"{self}-hosts", "".join(f"{place.host} host-{n}\n" for n, place in enumerate(places)))
+        self.wrapper = ["unshare", "--mount", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "sh"]
+        self.command.remove("--skip-name-resolve")
+
     def renew_key(self):
         """Restarts MySQL with a new certificate and key, as after a rebuild. Returns the fingerprint."""
         self.stop()

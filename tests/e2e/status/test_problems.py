@@ -10,6 +10,7 @@ import time
 import pytest
 
 from durability.test_setting import frozen_guard
+from failover.test_applications import give_up_login
 from harness import (ALL, BOTH, Browser, MARIADB, MYSQL, PASSWORD, SOURCES, SickDisk, SmallDisk, Uploads, flavours,
                      holds_for, wait_for, wait_until)
 from harness.backups import backup_words, create_backup
@@ -534,6 +535,22 @@ def test_a_privileged_account_that_writes_on_a_replica(world, outputs):
     alarm = outputs.expect("local_write", candidate.address, f"holdfast check {candidate.address}")
     cluster.holdfast("alarm", "ack", alarm["alarm"])
     outputs.expect_end("local_write")
+
+
+@flavours(full=MARIADB)
+@raises("host_blocked")
+def test_a_source_that_blocks_a_host(world, outputs):
+    network = world.network()
+    place, proxy = network.place(), network.place()
+    cluster = outputs.new_cluster(places=[place] * 3)
+    source = protect(world, cluster, place=place, options=["--performance-schema=ON", "--max-connect-errors=2"])
+    source.resolve_names(place, proxy)
+    cluster.holdfast("source", "account", "--db-user", "ops")
+    source.restart()
+    for _ in range(3):
+        give_up_login(proxy, source)
+    source.sql(re.search("SET GLOBAL .*? = \\d+", outputs.expect("host_blocked", source.address)["action"])[0])
+    outputs.expect_end("host_blocked")
 
 
 @flavours(full=MARIADB)

@@ -32,7 +32,8 @@ static const struct variable DEFAULTS[] = {
     {"binlog_error_action", "ABORT_SERVER", ""}, {"binlog_expire_logs_seconds", "2592000", ""},
     {"binlog_row_image", "FULL", ""}, {"binlog_row_metadata", "MINIMAL", ""},
     {"binlog_row_value_options", "", ""}, {"binlog_rows_query_log_events", "OFF", ""},
-    {"thread_handling", "one-thread-per-connection", ""}};
+    {"max_connect_errors", "100", ""}, {"skip_name_resolve", "ON", ""}, {"host_cache_size", "279", ""},
+    {"performance_schema", "ON", ""}, {"thread_handling", "one-thread-per-connection", ""}};
 /* clang-format on */
 
 /* ---- variables ---- */

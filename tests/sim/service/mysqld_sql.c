@@ -564,6 +564,7 @@ static const struct statement {
     {"SELECT * FROM mysql.user *", .answer = NO_ROWS},
     {"SELECT UPPER(@@GLOBAL.init_connect) *", .answer = "-\n0"},
     {"*XA RECOVER", .answer = NO_ROWS},
+    {"SELECT IP FROM performance_schema.host_cache *", .answer = NO_ROWS},
     {"SELECT 1 FROM performance_schema.*", .answer = NO_ROWS},
     {"SELECT UNIX_TIMESTAMP(MAX(*.EVENTS", .answer = "-\n\\N"},
     {"SELECT GROUP_CONCAT(*.EVENTS *", .answer = "-\n\\N"},

@@ -608,6 +608,31 @@ static void ask_version(struct question *q)
     }
 }
 
+static void ask_untested(struct question *q)
+{
+    if (!q->s->dialect.is_tested) {
+        found(q, FOUND_untested, server_value(q->r, q->s, "SELECT @@GLOBAL.version"));
+    }
+}
+
+static void ask_by_gtid(struct question *q)
+{
+    const struct server *s = q->s;
+    if (s->dialect.has_gtid_domains && s->channels && !s->by_gtid &&
+        missing_rows_reads_from_node(q->r, s)) {
+        found(q, FOUND_by_position, "");
+    }
+}
+
+static void ask_tls(struct question *q)
+{
+    if (q->s->lacks_tls) {
+        found(q, FOUND_no_tls, "");
+    }
+}
+
+/* ---- would applications work there? ---- */
+
 /* The finding has no values, because some are long and some are secret. */
 static void ask_variables(struct question *q)
 {
@@ -633,26 +658,47 @@ static void ask_variables(struct question *q)
     }
 }
 
-static void ask_untested(struct question *q)
+/* Only performance_schema shows the host cache. Without it, the table is empty. */
+static void ask_blocked_hosts(struct question *q)
 {
-    if (!q->s->dialect.is_tested) {
-        found(q, FOUND_untested, server_value(q->r, q->s, "SELECT @@GLOBAL.version"));
+    enum { HOSTS_NAMED = 3 };
+    struct run *r = q->r;
+    LOCAL_BUF(hosts, RUN_TEXT_MAX);
+    if (q->in->urgent) {
+        return;
+    }
+    server_ask(
+        r, q->s,
+        "SELECT IP FROM performance_schema.host_cache WHERE SUM_CONNECT_ERRORS >= @@GLOBAL.max_connect_errors ORDER BY IP LIMIT %d",
+        HOSTS_NAMED + 1);
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        buf_printf(&hosts, "%s%s", i ? ", " : "",
+                   i < HOSTS_NAMED ? run_cell(r, i, "IP") : "and more");
+    }
+    if (hosts.len) {
+        found(q, FOUND_blocks_hosts, buf_cstr(&hosts));
     }
 }
 
-static void ask_by_gtid(struct question *q)
+/* A server counts interrupted logins for each address in its host cache, until one login succeeds.
+ * A pool can cause thousands per second, for example if it cannot authenticate while the cache of
+ * caching_sha2_password is empty. That is the normal state of a new source. */
+static void ask_max_connect_errors(struct question *q)
 {
-    const struct server *s = q->s;
-    if (s->dialect.has_gtid_domains && s->channels && !s->by_gtid &&
-        missing_rows_reads_from_node(q->r, s)) {
-        found(q, FOUND_by_position, "");
+    enum { ENOUGH = 1000000 }; /* logins; leaves the other clients many minutes for one of theirs */
+    struct run *r = q->r;
+    bool may_change_role = q->in->as == OF_CANDIDATE || q->in->policy.mode == MODE_MANAGED;
+    if (q->in->urgent || !may_change_role ||
+        !server_ask(
+            r, q->s,
+            "SELECT @@GLOBAL.max_connect_errors AS Errors, @@GLOBAL.skip_name_resolve AS Skips, @@GLOBAL.host_cache_size AS Size, @@GLOBAL.performance_schema AS Shows")) {
+        return;
     }
-}
-
-static void ask_tls(struct question *q)
-{
-    if (q->s->lacks_tls) {
-        found(q, FOUND_no_tls, "");
+    bool has_cache = !value_is_yes(run_cell(r, 0, "Skips")) &&
+                     strcmp(run_cell(r, 0, "Size"), "0") != 0;
+    if (has_cache && strtoull(run_cell(r, 0, "Errors"), NULL, 10) < ENOUGH) {
+        found(q, value_is_yes(run_cell(r, 0, "Shows")) ? FOUND_may_block : FOUND_may_block_unseen,
+              run_cell(r, 0, "Errors"));
     }
 }
 
