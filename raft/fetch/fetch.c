@@ -707,7 +707,9 @@ static void fetch_on_tick(struct env_timer *timer)
     if (f->phase == PHASE_TAKEN) { /* storage is putting the files in place */
         return;
     }
-    if (f->phase != PHASE_WHOLE && f->handler->state(f->owner)->index >= offer_index(&f->offer) &&
+    /* This also ends a complete fetch. If its leader was replaced, it can never be installed, and
+     * the new leader may have sent its log instead of another offer. */
+    if (f->handler->state(f->owner)->index >= offer_index(&f->offer) &&
         (!f->newest.there || f->handler->state(f->owner)->index >= offer_index(&f->newest))) {
         env_log(f->loop, ENV_INFO,
                 "raft: the log has caught up; no files need to be fetched any more");

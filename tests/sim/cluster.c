@@ -26,6 +26,7 @@
  * Failure mode: if one of them does not hold, the program prints the last lines of the log and the
  * seed, and exits with status 1. */
 #include "protocol/base/mutation.h"
+#include "raft/fetch/fetch.h"
 #include "tests/sim/cluster_world.h"
 #include "tests/sim/node_sim.h"
 
@@ -151,6 +152,19 @@ static void cluster_check_purged(struct world *w)
     }
 }
 
+/* A node that fetches is not used by replicas, and prevents the maintenance of the others. */
+static bool cluster_has_no_fetch(struct world *w)
+{
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        const struct cluster *c = w->nodes[i].cluster;
+        if (c && c->fetch && (!w->members || world_is_member(w, i, false)) &&
+            fetch_progress(c->fetch).active) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void cluster_settle(struct world *w)
 {
     cluster_heal(w);
@@ -167,6 +181,9 @@ static void cluster_settle(struct world *w)
             "%d s after the last misfortune: %zu transactions, %zu acknowledged, received by the replicas: %zu %zu",
             SETTLE_SECONDS, w->history->n_txns, source_sim_acked(w->source),
             replica_sim_received(w->replicas[0]), replica_sim_received(w->replicas[1]));
+    }
+    if (!world_until(w, cluster_has_no_fetch, SETTLE_SECONDS * ENV_S)) {
+        sim_fail(w->sim, "a node still fetches files %d s after all was healed", SETTLE_SECONDS);
     }
     cluster_check_whole(w, "in the end");
 }

@@ -815,8 +815,26 @@ static void no_piece_is_fetched_while_the_disk_has_no_room(void)
     rig_close(&r);
 }
 
-UNIT_MAIN("fetch", UNIT_TEST(no_piece_is_fetched_while_the_disk_has_no_room),
-          UNIT_TEST(pieces_become_files), UNIT_TEST(what_was_not_asked_for_is_not_taken),
+/* The offer of a former leader cannot be installed. The new leader may send its log instead of
+ * another offer. */
+static void a_complete_fetch_ends_when_the_log_has_caught_up(void)
+{
+    struct rig r;
+    rig_open(&r, "overtaken");
+    offer(&r);
+    run(&r, answer_rightly);
+    UNIT_TRUE(r.whole && fetch_progress(r.fetch).active);
+    r.here->index = INDEX;
+    for (uint64_t end = env_now(r.loop) + ENV_S; r.fetching && env_now(r.loop) < end;) {
+        (void)test_env_step(r.loop);
+    }
+    UNIT_TRUE(!fetch_progress(r.fetch).active && !r.fetching);
+    rig_close(&r);
+}
+
+UNIT_MAIN("fetch", UNIT_TEST(a_complete_fetch_ends_when_the_log_has_caught_up),
+          UNIT_TEST(no_piece_is_fetched_while_the_disk_has_no_room), UNIT_TEST(pieces_become_files),
+          UNIT_TEST(what_was_not_asked_for_is_not_taken),
           UNIT_TEST(what_cannot_be_written_is_not_kept),
           UNIT_TEST(one_member_with_a_damaged_file_is_passed_by),
           UNIT_TEST(a_manifest_that_is_not_the_one_offered_is_dropped),
