@@ -5,6 +5,8 @@
 #include "node/retention/retention_impl.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
+#include "protocol/dialect/dialect.h"
+#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
@@ -137,6 +139,17 @@ static void inventory_hold_external(const struct state *state, struct inventory 
     }
 }
 
+static bool inventory_needs_older_server(const struct state *state, const struct base_backup *b)
+{
+    const struct state_era *era = state_era(state);
+    if (!era || !b->version) {
+        return false;
+    }
+    struct dialect source = dialect_parse(era->origin.flavour, era->origin.version),
+                   backup = dialect_of(era->origin.flavour, b->version);
+    return dialect_is_older_series(&backup, &source);
+}
+
 struct inventory inventory_take(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -154,6 +167,9 @@ struct inventory inventory_take(const struct control *control)
             set->all[set->n++] = (struct backup_facts){
                 .record = b,
                 .has_lease = inventory_has_lease(control, b, set->interval),
+                .needs_older_server = inventory_needs_older_server(state, b),
+                .lacks_version = b->state == BACKUP_GOOD && !b->version &&
+                                 cluster_level(control->cluster) > LEVEL_PREVIOUS,
                 .may_differ = verification_casts_doubt(verifications_get(state, b->server_id),
                                                        b->ended)};
         }

@@ -19,7 +19,7 @@ enum { ID_AGE_MAX_S = 300 };
 struct backup_step {
     const struct backup_verb *verb;
     const char *id, *text;
-    uint64_t epoch, server_id, reader, time, method, size, stored;
+    uint64_t epoch, server_id, reader, time, method, size, stored, version;
     bool if_due, is_outdated, force, dry_run;
     bool is_admin;
     uint32_t own_server_id;
@@ -278,6 +278,7 @@ static bool backup_apply_found(struct backup_change *c)
         c->b->stored = step->stored;
         c->b->ended = step->time > c->b->ended ? step->time : c->b->ended;
     }
+    c->b->version = (uint32_t)step->version;
     return backup_store_check(c, why.message);
 }
 
@@ -412,6 +413,7 @@ void sql_alter_backup(struct sql_call *call)
     step.method = backup_read_option(call, "METHOD", BACKUP_METHODS - 1);
     step.size = backup_read_option(call, "SIZE", UINT64_MAX);
     step.stored = backup_read_option(call, "STORED", UINT64_MAX);
+    step.version = backup_read_option(call, "VERSION", UINT32_MAX);
     step.epoch = backup_read_option(call, "EPOCH", UINT64_MAX);
     step.time = backup_read_option(call, "TIME", UINT32_MAX);
     step.if_due = sql_match(call, "IF DUE");

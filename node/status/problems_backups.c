@@ -21,10 +21,17 @@ static void report_overdue_backup(const struct backup_set *set, struct problem_l
     const struct base_backup *newest = backup_summarize(set).newest;
     char time[SQL_TIME_SIZE];
     sql_time_text(newest ? newest->ended * 1000000 : 0, time);
-    struct problem *p = problem_add(list, PROBLEM_backup_overdue, SUBJECT, "%s%s",
-                                    newest ? "the last base backup was made at "
-                                           : "no base backup can be restored up to the present",
-                                    time);
+    bool is_upgraded = false;
+    for (size_t i = 0; i < set->n; i++) {
+        is_upgraded |= set->all[i].needs_older_server;
+    }
+    struct problem *p = problem_add(
+        list, PROBLEM_backup_overdue, SUBJECT, "%s%s",
+        newest ? "the last base backup was made at "
+        : is_upgraded
+            ? "the source was upgraded, and no base backup can be restored with its version"
+            : "no base backup can be restored up to the present",
+        time);
     if (set->n == BASE_BACKUPS_MAX) {
         problem_advise(p, "The list of backups is full. Shorten archive_expire, or delete some",
                        "holdfast backup list");

@@ -23,9 +23,14 @@ bool backup_is_in_use(const struct backup_facts *b)
     return b->record->reader && b->has_lease;
 }
 
-bool backup_is_usable(const struct backup_facts *b)
+static bool backup_is_sound(const struct backup_facts *b)
 {
     return b->record->state == BACKUP_GOOD && b->has_binlog && !b->may_differ;
+}
+
+bool backup_is_usable(const struct backup_facts *b)
+{
+    return backup_is_sound(b) && !b->needs_older_server;
 }
 
 /* A damaged backup counts too: the report may be false, and a later test can withdraw it. */
@@ -165,8 +170,9 @@ bool decide_backup_overdue(const struct backup_set *set, bool has_hosts)
 
 /* ---- retention ---- */
 
-/* The anchor is the newest usable backup that ended before the window of archive_expire. Every
- * second of the window can be restored from it, so only backups before it may expire. A node must
+/* The anchor is the newest sound backup that ended before the window of archive_expire. Every
+ * second of the window can be restored from it, if necessary with an older server, so only backups
+ * before it may expire. A node must
  * have found its objects after it reached that age; this also takes a second clock to agree. */
 void decide_backup_retention(const struct backup_set *set, struct backup_plan *plans)
 {
@@ -189,11 +195,11 @@ void decide_backup_retention(const struct backup_set *set, struct backup_plan *p
                             : b->rehearsed && !has_rehearsed    ? KEEP_REHEARSED
                                                                 : KEEP_NOT;
             plan->checks = plan->keeping &&
-                           (b->epoch != set->epoch ||
+                           (b->epoch != set->epoch || facts->lacks_version ||
                             (facts->may_differ && b->failed_test != BACKUP_TEST_COMPARISON));
         }
         plan->deletes = !plan->keeping || (state == BACKUP_FAILED && !b->is_swept);
-        if (i && !has_anchor && backup_is_usable(facts) && set->expire &&
+        if (i && !has_anchor && backup_is_sound(facts) && set->expire &&
             b->ended + set->expire < set->now) {
             has_anchor = b->epoch == set->epoch && b->ended + set->expire < b->checked;
             plan->checks = !has_anchor;

@@ -53,8 +53,9 @@ struct base_backup {
     /* from the manifest; size 0: no node has accepted the manifest */
     enum backup_method method;
     uint64_t size, stored;
-    uint64_t reader; /* a random number of the process that restores it; 0: none */
-    bool is_swept;   /* it has failed, and its parts are deleted */
+    uint32_t version; /* of its server: 80023 is 8.0.23; 0: no node of this version has read it */
+    uint64_t reader;  /* a random number of the process that restores it; 0: none */
+    bool is_swept;    /* it has failed, and its parts are deleted */
     enum backup_test failed_test;
     char error[400];
 };
@@ -64,6 +65,9 @@ struct backup_facts {
     bool has_lease;  /* its writer or a reader has reported recently */
     bool has_binlog; /* without a gap, up to the present */
     bool may_differ; /* its server has since been found to differ from the source */
+    /* The source has a later release series, whose server cannot open the backup. */
+    bool needs_older_server;
+    bool lacks_version; /* a node of version 0.3 has recorded it, and all nodes are upgraded */
 };
 
 struct backup_set {
@@ -71,14 +75,15 @@ struct backup_set {
     size_t n;
     uint64_t now, epoch;
     uint64_t interval, expire; /* backup_interval and archive_expire */
-    bool
-        is_outdated; /* the server of the newest backup now has another version or other settings */
+    /* The server that asks has a later release series than the newest backup, or has made that
+     * backup with other settings. */
+    bool is_outdated;
 };
 
 /* The stored state, except that a running backup without a lease has failed. */
 enum backup_state backup_state_of(const struct backup_facts *b);
 bool backup_is_in_use(const struct backup_facts *b);
-/* Can it be restored up to the present? */
+/* Can it be restored up to the present, with the version that the source has? */
 bool backup_is_usable(const struct backup_facts *b);
 bool backup_needs_binlog(const struct base_backup *b);
 /* Records the result of a test of a complete backup. `damage` is "" if the test passed. */

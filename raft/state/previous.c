@@ -109,11 +109,34 @@ static int old_check_get(struct cur *c, struct record *record)
     return 0;
 }
 
+/* ---- RECORD_BASE_BACKUP: the version is missing ---- */
+
+/* clang-format off */
+#define F(type, name) FIELD(type, struct base_backup, name)
+static const struct field old_backup_fields[] = {
+    F(u32, slot), F(u8, state), F(text, id), F(u64, number), F(u32, server_id), F(u64, era), F(text, file),
+    F(u64, started), F(u64, ended), F(u64, verified), F(u64, rehearsed), F(u64, checked), F(u64, epoch),
+    F(u8, method), F(u64, size), F(u64, stored), F(u64, reader), F(flag, is_swept), F(u8, failed_test), F(text, error)};
+#undef F
+/* clang-format on */
+
+static void old_backup_put(struct buf *b, const struct record *record)
+{
+    fields_put(b, &record->base_backup, FIELDS(old_backup_fields));
+}
+
+static int old_backup_get(struct cur *c, struct record *record)
+{
+    fields_get(c, &record->base_backup, FIELDS(old_backup_fields));
+    return 0;
+}
+
 /* ---- all kinds of records ---- */
 
 static const struct previous_layout LAYOUTS[RECORD_KIND_COUNT] = {
     [RECORD_SERVER] = {old_server_put, old_server_get},
     [RECORD_CHECK] = {old_check_put, old_check_get},
+    [RECORD_BASE_BACKUP] = {old_backup_put, old_backup_get},
 };
 
 const struct previous_layout *previous_layout(enum record_kind kind, uint32_t level)

@@ -93,7 +93,11 @@ static void put_recorded_backup(struct buf *b, struct row_reader *in)
     }
     if ((is_external || !strcmp(state, BACKUP_STATE_NAMES[BACKUP_GOOD])) &&
         !row_is_yes(in, BACKUP_Reaches_present)) {
-        buf_str(b, "  the archived binlog after it does not reach the present\n");
+        buf_str(
+            b,
+            is_external
+                ? "  the archived binlog after it does not reach the present\n"
+                : "  it does not reach the present: the binlog has a gap, or the source was upgraded\n");
     }
     if (row_is_yes(in, BACKUP_In_use)) {
         buf_str(b, "  in use by a restore\n");

@@ -380,6 +380,55 @@ def test_the_replay_accepts_and_computes_what_the_source_did(world):
     assert restore(shop, backup, "restored").content() == shop.source.content()
 
 
+def upgrade(server, flavour, *options):
+    server.stop()
+    server.flavour, server.bin = flavour, need(flavour) / "bin"
+    server.command = server.world.run(E2E / "servers/server", flavour, server.dir, server.port, quiet=True).out.splitlines()
+    server.start(*options)
+
+
+@flavours(full="mysql-8.0")
+def test_only_a_backup_of_the_sources_version_is_restorable(world):
+    shop = Shop(world)
+    cluster, other = shop.cluster, world.replica(shop.cluster[1], "other")
+    wait_until(lambda: cluster.json("status")["archive"]["last_recoverable"])
+    assert "restores" not in cluster.holdfast("status", "--verbose").out + cluster.holdfast("status").out
+    old = shop.create()["id"]
+    old_programs = {"PATH": world.env["PATH"]}
+    assert "restores from" in cluster.holdfast("status").out
+
+    for server in other, shop.source:
+        upgrade(server, "mysql-8.4")
+    shop.source.sql("CREATE TABLE hf_load.later (id INT PRIMARY KEY)")
+    wait_for(lambda: cluster.json("status")["backups"], None)
+    assert "restores" not in cluster.holdfast("status").out
+    assert [p["text"] for p in cluster.json("status")["problems"] if p["kind"] == "backup_overdue" and "upgraded" in p["text"]]
+    shop.uploads.wait_caught_up()
+    cluster.refused("fact_not_confirmed: inexact-ok", "backup", "verify", "--restore", *AS_ME, env=old_programs)
+    cluster.holdfast("backup", "verify", "--restore", *AS_ME, "--assume", "inexact-ok", env=old_programs)
+
+    assert shop.create("--if-due")["id"] is None  # its backup would not help
+    other.catch_up(shop.source)
+    new = create_backup(world, cluster, other, "--if-due")["id"]
+    assert {row["id"]: row["reaches_present"] for row in cluster.json("backup", "list")} == {old: False, new: True}
+    assert "restores from" in cluster.holdfast("status").out
+    assert create_backup(world, cluster, other, "--if-due")["id"] is None
+
+
+@flavours(full=MARIADB)
+def test_the_first_upgraded_replica_makes_a_backup_whoever_made_the_last_one(world):
+    shop = Shop(world)
+    other = world.replica(shop.cluster[1], "other")
+    shop.create()
+    other.catch_up(shop.source)
+    assert create_backup(world, shop.cluster, other, "--if-due")["id"] is None
+    time.sleep(1)  # ids have whole seconds
+    upgrade(other, "mariadb-11.8")
+    wait_until(other.replicates)
+    assert [bool(create_backup(world, shop.cluster, other, "--if-due")["id"]) for _ in range(2)] == [True, False]
+    assert shop.create("--if-due")["id"] is None
+
+
 @flavours(full=[MARIADB])
 def test_an_upgrade_or_a_new_setting_makes_a_backup_due(world):
     shop = Shop(world)
@@ -388,10 +437,7 @@ def test_an_upgrade_or_a_new_setting_makes_a_backup_due(world):
     shop.replica.sql("SET GLOBAL time_zone = '+02:00'")
     assert [bool(shop.create("--if-due")["id"]) for _ in range(2)] == [True, False]
     for server in shop.replica, shop.source:
-        server.stop()
-        server.flavour, server.bin = "mariadb-11.8", need("mariadb-11.8") / "bin"
-        server.command = world.run(E2E / "servers/server", server.flavour, server.dir, server.port, quiet=True).out.splitlines()
-        server.start("--default-time-zone=+02:00")
+        upgrade(server, "mariadb-11.8", "--default-time-zone=+02:00")
     shop.source.sql("CREATE TABLE hf_load.later (t VARCHAR(9)) CHARSET utf8mb4")
     shop.replica.catch_up(shop.source)
     shop.cluster.refused("fact_not_confirmed: inexact-ok", *into(empty_server(world, "new")))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from backup.test_create import upgrade
 from harness import BOTH, MARIADB, Topology, Unattended, Uploads, check_times, flavours, now, programs, wait_for, wait_until
 from harness.backups import create_backup
 from harness.impostor import Impostor
@@ -204,3 +205,20 @@ def test_a_finding_is_stored_once_and_keeps_blocking_during_an_upgrade(world):
     with previous.programs():
         check()
     assert work() == converted
+
+
+@flavours(full=MARIADB)
+def test_the_cluster_learns_the_server_version_of_an_old_backup(world):
+    with Previous(world).programs():
+        cluster = world.cluster(1)
+        source = world.followed_source(cluster)
+        source.sql("CREATE DATABASE shop")
+        cluster.holdfast("setting", "set", "backup_from_source=on")
+        Uploads(world, cluster).set()
+        create_backup(world, cluster, source)
+    cluster[1].stop()
+    cluster[1].start()
+    cluster.wait_variable("feature_level", "^3$")
+    assert cluster.json("status")["backups"]
+    upgrade(source, "mariadb-11.8")
+    wait_for(lambda: cluster.json("status")["backups"], None)

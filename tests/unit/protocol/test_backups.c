@@ -62,6 +62,21 @@ static void the_whole_window_stays_recoverable(void)
     UNIT_STR(plan(), "dddk");
 }
 
+static void backups_of_an_older_series_do_not_count_but_still_expire(void)
+{
+    begin_with_four();
+    records[3].started = NOW;
+    UNIT_TRUE(!decide_backup_due(&set) && !decide_backup_overdue(&set, true));
+    for (size_t i = 0; i < set.n; i++) {
+        facts[i].needs_older_server = true;
+    }
+    UNIT_TRUE(!backup_summarize(&set).oldest);
+    UNIT_TRUE(decide_backup_due(&set) && decide_backup_overdue(&set, true));
+    UNIT_STR(plan(), "ddkk");
+    facts[3].lacks_version = true;
+    UNIT_STR(plan(), "ddkc");
+}
+
 static void only_a_confirmed_and_usable_backup_displaces_others(void)
 {
     begin_with_four();
@@ -218,6 +233,7 @@ static void a_lost_server_is_changed_only_if_the_cluster_has_all_its_commits(voi
 
 UNIT_MAIN("backups", UNIT_TEST(a_lost_server_is_changed_only_if_the_cluster_has_all_its_commits),
           UNIT_TEST(a_rebuild_needs_every_condition), UNIT_TEST(the_whole_window_stays_recoverable),
+          UNIT_TEST(backups_of_an_older_series_do_not_count_but_still_expire),
           UNIT_TEST(only_a_confirmed_and_usable_backup_displaces_others),
           UNIT_TEST(a_rehearsed_backup_and_one_in_use_stay),
           UNIT_TEST(one_wrong_clock_neither_deletes_nor_stops_backups),

@@ -6,6 +6,7 @@
 #include "tools/backup/archive/push_impl.h"
 
 #include "protocol/base/mem.h"
+#include "protocol/dialect/dialect.h"
 #include "tools/common/client/clock.h"
 #include "tools/common/client/parent.h"
 #include "tools/common/client/quote.h"
@@ -13,7 +14,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */ };
+enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */, ER_PARSE_ERROR = 1064 };
 
 static int push_backup_step(struct push *p, const char *id, const char *step)
 {
@@ -36,6 +37,15 @@ static int push_check_backup(struct push *p, const char *id)
         gtid_set_print(m.gtids, &step);
         buf_printf(&step, "' SERVER %" PRIu32 " METHOD %d SIZE %" PRIu64 " STORED %" PRIu64,
                    m.server_id, (int)m.method, m.stream.size, m.stream.stored);
+        /* With 0, the leader would have the manifest read again and again. */
+        unsigned version = dialect_of_greeting(m.server_version).version;
+        LOCAL_STR(with_version) = mem_printf("%s VERSION %u", buf_cstr(&step),
+                                             version ? version : 1);
+        rv = push_backup_step(p, id, with_version);
+        /* A leader of version 0.3 does not know that option. */
+        return rv && p->node->error_number == ER_PARSE_ERROR
+                   ? push_backup_step(p, id, buf_cstr(&step))
+                   : rv;
     }
     return rv ? rv : push_backup_step(p, id, buf_cstr(&step));
 }

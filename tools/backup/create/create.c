@@ -202,7 +202,8 @@ static void create_report(struct creation *c)
 }
 
 /* After an upgrade or a change of settings, the newest backup may not replay the new binlog
- * correctly. Only its own server judges that, because servers need not be configured alike. */
+ * correctly. Only its own server judges the settings, because servers need not be configured alike.
+ */
 static bool create_is_outdated(struct creation *c)
 {
     struct run *r = c->r;
@@ -212,18 +213,28 @@ static bool create_is_outdated(struct creation *c)
     struct errmsg em;
     size_t n = 0;
     LOCAL_MANIFEST(newest);
-    bool is_own = catalog_find_place(r, &c->options->access, NULL, &c->place) &&
-                  create_describe_server(c) &&
-                  !archive_open(&c->place.access, c->place.cluster, &archive, &em) &&
-                  !backup_list(archive, &ids, &n, &em) && n &&
-                  !backup_get_manifest(archive, ids[n - 1].text, &newest, &em) &&
-                  newest.server_id == c->server.server_id;
+    bool has_backup = catalog_find_place(r, &c->options->access, NULL, &c->place) &&
+                      create_describe_server(c) &&
+                      !archive_open(&c->place.access, c->place.cluster, &archive, &em) &&
+                      !backup_list(archive, &ids, &n, &em) && n &&
+                      !backup_get_manifest(archive, ids[n - 1].text, &newest, &em);
+    bool is_own = newest.server_id == c->server.server_id;
     struct dialect then = dialect_of_greeting(newest.server_version);
     archive_close(archive);
     mem_free(ids);
     run_recover(r, attempt, NULL); /* a backup that is due reports the same error */
-    return is_own && (!dialect_is_same_series(&then, &c->server.dialect) ||
-                      strcmp(newest.settings, c->manifest.settings) != 0);
+    return has_backup && (dialect_is_older_series(&then, &c->server.dialect) ||
+                          (is_own && (!dialect_is_same_series(&then, &c->server.dialect) ||
+                                      strcmp(newest.settings, c->manifest.settings) != 0)));
+}
+
+/* Returns true in the middle of an upgrade, when this server's backup would not count. A node
+ * reports the version of its source. */
+static bool create_is_behind_source(struct creation *c)
+{
+    run_sql(c->r, "SELECT VERSION()");
+    struct dialect source = dialect_of_greeting(rows_single(&c->r->rows));
+    return run_ok(c->r) && dialect_is_older_series(&c->server.dialect, &source);
 }
 
 /* Sets c->manifest.id, unless no backup is due. */
@@ -242,6 +253,12 @@ static bool create_begin(struct creation *c)
     backup_sessions_await_end(r, s); /* a CLONE that a killed command has left */
     if (!run_read_status_and_gtids(r)) {
         return false;
+    }
+    if (create_is_behind_source(c)) {
+        if (c->options->if_due) {
+            return true; /* otherwise every run of the timer would make another backup */
+        }
+        report_warn("this server is older than the source, so its backup will not count as usable");
     }
     c->manifest.is_of_source = server_is_source(r, s);
     LOCAL_GTIDS(has) = create_present_position(c);

@@ -174,7 +174,8 @@ static void put_survival_and_archive(struct buf *b, const struct result *status)
                  status_time(status, STATUS_backup_rehearsed, last) ? last : "never");
     } else if (status_time(status, STATUS_archive_first, first) &&
                status_time(status, STATUS_archive_last, last)) {
-        put_line(b, "archive: restores from %s to %s", first, last);
+        put_line(b, "archive: binlog from %s to %s", first, last);
+        put_line(b, "last backup: none that Holdfast can restore");
     } else {
         put_line(b, "archive: no transactions yet");
     }
@@ -341,8 +342,8 @@ static void status_put_archive(struct buf *b, const struct result *status)
     const unsigned width = STATUS_TITLE_WIDTH;
     buf_str(b, "\nArchive:\n");
     out_pair(b, 2, width, "URL", status_shown(status, STATUS_archive));
-    out_pair(b, 2, width, "restores from", status_time(status, STATUS_archive_first, first));
-    out_pair(b, 2, width, "restores to", status_time(status, STATUS_archive_last, last));
+    out_pair(b, 2, width, "binlog from", status_time(status, STATUS_archive_first, first));
+    out_pair(b, 2, width, "binlog until", status_time(status, STATUS_archive_last, last));
     out_pair(b, 2, width, "lag (s)", status_shown(status, STATUS_archive_lag_seconds));
 }
 

@@ -44,7 +44,8 @@ static bool provision_has_backup(struct run *r)
 {
     bool found = false;
     for (size_t i = 0, n = run_try(r, "SHOW BACKUPS") ? r->rows.nrows : 0; i < n; i++) {
-        found |= !strcmp(rows_text(&r->rows, i, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_GOOD]);
+        found |= !strcmp(rows_text(&r->rows, i, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_GOOD]) &&
+                 value_is_yes(rows_text(&r->rows, i, BACKUP_Reaches_present));
     }
     return found;
 }
