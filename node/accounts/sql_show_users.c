@@ -52,7 +52,8 @@ void sql_show_users(struct sql_call *call)
         TABLE_ROW(table, a->name, a->host, buf_cstr(&roles),
                   a->plugin == AUTH_OTHER ? "any" : auth_plugin_name(a->plugin),
                   a->locked ? "yes" : "no", a->require_tls ? "yes" : "no",
-                  a->filter.tables[0] ? a->filter.tables : "all", a->filter.unpack ? "yes" : "no");
+                  a->filter.tables[0] && !a->filter.omits_rows ? a->filter.tables : "all",
+                  a->filter.unpack ? "yes" : "no");
         table_number_if(table, a->hold.id, a->hold.seconds);
         table_number_if(table, a->hold.id, holds_max_bytes(a));
     }
@@ -225,7 +226,7 @@ void sql_show_create_user(struct sql_call *call)
             " REQUIRE %s PASSWORD EXPIRE DEFAULT ACCOUNT %s PASSWORD HISTORY DEFAULT PASSWORD REUSE INTERVAL DEFAULT PASSWORD REQUIRE CURRENT DEFAULT",
             a->require_tls ? "SSL" : "NONE", a->locked ? "LOCK" : "UNLOCK");
     }
-    if (a->filter.tables[0]) {
+    if (a->filter.tables[0] && !a->filter.omits_rows) {
         buf_printf(&text, " TABLES '%s'", a->filter.tables); /* the list cannot have quotes */
     }
     buf_str(&text, a->filter.unpack ? " UNPACK" : "");
@@ -236,6 +237,9 @@ void sql_show_create_user(struct sql_call *call)
     if (a->limit.era) {
         buf_printf(&text, " UNTIL '%llu/%s' %llu", (unsigned long long)a->limit.era, a->limit.file,
                    (unsigned long long)a->limit.offset);
+    }
+    if (a->filter.omits_rows) {
+        buf_printf(&text, " WITHOUT ROWS OF '%s'", a->filter.tables);
     }
     snprintf(head, sizeof head, "CREATE USER for %s@%s", who.name, who.host);
     struct table *table = table_new();

@@ -48,6 +48,7 @@ bool dump_filter_open(struct dump *d)
     d->session->sql.view = d->session->worker->view; /* as before each statement */
     struct filter_options options = {.tables = sql_session_tables(&d->session->sql)};
     d->filter_asked = filter_of_account(d->session);
+    options.omitted_rows = d->filter_asked.omits_rows ? d->filter_asked.tables : NULL;
     d->is_server = is_mysql_server(d) || is_mariadb_server(d);
     options.keeps_sizes = is_mysql_server(d) && d->mode == DUMP_BY_POSITION;
     options.unpacks_events = d->filter_asked.unpack && !options.keeps_sizes &&
@@ -55,7 +56,7 @@ bool dump_filter_open(struct dump *d)
     if (d->is_search || d->era) {
         return !options.tables.patterns;
     }
-    if (options.tables.patterns || options.unpacks_events) {
+    if (options.tables.patterns || options.omitted_rows || options.unpacks_events) {
         d->filter = filter_new(&options);
     }
     return true;
@@ -74,7 +75,7 @@ void dump_filter_find_unusual(struct dump *d)
     for (int type = EVENT_QUERY_COMPRESSED; type <= EVENT_DELETE_ROWS_COMPRESSED; type++) {
         d->unusual[type] = d->filter_asked.unpack;
     }
-    if (d->filter_asked.tables[0]) {
+    if (d->filter_asked.tables[0] && !d->filter_asked.omits_rows) {
         d->unusual[EVENT_ANNOTATE_ROWS] = false; /* the filter hides them */
     }
 }
@@ -86,7 +87,8 @@ bool dump_filter_checks_server(struct dump *d)
     struct session *s = d->session;
     struct record key = {.kind = RECORD_SERVER, .server.server_id = d->server_id};
     const struct record *known = records_find(&s->worker->view->records, &key);
-    if (!d->is_server || !d->filter_asked.tables[0] ||
+    /* The server of a restore is no replica, so it needs no mark. */
+    if (!d->is_server || !d->filter_asked.tables[0] || d->filter_asked.omits_rows ||
         (known && known->server.status.data == DATA_SUSPECT)) {
         return false;
     }

@@ -6,6 +6,7 @@
  * change only one setting. */
 #include "node/failover/durability.h"
 #include "node/settings/handlers.h"
+#include "protocol/binlog/pattern.h"
 #include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
@@ -68,7 +69,8 @@ static const char *setting_conflict(struct control *control, const struct entry_
     if (setting_is(s, "failover_after", "2") && cluster_level(cluster) <= LEVEL_PREVIOUS) {
         return "failover_after must be at least 3 until all nodes are upgraded";
     }
-    if ((setting_is(s, "https", NULL) || setting_is(s, "paused_until", NULL)) &&
+    if ((setting_is(s, "https", NULL) || setting_is(s, "paused_until", NULL) ||
+         setting_is(s, "backup_exclude", NULL)) &&
         cluster_level(cluster) <= LEVEL_PREVIOUS) {
         return "this needs all nodes to be upgraded";
     }
@@ -93,6 +95,9 @@ static bool build_setting(struct control *control, const void *what, struct repl
     LOCAL_BUF(waivers, 2 * sizeof s->value);
     if (conflict) {
         return reply_fail(reply, ERROR_setting_conflict, "%s", conflict);
+    }
+    if (setting_is(s, "backup_exclude", NULL) && value[0] && pattern_check_qualified(value, &em)) {
+        return reply_fail(reply, ERROR_invalid_argument, "%s", em.text);
     }
     if (setting_is(s, "waive", NULL)) {
         if (policy_waive(&policy, s->value, &em)) {

@@ -109,7 +109,8 @@ struct table_list sql_session_tables(const struct sql_session *session)
     /* A session whose account was dropped has no roles either. */
     const struct user_account *account = view_account(session->view, session->user,
                                                       session->account_host);
-    bool is_limited = !session->by_socket && account && account->filter.tables[0];
+    bool is_limited = !session->by_socket && account && account->filter.tables[0] &&
+                      !account->filter.omits_rows;
     return (struct table_list){.patterns = is_limited ? account->filter.tables : NULL,
                                .ignores_case = session->view->names_ignore_case};
 }

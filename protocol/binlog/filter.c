@@ -68,7 +68,7 @@ struct decision {
 
 struct filter {
     struct filter_options options;
-    char *patterns;
+    char *patterns, *omitted_rows;
     const struct event_format *format; /* of the file */
     size_t crc_size;
     uint64_t skip_to;
@@ -105,6 +105,8 @@ struct filter *filter_new(const struct filter_options *options)
                                .unpacked.max = EVENT_SIZE_MAX, .shown_ids.max = SHOWN_IDS_MAX);
     f->patterns = options->tables.patterns ? mem_str(options->tables.patterns) : NULL;
     f->options.tables.patterns = f->patterns;
+    f->omitted_rows = options->omitted_rows ? mem_str(options->omitted_rows) : NULL;
+    f->options.omitted_rows = f->omitted_rows;
     filter_queue_init(&f->queue);
     return f;
 }
@@ -139,6 +141,7 @@ void filter_free(struct filter *f)
         free_buffers(f);
         buf_free(&f->shown_ids);
         mem_free(f->patterns);
+        mem_free(f->omitted_rows);
         mem_free(f);
     }
 }
@@ -290,7 +293,9 @@ static bool is_shown_table(struct filter *f, uint64_t id, struct span names)
         cur_text(&c, cur_u8(&c), db, sizeof db);
         cur_skip(&c, 1);
         cur_text(&c, cur_u8(&c), table, sizeof table);
-        keep_decision(last, names, cur_ok(&c) && table_list_has(&f->options.tables, db, table));
+        keep_decision(last, names,
+                      cur_ok(&c) && table_list_has(&f->options.tables, db, table) &&
+                          !(f->omitted_rows && pattern_matches(f->omitted_rows, db, table)));
     }
     return last->is_shown;
 }
@@ -326,7 +331,7 @@ static bool is_shown_id(const struct filter *f, uint64_t id)
             return true;
         }
     }
-    return !f->patterns;
+    return !f->patterns && !f->omitted_rows;
 }
 
 static bool is_compressed_rows(uint8_t type)

@@ -133,6 +133,7 @@ enum {
     C(variables, ADMIN, OF_CANDIDATE, DANGER_CLIENTS, WARNS, "applications may behave differently after its promotion", "Set the same values on both servers, also in their configuration. holdfast check --db-user USER shows the values") \
     C(max_connect_errors, ADMIN, OF_BOTH, DANGER_CLIENTS, WARNS, "after a source change, one application that cannot finish its logins gets the proxy's address blocked, and with it all clients", "Set max_connect_errors = 4294967295 there and in its configuration") \
     C(version, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "older servers may be unable to replicate from it, so a failover chooses it last", "Upgrade the other servers, or remove it with holdfast replica remove HOST") \
+    C(backups, ADMIN, OF_SOURCE, 0, ADVISES, "holdfast backup create refuses a server whose data it could not restore", "Convert such tables to InnoDB, or list expendable ones in the setting backup_exclude; move tablespaces into the data directory. On MySQL, XtraBackup can copy MyISAM and encrypted tables") \
     C(untested, ADMIN, OF_BOTH, 0, ADVISES, "Holdfast's tests do not run with this release series", "Rehearse a failover and a restore before you rely on them") \
     C(by_gtid, ADMIN, OF_CANDIDATE, 0, WARNS, "after a crash it may apply transactions twice; an upgrade to MariaDB 12.3.2 resets this option", "Run holdfast replica rejoin HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \

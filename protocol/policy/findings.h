@@ -79,6 +79,9 @@
     F(may_block_unseen, "it blocks a host after $1 interrupted logins in a row, and without performance_schema that cannot be detected") \
     F(other_variables, "its variables differ from the source's: $1") \
     F(newer, "its version $1 is newer than that of $2") \
+    F(not_copied, "a backup by $2 would not include the rows of $1") \
+    F(outside_data_directory, "it has tablespaces outside of its data directory: $1") \
+    F(encrypted, "it has encrypted data, which CLONE cannot back up: $1") \
     F(untested, "its version $1 is untested") \
     F(by_position, "it replicates with MASTER_USE_GTID other than slave_pos") \
     F(no_tls, "it does not support TLS 1.2") \

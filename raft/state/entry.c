@@ -36,7 +36,8 @@ enum {
     ACCOUNT_TABLES = 8,
     ACCOUNT_UNPACK = 16,
     ACCOUNT_HOLD = 32,
-    ACCOUNT_BITS = 63
+    ACCOUNT_OMITS_ROWS = 64,
+    ACCOUNT_BITS = 127
 };
 
 enum {
@@ -465,6 +466,7 @@ void entry_account_put(struct buf *b, const struct user_account *a)
                             (a->limit.era ? ACCOUNT_LIMITED : 0) |
                             (a->filter.tables[0] ? ACCOUNT_TABLES : 0) |
                             (a->filter.unpack ? ACCOUNT_UNPACK : 0) |
+                            (a->filter.omits_rows ? ACCOUNT_OMITS_ROWS : 0) |
                             (a->hold.id ? ACCOUNT_HOLD : 0)));
     }
     if (a->limit.era) {
@@ -502,6 +504,7 @@ static void entry_get_account_more(struct cur *c, struct user_account *a)
     if (bits & ACCOUNT_TABLES) {
         entry_get_text(c, a->filter.tables, sizeof a->filter.tables);
     }
+    a->filter.omits_rows = bits & ACCOUNT_OMITS_ROWS;
     a->filter.unpack = bits & ACCOUNT_UNPACK;
     if (bits & ACCOUNT_HOLD) {
         a->hold.id = cur_u64(c);

@@ -134,7 +134,8 @@ enum { ACCOUNT_TABLES_SIZE = 2048 };
 /* How the binlog is changed for the readers of an account: see protocol/binlog/filter.h. */
 struct account_filter {
     char tables[ACCOUNT_TABLES_SIZE]; /* see protocol/binlog/pattern.h; "": all tables */
-    bool unpack;                      /* compressed events are sent as plain ones */
+    bool omits_rows; /* the reader gets everything, except the row events of `tables` */
+    bool unpack;     /* compressed events are sent as plain ones */
 };
 
 /* Binlog files stay for the readers of an account: see node/retention/holds.h. */

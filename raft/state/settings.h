@@ -58,6 +58,8 @@ enum setting_kind {
       "bytes per second, before compression, at which a base backup is copied; 0: no limit") \
     X(backup_from_source, SETTING_CHOICE, 0, 0, "off|on", "off", \
       "on: a base backup may be taken from the source; scheduled backups still prefer a replica") \
+    X(backup_exclude, SETTING_TEXT, 0, 0, "DATABASE.TABLE,...", "", \
+      "expendable tables whose engine would prevent a base backup; they are restored empty") \
     X(durability, SETTING_CHOICE, 0, 0, "server|cluster", "server", \
       "with cluster, only the nodes sync a commit, and the source does not; needs managed mode, and MySQL 8.0.17 or later") \
     X(auto_rebuild, SETTING_CHOICE, 0, 0, "off|on", "off", \

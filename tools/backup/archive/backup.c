@@ -26,6 +26,8 @@ static const struct field MANIFEST[] = {
     F(u64, stream.size),  F(u64, stream.stored), F(u64, restored_size),   F(u64, era),
     F(u32, server_id),    F(flag, is_of_source), F(text, server_version), F(text, settings),
     F(flag, is_encrypted)};
+/* These follow the GTIDs, and only if the backup has excluded tables. */
+static const struct field MANIFEST_EXCLUDED[] = {F(text, excluded)};
 #undef F
 
 static char *backup_manifest_key(const struct archive *a, const char *id)
@@ -63,6 +65,9 @@ void backup_manifest_encode(const struct backup_manifest *m, struct buf *out)
 {
     fields_put(out, m, FIELDS(MANIFEST));
     description_put_set(out, m->gtids);
+    if (m->excluded[0]) {
+        fields_put(out, m, FIELDS(MANIFEST_EXCLUDED));
+    }
 }
 
 int backup_manifest_decode(struct span bytes, struct backup_manifest *m)
@@ -71,6 +76,9 @@ int backup_manifest_decode(struct span bytes, struct backup_manifest *m)
     *m = (struct backup_manifest){.gtids = NULL};
     fields_get(&c, m, FIELDS(MANIFEST));
     m->gtids = description_get_set(&c);
+    if (cur_left(&c)) {
+        fields_get(&c, m, FIELDS(MANIFEST_EXCLUDED));
+    }
     bool is_valid = cur_ok(&c) && m->gtids && backup_id_is_valid(m->id) && m->stream.size &&
                     m->stream.size <= STREAM_MAX && m->restored_size <= STREAM_MAX &&
                     m->started <= UINT32_MAX && m->finished <= UINT32_MAX;
@@ -89,6 +97,9 @@ static void backup_manifest_print(const struct backup_manifest *m, struct buf *o
                m->stream.size);
     gtid_set_print(m->gtids, out);
     buf_printf(out, "\nserver_id: %" PRIu32 "\n", m->server_id);
+    if (m->excluded[0]) {
+        out_text(out, "excluded: ", m->excluded, "\n");
+    }
     out_text(out, "server_version: ", m->server_version, "\n\n");
     buf_str(out, m->settings);
 }

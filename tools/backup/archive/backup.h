@@ -36,6 +36,8 @@ struct backup_manifest {
     /* Lines of name=value, with those variables of SERVER_DATA_SETTINGS that the server has. */
     char settings[4096];
     bool is_encrypted; /* it has encrypted tables or logs, and needs the server's keyring */
+    /* The tables that it has without their rows, as DATABASE.TABLE with commas between them. */
+    char excluded[2048];
 };
 
 /* The variables that a server needs to open the data, and to apply the binlog like the original. */

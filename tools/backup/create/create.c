@@ -82,6 +82,14 @@ static struct gtid_set *create_present_position(struct creation *c)
     return has;
 }
 
+static void create_check_replica(struct creation *c)
+{
+    bool is_copied = c->manifest.started;
+    if (run_ok(c->r) && !c->manifest.is_of_source) {
+        inspect_check_copyable(c->r, &c->server, !is_copied);
+    }
+}
+
 static bool create_check_server(struct creation *c, bool is_copied)
 {
     struct run *r = c->r;
@@ -94,9 +102,7 @@ static bool create_check_server(struct creation *c, bool is_copied)
     if (!is_copied) {
         run_check_no_change(r);
     }
-    if (run_ok(r) && !c->manifest.is_of_source) {
-        inspect_check_copyable(r, s, !is_copied);
-    }
+    create_require(c, create_check_replica);
     s->extra_time += CATALOG_S;
     restorable_check(c);
     c->size =
@@ -149,14 +155,26 @@ static bool create_publish(struct creation *c)
     return run_ok(r) && catalog_finish(r, &c->manifest);
 }
 
+static void create_check_method(struct creation *c)
+{
+    if (private_server_check_settings(c->r, &c->manifest)) {
+        (void)(c->manifest.method == BACKUP_CLONE ? create_check_clone(c) : create_check_tool(c));
+    }
+}
+
+static bool create_check_all(struct creation *c)
+{
+    if (create_describe_server(c) && create_check_server(c, false)) {
+        create_require(c, create_check_method);
+    }
+    return run_ok(c->r);
+}
+
 static bool create_backup(struct creation *c)
 {
     struct run *r = c->r;
     struct backup_manifest *m = &c->manifest;
-    if (!catalog_find_place(r, &c->options->access, NULL, &c->place) ||
-        !create_describe_server(c) || !create_check_server(c, false) ||
-        !private_server_check_settings(r, m) ||
-        !(m->method == BACKUP_CLONE ? create_check_clone(c) : create_check_tool(c))) {
+    if (!catalog_find_place(r, &c->options->access, NULL, &c->place) || !create_check_all(c)) {
         return false;
     }
     if (!units_parse_size(run_setting(r, "backup_rate"), &c->rate)) {
@@ -164,6 +182,9 @@ static bool create_backup(struct creation *c)
     }
     run_say(r, "Back up server %" PRIu32 " (about %s) with %s.", m->server_id,
             units_size_text(c->size).text, backup_method_name(m->method));
+    if (m->excluded[0]) {
+        run_say(r, "These tables are excluded, and will be restored empty: %s", m->excluded);
+    }
     if (r->options.dry_run) {
         return true;
     }
@@ -280,6 +301,30 @@ void backup_create(struct run *r, const struct create_options *options)
     }
     if (run_ok(r)) {
         create_report(c);
+    }
+    server_close(&c->server);
+    backup_manifest_free(&c->manifest);
+    mem_free(c);
+}
+
+void backup_find_obstacles(struct run *r, const struct create_options *options,
+                           struct buf *obstacles)
+{
+    struct creation *c = MEM_NEW(struct creation, .r = r, .options = options,
+                                 .obstacles = obstacles);
+    struct attempt attempt = run_attempt(r);
+    if (run_read_cluster(r) && create_open_server(c)) {
+        c->manifest.is_of_source = server_is_source(r, &c->server);
+        create_check_all(c);
+    }
+    if (run_ok(r) && c->manifest.is_of_source &&
+        strcmp(run_setting(r, "backup_from_source"), "on") != 0) {
+        run_say(
+            r, "This server is the source, so it is backed up only after it has become a replica.");
+    }
+    if (attempt.began_ok && !run_ok(r)) {
+        buf_printf(obstacles, "\n%s", r->failure.text);
+        run_recover(r, attempt, NULL);
     }
     server_close(&c->server);
     backup_manifest_free(&c->manifest);

@@ -15,5 +15,9 @@ struct create_options {
 };
 
 void backup_create(struct run *r, const struct create_options *options);
+/* Makes the checks of backup_create, and changes nothing. Appends each reason why a backup would
+ * fail, after a newline. The run does not fail. */
+void backup_find_obstacles(struct run *r, const struct create_options *options,
+                           struct buf *obstacles);
 
 #endif

@@ -16,10 +16,23 @@ struct creation {
     struct server server;
     struct backup_place place;
     struct backup_manifest manifest;
-    uint64_t rate;       /* bytes per second; 0: no limit */
-    uint64_t size;       /* of the server's tablespaces, in bytes */
-    double locked_since; /* since when a session waits for the backup lock; 0: none does */
+    uint64_t rate;         /* bytes per second; 0: no limit */
+    uint64_t size;         /* of the server's tablespaces, in bytes */
+    double locked_since;   /* since when a session waits for the backup lock; 0: none does */
+    struct buf *obstacles; /* see create_require; NULL: a backup is to be made */
 };
+
+/* Runs one check. If c->obstacles is set, a failure is appended there as a line, and does not fail
+ * the run, so that an operator learns of all obstacles at once. */
+static inline void create_require(struct creation *c, void (*check)(struct creation *c))
+{
+    struct attempt attempt = run_attempt(c->r);
+    check(c);
+    if (c->obstacles && attempt.began_ok && !run_ok(c->r)) {
+        buf_printf(c->obstacles, "\n%s", c->r->failure.text);
+        run_recover(c->r, attempt, NULL);
+    }
+}
 
 /* ---- create_watch.c ---- */
 

@@ -9,12 +9,14 @@
 
 #include "protocol/base/mem.h"
 #include "tools/backup/create/catalog.h"
+#include "tools/backup/create/create.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/local_clusters.h"
 #include "tools/server/host/enrol.h"
 #include "tools/server/host/systemctl.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #define TIMER "holdfast-backup.timer"
 
@@ -90,6 +92,29 @@ static bool install_try_archive(struct run *r, const struct archive_access *acce
     return run_ok(r);
 }
 
+/* Returns false if a backup would fail now. The checks get the options that the timer will have. */
+static bool install_try_server(struct run *r, const struct backup_host *host)
+{
+    LOCAL_BUF(obstacles, RUN_TEXT_MAX);
+    r->options.user = host->db_user;
+    r->options.password_file = host->db_password_file;
+    r->options.unattended = true; /* the timer cannot answer a question */
+    if (host->assumed && !r->options.assumed[0]) {
+        snprintf(r->options.assumed, sizeof r->options.assumed, "%s", host->assumed);
+    }
+    backup_find_obstacles(r,
+                          &(struct create_options){.server.server_config = host->server_config,
+                                                   .staging_dir = host->staging_dir,
+                                                   .command = host->command},
+                          &obstacles);
+    r->options.unattended = false;
+    json_str(&r->json, "obstacles", obstacles.len ? buf_cstr(&obstacles) + 1 : NULL);
+    if (obstacles.len) {
+        report_warn("a backup of this server would fail:%s", buf_cstr(&obstacles));
+    }
+    return !obstacles.len;
+}
+
 void backup_install(struct run *r, const char *dir, const struct token *token,
                     struct backup_host host, bool is_spare)
 {
@@ -111,9 +136,16 @@ void backup_install(struct run *r, const char *dir, const struct token *token,
     bool has_timer = has_server && !local_clusters_own_dir(dir) && systemd_is_running();
     json_str(&r->json, "account", r->node->user);
     json_bool(&r->json, "timer", has_timer);
+    bool would_fail = has_server && !install_try_server(r, &host);
     if (has_timer) {
         systemctl_run(r, "enable", TIMER);
         systemctl_run(r, "start", TIMER);
+    }
+    if (has_timer && would_fail) {
+        run_done(
+            r,
+            "Scheduled backups are enabled on this host, but will fail until that is corrected.");
+    } else if (has_timer) {
         run_done(
             r,
             "Scheduled backups are enabled on this host. To take one now: holdfast backup create");

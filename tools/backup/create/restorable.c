@@ -4,50 +4,43 @@
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/procedure/consent.h"
+#include "tools/server/checks/backup_obstacles.h"
 
 #include <dirent.h>
 
-enum { NAMED = 10 };
+/* clang-format off */
+#define MSG_TABLES_NOT_COPIED \
+    "the rows of these tables could not be restored from a backup by %s: %s.\n" \
+    "Convert them with ALTER TABLE ... ENGINE=InnoDB%s. If their rows are expendable: holdfast setting set backup_exclude=DATABASE.TABLE,..."
+#define MSG_TEMPORARY_TABLES \
+    "the applier has temporary tables, which later statements of the binlog may need, and no backup includes. Use binlog_format = ROW on the source and its candidates"
+/* clang-format on */
 
-/* Returns the first values of the column Name in the rows of a query that meet the condition, or
- * NULL. */
-static char *restorable_find(struct creation *c, const char *query, const char *condition)
-{
-    struct run *r = c->r;
-    LOCAL_BUF(names, RUN_TEXT_MAX);
-    server_ask(r, &c->server, "SELECT Name FROM (%s) t WHERE %s ORDER BY 1 LIMIT %d", query,
-               condition, NAMED + 1);
-    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        out_text(&names, i ? ", " : "", i < NAMED ? run_cell(r, i, "Name") : "and more", "");
-    }
-    return names.len ? mem_str(buf_cstr(&names)) : NULL;
-}
-
+/* Sets the excluded tables of the manifest, or after the copy compares them. A table that was
+ * converted meanwhile may be empty in the backup, or not. */
 static void restorable_check_engines(struct creation *c)
 {
-    bool clones = c->manifest.method == BACKUP_CLONE;
-    LOCAL_STR(tables) = restorable_find(
-        c,
-        "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME, ' (', ENGINE, ')') AS Name, UPPER(ENGINE) AS Engine FROM information_schema.TABLES WHERE " IS_USER_TABLE,
-        clones
-            ? "Engine NOT IN ('INNODB', 'BLACKHOLE')"
-            : "Engine NOT IN ('INNODB', 'BLACKHOLE', 'MYISAM', 'MRG_MYISAM', 'ARIA', 'CSV', 'ARCHIVE')");
+    struct backup_manifest *m = &c->manifest;
+    LOCAL_BUF(excluded, sizeof m->excluded - 1);
+    LOCAL_STR(tables) = obstacles_find_tables(c->r, &c->server, m->method, &excluded);
     if (tables) {
-        run_fail(
-            c->r, ERROR_not_restorable,
-            "the rows of these tables could not be restored from a backup by %s: %s. Convert them with ALTER TABLE ... ENGINE=InnoDB%s",
-            backup_method_name(c->manifest.method), tables,
-            clones ? ", or use --command xtrabackup for MyISAM" : "");
+        run_fail(c->r, ERROR_not_restorable, MSG_TABLES_NOT_COPIED, backup_method_name(m->method),
+                 tables,
+                 m->method == BACKUP_CLONE ? ", or use --command xtrabackup for MyISAM" : "");
+    } else if (excluded.err) {
+        run_fail(c->r, ERROR_limit_exceeded,
+                 "backup_exclude matches too many tables: their names have more than %zu bytes",
+                 sizeof m->excluded - 1);
+    } else if (m->started && strcmp(m->excluded, buf_cstr(&excluded)) != 0) {
+        run_fail(c->r, ERROR_not_restorable, "the excluded tables have changed during the backup");
+    } else {
+        snprintf(m->excluded, sizeof m->excluded, "%s", buf_cstr(&excluded));
     }
 }
 
-/* A restore would write these files to their original paths, where another server may use them. */
 static void restorable_check_paths(struct creation *c)
 {
-    LOCAL_STR(outside) = restorable_find(
-        c, c->server.dialect.tablespaces_query,
-        "Holds_tables AND Path NOT LIKE './%' AND INSTR(CAST(Path AS BINARY), CAST(@@datadir AS BINARY)) <> 1 AND Path LIKE '%/%' "
-        "OR Name = 'innodb_system' AND @@innodb_data_file_path LIKE '%/%'");
+    LOCAL_STR(outside) = obstacles_find_outside(c->r, &c->server);
     if (outside) {
         run_fail(
             c->r, ERROR_not_restorable,
@@ -89,15 +82,7 @@ static void restorable_check_hidden_folders(struct creation *c)
 
 static void restorable_check_encryption(struct creation *c)
 {
-    LOCAL_STR(encrypted) = restorable_find(c, c->server.dialect.encrypted_tablespaces_query,
-                                           "TRUE");
-    if (!encrypted &&
-        server_ask(
-            c->r, &c->server,
-            "SHOW GLOBAL VARIABLES WHERE Value = 'ON' AND Variable_name IN ('innodb_encrypt_log', 'aria_encrypt_tables', 'innodb_redo_log_encrypt', 'innodb_undo_log_encrypt')") &&
-        c->r->rows.nrows) {
-        encrypted = mem_str(run_cell(c->r, 0, "Variable_name"));
-    }
+    LOCAL_STR(encrypted) = obstacles_find_encrypted(c->r, &c->server);
     if (!encrypted || c->manifest.is_encrypted) {
         return;
     }
@@ -115,20 +100,23 @@ static void restorable_check_encryption(struct creation *c)
         encrypted);
 }
 
-bool restorable_check(struct creation *c)
+static void restorable_check_temporary_tables(struct creation *c)
 {
-    privileges_need_to_see(c->r, &c->server, false);
-    restorable_check_engines(c);
-    restorable_check_paths(c);
-    restorable_check_hidden_folders(c);
-    restorable_check_encryption(c);
     if (server_value(
             c->r, &c->server,
             "SHOW GLOBAL STATUS WHERE Variable_name LIKE '%%open_temp_tables' AND Value > 0 AND @@GLOBAL.binlog_format <> 'ROW'")
             [0]) {
-        run_fail(
-            c->r, ERROR_not_restorable,
-            "the applier has temporary tables, which later statements of the binlog may need, and no backup includes. Use binlog_format = ROW on the source and its candidates");
+        run_fail(c->r, ERROR_not_restorable, MSG_TEMPORARY_TABLES);
     }
+}
+
+bool restorable_check(struct creation *c)
+{
+    privileges_need_to_see(c->r, &c->server, false);
+    create_require(c, restorable_check_engines);
+    create_require(c, restorable_check_paths);
+    create_require(c, restorable_check_hidden_folders);
+    create_require(c, restorable_check_encryption);
+    create_require(c, restorable_check_temporary_tables);
     return run_ok(c->r);
 }

@@ -257,6 +257,11 @@ static bool channel_make_account(struct restore *x, const char *password)
                    is_shown ? "..." : password);
         sql_literal(b, " UNTIL ", file);
         buf_printf(b, " %" PRIu64, last->offset);
+        /* Changes to the rows of an empty table would stop the applier. A replication filter is no
+         * alternative, because it would also skip the table's DDL. */
+        if (x->excluded) {
+            sql_literal(b, " WITHOUT ROWS OF ", x->excluded);
+        }
     }
     if (x->server->is_private) { /* nothing that lasts is changed, so nothing is printed */
         return run_sql(x->r, "%s", buf_cstr(&sql)) &&

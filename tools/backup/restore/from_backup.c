@@ -121,6 +121,12 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
         return run_fail(r, ERROR_backup_too_new, "backup %s is newer than the recovery target",
                         m->id);
     }
+    if (m->excluded[0] && b->options.is_replacement) { /* its first UPDATE there would stop it */
+        return run_fail(
+            r, ERROR_not_restorable,
+            "a replica cannot be made from backup %s, which excludes the rows of %.500s", m->id,
+            m->excluded);
+    }
     from_backup_forget(b);
     b->planned = (struct server){.name = "The backup",
                                  .addr.host = "127.0.0.1",
@@ -197,6 +203,12 @@ static bool from_backup_run(struct backup_restore *b, const char *dir, struct ow
     }
     json_str(&r->json, "backup", b->unpacked.manifest.id);
     point_show(x);
+    if (b->unpacked.manifest.excluded[0]) {
+        x->excluded = b->unpacked.manifest.excluded;
+        json_str(&r->json, "excluded", x->excluded);
+        report_warn("these tables were excluded from the backup, and are restored empty: %s",
+                    x->excluded);
+    }
     if (!r->options.dry_run) {
         x->server = &b->unpacked.private.server;
         LOCAL_GTIDS(logged) = gtid_set_copy(x->server->has);

@@ -37,6 +37,7 @@ struct restore {
     /* The server's transactions before the restore. MariaDB: a position. */
     struct gtid_set *backup;
     uint64_t backup_time; /* when its copy ended; 0: unknown */
+    const char *excluded; /* the tables that are empty in the backup, and stay so; NULL: none */
     struct point point;
     char gap[LOG_NAME_SIZE]; /* the first file after the backup that is lost; "": none */
 

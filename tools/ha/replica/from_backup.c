@@ -8,6 +8,7 @@
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/gate/systemd.h"
+#include "tools/server/checks/backup_obstacles.h"
 #include "tools/server/host/swap.h"
 #include "tools/server/host/systemctl.h"
 
@@ -53,7 +54,8 @@ static bool provision_has_backup(struct run *r)
 bool provision_can_use_backup(struct run *r, const struct add_options *options, struct server *s,
                               struct local_server *local)
 {
-    if (!run_ok(r) || options->donor || !provision_has_backup(r)) {
+    if (!run_ok(r) || options->donor || !provision_has_backup(r) ||
+        obstacles_read_exclusions(r)[0]) {
         return false;
     }
     bool is_local = provision_find_local(r, options, local) && local_server_is(r, local, s);

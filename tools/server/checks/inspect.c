@@ -28,6 +28,7 @@
 #include "tools/common/mysqld/strict_gtids.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/rows/verify/compare.h"
+#include "tools/server/checks/backup_obstacles.h"
 #include "tools/server/checks/release_mark.h"
 
 #include <inttypes.h>
@@ -612,6 +613,32 @@ static void ask_untested(struct question *q)
 {
     if (!q->s->dialect.is_tested) {
         found(q, FOUND_untested, server_value(q->r, q->s, "SELECT @@GLOBAL.version"));
+    }
+}
+
+/* What depends on a host, such as its programs and its free space, is left to `backup install`. */
+static void ask_backups(struct question *q)
+{
+    struct run *r = q->r;
+    struct server *s = q->s;
+    LOCAL_BUF(excluded, RUN_TEXT_MAX);
+    enum backup_method method = s->dialect.has_mariadb_backup ? BACKUP_MARIADB
+                                : s->dialect.has_clone        ? BACKUP_CLONE
+                                                              : BACKUP_XTRABACKUP;
+    if (!run_status(r, STATUS_archive)[0]) {
+        return;
+    }
+    LOCAL_STR(tables) = obstacles_find_tables(r, s, method, &excluded);
+    if (tables) {
+        found_two(q, FOUND_not_copied, tables, backup_method_name(method));
+    }
+    LOCAL_STR(outside) = obstacles_find_outside(r, s);
+    if (outside) {
+        found(q, FOUND_outside_data_directory, outside);
+    }
+    LOCAL_STR(encrypted) = method == BACKUP_CLONE ? obstacles_find_encrypted(r, s) : NULL;
+    if (encrypted) {
+        found(q, FOUND_encrypted, encrypted);
     }
 }
 
