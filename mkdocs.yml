@@ -6,12 +6,16 @@ theme:
   name: material
   font: false  # the site loads nothing from other hosts
   features:
+    - content.code.copy
     - navigation.tabs
     - navigation.sections
     - search.highlight
 
 extra_css:
   - site.css
+
+hooks:
+  - tools/dev/site_hook.py
 
 plugins:
   - search

@@ -88,6 +88,17 @@ def test_a_test_takes_every_command_from_its_page():
     assert [unused for unused in excused if not any(line.startswith(unused) for _, line in others)] == []
 
 
+def test_no_code_block_is_for_both_flavours():
+    """Such a block cannot be pasted. A flavour is named by a prompt or in a comment."""
+    def flavours_in(block):
+        return {(prompt or comment).lower() for prompt, comment in
+                re.findall(r"(?m)^ +(mysql|mariadb)> |(?:#|--) (MySQL|MariaDB)\b", block)}
+
+    assert [f"{page.name}: {block[:60]}" for page in USER_PAGES
+            for block in re.findall(r"(?<=\n\n)(?: {4}.*\n|\n(?= {4}))+", page.read_text())
+            if len(flavours_in(block)) > 1 or re.search(r"(#|--) (MySQL|MariaDB) only", block)] == []
+
+
 def test_every_command_in_a_sentence_has_its_words_and_options(world):
     """Most of them have placeholders, so they cannot be run."""
     @functools.cache
