@@ -95,8 +95,8 @@ def boot_with_replication(machines):
     for number in (1, 2):
         machine = machines[f"db{number}"]
         machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
-            f"[mysqld]\nserver_id = {number}\nbind_address = 0.0.0.0\nlog_bin = mysql-bin\nbinlog_format = ROW\n"
-            "log_slave_updates = ON\ninnodb_buffer_pool_size = 32M\n"))
+            f"[mysqld]\nserver_id = {number}\nbind_address = 0.0.0.0\ninnodb_buffer_pool_size = 32M\n"
+            + printed_file("getting-started.md", "log_bin = mysql-bin")))
     for machine in machines.values():
         machine.boot()
     db1, db2 = Server(machines["db1"]), Server(machines["db2"])

@@ -51,7 +51,8 @@ class Shop:
             options = ("gtid_mode = ON\nenforce_gtid_consistency = ON\n" if self.is_mysql else
                        "log_bin = mysql-bin\nbinlog_format = ROW\nlog_slave_updates = ON\n")
             machine.write(f"/etc/mysql/{self.unit}.conf.d/shop.cnf",
-                          f"[mysqld]\nserver_id = {machine.name[-1]}\nbind_address = 0.0.0.0\n{options}")
+                          f"[mysqld]\nserver_id = {machine.name[-1]}\nbind_address = 0.0.0.0\n{options}"
+                          "max_connect_errors = 4294967295\n")
 
     def replicate(self):
         db1, db2 = self.servers.values()
