@@ -48,8 +48,9 @@ bool previous_stores_sentences(struct run *r)
 
 bool previous_lacks_check(struct run *r, enum check_id check)
 {
-    return (CHECK_ROWS[check].dangers & DANGER_CLIENTS || check == CHECK_backups) &&
-           previous_stores_sentences(r);
+    bool is_new = CHECK_ROWS[check].dangers & DANGER_CLIENTS || check == CHECK_backups ||
+                  check == CHECK_package_scripts;
+    return is_new && previous_stores_sentences(r);
 }
 
 struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum check_id check,
