@@ -27,8 +27,16 @@ async function commit() {
     console.log(id, began, now(), outcome);
 }
 
+// Transactions arrive at random times. With a fixed interval, a test that waits for a commit would always begin its
+// switchover at the same point between two of them.
+function arrive(at) {
+    commit();
+    at -= Math.log(1 - Math.random()) / rate;
+    setTimeout(arrive, (at - now()) * 1000, at);
+}
+
 if (rate) {
-    setInterval(commit, 1000 / rate);
+    arrive(now());
 } else {
     for (let i = 0; i < SIZE; i++) {
         (async () => { for (;;) await commit(); })();

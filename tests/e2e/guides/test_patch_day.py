@@ -183,7 +183,8 @@ def test_an_application_notices_only_pauses(world):
     assert of_requests == [] and len(of_pool) <= 5 and pause < limit(2)
     assert {change["kind"] for change in shop.holdfast("history")} == {"switch"}
     assert not application.query('count_over_time(ALERTS{alertstate="firing"}[1h])')
-    assert not [name for name in NODES if shop.machines[name].path(PAGED).exists()]
+    pages = [path.read_text() for name in NODES if (path := shop.machines[name].path(PAGED)).exists()]
+    assert not pages, pages
 
     application.pool.stop()
     application.pool = Pool(world, 3306, application.machine.place, rate=0)
