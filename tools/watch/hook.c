@@ -50,6 +50,7 @@ struct seen_problem {
     char *field[FIELDS];
     enum problem_scope scope;
     double first_at, last_at; /* when it was first and last in the list (clock_seconds) */
+    bool is_passing;          /* the node expects it to end in a moment, as after a switchover */
     enum { NOT_TOLD, TOLD_HERE, TOLD_BY_LEADER } told;
 };
 
@@ -143,6 +144,12 @@ static double hook_outage_began(const struct hook *hook, double first_at)
     return first_at;
 }
 
+/* Several switchovers in a row must not add up to one long outage. */
+static bool hook_is_harmless(const struct hook *hook, const struct seen_problem *p)
+{
+    return p->told == NOT_TOLD && p->is_passing && hook->node_acknowledges;
+}
+
 static enum problem_scope hook_scope(const char *kind)
 {
     const struct problem_kind_row *row = problem_kind_find(kind);
@@ -160,18 +167,20 @@ static void hook_take_row(struct hook *hook, const struct result *rows, size_t r
     }
     struct seen_problem *p = hook_remember(hook, rows, row, now);
     p->scope = scope;
-    if (kind) { /* a new leader takes it for a passing one, but the hook runs only if it has lasted
-                 */
+    if (kind) {
+        /* The node lowers the severity of a passing problem. The hook gets the real one, because it
+         * runs only if the problem has lasted. */
+        const char *severity = problem_severity((enum problem_kind)(kind - PROBLEM_KIND_ROWS));
+        p->is_passing = strcmp(p->field[SEVERITY], severity) != 0;
         mem_free(p->field[SEVERITY]);
-        p->field[SEVERITY] =
-            mem_str(problem_severity((enum problem_kind)(kind - PROBLEM_KIND_ROWS)));
+        p->field[SEVERITY] = mem_str(severity);
     }
     if (scope == SCOPE_LINK) {
         hook->linkless_at = now;
         p->first_at = hook_outage_began(hook, p->first_at);
     }
     double overdue = now - p->first_at - (kind ? kind->delay_s : 0);
-    if (p->told != NOT_TOLD) {
+    if (p->told != NOT_TOLD || (p->is_passing && !own) || hook_is_harmless(hook, p)) {
         return;
     }
     if (own && overdue >= 0 && hook_start(hook, p, "begins")) {
@@ -217,7 +226,8 @@ static void hook_end_absent(struct hook *hook, bool leads, double now)
 {
     for (struct seen_problem *p = hook->seen, *next; p; p = next) {
         next = p->next;
-        if (now - p->last_at < GONE_S || (p->told != NOT_TOLD && hook_is_unknown(hook, p, now))) {
+        bool may_return = now - p->last_at < GONE_S && !hook_is_harmless(hook, p);
+        if (may_return || (p->told != NOT_TOLD && hook_is_unknown(hook, p, now))) {
             continue;
         }
         bool tell = (p->told == TOLD_HERE || (p->told == TOLD_BY_LEADER && leads)) &&
@@ -291,6 +301,7 @@ void hook_look(struct hook *hook, struct node *node)
         report_note("the node did not report %s", STATUS_NAMES[STATUS_node_id]);
         return;
     }
+    hook->node_acknowledges = value_is_yes(status_value(&status, STATUS_source_registered));
     for (size_t row = 0; row < problems.nrows; row++) {
         hook_take_row(hook, &problems, row, node_id, now);
         if (!strcmp(rows_text(&problems, row, PROBLEM_Kind),

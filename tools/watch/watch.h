@@ -76,6 +76,7 @@ struct hook {
     struct seen_problem *seen;
     /* when the list last had the problem no_leader, and one with SCOPE_LINK (clock_seconds) */
     double leaderless_at, linkless_at;
+    bool node_acknowledges; /* at the last look, this node was acknowledging the source's commits */
     /* keeps the problems that the hook was told of across restarts; NULL: there is no such file */
     char *state_file;
     bool changed; /* these problems differ from those in the file */
