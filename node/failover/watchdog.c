@@ -60,19 +60,22 @@ static bool source_answers(const struct failover *f, const struct voters *voters
     return answers && !servers_source_is_unrecovered(failover_state(f));
 }
 
+static bool source_awaits_opening(const struct failover *f)
+{
+    const struct source_change *change = source_change_unfinished(failover_state(f));
+    return change ? change->step == SOURCE_CHANGE_FINAL ||
+                        (change->step == SOURCE_CHANGE_UNDOING && change->stops_old)
+                  : failover_source_has_started(f);
+}
+
 /* An operator may have made the source writable manually. */
 static bool source_is_closed(const struct failover *f, const struct monitor_report *monitor)
 {
-    const struct source_change *change = source_change_unfinished(failover_state(f));
-    if (monitor->checks->n && !monitor->checks->read_only) {
+    if (!source_awaits_opening(f) || (monitor->checks->n && !monitor->checks->read_only)) {
         return false;
     }
-    if (change) {
-        return change->step == SOURCE_CHANGE_FINAL ||
-               (change->step == SOURCE_CHANGE_UNDOING && change->stops_old);
-    }
-    return failover_source_has_started(f) && f->reopen_hung_at &&
-           env_now(f->loop) - f->reopen_hung_at < REOPEN_S * ENV_S;
+    return source_change_unfinished(failover_state(f)) ||
+           (f->reopen_hung_at && env_now(f->loop) - f->reopen_hung_at < REOPEN_S * ENV_S);
 }
 
 /* The server's own errors are about the login, except the one that ends a dump. A TLS error may be
@@ -179,6 +182,10 @@ static void watchdog_take_finding(struct failover *f, enum stall stall)
 {
     struct watchdog *w = &f->watchdog;
     uint64_t now = env_now(f->loop);
+    if (w->stall == STALL_CLOSED && stall != STALL_CHANGE && !source_awaits_opening(f)) {
+        w->stall = STALL_NONE; /* on an idle source, no commit would show that for seconds */
+        w->confirmed_at = 0;
+    }
     if (stall == STALL_CONNECTING && stall_is_fault(w->stall)) {
         stall = w->stall; /* the fault lasts until a link shows otherwise */
     } else if (stall == STALL_UNKNOWN && (w->stall == STALL_PATH || w->stall == STALL_HUNG)) {

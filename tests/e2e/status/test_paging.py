@@ -249,3 +249,16 @@ def test_an_open_loss_window_counts_its_transactions(world):
     first = wait_until(counted)
     source.sql("CREATE TABLE shop.t (id INT);" + "INSERT INTO shop.t VALUES (1);" * 99)
     wait_until(lambda: 100 <= counted() - first < 110, 10)  # probes count too
+
+
+@flavours(full=BOTH)
+def test_switchovers_on_an_idle_database_page_nobody(world):
+    """No commit shows that the new source is writable, until the next probe."""
+    topology = Unattended(world, pager=True, http=True)
+    wait_proofs(topology.cluster)
+    wait_for(lambda: topology.cluster.json("status")["problems"], [])
+    with nobody_is_paged(topology):
+        for _ in range(3):
+            topology.cluster.holdfast("switchover", "--drill", "--yes")
+            holds_for(lambda: not topology.cluster.json("status")["source"]["writes_down_reason"], 6)
+            topology.update_roles()
