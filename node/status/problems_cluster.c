@@ -153,13 +153,15 @@ static void find_damaged_logs(const struct control *control,
 
 /* If the source's machine is off, the voters notice that one after the other. Meanwhile it looks as
  * if some of them were shut out. After a source change, their reports are still about the old
- * source. */
+ * source. A server that shuts down refuses logins, but keeps the link until the end. */
 static bool source_may_be_down(const struct control *control)
 {
     enum { SILENT_MS = 1500 }; /* three heartbeats */
     struct source_status link;
+    struct monitor_report report;
     source_get_status(control->source, &link);
-    return link.phase != SOURCE_STREAMING || source_is_new(control->source) ||
+    monitor_get_report(control->monitor, &report);
+    return link.phase != SOURCE_STREAMING || source_is_new(control->source) || report.error[0] ||
            (!link.waits_for_room && env_now(control->loop) - link.heard_at >= SILENT_MS * ENV_MS);
 }
 
