@@ -36,7 +36,7 @@ tests:
     input_series:
       - {series: 'up{job="holdfast"}', values: '0x20'}
     promql_expr_test:
-      - {expr: 'ALERTS{alertname="HoldfastNotProtected",alertstate="firing"} > 0', eval_time: 3m, exp_samples: [{labels: 'ALERTS{alertname="HoldfastNotProtected",alertstate="firing",severity="critical"}', value: 1}]}
+      - {expr: 'ALERTS{alertname="HoldfastUnknown",alertstate="firing"} > 0', eval_time: 3m, exp_samples: [{labels: 'ALERTS{alertname="HoldfastUnknown",alertstate="firing",severity="critical"}', value: 1}]}
   - name: a node is missing, and commits wait
     interval: 15s
     input_series:
@@ -59,7 +59,7 @@ tests:
       - {series: 'holdfast_replica_delay_seconds{instance="a",replica="7"}', values: '0x90'}
       - {series: 'holdfast_replica_unsent_seconds{instance="a",replica="9"}', values: '400x90'}
     promql_expr_test:
-      - expr: 'count by (alertname) (ALERTS{alertstate="firing",alertname!="HoldfastNotProtected"})'
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing",alertname!="HoldfastUnknown"})'
         eval_time: 85m
         exp_samples:
           - {labels: '{alertname="HoldfastDiskFullSoon"}', value: 2}
@@ -97,20 +97,33 @@ tests:
       - {series: 'holdfast_node_up{instance="a",cluster="west"}', values: '0x20'}
       - {series: 'holdfast_node_up{instance="a",cluster="north"}', values: '1x20'}
     alert_rule_test:
-      - alertname: HoldfastNotProtected
+      - alertname: HoldfastUnknown
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: north}
             exp_annotations:
-              summary: "north: Commits are not protected. If the source is lost now, so are its newest transactions."
-              action: "Run: holdfast -C north status"
+              summary: "north: Prometheus reaches no leader, so it is unknown whether commits are protected."
+              action: "Run: holdfast -C north status. If that reports no fault, run holdfast generate prometheus again."
           - exp_labels: {severity: critical, cluster: west}
             exp_annotations:
-              summary: "west: Commits are not protected. If the source is lost now, so are its newest transactions."
-              action: "Run: holdfast -C west status"
+              summary: "west: Prometheus reaches no leader, so it is unknown whether commits are protected."
+              action: "Run: holdfast -C west status. If that reports no fault, run holdfast generate prometheus again."
+  - name: the leader has a certificate that Prometheus does not know
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast",instance="a"}', values: '1x20'}
+      - {series: 'up{job="holdfast",instance="b"}', values: '0x20'}
+      - {series: 'holdfast_leader{instance="a"}', values: '0x20'}
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="HoldfastTargetDown"}', value: 1}
+          - {labels: '{alertname="HoldfastUnknown"}', value: 1}
   - name: no node leads
     interval: 15s
     input_series:
+      - {series: 'holdfast_problem{instance="a",kind="no_leader",severity="critical",subject="cluster"}', values: '1x20'}
       - {series: 'holdfast_leader{instance="a"}', values: '0x20'}
       - {series: 'holdfast_leader{instance="b"}', values: '0x20'}
     promql_expr_test:

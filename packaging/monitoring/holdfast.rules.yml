@@ -21,18 +21,31 @@ groups:
         for: 2m
         annotations: *problem
       # Commits may be unprotected for a minute although each single problem is short, as with a source that keeps restarting.
-      # A cluster of which no node tells the verdict counts as not protected.
       - alert: HoldfastNotProtected
-        expr: >-
-          max by (cluster) (holdfast_protected) == 0
-          or (max by (cluster) (holdfast_node_up) unless on (cluster) holdfast_protected)
-          or max by (cluster) (up{job="holdfast"}) == 0
-          or absent(holdfast_protected)
+        expr: max by (cluster) (holdfast_protected) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Commits are not protected. If the source is lost now, so are its newest transactions."
           action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
+      # Only the leader reports the verdict and the cluster's problems, so all other alerts are blind without it.
+      - alert: HoldfastUnknown
+        expr: >-
+          (max by (cluster) (holdfast_node_up) unless on (cluster) holdfast_protected)
+          or max by (cluster) (up{job="holdfast"}) == 0
+          or absent(holdfast_protected)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Prometheus reaches no leader, so it is unknown whether commits are protected."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status. If that reports no fault, run holdfast generate prometheus again."
+      - alert: HoldfastTargetDown
+        expr: up{job="holdfast"} == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Prometheus cannot read the metrics of {{ $labels.instance }}."
+          action: If that node was replaced or removed, run holdfast generate prometheus again.
       # All nodes have the same count. increase() would mistake a node that restarts or catches up for a failover.
       - alert: HoldfastFailover
         expr: >-
@@ -44,7 +57,9 @@ groups:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The source has failed, and was replaced automatically."
           action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}history"
       - alert: HoldfastCommitsWait
-        expr: max by (cluster) (holdfast_source_waiting_seconds) >= 5 or max by (cluster) (holdfast_leader) == 0
+        expr: >-
+          max by (cluster) (holdfast_source_waiting_seconds) >= 5
+          or (max by (cluster) (holdfast_leader) == 0 and on (cluster) holdfast_problem{kind="no_leader"})
         for: 15s
         labels: {severity: critical}
         annotations:

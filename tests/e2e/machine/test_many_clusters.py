@@ -184,7 +184,7 @@ def test_prometheus_tells_the_clusters_of_a_machine_apart(world):
     wait_for(alerts, {("blog", "HoldfastProblem"), ("blog", "HoldfastNotProtected")})
     for host in hosts:
         host.kill("shop")
-    wait_until(lambda: ("shop", "HoldfastNotProtected") in alerts())
+    wait_until(lambda: ("shop", "HoldfastUnknown") in alerts())
 
 
 @pytest.mark.full
