@@ -358,6 +358,7 @@ static int args_choose_local_node(struct cli *cli)
     }
     const struct local_cluster *c = rv ? NULL : local_clusters_pick(&list, dir, cli->cluster, em);
     cli->node.addrs[cli->node.naddrs++] = c ? c->socket : (struct env_addr){.is_path = true};
+    snprintf(cli->cluster_name, sizeof cli->cluster_name, "%s", c ? c->name : "");
     return OUTCOME_OK;
 }
 

@@ -132,7 +132,8 @@ struct cli {
     /* the options of all commands; most are in `node` */
     struct node node;
     const char *hosts, *socket;
-    const char *cluster, *dir; /* see tools/common/client/local_clusters.h */
+    const char *cluster, *dir;          /* see tools/common/client/local_clusters.h */
+    char cluster_name[LOCAL_NAME_SIZE]; /* of the chosen local node, even without -C; may be "" */
     bool names_node; /* the command line, and not only a defaults file, chooses one node */
     uint16_t port;
     bool has_port, has_timeout, ask_password, has_password;

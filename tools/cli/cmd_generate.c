@@ -269,7 +269,7 @@ int cmd_generate_prometheus(struct cli *cli)
     int rv = generate_check_directory(dir);
     rv = rv ? rv : generate_add_nodes(cli, &values, &trusted, &nodes);
     rv = rv ? rv : generate_account(cli, dir);
-    template_add(&values, "@cluster@", "%s", cli->cluster ? cli->cluster : "");
+    template_add(&values, "@cluster@", "%s", cli->cluster_name);
     template_fill(&values, PROMETHEUS_TEMPLATE, &config);
     buf_str(&rules, PROMETHEUS_RULES);
     rv = rv ? rv : generate_write(dir, "holdfast-ca.pem", &trusted, 0644);
