@@ -211,9 +211,9 @@ def test_from_the_package_to_automatic_failover_without_an_editor(world):
     person, node1, node2 = Person(world, machines), machines["node1"], machines["node2"]
 
     screen = person.follow(setup_steps())
-    assert screen.startswith("protected: yes") and re.search(r"failover: +ready", screen)
-    # The source has just been restarted. The followers need a second to log in again, and to report that.
-    person.wait_status("^protected: yes\n")
+    assert screen.startswith("protected: yes")
+    # Both servers have just been restarted. The followers need a second to log in again, and to report that.
+    person.wait_status("^protected: yes\n(.*\n)*failover: ready")
     for name in NODES:
         check_services(machines[name])
     assert [machines[name].property(unit, "NRestarts") for name, unit in
@@ -262,7 +262,9 @@ def test_a_mysql_pair_needs_one_command_on_a_node_and_one_on_each_host(world):
 
     commands = [command for command in setup_steps() if command.line.startswith("holdfast")]
     assert [command.prompt for command in commands[3:-1]] == ["node1#", "db1#", "db2#"]
-    assert re.search(r"failover: +ready", Person(world, machines).follow(commands))
+    person = Person(world, machines)
+    person.follow(commands)
+    person.wait_status("failover: ready")
     assert [server.machine.property("mysqld", "MainPID") for server in servers] == processes
     db1.machine.cut_power()
     wait_until(lambda: db2.sql("CREATE DATABASE shop") or True, 60)
