@@ -107,6 +107,17 @@ def test_a_long_statement_is_killed_only_on_request(world, topology):
 
 
 @flavours(full=BOTH)
+def test_a_dump_that_blocks_the_candidate_is_killed_only_on_request(world, topology):
+    new = topology.heir
+    topology.load(topology.source, clients=1)
+    with new.connect("app", password=PASSWORD) as dump:
+        dump.sql("LOCK TABLES hf_load.commits READ")
+        refused_by_leader(topology, "switchover_failed", new)
+        by_leader(topology, new, "--kill")
+    assert topology.source is new
+
+
+@flavours(full=BOTH)
 def test_a_session_that_keeps_a_table_locked_is_killed(world, topology):
     with topology.source.connect("app", password=PASSWORD) as blocker:
         blocker.sql("SET autocommit = 0; LOCK TABLES hf_load.commits WRITE; INSERT INTO hf_load.commits VALUES (1, 0, '')")

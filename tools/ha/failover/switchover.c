@@ -8,6 +8,7 @@
 #include "tools/common/mysqld/client_drain.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/procedure/consent.h"
@@ -142,6 +143,19 @@ static void switchover_await_caught_up(struct run *r, struct server *s)
     }
 }
 
+/* A dump on the candidate can block its applier for hours. A failover would end that session, too.
+ */
+static void switchover_unblock_applier(struct run *r, struct server *s)
+{
+    const double STALLED_S = 1;
+    struct attempt attempt = run_attempt(r);
+    struct waiting w = {.began = clock_seconds(), .timeout = STALLED_S};
+    if (run_ok(r) && !(run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false)) &&
+        run_recover(r, attempt, NULL)) {
+        read_only_unblock_applier(r, s);
+    }
+}
+
 /* Makes the replica write to its disk. An idle replica answers queries even if its disk hangs, and
  * the switchover would then block while the source is read-only. */
 static void switchover_check_disk(struct run *r, struct server *s)
@@ -191,6 +205,9 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     switchover_check_old(r, &c.old, options->kills);
     switchover_confirm_direct_replicas(r, &c);
     replica_find_node(r, &c.old, NULL, &node);
+    if (options->kills) {
+        switchover_unblock_applier(r, &c.new);
+    }
     switchover_check_disk(r, &c.new);
     switchover_fill_harmless(r, &c);
     events_remember(r, &c.old);
