@@ -59,10 +59,10 @@ class Haproxy:
     def adapt(self, text):
         return re.sub("|".join(map(re.escape, self.names)), lambda found: str(self.names[found[0]]), text)
 
-    def start(self):
+    def start(self, *options):
         self.world.note("HAProxy starts")
         self.process = self.world.start(*self.place.enter, need("haproxy") / "bin/haproxy", "-db", "-n", "200",
-                                        "-f", self.config, log="haproxy.log")
+                                        "-f", self.config, *options, log="haproxy.log")
         wait_until(lambda: self.up("nodes") is not None, 10, "HAProxy runs")
 
     def command(self, line):
