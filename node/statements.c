@@ -147,7 +147,7 @@ static const struct sql_row rows[] = {
      "list the source, the nodes and the replicas, with the lag of what each replica has applied",
      "SHOW TOPOLOGY"},
     {"REPORT REPLICA",
-     "server_id 'state' [LAG [AT LEAST] n] [DELAY n] [VERSION n] [FROM 'host:port'] [ERROR 'text']",
+     "server_id 'state' [LAG [AT LEAST] n] [DELAY n] [VERSION n] [FROM 'host:port'] [ERROR 'text'] [AT 'ip']",
      SQL_ADMIN, ON_LOOP, sql_report_replica,
      "tell this node the state of a known server; only for holdfast replica watch",
      "REPORT REPLICA 7 'replicating' LAG 0"},

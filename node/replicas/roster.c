@@ -187,6 +187,15 @@ const struct sighting *roster_sighting(const struct control *control, uint32_t s
                : &unknown;
 }
 
+const char *roster_ip(const struct control *control, const struct record_server *server)
+{
+    const struct roster *roster = control->roster;
+    size_t i = roster_sighting_at(roster, server->server_id);
+    return i < roster->n_sightings && roster->sightings[i].starts == server->starts
+               ? roster->sightings[i].ip
+               : "";
+}
+
 struct sighting *roster_next_sighting(const struct control *control, size_t *at)
 {
     return *at < control->roster->n_sightings ? &control->roster->sightings[(*at)++] : NULL;
@@ -217,6 +226,9 @@ static void read_sighting(struct sql_call *call, struct sighting *s)
         const char *error = sql_take_string(call); /* a long one is cut, and not lost */
         snprintf(s->error, sizeof s->error, "%s", error ? error : "");
     }
+    if (sql_take_word(call, "AT")) {
+        sql_read_text(call, "AT", s->ip, sizeof s->ip);
+    }
 }
 
 /* The lag of a server that applies nothing grows exactly as fast as the time. */
@@ -225,6 +237,10 @@ static void carry_over(const struct sighting *last, struct sighting *s)
     enum { ROUNDING_S = 2 };
     uint64_t lag_if_stuck = last->advanced_lag + (s->at - last->advanced_at) / ENV_S;
     s->flow = last->flow;
+    if (!s->ip[0]) {
+        memcpy(s->ip, last->ip, sizeof s->ip);
+        s->starts = last->starts;
+    }
     if (s->has_lag && s->lag && s->lag + ROUNDING_S >= lag_if_stuck) {
         s->advanced_at = last->advanced_at;
         s->advanced_lag = last->advanced_lag;
@@ -249,6 +265,7 @@ struct sighting *roster_take_report(struct sql_call *call)
         return NULL;
     }
     size_t i = roster_sighting_at(roster, s.server_id);
+    s.starts = servers_get(cluster_state(call->control->cluster), s.server_id).starts;
     s.advanced_at = s.at;
     s.advanced_lag = s.lag;
     if (i == roster->n_sightings) {

@@ -32,6 +32,8 @@ struct sighting {
     char upstream[MEMBER_ADDRESS_SIZE]; /* the address from which it replicates */
     char error[300];
     /* The rest is carried over from one sighting to the next. */
+    char ip[16];     /* the IPv4 address at which it last answered; "": unknown */
+    uint64_t starts; /* how often it had been started by then */
     uint64_t advanced_at,
         advanced_lag; /* when it last applied something or had no lag; its lag then */
     struct flow_candidate flow;
@@ -47,6 +49,9 @@ void roster_store_addresses(struct control *control);
 
 /* The last sighting of a server. Its state is REPLICATION_UNKNOWN if there is no recent one. */
 const struct sighting *roster_sighting(const struct control *control, uint32_t server_id);
+/* The IPv4 address at which a server last answered; "": unknown. The source is not watched, so its
+ * address is known only until it restarts. */
+const char *roster_ip(const struct control *control, const struct record_server *server);
 /* For how many nanoseconds this replica has been absent. 0: it is not. */
 uint64_t roster_absent_for(const struct control *control, uint32_t server_id);
 /* Gives one known server after the other, except the source. Begin with *at = 0. */

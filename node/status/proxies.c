@@ -4,12 +4,14 @@
  * The leader remembers only the proxies that are missing something, and forgets each when it
  * reports a complete list, or falls silent.
  *
- * Anybody who reaches the health checks can make such a report. So it only causes a warning, and
- * none of its text is shown. */
+ * Anybody who reaches the health checks can make such a report. So none of its text is shown, and
+ * it never prevents a failover: it only puts a candidate behind the others. */
 #include "node/admin/members/members.h"
+#include "node/replicas/roster.h"
 #include "node/status/handlers.h"
 #include "node/status/problems.h"
 
+#include "protocol/base/mem.h"
 #include "protocol/base/word_list.h"
 #include "raft/state/servers.h"
 
@@ -19,17 +21,30 @@
 
 enum { SILENT_S = 20 };
 
-/* Writes the first server or node that `knows` does not list, or "". */
-static void proxies_find_missing(const struct control *control, const char *knows, char *missing,
-                                 size_t size)
+/* HAProxy resolves a name only when it starts. So the file lists each name with the IP addresses
+ * that it had then, as in "db2:3306,db2:3306@10.0.0.12". */
+static bool proxies_has_moved(const struct control *control, const char *knows,
+                              const struct record_server *s)
+{
+    const char *ip = roster_ip(control, s);
+    LOCAL_STR(word) = mem_printf("%s@%s", s->address, ip);
+    return ip[0] && !list_has_word(knows, word);
+}
+
+/* Notes what `knows` does not list. proxy->missing stays empty if it is complete. */
+static void proxies_find_missing(const struct control *control, const char *knows,
+                                 struct outdated_proxy *proxy)
 {
     const struct state *state = cluster_state(control->cluster);
     struct cluster_member_info members[CLUSTER_MEMBERS_MAX];
     const struct record_server *s;
-    missing[0] = 0;
-    for (size_t at = 0; !missing[0] && (s = servers_next(state, &at));) {
-        if (s->address[0] && !list_has_word(knows, s->address)) {
-            snprintf(missing, size, "%s", s->address);
+    char *missing = proxy->missing;
+    size_t size = sizeof proxy->missing;
+    for (size_t at = 0, n = 0; n < UNROUTED_MAX && (s = servers_next(state, &at));) {
+        bool is_listed = list_has_word(knows, s->address);
+        if (s->address[0] && (!is_listed || proxies_has_moved(control, knows, s))) {
+            proxy->unrouted[n++] = s->server_id;
+            snprintf(missing, size, "%s%s", is_listed ? "the new IP address of " : "", s->address);
         }
     }
     size_t n = cluster_infos(control->cluster, members, CLUSTER_MEMBERS_MAX);
@@ -49,7 +64,7 @@ void sql_report_proxy(struct sql_call *call)
     if (!sql_expect_end(call)) {
         return;
     }
-    proxies_find_missing(call->control, knows, seen.missing, sizeof seen.missing);
+    proxies_find_missing(call->control, knows, &seen);
     for (struct outdated_proxy *p = all; p < all + OUTDATED_PROXIES_MAX; p++) {
         if (!strcmp(p->address, seen.address)) {
             *p = (struct outdated_proxy){.seen_at = 0};
@@ -62,12 +77,48 @@ void sql_report_proxy(struct sql_call *call)
     reply_ok(call->reply);
 }
 
+static bool proxy_reports(const struct control *control, const struct outdated_proxy *p)
+{
+    return p->seen_at && env_now(control->loop) - p->seen_at < SILENT_S * ENV_S;
+}
+
+/* Returns a proxy that does not know this server; NULL: there is none. */
+static const struct outdated_proxy *proxies_find_without(const struct control *control,
+                                                         uint32_t server_id)
+{
+    const struct outdated_proxy *all = problems_proxies(control->problems);
+    for (const struct outdated_proxy *p = all; p < all + OUTDATED_PROXIES_MAX; p++) {
+        for (size_t i = 0; proxy_reports(control, p) && i < UNROUTED_MAX && p->unrouted[i]; i++) {
+            if (p->unrouted[i] == server_id) {
+                return p;
+            }
+        }
+    }
+    return NULL;
+}
+
+void problems_put_unrouted(const struct control *control, struct buf *addresses)
+{
+    const struct record_server *s;
+    for (size_t at = 0; (s = servers_next(cluster_state(control->cluster), &at));) {
+        if (proxies_find_without(control, s->server_id)) {
+            buf_printf(addresses, "%s%s", addresses->len ? "," : "", s->address);
+        }
+    }
+}
+
+static void proxies_advise(struct problem *p)
+{
+    problem_advise(p, "Install a new configuration there, and reload HAProxy. To print it",
+                   "holdfast generate haproxy");
+}
+
 void problems_find_of_proxies(const struct control *control, struct problem_list *list)
 {
     const struct outdated_proxy *all = problems_proxies(control->problems), *first = NULL;
     size_t n = 0;
     for (const struct outdated_proxy *p = all; p < all + OUTDATED_PROXIES_MAX; p++) {
-        if (p->seen_at && env_now(control->loop) - p->seen_at < SILENT_S * ENV_S) {
+        if (proxy_reports(control, p)) {
             first = first && strcmp(first->address, p->address) < 0 ? first : p;
             n++;
         }
@@ -78,11 +129,16 @@ void problems_find_of_proxies(const struct control *control, struct problem_list
                  n == OUTDATED_PROXIES_MAX ? "at least " : "", n - 1,
                  n == 2 ? "proxy is" : "proxies are");
     }
-    if (first) {
-        problem_advise(problem_add(list, PROBLEM_proxy_outdated, "cluster",
+    const struct state *state = cluster_state(control->cluster);
+    const struct outdated_proxy *blind = proxies_find_without(control, servers_source_id(state));
+    if (blind) {
+        proxies_advise(problem_add(
+            list, PROBLEM_source_unrouted, "cluster",
+            "the HAProxy on %s does not know the source %s, so its clients cannot write%s",
+            blind->address, servers_get(state, servers_source_id(state)).address, more));
+    } else if (first) {
+        proxies_advise(problem_add(list, PROBLEM_proxy_outdated, "cluster",
                                    "the HAProxy on %s does not know %s%s", first->address,
-                                   first->missing, more),
-                       "Install a new configuration there, and reload HAProxy. To print it",
-                       "holdfast generate haproxy");
+                                   first->missing, more));
     }
 }

@@ -62,6 +62,7 @@ enum problem_scope {
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and does not wait for ACKs, so clients can commit on two servers (split brain)") \
     K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; remains until acknowledged") \
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
+    K(source_unrouted, URGENT, CLUSTER, 0, "an HAProxy does not know the source, so its clients cannot write") \
     K(host_blocked, URGENT, CLUSTER, 0, "the source refuses all connections from a host, such as a proxy, because of max_connect_errors; only detected with performance_schema") \
     K(failover_ended, URGENT, CLUSTER, 0, "failover=auto is set, but the cluster is only in protected mode") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
@@ -86,7 +87,7 @@ enum problem_scope {
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 90, "automatic failover is on, but the cluster could not promote a replica now") \
     K(member_cannot_reach_candidate, OTHER, CLUSTER, 5, "a voter cannot log in to a candidate that other voters reach, so it could not promote that server") \
-    K(proxy_outdated, OTHER, CLUSTER, 60, "an HAProxy has a configuration that is missing a database server or a node; it could not follow a source change to that server") \
+    K(proxy_outdated, OTHER, CLUSTER, 60, "an HAProxy has a configuration that is missing a database server, its new IP address, or a node; it could not follow a source change to that server") \
     K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
     K(source_stays_relaxed, OTHER, SOURCE, 0, "the source has been required to sync its commits for ten seconds, but its guard has not confirmed that it does") \
     K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \

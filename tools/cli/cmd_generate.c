@@ -145,6 +145,14 @@ static int generate_add_server(const char *address, struct template_values *valu
     }
     template_add(values, "@server@", "%s", address);
     buf_printf(known, "%s%s", known->len ? "," : "", address);
+    size_t before_ips = known->len;
+    struct env_addr addr;
+    LOCAL_STR(before) = mem_printf(",%s@", address);
+    if (!env_addr_parse(address, SERVER_PORT, &addr, NULL)) {
+        conn_put_ips(known, before, addr.host);
+    }
+    const char *last = strrchr(buf_cstr(known) + before_ips, '@');
+    template_add(values, "@ip@", "%s", last ? last + 1 : "none");
     return generate_check_address(address);
 }
 

@@ -1,4 +1,5 @@
 """Applications behind the HAProxy of `holdfast generate haproxy`, while nodes die, hang or are cut off."""
+import re
 import shutil
 import time
 
@@ -7,6 +8,8 @@ import pytest
 from harness import (BOTH, Clients, Haproxy, MARIADB, MYSQL, SqlError, Topology, flavours, holds_for, need_program,
                      printed_line, wait_for, wait_until)
 from harness.process import children_of
+
+from .test_client_drain import by_leader, refused_by_leader
 
 
 @pytest.fixture
@@ -228,3 +231,68 @@ def test_a_replaced_node_makes_the_file_outdated_until_it_is_generated_again(wor
     haproxy.start()
     wait_for(outdated, [], 12)
     wait_nodes_up(haproxy, cluster)
+
+
+@flavours(full=MARIADB)
+def test_a_candidate_that_has_moved_since_the_file_was_generated_is_promoted_last(world, topology):
+    cluster, haproxy = topology.cluster, Haproxy(world, topology)
+    old, moved, other = topology.servers
+    for server, priority in (moved, "10"), (other, "0"):
+        cluster.holdfast("replica", "set", server.address, "--candidate", "--priority", priority, "--db-user", "ops")
+    haproxy.process.kill()
+    haproxy.config.write_text(haproxy.config.read_text().replace(f"{moved.address}@127.0.0.1", f"{moved.address}@10.0.0.9"))
+    haproxy.start()
+
+    def kinds():
+        return {problem["kind"] for problem in cluster.json("status")["problems"]} & {"proxy_outdated", "source_unrouted"}
+
+    wait_for(kinds, {"proxy_outdated"})
+    refused_by_leader(topology, "switchover_failed", moved)
+    by_leader(topology)
+    assert topology.source is other
+    by_leader(topology, moved, "--yes")
+    wait_for(kinds, {"source_unrouted"})
+
+
+@flavours(full=MARIADB)
+def test_haproxy_starts_although_a_name_no_longer_resolves(world, topology):
+    haproxy = Haproxy(world, topology)
+    haproxy.process.kill()
+    haproxy.config.write_text(re.sub(r"(?m)^( *server \S+) 127.0.0.1(:\d+ init-addr libc,\d)", r"\1 retired.invalid\2",
+                                     haproxy.config.read_text()))
+    assert "retired.invalid" in haproxy.config.read_text()
+    haproxy.start()
+    wait_for(haproxy.writers.reaches, topology.source.port)
+
+
+@flavours(full=MARIADB)
+def test_new_readers_wait_when_their_replicas_have_just_stopped(world, topology):
+    source, *replicas = topology.servers
+    haproxy = Haproxy(world, topology)
+    writing(world, haproxy.writers)
+    wait_for(lambda: {haproxy.readers.reaches() for _ in range(6)}, {replica.port for replica in replicas})
+    for replica in replicas:
+        replica.kill()
+    with haproxy.readers.connect() as session:
+        assert session.value("SELECT @@port") == source.port
+
+
+@flavours(full=MARIADB)
+def test_a_reload_does_not_strand_the_clients_that_wait_for_a_switchover(world, topology):
+    haproxy, new = Haproxy(world, topology), topology.heir
+    haproxy.process.kill()
+    # Under systemd, the new process inherits the old one's sockets, too.
+    haproxy.config.write_text(haproxy.config.read_text().replace("level admin", "level admin expose-fd listeners"))
+    haproxy.start()
+    wait_for(haproxy.writers.reaches, topology.source.port)
+    command = world.start(*topology.cluster.any().command(*topology.ops_words("switchover", new)),
+                          env={"HOLDFAST_PAUSE_AFTER": "begun"}, log="switch.log")
+    wait_until(lambda: command.paused and not haproxy.up("waiting"))
+    client = world.background(haproxy.writers.connect, 10)
+    holds_for(lambda: not client.done(), 0.5)
+    before = haproxy.command("show info")
+    haproxy.start("-x", haproxy.socket, "-sf", haproxy.process.pid)
+    wait_until(lambda: not any(line.startswith("Pid:") and line in before for line in haproxy.command("show info")))
+    command.resume()
+    with client.result(15) as session:
+        assert session.value("SELECT @@port") == new.port

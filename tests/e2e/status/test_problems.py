@@ -660,6 +660,21 @@ def test_a_proxy_that_does_not_know_a_new_candidate(world, outputs):
 
 
 @flavours(full=MARIADB)
+@raises("source_unrouted")
+def test_a_proxy_that_does_not_know_the_source(world, outputs):
+    cluster = outputs.new_cluster()
+    source = protect(world, cluster)
+    candidate = candidate_of(world, cluster, source)
+
+    def report_like_haproxy():
+        while not world.closing.wait(2):
+            cluster[1].get(f"/proxy/report?knows={candidate.address}")
+
+    world.supervise(report_like_haproxy)
+    assert source.address in outputs.expect("source_unrouted", command="holdfast generate haproxy")["text"]
+
+
+@flavours(full=MARIADB)
 @raises("procedure_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster = outputs.new_cluster()

@@ -36,6 +36,7 @@ enum { PACKET_MAX = 64 << 20, READ_SIZE = 65536 };
 
 struct conn {
     int fd;
+    char ip[INET_ADDRSTRLEN];
     struct wire *wire;
     /* timeout of the current step: the connect with its login, or one answer */
     unsigned step_ms;
@@ -132,6 +133,14 @@ static int conn_connect_path(struct conn *c, const char *path, struct errmsg *em
     return conn_connect_address(c, (const struct sockaddr *)&sun, sizeof sun, em);
 }
 
+static void conn_print_ip(const struct addrinfo *ai, char ip[INET_ADDRSTRLEN])
+{
+    if (ai->ai_family != AF_INET ||
+        getnameinfo(ai->ai_addr, ai->ai_addrlen, ip, INET_ADDRSTRLEN, NULL, 0, NI_NUMERICHOST)) {
+        ip[0] = 0;
+    }
+}
+
 static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct errmsg *em)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
@@ -149,6 +158,9 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
     rv = err_set(em, E_NOTFOUND, "the name has no address");
     for (const struct addrinfo *ai = list; ai; ai = ai->ai_next) {
         rv = conn_connect_address(c, ai->ai_addr, ai->ai_addrlen, em);
+        if (!rv) {
+            conn_print_ip(ai, c->ip);
+        }
         if (!rv || rv == E_TIMEOUT) {
             break;
         }
@@ -329,6 +341,19 @@ bool conn_is_listening(const struct env_addr *addr)
     int rv = conn_connect(addr, 1000, &c, &em);
     conn_free(c);
     return !rv;
+}
+
+void conn_put_ips(struct buf *b, const char *before, const char *host)
+{
+    struct addrinfo hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM}, *list;
+    char ip[INET_ADDRSTRLEN];
+    if (!getaddrinfo(host, NULL, &hints, &list)) {
+        for (const struct addrinfo *ai = list; ai; ai = ai->ai_next) {
+            conn_print_ip(ai, ip);
+            buf_printf(b, "%s%s", before, ip);
+        }
+        freeaddrinfo(list);
+    }
 }
 
 bool conn_is_same_endpoint(const struct env_addr *a, const struct env_addr *b)
@@ -514,6 +539,11 @@ int conn_dump_next(struct conn *c, const uint8_t **event, size_t *n, struct errm
     *event = s.event;
     *n = s.n;
     return s.kind == STREAM_EVENT;
+}
+
+const char *conn_ip(const struct conn *c)
+{
+    return c->ip;
 }
 
 const char *conn_version(const struct conn *c)

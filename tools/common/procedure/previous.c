@@ -39,7 +39,7 @@ bool previous_store_marks(struct run *r, struct attempt attempt, const struct kn
     return run_ok(r);
 }
 
-bool previous_stores_sentences(struct run *r)
+bool previous_may_run(struct run *r)
 {
     enum { LEVEL_WITH_CODES = 3 };
     const char *level = rows_find(&r->status, "", STATUS_NAMES[STATUS_feature_level]);
@@ -50,7 +50,7 @@ bool previous_lacks_check(struct run *r, enum check_id check)
 {
     bool is_new = CHECK_ROWS[check].dangers & DANGER_CLIENTS || check == CHECK_backups ||
                   check == CHECK_package_scripts;
-    return is_new && previous_stores_sentences(r);
+    return is_new && previous_may_run(r);
 }
 
 struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum check_id check,

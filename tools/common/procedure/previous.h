@@ -15,9 +15,10 @@ bool previous_read_marks(const struct result *rows, size_t row, struct known_ser
 /* Stores the same, if the statement since `attempt` has failed because the leader runs 0.3. */
 bool previous_store_marks(struct run *r, struct attempt attempt, const struct known_server *k);
 
-/* Until the feature level has risen, the cluster stores one sentence for a failed check instead of
- * its findings. Nodes of every version accept that, so it also applies if the level is unknown. */
-bool previous_stores_sentences(struct run *r);
+/* Returns true until the feature level has risen, and also if the level is unknown. Until then the
+ * cluster stores one sentence for a failed check instead of its findings, and a node may not
+ * understand the IP address in REPORT REPLICA. */
+bool previous_may_run(struct run *r);
 /* A leader of version 0.3 would refuse the result of a check that is new in this version. */
 bool previous_lacks_check(struct run *r, enum check_id check);
 struct finding_text previous_sentence(struct run *r, uint32_t server_id, enum check_id check,

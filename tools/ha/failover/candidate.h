@@ -26,10 +26,11 @@ struct candidate {
     bool is_put_aside;          /* it is out until candidates_recall */
     struct finding_text caveat; /* why applications may not work there; "": no reason is known */
     /* The facts that decide its rank, the most important first. */
-    bool may_differ; /* from the source, which the operator has accepted */
-    uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
-    uint64_t rank;   /* promotion_rank */
-    uint64_t lacks;  /* transactions */
+    bool may_differ;  /* from the source, which the operator has accepted */
+    uint64_t extra;   /* transactions that it has received from the source, and the cluster lacks */
+    bool is_unrouted; /* a proxy could not send its clients there */
+    uint64_t rank;    /* promotion_rank */
+    uint64_t lacks;   /* transactions */
 };
 
 struct candidates {

@@ -18,6 +18,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* clang-format off */
+#define MSG_UNROUTED \
+    "an HAProxy does not know %s, so its clients could not write. First install the output of holdfast generate haproxy there"
+/* clang-format on */
+
 enum {
     CONNECT_S = 3,       /* for a new leader to connect to the source */
     CATCH_UP_S = 5,      /* for the new source to nearly catch up, before anything is changed */
@@ -198,6 +203,9 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     if (candidates_find(r, &candidates, false)) {
         struct candidate *best = candidates_best(&candidates, CANDIDATE_READY);
         c.caveat = best->caveat;
+        if (best->is_unrouted) {
+            consent_continue(r, MSG_UNROUTED, best->address);
+        }
         candidate_take(best, &c.new);
     }
     candidates_free(&candidates);

@@ -70,7 +70,7 @@ static struct finding finding_read(const struct row_reader *row)
 
 bool check_report_load(struct run *r, uint32_t server_id, struct check_report *report)
 {
-    bool is_old = previous_stores_sentences(r);
+    bool is_old = previous_may_run(r);
     memset(report, 0, sizeof *report);
     /* Both answers have the columns Server_id and Name. */
     run_sql(r, "SHOW SERVER %s", is_old ? "CONDITIONS" : "FINDINGS");
@@ -89,7 +89,7 @@ bool check_is_stored(struct run *r, uint32_t server_id, const struct check_repor
                      enum check_id check, const struct check_findings *found)
 {
     struct check_findings old = check_report_get(stored, check), wanted = *found;
-    if (previous_stores_sentences(r)) {
+    if (previous_may_run(r)) {
         wanted = previous_findings(previous_sentence(r, server_id, check, found).text);
     }
     return check_findings_equal(&old, &wanted);
@@ -102,7 +102,7 @@ bool check_store(struct run *r, uint32_t server_id, enum check_id check,
     if (previous_lacks_check(r, check)) {
         return run_ok(r);
     }
-    if (previous_stores_sentences(r)) {
+    if (previous_may_run(r)) {
         sql_literal(&words, "", previous_sentence(r, server_id, check, found).text);
     } else {
         buf_str(&words, found->n ? "FOUND" : "PASSED");

@@ -64,7 +64,7 @@ void clear_marks(struct run *r, uint32_t server_id)
     run_change(r, "ALTER SERVER %" PRIu32 " CLEAR MARKS", server_id);
     for (size_t at = 0; at < conditions.len; at += strlen((char *)conditions.data + at) + 1) {
         run_change(r, "ALTER SERVER %" PRIu32 " CONDITION %s %s", server_id, conditions.data + at,
-                   previous_stores_sentences(r) ? "''" : "PASSED");
+                   previous_may_run(r) ? "''" : "PASSED");
     }
     if (has_cuts) {
         run_change(r, "ALTER SERVER %" PRIu32 " CLEAR CUTS", server_id);
