@@ -41,6 +41,7 @@ static const struct headline {
     {PROBLEM_single_voter, "the cluster has only one voter"},
     {PROBLEM_settings_unchecked, "the source's settings have not been checked"},
     {PROBLEM_source_unrouted, "a proxy does not know the source"},
+    {PROBLEM_host_blocked, "the source blocks a host of its clients"},
     {PROBLEM_failover_hook_failed, "clients may still use the old source"},
     {PROBLEM_local_write, "a client has written on a replica"},
     {PROBLEM_key_changed, "a database server presents another key"},
