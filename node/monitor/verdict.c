@@ -164,10 +164,16 @@ static void advise_failover(struct problem *p, const struct state *state)
             buf_printf(&hosts, " %s", s->address);
         }
     }
+    bool is_automatic = state_mode(state) == MODE_MANAGED &&
+                        !strcmp(setting_text(state, SETTING_ID_failover), "auto");
+    if (is_automatic && setting_number(state, SETTING_ID_paused_until)) {
+        problem_advise(p, "Automatic failover is paused. Start the source again, or end the pause",
+                       "holdfast pause off");
+        return;
+    }
     problem_advise(
         p,
-        state_mode(state) == MODE_MANAGED &&
-                !strcmp(setting_text(state, SETTING_ID_failover), "auto")
+        is_automatic
             ? "Wait for the automatic failover. If status reports that it is not possible, start the source again or promote a replica"
             : "Start the source again if its data is intact. If it is permanently lost, promote a replica",
         "holdfast failover%s --db-user USER", hosts.len ? buf_cstr(&hosts) : " HOST");

@@ -276,6 +276,7 @@ def test_a_pause_keeps_the_source_until_it_expires(world, topology):
     world.ledger.wait_commits()
     source.kill()
     holds_for(lambda: not topology.change()["number"], 6)
+    assert "holdfast pause off" in [problem["command"] for problem in cluster.json("status")["problems"]]
     cluster.holdfast("pause", "3s")
     cluster.leader().kill()
     topology.wait_failover()
