@@ -117,6 +117,19 @@ def test_a_dump_that_blocks_the_candidate_is_killed_only_on_request(world, topol
     assert topology.source is new
 
 
+@flavours(full=MARIADB)
+def test_a_preferred_candidate_that_cannot_catch_up_is_skipped(world, topology):
+    _, slow, fit = topology.servers
+    for server, priority in (slow, "10"), (fit, "0"):
+        topology.cluster.holdfast("replica", "set", server.address, "--candidate", "--priority", priority, "--db-user", "ops")
+    topology.load(topology.source, clients=1)
+    with slow.connect("app", password=PASSWORD) as dump:
+        dump.sql("LOCK TABLES hf_load.commits READ")
+        by_leader(topology, "--kill")
+        dump.sql("DO 1")
+    assert topology.source is fit
+
+
 @flavours(full=BOTH)
 def test_a_session_that_keeps_a_table_locked_is_killed(world, topology):
     with topology.source.connect("app", password=PASSWORD) as blocker:

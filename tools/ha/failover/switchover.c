@@ -182,6 +182,36 @@ static void switchover_fill_harmless(struct run *r, struct change_runner *c)
     }
 }
 
+/* Takes the best candidate that can catch up. The last one is taken in any case. */
+static const struct candidate *switchover_choose(struct run *r, struct candidates *candidates,
+                                                 struct server *chosen)
+{
+    for (;;) {
+        struct candidate *best = candidates_best(candidates, CANDIDATE_READY);
+        struct attempt attempt = run_attempt(r);
+        candidate_take(best, chosen);
+        if (!candidates_best(candidates, CANDIDATE_READY)) {
+            return best;
+        }
+        switchover_await_caught_up(r, chosen);
+        if (!run_recover(r, attempt, "skipping a candidate")) {
+            return best;
+        }
+        server_close(chosen);
+    }
+}
+
+/* The consent to a drill does not cover this. A source that is being stopped has no choice. */
+static void switchover_check_routed(struct run *r, const struct candidate_options *options,
+                                    const struct candidate *chosen)
+{
+    if (chosen->is_unrouted && (options->named.n || options->kills)) {
+        consent_continue(r, MSG_UNROUTED, chosen->address);
+    } else if (chosen->is_unrouted) {
+        run_fail(r, ERROR_not_promotable, MSG_UNROUTED, chosen->address);
+    }
+}
+
 void switchover_run(struct run *r, const struct candidate_options *options)
 {
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true, .is_forced = options->kills};
@@ -201,12 +231,9 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     }
     variables_read(r, &c.old, &variables);
     if (candidates_find(r, &candidates, false)) {
-        struct candidate *best = candidates_best(&candidates, CANDIDATE_READY);
-        c.caveat = best->caveat;
-        if (best->is_unrouted) {
-            consent_continue(r, MSG_UNROUTED, best->address);
-        }
-        candidate_take(best, &c.new);
+        const struct candidate *chosen = switchover_choose(r, &candidates, &c.new);
+        c.caveat = chosen->caveat;
+        switchover_check_routed(r, options, chosen);
     }
     candidates_free(&candidates);
 
