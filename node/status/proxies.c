@@ -27,11 +27,13 @@ static bool proxies_has_moved(const struct control *control, const char *knows,
                               const struct record_server *s)
 {
     const char *ip = roster_ip(control, s);
+    LOCAL_STR(any) = mem_printf(",%s@", s->address);
     LOCAL_STR(word) = mem_printf("%s@%s", s->address, ip);
-    return ip[0] && !list_has_word(knows, word);
+    return ip[0] && strstr(knows, any) && !list_has_word(knows, word);
 }
 
-/* Notes what `knows` does not list. proxy->missing stays empty if it is complete. */
+/* Notes what `knows` does not list. proxy->missing stays empty if it is complete. A proxy that can
+ * verify no node lists only the word "blind" and the source at which it is stuck. */
 static void proxies_find_missing(const struct control *control, const char *knows,
                                  struct outdated_proxy *proxy)
 {

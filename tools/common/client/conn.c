@@ -133,10 +133,12 @@ static int conn_connect_path(struct conn *c, const char *path, struct errmsg *em
     return conn_connect_address(c, (const struct sockaddr *)&sun, sizeof sun, em);
 }
 
-static void conn_print_ip(const struct addrinfo *ai, char ip[INET_ADDRSTRLEN])
+/* Debian resolves a machine's own name to 127.0.1.1, which means nothing to other machines. */
+static void conn_print_ip(const struct addrinfo *ai, const char *host, char ip[INET_ADDRSTRLEN])
 {
     if (ai->ai_family != AF_INET ||
-        getnameinfo(ai->ai_addr, ai->ai_addrlen, ip, INET_ADDRSTRLEN, NULL, 0, NI_NUMERICHOST)) {
+        getnameinfo(ai->ai_addr, ai->ai_addrlen, ip, INET_ADDRSTRLEN, NULL, 0, NI_NUMERICHOST) ||
+        (!strncmp(ip, "127.", strlen("127.")) && strcmp(ip, host) != 0)) {
         ip[0] = 0;
     }
 }
@@ -159,7 +161,7 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
     for (const struct addrinfo *ai = list; ai; ai = ai->ai_next) {
         rv = conn_connect_address(c, ai->ai_addr, ai->ai_addrlen, em);
         if (!rv) {
-            conn_print_ip(ai, c->ip);
+            conn_print_ip(ai, addr->host, c->ip);
         }
         if (!rv || rv == E_TIMEOUT) {
             break;
@@ -349,8 +351,8 @@ void conn_put_ips(struct buf *b, const char *before, const char *host)
     char ip[INET_ADDRSTRLEN];
     if (!getaddrinfo(host, NULL, &hints, &list)) {
         for (const struct addrinfo *ai = list; ai; ai = ai->ai_next) {
-            conn_print_ip(ai, ip);
-            buf_printf(b, "%s%s", before, ip);
+            conn_print_ip(ai, host, ip);
+            buf_printf(b, "%s%s", ip[0] ? before : "", ip);
         }
         freeaddrinfo(list);
     }

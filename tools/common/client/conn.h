@@ -89,8 +89,9 @@ int conn_dump_next(struct conn *conn, const uint8_t **event, size_t *n, struct e
 /* Between two statements: has the server closed the connection? */
 bool conn_has_ended(const struct conn *conn);
 
-const char *conn_ip(const struct conn *conn); /* the peer's IPv4 address; "": it has none */
-/* Appends each IPv4 address of a host, with `before` in front of it. */
+/* The peer's IPv4 address. "": it has none, or its name resolves to a loopback address. */
+const char *conn_ip(const struct conn *conn);
+/* Appends each such address of a host, with `before` in front of it. */
 void conn_put_ips(struct buf *b, const char *before, const char *host);
 const char *conn_version(const struct conn *conn); /* the server's version, from its greeting */
 
