@@ -49,6 +49,9 @@ static void proxies_find_missing(const struct control *control, const char *know
             snprintf(missing, size, "%s%s", is_listed ? "the new IP address of " : "", s->address);
         }
     }
+    if (list_has_word(knows, "blind")) {
+        snprintf(missing, size, "the certificate of any node");
+    }
     size_t n = cluster_infos(control->cluster, members, CLUSTER_MEMBERS_MAX);
     for (const struct cluster_member_info *m = members; !missing[0] && m < members + n; m++) {
         if (m->up && m->reported && m->serves_at[0] && !list_has_word(knows, nodes_key(m).text)) {

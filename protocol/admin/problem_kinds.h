@@ -87,7 +87,7 @@ enum problem_scope {
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
     K(failover_not_possible, OTHER, CLUSTER, 90, "automatic failover is on, but the cluster could not promote a replica now") \
     K(member_cannot_reach_candidate, OTHER, CLUSTER, 5, "a voter cannot log in to a candidate that other voters reach, so it could not promote that server") \
-    K(proxy_outdated, OTHER, CLUSTER, 60, "an HAProxy has a configuration that is missing a database server, its new IP address, or a node; it could not follow a source change to that server") \
+    K(proxy_outdated, OTHER, CLUSTER, 60, "an HAProxy has a configuration that is missing a database server, its new IP address, a node, or the nodes' certificates; it could not follow a source change to that server") \
     K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
     K(source_stays_relaxed, OTHER, SOURCE, 0, "the source has been required to sync its commits for ten seconds, but its guard has not confirmed that it does") \
     K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \

@@ -47,6 +47,10 @@ def wait_nodes_up(haproxy, nodes):
     wait_for(lambda: haproxy.up("nodes"), [str(node) for node in nodes])
 
 
+def routing_problems(cluster):
+    return {problem["kind"] for problem in cluster.json("status")["problems"]} & {"proxy_outdated", "source_unrouted"}
+
+
 def give_role(cluster, node, leads):
     """A transfer has one second. On a busy disk, storing the new term can take longer."""
     def has_role():
@@ -142,8 +146,8 @@ def test_without_a_majority_the_last_source_keeps_its_clients(world, topology, f
     wait_for(haproxy.writers.reaches, topology.heir.port)
     for mend in mends:
         mend()
+    wait_for(haproxy.writers.reaches, source.port)
     wait_for(lambda: haproxy.up("source"), [source.address])
-    assert haproxy.writers.reaches() == source.port
 
 
 @flavours(full=MARIADB)
@@ -236,22 +240,23 @@ def test_a_replaced_node_makes_the_file_outdated_until_it_is_generated_again(wor
 @flavours(full=MARIADB)
 def test_a_candidate_that_has_moved_since_the_file_was_generated_is_promoted_last(world, topology):
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
-    old, moved, other = topology.servers
+    _, moved, other = topology.servers
     for server, priority in (moved, "10"), (other, "0"):
         cluster.holdfast("replica", "set", server.address, "--candidate", "--priority", priority, "--db-user", "ops")
+    topology.enable_failover()
     haproxy.process.kill()
     haproxy.config.write_text(haproxy.config.read_text().replace(f"{moved.address}@127.0.0.1", f"{moved.address}@10.0.0.9"))
     haproxy.start()
-
-    def kinds():
-        return {problem["kind"] for problem in cluster.json("status")["problems"]} & {"proxy_outdated", "source_unrouted"}
-
-    wait_for(kinds, {"proxy_outdated"})
+    wait_for(lambda: routing_problems(cluster), {"proxy_outdated"})
+    cluster.holdfast("replica", "set", other.address, "--no-candidate", "--db-user", "ops")
+    topology.wait_failover_ready()
+    cluster.refused("drill_failed", "switchover", "--drill", "--yes")
+    cluster.holdfast("replica", "set", other.address, "--candidate", "--db-user", "ops")
     refused_by_leader(topology, "switchover_failed", moved)
     by_leader(topology)
     assert topology.source is other
     by_leader(topology, moved, "--yes")
-    wait_for(kinds, {"source_unrouted"})
+    wait_for(lambda: routing_problems(cluster), {"source_unrouted"})
 
 
 @flavours(full=MARIADB)
@@ -296,3 +301,17 @@ def test_a_reload_does_not_strand_the_clients_that_wait_for_a_switchover(world, 
     command.resume()
     with client.result(15) as session:
         assert session.value("SELECT @@port") == new.port
+
+
+@flavours(full=MARIADB)
+def test_a_proxy_that_can_verify_no_node_is_reported(world, topology):
+    cluster, haproxy = topology.cluster, Haproxy(world, topology)
+    certificate, key = world.certificate("another")
+    for node in cluster:
+        node.configure({"mysql": {"ssl_cert": certificate, "ssl_key": key}})
+        node.stop()
+        node.start(wait=False)
+        wait_until(lambda: node.json("status")["protected"])
+    wait_nodes_up(haproxy, [])
+    wait_for(lambda: routing_problems(cluster), {"proxy_outdated"})
+    assert haproxy.writers.reaches() == topology.source.port
