@@ -115,13 +115,13 @@ class Machine:
         (self.root / "etc/apt/apt.conf.d/docker-clean").unlink(missing_ok=True)
         self.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 0o755)
         proxies = [f"{name}={value}" for name, value in os.environ.items() if name.lower().endswith("_proxy")]
-        done = self.world.run(*self.in_new_namespaces(
-            *proxies, "DEBIAN_FRONTEND=noninteractive", "sh", "-c",
-            f"apt-get install -y --no-install-recommends --reinstall --download-only {package} || exit 77; "
-            f"apt-get install -y --no-install-recommends --reinstall {package}"), check=False, quiet=True, timeout=300)
-        if done.status == 77:
+        install = self.in_new_namespaces(*proxies, "DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "-y",
+                                         "--no-install-recommends", "--reinstall", *package.split())
+        done = self.world.run(*install, "--download-only", check=False, quiet=True, timeout=300)
+        if done.status:
             pytest.skip(f"{package} cannot be downloaded: {done.err.strip()[-200:]}")
-        assert done.status == 0, done.text
+        # MySQL's script starts a server, so two machines must not share a network for this step.
+        self.world.run(*self.place.enter, *install, quiet=True, timeout=300)
         (self.root / "usr/sbin/policy-rc.d").unlink()
 
     def make_package(self, version="0"):
