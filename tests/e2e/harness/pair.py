@@ -69,7 +69,7 @@ class Pair:
         """Waits until the node has given up on the source, and status gives this reason."""
         self.cluster.wait_variable("source_phase", "^not following$")
         self.cluster.wait_variable("source_error", re.escape(reason), 0)
-        assert reason in self.node.holdfast("status").out
+        assert reason in self.node.holdfast("status").unwrapped
 
     def check_tables_equal(self, replica=None):
         replica = replica or self.replica
