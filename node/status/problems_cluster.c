@@ -151,9 +151,10 @@ static void find_damaged_logs(const struct control *control,
     }
 }
 
-/* If the source's machine is off, the voters notice that one after the other. Meanwhile it looks as
- * if some of them were shut out. After a source change, their reports are still about the old
- * source. A server that shuts down refuses logins, but keeps the link until the end. */
+/* Returns true if a voter's failure to log in may say nothing about that voter. That is so while
+ * the voters notice, one after the other, that the source's machine is off; after a source change,
+ * while their reports are still about the old source; and while the source shuts down, when it
+ * refuses logins but keeps the link. */
 static bool source_may_be_down(const struct control *control)
 {
     enum { SILENT_MS = 1500 }; /* three heartbeats */

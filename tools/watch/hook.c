@@ -144,7 +144,8 @@ static double hook_outage_began(const struct hook *hook, double first_at)
     return first_at;
 }
 
-/* Several switchovers in a row must not add up to one long outage. */
+/* Returns true for a passing problem that was not reported yet, while commits get their ACKs.
+ * Otherwise several switchovers in a row would look like one long outage. */
 static bool hook_is_harmless(const struct hook *hook, const struct seen_problem *p)
 {
     return p->told == NOT_TOLD && p->is_passing && hook->node_acknowledges;

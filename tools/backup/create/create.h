@@ -15,8 +15,8 @@ struct create_options {
 };
 
 void backup_create(struct run *r, const struct create_options *options);
-/* Makes the checks of backup_create, and changes nothing. Appends each reason why a backup would
- * fail, after a newline. The run does not fail. */
+/* Makes the checks of backup_create, and changes nothing. Instead of failing the run, it appends
+ * a newline and the reason to `obstacles` for each check that fails. */
 void backup_find_obstacles(struct run *r, const struct create_options *options,
                            struct buf *obstacles);
 

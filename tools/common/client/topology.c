@@ -90,7 +90,8 @@ const char *topology_role_word(const char *stored, bool is_candidate)
     }
 }
 
-/* That a server is down explains why it has not rejoined, unless it was refused anyway. */
+/* An unreachable server is shown as such, because that explains why it has not rejoined. A blocked
+ * or refused server keeps its state, because starting it would not help. */
 const char *topology_state_word(const char *stored, enum replication_state seen,
                                 const char *connection)
 {
