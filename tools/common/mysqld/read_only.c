@@ -66,12 +66,28 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-bool read_only_kill(struct run *r, struct server *s, const char *id)
+static bool kill_with(struct run *r, struct server *s, const char *statement, const char *id)
 {
     struct attempt attempt = run_attempt(r);
-    if (!server_ask(r, s, "%s %s", s->dialect.kill_session, id) && s->conn) {
+    if (!server_ask(r, s, "%s %s", statement, id) && s->conn) {
         bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
         run_recover(r, attempt, has_left ? NULL : "cannot end a session");
+    }
+    return run_ok(r);
+}
+
+bool read_only_kill(struct run *r, struct server *s, const char *id)
+{
+    return kill_with(r, s, s->dialect.kill_session, id);
+}
+
+bool read_only_release_commits(struct run *r, struct server *s)
+{
+    LOCAL_RESULT(ids);
+    server_query(r, s, CLIENT_SESSIONS, &ids);
+    run_show(r, s->name, "KILL ..., for each client");
+    for (size_t i = 0; !r->options.dry_run && run_ok(r) && i < ids.nrows; i++) {
+        kill_with(r, s, "KILL", run_cell_in(r, &ids, i, "ID"));
     }
     return run_ok(r);
 }

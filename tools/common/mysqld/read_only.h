@@ -20,6 +20,9 @@ bool read_only_raise(struct run *r, struct server *s);
 bool read_only_lower(struct run *r, struct server *s);
 /* Kills one session, unless it has ended already. The statement is not printed. */
 bool read_only_kill(struct run *r, struct server *s, const char *id);
+/* Ends all client sessions of a MariaDB server in a way that also releases the commits that wait
+ * for an ACK. The caller has made sure that only scheduled events are waiting. */
+bool read_only_release_commits(struct run *r, struct server *s);
 /* Kills some idle clients if the server is close to max_connections. */
 bool read_only_free_connections(struct run *r, struct server *s);
 /* Kills the clients of a replica if its applier waits for a lock. */

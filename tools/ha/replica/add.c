@@ -230,7 +230,7 @@ static void add_end_semi_sync(struct run *r, struct server *s)
 {
     if (semi_sync_count(r, s).waiting && !add_has_busy_clients(r, s)) {
         if (!s->dialect.has_offline_mode) {
-            read_only_end_sessions(r, s, 0);
+            read_only_release_commits(r, s);
         } else if (server_change(r, s, "SET GLOBAL offline_mode = ON") &&
                    !add_has_busy_clients(r, s)) {
             semi_sync_switch_off(r, s);
