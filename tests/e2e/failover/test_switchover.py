@@ -1,8 +1,8 @@
 """holdfast switchover: the planned source change, its refusals, and switchovers that are interrupted."""
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, Haproxy, SickDisk, Topology,
-                     check_times, flavours, holds_for, limit, now, rounds, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, Haproxy, SickDisk,
+                     Topology, check_times, flavours, holds_for, limit, now, rounds, wait_until)
 
 
 def switch_under_load(world, count):
@@ -87,10 +87,11 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
 @pytest.mark.alone
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
+    """The drain would kill an application that holds the lock, but it spares the operator's own account."""
     topology.source.sql("CREATE TABLE hf_load.locked (i INT PRIMARY KEY)")
     topology.load()
     began = now()
-    with topology.source.connect() as blocker:
+    with topology.source.connect("ops", password=PASSWORD) as blocker:
         blocker.sql("LOCK TABLES hf_load.locked WRITE")
         topology.refused("lock_timeout", "switchover", topology.heir, "--yes", "--wait", "30")
     assert topology.change()["step"] == "undone"
