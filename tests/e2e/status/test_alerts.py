@@ -63,7 +63,7 @@ def test_dead_nodes_and_a_dead_source_raise_alerts_and_a_new_leader_does_not(wor
 
         for node in (cluster.followers()[0], cluster.leader()):
             node.kill()
-            prometheus.expect("member_unreachable")
+            prometheus.expect("member_unreachable", "HoldfastTargetDown")
             node.start()
             prometheus.expect(seconds=0)
 
