@@ -227,6 +227,7 @@ def test_a_long_alter_pages_nobody_and_does_not_prevent_a_failover(world):
     with nobody_is_paged(topology) as checks, altering("a"):
         holds_for(lambda: cluster.variable("failover") != "not possible", 30)
     assert {check.status for check in checks} == {0}
+    topology.source.restarts_itself = False  # a source that returns before the candidate has caught up stays the source
     with altering("b"):
         topology.source.kill()
         topology.wait_failover()
