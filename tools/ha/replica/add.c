@@ -223,16 +223,27 @@ static bool add_has_busy_clients(struct run *r, struct server *s)
         [0];
 }
 
+/* A session that is just ending looks busy for a moment. One whose commit waits stays busy. */
+static bool add_clients_become_idle(struct run *r, struct server *s)
+{
+    for (double end = clock_seconds() + 1; add_has_busy_clients(r, s); clock_nap()) {
+        if (clock_seconds() >= end) {
+            return false;
+        }
+    }
+    return run_ok(r);
+}
+
 /* Switches semi-sync off on the recipient, which may be an old source. That lets the commits return
  * that wait for an ACK there. This is harmless for a scheduled event. A client would get OK for a
  * transaction that no other server has, so the run fails if a client's commit is waiting. */
 static void add_end_semi_sync(struct run *r, struct server *s)
 {
-    if (semi_sync_count(r, s).waiting && !add_has_busy_clients(r, s)) {
+    if (semi_sync_count(r, s).waiting && add_clients_become_idle(r, s)) {
         if (!s->dialect.has_offline_mode) {
             read_only_release_commits(r, s);
         } else if (server_change(r, s, "SET GLOBAL offline_mode = ON") &&
-                   !add_has_busy_clients(r, s)) {
+                   add_clients_become_idle(r, s)) {
             semi_sync_switch_off(r, s);
         }
         for (double end = clock_seconds() + 1;
