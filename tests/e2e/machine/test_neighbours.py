@@ -109,9 +109,8 @@ def test_a_cluster_that_may_not_purge_waits_and_its_neighbour_goes_on(world):
 
 
 def wait_for_logs_to_go(hosts):
-    """A quiet node gives the room of its Raft log back."""
-    wait_until(lambda: all(footprint.disk_beside_binlog(path) < 20 * MB
-                           for host in hosts for path in host.files.glob("*/data")), 60)
+    """The nodes of the cluster "busy" give the room of their Raft logs back when the writes have ended."""
+    wait_until(lambda: all(footprint.disk_beside_binlog(host.files / "busy/data") < 20 * MB for host in hosts), 60)
 
 
 def leave_free(host, megabytes):
