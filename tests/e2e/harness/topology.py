@@ -17,13 +17,13 @@ PARALLEL_APPLIERS = ("loose-slave_parallel_threads = 16\nloose-slave_parallel_mo
 
 class Topology:
     def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
-                 http=True, options=(), account=True, pager=False):
+                 http=True, options=(), account=True, pager=False, before=None):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
         of its own. `config` and `options` are those of Server, for all servers. With http="tls", the nodes answer
         HTTPS. Without `account`, the nodes have no failover account. With `pager`, self.pager is their
-        alarm hook.
+        alarm hook. `before` is called with each server before it has accounts or replicates.
         """
         def place():
             return network.place() if network else LOOPBACK
@@ -49,6 +49,8 @@ class Topology:
         self.loads = []
         for server in self.servers:
             server.wait_up()
+            if before:
+                before(server)
         self.add_accounts()
         self.ops("protect", self.source)
         self.source.sql("SET GLOBAL read_only = OFF")

@@ -1,0 +1,1 @@
+"""A cheap version of each limit that a large installation has met."""
