@@ -204,6 +204,9 @@ void writer_add_file(struct writer *w, struct store_job *job);
 /* The job is sent back to the loop when its bytes are written. */
 void writer_append(struct writer *w, struct store_job *job);
 void writer_cut(struct writer *w, const struct store_job *job);
+/* Removes from the index what it says about an unfinished transaction at the end of the newest
+ * file, because an installation will replace these bytes. */
+void writer_rewind_index(struct writer *w);
 void writer_close(struct writer *w);
 
 /* Writes the bytes in w->run, and sends their jobs back to the loop. */

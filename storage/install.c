@@ -1,11 +1,12 @@
 /* install.c: replaces binlog files by files that were fetched from another member.
  *
- * Happy path: each file in fetch/ERA that the new list names is renamed to binlog/ERA, and its
- * index to index/ERA. If a file comes without an index, the old index is unlinked; a new one is
- * made when a reader needs it. Then the text files with the names (.index) are written, then the
- * list of files, then the checkpoint that names this list. With the checkpoint the installation is
- * complete. Old files that the new list does not name are unlinked afterwards by a purge, which a
- * restart continues.
+ * Happy path: if there is a tail of the newest file, it is copied into that file, from the last
+ * transaction end in the checkpoint on. Each other file in fetch/ERA that the new list names is
+ * renamed to binlog/ERA, and its index to index/ERA. If a file comes without an index, the old
+ * index is unlinked; a new one is made when a reader needs it. Then the text files with the names
+ * (.index) are written, then the list of files, then the checkpoint that names this list. With the
+ * checkpoint the installation is complete. Old files that the new list does not name are unlinked
+ * afterwards by a purge, which a restart continues.
  *
  * Failure modes: a crash can leave some files renamed and others not. Installing again moves the
  * rest. Nothing in fetch/ is used unless the file fetch/ready marks it as complete. */
@@ -25,14 +26,22 @@
 
 #define MARK_MAGIC "HFIN"
 #define INDEX_SUFFIX ".idx"
+#define TAIL_SUFFIX ".tail"
 
-enum { MARK_SIZE = 16 };
+enum { MARK_SIZE = 16, COPY_BYTES = 1 << 20 };
+
+enum fetched_kind { FETCHED_FILE, FETCHED_INDEX, FETCHED_TAIL };
 
 /* ---- paths and directories ---- */
 
 char *install_path(const char *data_dir, uint64_t era, const char *name)
 {
     return mem_printf("%s/fetch/%llu/%s", data_dir, (unsigned long long)era, name);
+}
+
+char *install_tail_path(const char *data_dir, uint64_t era, const char *name)
+{
+    return mem_printf("%s/fetch/%llu/%s" TAIL_SUFFIX, data_dir, (unsigned long long)era, name);
 }
 
 struct install_context {
@@ -110,14 +119,28 @@ int install_put_index(struct env *env, const char *data_dir, uint64_t era, const
     return index->len ? dirs_replace(env, path, index, em) : dirs_unlink(env, mem_str(path), em);
 }
 
-/* Does the list have this file at position `from` or later? `name` may also be that of the file's
- * index; then *is_index is set. */
-static bool install_names_file(const struct filelist *files, uint64_t era, const char *name,
-                               size_t from, bool *is_index)
+int install_choose(struct env *env, const char *data_dir, uint64_t era, const char *name,
+                   bool is_tail, struct errmsg *em)
 {
-    size_t n = strlen(name), k = strlen(INDEX_SUFFIX), at = 0;
-    *is_index = n > k && !strcmp(name + n - k, INDEX_SUFFIX);
-    LOCAL_STR(file) = mem_printf("%.*s", (int)(*is_index ? n - k : n), name);
+    if (!is_tail) {
+        return dirs_unlink(env, install_tail_path(data_dir, era, name), em);
+    }
+    int rv = install_put_index(env, data_dir, era, name, &(struct buf){.len = 0}, em);
+    return rv ? rv : dirs_unlink(env, install_path(data_dir, era, name), em);
+}
+
+/* Does the list have this file at position `from` or later? `name` may also be that of the file's
+ * index or tail, which *kind tells. */
+static bool install_names_file(const struct filelist *files, uint64_t era, const char *name,
+                               size_t from, enum fetched_kind *kind)
+{
+    const char *dot = strrchr(name, '.');
+    size_t at = 0;
+    *kind = dot && !strcmp(dot, INDEX_SUFFIX)  ? FETCHED_INDEX
+            : dot && !strcmp(dot, TAIL_SUFFIX) ? FETCHED_TAIL
+                                               : FETCHED_FILE;
+    LOCAL_STR(file) = mem_printf(
+        "%.*s", (int)(*kind == FETCHED_FILE ? strlen(name) : (size_t)(dot - name)), name);
     return store_name_ok(file) && filelist_find_local(files, era, file, &at) && at >= from;
 }
 
@@ -127,10 +150,10 @@ static int keep_listed(const struct install_context *p, uint64_t era, const char
                        struct errmsg *em)
 {
     LOCAL_NAMES(names);
-    bool is_index;
+    enum fetched_kind kind;
     int rv = dirs_list(p->env, dir, &names, em);
     for (size_t i = 0; i < names.n && !rv; i++) {
-        if (!p->files || !install_names_file(p->files, era, names.name[i], p->from, &is_index)) {
+        if (!p->files || !install_names_file(p->files, era, names.name[i], p->from, &kind)) {
             rv = dirs_unlink(p->env, mem_printf("%s/%s", dir, names.name[i]), em);
         }
     }
@@ -178,7 +201,7 @@ static int move_era(const struct install_context *p, uint64_t era, const char *d
                     struct errmsg *em)
 {
     LOCAL_NAMES(names);
-    bool is_index;
+    enum fetched_kind kind;
     int rv = dirs_list(p->env, dir, &names, em);
     if (rv || !names.n) {
         return rv;
@@ -186,15 +209,56 @@ static int move_era(const struct install_context *p, uint64_t era, const char *d
     rv = make_era(p, p->binlog_dir, era, em);
     rv = rv ? rv : make_era(p, p->index_dir, era, em);
     /* Move the indexes after all files, because move_file removes the old index. */
-    for (int indexes = 0; indexes < 2; indexes++) {
+    for (enum fetched_kind moved = FETCHED_FILE; moved <= FETCHED_INDEX; moved++) {
         for (size_t i = 0; i < names.n && !rv; i++) {
-            if (install_names_file(p->files, era, names.name[i], 0, &is_index) &&
-                is_index == indexes) {
-                rv = move_file(p, era, names.name[i], is_index, em);
+            if (install_names_file(p->files, era, names.name[i], 0, &kind) && kind == moved) {
+                rv = move_file(p, era, names.name[i], kind == FETCHED_INDEX, em);
             }
         }
     }
     return rv ? rv : dirs_sync_era(p->env, p->binlog_dir, p->index_dir, era, em);
+}
+
+/* The fetched end of the file that was the newest one before the installation. */
+struct tail {
+    struct env_file *bytes;    /* NULL: there is no tail */
+    struct filelist_file file; /* as it will be */
+};
+
+static int tail_open(struct env *env, const char *data_dir, const struct filelist *old,
+                     const struct install *in, struct tail *tail, struct errmsg *em)
+{
+    size_t at, n = filelist_count(old);
+    *tail = (struct tail){.bytes = NULL};
+    if (n) {
+        filelist_get(old, n - 1, &tail->file);
+    }
+    if (!n || !filelist_find_local(in->files, tail->file.era, tail->file.name, &at)) {
+        return 0;
+    }
+    filelist_get(in->files, at, &tail->file);
+    tail->file.size = at + 1 == filelist_count(in->files) ? in->size : tail->file.size;
+    LOCAL_STR(path) = install_tail_path(data_dir, tail->file.era, tail->file.name);
+    int rv = env_open(env, path, ENV_READ, &tail->bytes, em);
+    return rv == E_NOTFOUND ? 0 : rv;
+}
+
+/* Copies the tail into its file from the offset `at` on, and syncs the file. Readers may be reading
+ * the bytes before `at`. The file is created if it is missing, and is then repaired later. */
+static int tail_append(struct env *env, const char *binlog_dir, const struct tail *tail,
+                       uint64_t at, struct errmsg *em)
+{
+    LOCAL_FILE(file);
+    LOCAL_STR(path) = dirs_file(binlog_dir, tail->file.era, tail->file.name);
+    LOCAL_STR(block) = mem_array(COPY_BYTES, 1);
+    int rv = dirs_make_era(env, binlog_dir, tail->file.era, em);
+    rv = rv ? rv : env_open(env, path, ENV_WRITE | ENV_CREATE, &file, em);
+    for (size_t got = 1; !rv && got && at < tail->file.size; at += got) {
+        rv = env_pread(tail->bytes, block, COPY_BYTES, at, &got, em);
+        rv = rv ? rv : env_pwrite(file, block, got, at, em);
+    }
+    rv = rv ? rv : env_truncate(file, tail->file.size, em);
+    return rv ? rv : env_sync(file, em);
 }
 
 /* Moves the files to their places, writes the new list of files and a checkpoint, then empties
@@ -222,12 +286,34 @@ static int install_apply(struct env *env, const char *data_dir, const struct ins
     return rv ? rv : install_drop(env, data_dir, em);
 }
 
+/* Continues the index of a file that has got its tail, and that is not the newest any more. */
+static void writer_complete_index(struct writer *w, const struct catalog_file *file, uint64_t size)
+{
+    struct checkpoint whole = {.boundary = size, .size = size};
+    writer_die_if(w, writer_index_resume(w, file, &whole, &w->em), "complete the index of",
+                  file->path);
+    writer_index_seal(w);
+}
+
 void writer_install(struct writer *w, const struct install *in)
 {
     struct checkpoint cp;
     struct catalog *old = w->catalog;
+    struct tail tail;
     writer_flush(w);
+    writer_die_if(w, tail_open(w->env, w->data_dir, old->files, in, &tail, &w->em),
+                  "open the fetched end of the newest file in", w->binlog_dir);
+    bool has_tail = tail.bytes;
+    if (has_tail) {
+        writer_rewind_index(w);
+        writer_die_if(w, tail_append(w->env, w->binlog_dir, &tail, w->boundary, &w->em),
+                      "append the fetched bytes to", tail.file.name);
+        env_close(tail.bytes);
+    }
     writer_close_files(w);
+    if (has_tail && tail.file.at + 1 < filelist_count(in->files)) {
+        writer_complete_index(w, catalog_newest(old)->file, tail.file.size);
+    }
     purge_finish(w);
     writer_die_if(w, install_apply(w->env, w->data_dir, in, w->list, &cp, &w->em),
                   "install fetched files in", w->binlog_dir);
@@ -242,6 +328,22 @@ void writer_install(struct writer *w, const struct install *in)
     writer_publish(w);
 }
 
+/* The file's index is removed, because it may have hashes of bytes that the tail replaces. */
+static int tail_resume(struct env *env, const char *data_dir, const struct filelist *old,
+                       uint64_t boundary, const struct install *in, struct errmsg *em)
+{
+    struct tail tail;
+    LOCAL_STR(binlog_dir) = mem_printf("%s/binlog", data_dir);
+    LOCAL_STR(index_dir) = mem_printf("%s/index", data_dir);
+    int rv = tail_open(env, data_dir, old, in, &tail, em);
+    if (tail.bytes) {
+        rv = dirs_unlink(env, index_path(index_dir, tail.file.era, tail.file.name), em);
+        rv = rv ? rv : tail_append(env, binlog_dir, &tail, boundary, em);
+        env_close(tail.bytes);
+    }
+    return rv;
+}
+
 int install_resume(struct env *env, const char *data_dir, const struct install *in,
                    struct errmsg *em)
 {
@@ -254,12 +356,14 @@ int install_resume(struct env *env, const char *data_dir, const struct install *
         cp = (struct checkpoint){.list = CHECKPOINT_FIRST_LIST};
         rv = 0;
     }
-    filelist_unref(files);
     filelist_unref(later);
     if (!rv && cp.index < in->index) {
         env_log(env, ENV_INFO, "resuming an interrupted installation of fetched files index=%llu",
                 (unsigned long long)in->index);
-        return install_apply(env, data_dir, in, cp.list, &cp, em);
+        rv = files ? tail_resume(env, data_dir, files, cp.boundary, in, em) : 0;
+        filelist_unref(files);
+        return rv ? rv : install_apply(env, data_dir, in, cp.list, &cp, em);
     }
+    filelist_unref(files);
     return rv ? checkpoint_advise_replace(rv, em) : install_drop(env, data_dir, em);
 }

@@ -3,6 +3,11 @@
  * A fetched file is fetch/ERA/NAME, complete and synced. Its index, if there is one, is NAME.idx
  * beside it. Files that this node already has completely are not in fetch/.
  *
+ * Of this node's own newest file, fetch/ may have only the *tail*: NAME.tail has the missing bytes
+ * at their true offsets, after a hole. They are not appended to the file while they are fetched,
+ * because a binlog file that is ahead of the log is taken as proof that the log has lost entries
+ * (raft/repair/start.c).
+ *
  * After install_mark, the caller may decide durably to use the files (raft does it by storing the
  * snapshot of that index). From then on the installation must be completed. store_install does it,
  * or after a crash install_resume, before store_open. Repeated calls do no harm.
@@ -27,6 +32,13 @@ struct install {
 
 /* The path "data_dir/fetch/ERA/NAME". Free it with mem_free. */
 char *install_path(const char *data_dir, uint64_t era, const char *name);
+
+char *install_tail_path(const char *data_dir, uint64_t era, const char *name);
+
+/* A file is fetched either whole or as a tail. Removes what an earlier fetch has left of the other
+ * kind. */
+int install_choose(struct env *env, const char *data_dir, uint64_t era, const char *name,
+                   bool is_tail, struct errmsg *em);
 
 /* Writes the index of a fetched file. The file must not change any more before it is installed. If
  * `index` is empty, removes the index. */

@@ -303,6 +303,17 @@ void writer_cut(struct writer *w, const struct store_job *job)
     writer_publish(w);
 }
 
+void writer_rewind_index(struct writer *w)
+{
+    if (w->boundary < w->end) {
+        open_newest(w);
+        w->end = w->boundary;
+        writer_index_cut(w);
+        writer_index_flush(w);
+    }
+    writer_index_sync(w);
+}
+
 /* ---- the end ---- */
 
 void writer_close(struct writer *w)

@@ -21,6 +21,9 @@
 enum { N = 6, PART = 2, NEWEST = 4, INDEX = 1000 };
 
 static struct binlog *files[N];
+/* In the story, only the end of the file PART is fetched. The unfinished transaction that this node
+ * has in that file was cut, and other bytes have taken its place. */
+static bool as_tail;
 
 /* An offset inside a transaction, near the middle of the file. */
 static uint64_t middle(const struct binlog *b)
@@ -62,8 +65,14 @@ static void put_prefix(struct store *store, uint64_t *last)
     }
     struct store_txns txns = binlog_txns(files[PART], STORE_MAGIC, part);
     store_file(store, ++index, 0, binlog_era(PART), files[PART]->name, files[PART]->state_before);
-    store_write(store, ++index, STORE_MAGIC, files[PART]->bytes + STORE_MAGIC, part - STORE_MAGIC,
-                binlog_boundary(files[PART], part), &txns, NULL, NULL);
+    uint64_t boundary = binlog_boundary(files[PART], part);
+    store_write(store, ++index, STORE_MAGIC, files[PART]->bytes + STORE_MAGIC,
+                (as_tail ? boundary : part) - STORE_MAGIC, boundary, &txns, NULL, NULL);
+    if (as_tail) {
+        static const uint8_t doomed[1 << 16] = {1};
+        store_write(store, ++index, boundary, doomed, 3 * lives_options.index_block, boundary, NULL,
+                    NULL, NULL);
+    }
     store_checkpoint(store, index, NULL, NULL);
     *last = index;
 }
@@ -72,13 +81,15 @@ static int put_fetched_file(struct env *env, const char *dir, size_t i, uint64_t
                             struct errmsg *em)
 {
     struct env_file *f;
+    bool is_tail = as_tail && i == PART;
+    uint64_t from = is_tail ? binlog_boundary(files[i], middle(files[i])) : 0;
     char *fetch = mem_printf("%s/fetch", dir), *era = mem_printf("%u", (unsigned)binlog_era(i)),
-         *path = install_path(dir, binlog_era(i), files[i]->name);
+         *path = (is_tail ? install_tail_path : install_path)(dir, binlog_era(i), files[i]->name);
     int rv = env_make_dir(env, dir, "fetch", em);
     rv = rv ? rv : env_make_dir(env, fetch, era, em);
     rv = rv ? rv : env_open(env, path, ENV_WRITE | ENV_CREATE | ENV_TRUNC, &f, em);
     if (!rv) {
-        rv = env_pwrite(f, files[i]->bytes, size, 0, em);
+        rv = env_pwrite(f, files[i]->bytes + from, size - from, from, em);
         rv = rv ? rv : env_sync(f, em);
         env_close(f);
     }
@@ -120,7 +131,7 @@ static int put_index(struct env *env, const char *dir, size_t i, uint64_t size, 
 static int put_indexes(struct env *env, const char *dir, struct errmsg *em)
 {
     int rv = 0;
-    for (size_t i = PART; i < NEWEST && !rv; i++) {
+    for (size_t i = PART + as_tail; i < NEWEST && !rv; i++) {
         rv = put_index(env, dir, i, files[i]->n, em);
     }
     return rv ? rv : put_index(env, dir, NEWEST, middle(files[NEWEST]), em);
@@ -312,6 +323,13 @@ static void a_crash_anywhere_is_mended(void)
     UNIT_TRUE(tally.crashed > 800);
     filelist_unref(installing.files);
     binlog_free_all(files, N);
+}
+
+static void a_crash_while_a_tail_is_appended_is_mended(void)
+{
+    as_tail = true;
+    a_crash_anywhere_is_mended();
+    as_tail = false;
 }
 
 static void a_failed_call_is_said_and_mended(void)
@@ -609,6 +627,7 @@ static void without_a_history_the_old_files_go(void)
 }
 
 UNIT_MAIN("install", UNIT_TEST(a_crash_anywhere_is_mended),
+          UNIT_TEST(a_crash_while_a_tail_is_appended_is_mended),
           UNIT_TEST(a_failed_call_is_said_and_mended), UNIT_TEST(what_is_only_marked_is_not_used),
           UNIT_TEST(a_damaged_checkpoint_says_what_to_do),
           UNIT_TEST(with_its_index_a_file_is_not_read),
