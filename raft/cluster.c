@@ -163,6 +163,7 @@ void cluster_tick(struct cluster *c)
         cluster_scrub_tick(c);
         cluster_refetch_tick(c);
         cluster_losses_tick(c);
+        cluster_offers_tick(c);
     }
 }
 
@@ -469,6 +470,7 @@ int cluster_open(const struct cluster_options *o, const struct cluster_handler *
     c->seal_key = o->seal_key;
     cluster_propose_open(c);
     cluster_snapshot_open(c, o);
+    cluster_offers_open(c);
     int rv = cluster_open_parts(c, o, dir, em);
     rv = rv ? rv : cluster_open_formation(c, o, dir, em);
     rv = rv ? rv : cluster_init_raft(c, em);
@@ -507,6 +509,7 @@ static void cluster_on_core_closed(void *owner)
     state_free(c->state);
     cluster_address_free(c);
     flow_free(c);
+    cluster_offers_free(c);
     cluster_losses_free(c);
     void *parts[] = {c->proposals,  c->snapshots,  c->reports,   c->questions, c->election,
                      c->installing, c->members,    c->admission, c->joining,   c->net,

@@ -101,6 +101,9 @@ uint64_t cluster_disk_us(const struct cluster_speed *speed);
 
 /* A member as this node knows it: from libraft's configuration, its connection, and its last
  * report. */
+/* for fetch_seconds_left: the source writes faster than the member fetches */
+#define CLUSTER_FETCH_NEVER UINT32_MAX
+
 struct cluster_member_info {
     uint64_t id;
     /* host:port. In a report, the sender says here where the others can reach it; "": at the
@@ -123,6 +126,7 @@ struct cluster_member_info {
      * fetches nothing */
     uint64_t fetched, to_fetch;
     bool fetch_waits_for_room;
+    uint32_t fetch_seconds_left; /* until it has caught up; 0: unknown */
     struct cluster_need need;
     /* Each poll and each read begins a round of reports, which has a number
      * (raft/cluster_report.c). `round` is the newest number that the member has sent us. `answered`
@@ -244,6 +248,11 @@ uint64_t cluster_leader(const struct cluster *cluster); /* the leader's id; 0: n
 uint64_t cluster_term(const struct cluster *cluster);
 uint64_t cluster_id(const struct cluster *cluster);
 size_t cluster_infos(const struct cluster *cluster, struct cluster_member_info *infos, size_t max);
+/* For a member with `to_fetch`: "fetching missing files: 1.5 GiB of 4.0 TiB, about 5 h left". */
+struct cluster_fetch_text {
+    char text[160];
+};
+struct cluster_fetch_text cluster_describe_fetch(const struct cluster_member_info *member);
 /* How long the current write to the log has taken so far, in ns; 0: nothing is being written. */
 uint64_t cluster_writing(const struct cluster *cluster);
 /* How long each write to the log took. */

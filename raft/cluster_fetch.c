@@ -13,6 +13,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/units.h"
 
 #include <stdio.h>
 
@@ -39,11 +40,6 @@ static bool cluster_fetch_send(void *owner, uint64_t peer, struct buf *frame)
 static const struct state *cluster_fetch_state(void *owner)
 {
     return ((struct cluster *)owner)->state;
-}
-
-static const struct snapshot *cluster_fetch_own_snapshot(void *owner)
-{
-    return rio_snapshot(((struct cluster *)owner)->rio);
 }
 
 static void cluster_fetch_set_leader(void *owner, uint64_t leader, uint64_t term)
@@ -104,7 +100,7 @@ static void cluster_fetch_on_whole(void *owner)
 static const struct fetch_handler fetch_handler = {.send = cluster_fetch_send,
                                                    .peers = net_others,
                                                    .state = cluster_fetch_state,
-                                                   .snapshot = cluster_fetch_own_snapshot,
+                                                   .manifest = cluster_offers_manifest,
                                                    .fetching = cluster_fetch_set_leader,
                                                    .whole = cluster_fetch_on_whole,
                                                    .diverged = cluster_diverged,
@@ -198,5 +194,23 @@ void cluster_fetch_report(const struct cluster *c, struct cluster_member_info *r
         report->fetched = p.done;
         report->to_fetch = p.of;
         report->fetch_waits_for_room = p.waits_for_room;
+        report->fetch_seconds_left = p.seconds_left;
     }
+}
+
+struct cluster_fetch_text cluster_describe_fetch(const struct cluster_member_info *m)
+{
+    struct cluster_fetch_text t;
+    char rest[64] = "";
+    if (m->fetch_waits_for_room) {
+        snprintf(rest, sizeof rest, "; waiting for disk space");
+    } else if (m->fetch_seconds_left == CLUSTER_FETCH_NEVER) {
+        snprintf(rest, sizeof rest, "; the source writes faster");
+    } else if (m->fetch_seconds_left) {
+        snprintf(rest, sizeof rest, ", about %s left",
+                 units_duration_text(m->fetch_seconds_left).text);
+    }
+    snprintf(t.text, sizeof t.text, "fetching missing files: %s of %s%s",
+             units_size_text(m->fetched).text, units_size_text(m->to_fetch).text, rest);
+    return t;
 }

@@ -55,6 +55,7 @@ struct cluster {
     struct questions *questions;   /* cluster_ask.c */
     struct election *election;     /* cluster_election.c */
     struct installing *installing; /* cluster_fetch.c */
+    struct offers *offers;         /* cluster_offers.c */
     struct addresses *addresses;   /* members/address.c */
     struct members *members;       /* members/members.c */
     struct admission *admission;   /* members/admit.c */
@@ -218,6 +219,19 @@ void cluster_fetch_heard(struct cluster *c, uint64_t from, enum message_kind kin
 void cluster_fetch_restored(struct cluster *c);
 /* Fills in how far this node is with fetching missing files. */
 void cluster_fetch_report(const struct cluster *c, struct cluster_member_info *report);
+
+/* cluster_offers.c */
+void cluster_offers_open(struct cluster *c);
+void cluster_offers_free(struct cluster *c);
+void cluster_offers_tick(struct cluster *c);
+void cluster_offers_made(struct cluster *c, const struct raft_message *install_snapshot);
+/* Call this with a copy of a member's answer to an append, after libraft has got the answer. */
+void cluster_offers_answered(struct cluster *c, struct raft_message *answer);
+/* The manifest of a snapshot; NULL: it is gone. `owner` is the struct cluster. */
+const struct buf *cluster_offers_manifest(void *owner, uint64_t index);
+/* Was this member offered a snapshot recently, and has at most `missing_max` bytes left to fetch?
+ */
+bool cluster_offers_is_returning(const struct cluster *c, uint64_t id, uint64_t missing_max);
 
 /* cluster_info.c */
 /* Member `i` of libraft's configuration; while there is none yet, of the list with which the

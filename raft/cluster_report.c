@@ -89,6 +89,7 @@ static const struct field repair_fields[] = {F(u8, log_health), F(text, loss)};
 static const struct field watch_fields[] = {F(flag, watch.is_known), F(u64, watch.stalled_ms),
     F(u64, watch.down_ms), F(u8, watch.stall), F(u64, watch.spent), F(u64, watch.aside_ms),
     F(u64, watch.reached)};
+static const struct field fetch_fields[] = {F(u32, fetch_seconds_left)};
 #undef F
 /* clang-format on */
 
@@ -160,6 +161,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
     fields_put(b, &r, FIELDS(link_fields));
     fields_put(b, &r, FIELDS(repair_fields));
     fields_put(b, &r, FIELDS(watch_fields));
+    fields_put(b, &r, FIELDS(fetch_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -243,6 +245,9 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     }
     if (cur_left(body)) {
         fields_get(body, &r, FIELDS(watch_fields));
+    }
+    if (cur_left(body)) {
+        fields_get(body, &r, FIELDS(fetch_fields));
     }
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);

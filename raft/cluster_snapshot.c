@@ -32,6 +32,9 @@ enum { WAL_BLOCK = 4096 };
 /* The most log bytes that are kept for a slow member. They are in memory, too. A member that is
  * further behind fetches binlog files instead. */
 #define KEEP_BYTES (64ull << 20)
+/* The leader keeps this many times as much for a member that is about to finish such a fetch, but
+ * only in memory. At 100 MB/s, that gives the member five seconds to install its last snapshot. */
+enum { RETURNING_FACTOR = 8 };
 #define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
 
 /* A sixteenth of SNAPSHOT_BYTES is not worth a snapshot: 1 MiB, or 256 small commits. The cluster
@@ -145,24 +148,43 @@ void cluster_snapshot_renew(struct cluster *c)
     }
 }
 
-/* Returns the index from which the log has to stay: that of the last entry that all members have
- * applied. But at most s->keep bytes of the log stay for slow members. Also notes how large the log
- * is now, for later calls. */
-static uint64_t cluster_first_to_keep(struct cluster *c)
+/* Returns `needed`, or a later index if the log after `needed` has more than `bytes`. */
+static uint64_t snapshots_limit_log(const struct snapshots *s, uint64_t needed, uint64_t bytes)
 {
-    struct snapshots *s = c->snapshots;
-    uint64_t keep = cluster_applied_by_all(c, s->quiet), applied = c->state->index;
-    for (size_t i = s->n_marks < KEEP_MARKS ? 0 : s->n_marks - KEEP_MARKS; i < s->n_marks; i++) {
+    size_t oldest = s->n_marks < KEEP_MARKS ? 0 : s->n_marks - KEEP_MARKS;
+    for (size_t i = oldest; i < s->n_marks; i++) {
         size_t at = i % KEEP_MARKS;
-        if (s->bytes_total - s->marks[at].bytes <= s->keep) {
+        /* The size of the log before the oldest mark is unknown, once the ring is full. */
+        bool is_known = !oldest || i > oldest;
+        if (is_known && s->bytes_total - s->marks[at].bytes <= bytes) {
             break;
         }
-        keep = keep > s->marks[at].index ? keep : s->marks[at].index;
+        needed = needed > s->marks[at].index ? needed : s->marks[at].index;
     }
-    s->marks[s->n_marks % KEEP_MARKS].index = applied;
-    s->marks[s->n_marks % KEEP_MARKS].bytes = s->bytes_total;
-    s->n_marks++;
-    return keep < applied ? keep : applied;
+    return needed;
+}
+
+/* Returns the last entry that the log on disk need not keep: the last one that all members have
+ * applied. But at most s->keep bytes of the log stay for slow members. */
+static uint64_t cluster_first_on_disk(const struct cluster *c)
+{
+    const struct snapshots *s = c->snapshots;
+    return snapshots_limit_log(s, cluster_applied_by_all(c, s->quiet), s->keep);
+}
+
+/* The same for the log in memory, from which the leader sends entries. */
+static uint64_t cluster_first_in_memory(const struct cluster *c)
+{
+    uint64_t first = cluster_first_on_disk(c), bytes = RETURNING_FACTOR * c->snapshots->keep;
+    struct formation_member m;
+    for (size_t i = 0; c->leading && cluster_member_at(c, i, &m); i++) {
+        if (cluster_offers_is_returning(c, m.id, bytes)) {
+            uint64_t needed = snapshots_limit_log(c->snapshots, cluster_report_of(c, m.id)->applied,
+                                                  bytes);
+            first = needed < first ? needed : first;
+        }
+    }
+    return first;
 }
 
 void cluster_snapshot_count(struct cluster *c, size_t n, const struct state_effect *effect)
@@ -193,19 +215,25 @@ void cluster_snapshot_count(struct cluster *c, size_t n, const struct state_effe
     }
 }
 
-/* Sets how many entries stay in the log before the snapshot that is being taken now: about half of
- * those since the last snapshot, or more if a member is slow. The last entry that such a member has
- * stays too, because the next append to it names the term of that entry. The setting must not
- * change while the snapshot is being stored. */
-static void cluster_set_trailing(struct cluster *c)
+/* Returns how many entries stay in the log before the snapshot that is being taken now: about half
+ * of those since the last snapshot, or all from `first` on if a member is slow. The last entry that
+ * such a member has stays too, because the next append to it names the term of that entry. */
+static unsigned cluster_trailing(const struct cluster *c, uint64_t first)
 {
     uint64_t trailing = c->snapshots->quiet ? 0 : c->snapshots->entries_since / 2,
-             behind = core_applied(c->core) - cluster_first_to_keep(c) + 1;
+             applied = core_applied(c->core), behind = first < applied ? applied - first + 1 : 1;
     trailing = trailing > behind ? trailing : behind;
-    core_set_trailing(c->core, (unsigned)(trailing < 1         ? 1
-                                          : trailing > INT_MAX ? INT_MAX
-                                                               : trailing));
-    c->snapshots->bytes_since = c->snapshots->entries_since = 0;
+    return trailing > INT_MAX ? INT_MAX : (unsigned)trailing;
+}
+
+/* Notes how large the log is at the snapshot that is being taken now. */
+static void cluster_mark_snapshot(struct cluster *c)
+{
+    struct snapshots *s = c->snapshots;
+    s->marks[s->n_marks % KEEP_MARKS].index = c->state->index;
+    s->marks[s->n_marks % KEEP_MARKS].bytes = s->bytes_total;
+    s->n_marks++;
+    s->bytes_since = s->entries_since = 0;
 }
 
 /* A stored snapshot syncs the binlog file, so each byte goes to the disk a second time. During a
@@ -225,7 +253,10 @@ int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsi
     if (cluster_change_is_open(c) || core_stored(c->core) < core_applied(c->core)) {
         return RAFT_BUSY; /* libraft asks again after the next entry that it applies */
     }
-    cluster_set_trailing(c);
+    /* This setting must not change while the snapshot is being stored. */
+    core_set_trailing(c->core, cluster_trailing(c, cluster_first_in_memory(c)));
+    rio_keep_on_disk(c->rio, cluster_trailing(c, cluster_first_on_disk(c)));
+    cluster_mark_snapshot(c);
     bool in_memory = cluster_snapshot_can_wait(c);
     c->snapshots->in_memory = in_memory ? c->snapshots->in_memory + 1 : 0;
     rio_snapshot_kind(c->rio, in_memory             ? RIO_SNAPSHOT_IN_MEMORY

@@ -388,7 +388,9 @@ static void net_on_refusal(void *owner, uint64_t id, const struct message_refusa
 static void net_on_append_result(struct cluster *c, struct raft_message *m)
 {
     bool led = core_leads(c->core) && !core_is_transferring(c->core);
+    struct raft_message answer = *m;
     flow_receive(c, m);
+    cluster_offers_answered(c, &answer);
     if (led && !core_leads(c->core) && cluster_health_of(c, m->server_id) >= LOG_SHORT) {
         cluster_election_renew(c);
     }
@@ -608,6 +610,7 @@ void net_send(void *owner, const struct raft_message *m)
     }
     if (m->type == RAFT_INSTALL_SNAPSHOT) {
         flow_forget(c, m->server_id);
+        cluster_offers_made(c, m);
     }
     LOCAL_BUF(b, FRAME_MAX);
     if (message_raft_put(&b, m, 0)) {

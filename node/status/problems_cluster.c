@@ -56,6 +56,18 @@ static void describe_margin(size_t voters, size_t missing, char *text, size_t si
     }
 }
 
+static void add_fetching_member(const struct cluster_member_info *m, struct problem_list *list)
+{
+    struct node_subject node = problem_node(m->id);
+    problem_advise(
+        problem_add(list, PROBLEM_member_fetching, node.text, "%s is %s", node.text,
+                    cluster_describe_fetch(m).text),
+        m->fetch_seconds_left == CLUSTER_FETCH_NEVER
+            ? "It cannot catch up at this rate. Check fetch_rate, and its network and disk. To see the progress"
+            : "Wait. To see the progress",
+        "holdfast member list");
+}
+
 static void add_unreachable_member(const struct control *control,
                                    const struct cluster_member_info *m, const char *margin,
                                    struct problem_list *list)
@@ -198,11 +210,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                 "Free space on that disk. Or start the node with an empty data directory, which frees its outdated files",
                 "holdfast member replace %" PRIu64, m->id);
         } else if (m->up && m->reported && m->to_fetch) {
-            problem_advise(problem_add(list, PROBLEM_member_fetching, node.text,
-                                       "%s is fetching missing files: %" PRIu64 " of %" PRIu64
-                                       " MiB",
-                                       node.text, m->fetched >> 20, m->to_fetch >> 20),
-                           "Wait. To see the progress", "holdfast member list");
+            add_fetching_member(m, list);
         } else if (quorum_lags(m) && !quorum_disk_hangs(m)) {
             problem_advise(
                 problem_add(list, PROBLEM_member_behind, node.text,

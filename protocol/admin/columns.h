@@ -127,7 +127,8 @@
     C(a, Id, NUMBER) C(a, Address, TEXT) C(a, Role, TEXT) C(a, State, TEXT) C(a, Version, TEXT) \
     C(a, Applied, NUMBER) C(a, Self, TEXT) C(a, Lag, NUMBER) C(a, Seen, DOUBLE) \
     C(a, Disk_ms, DOUBLE) C(a, Commit_ms, DOUBLE) C(a, Note, TEXT) C(a, Goal, TEXT) \
-    C(a, Site, TEXT) O(a, Client_address, TEXT)
+    C(a, Site, TEXT) O(a, Client_address, TEXT) O(a, Missing_bytes, NUMBER) \
+    O(a, Seconds_left, NUMBER)
 #define COLUMNS_OF_METRIC(C, O, a) \
     C(a, Metric, TEXT) C(a, Type, TEXT) C(a, Help, TEXT) C(a, Sample, TEXT) C(a, Value, TEXT)
 #define COLUMNS_OF_NEW_BACKUP(C, O, a) \

@@ -52,6 +52,7 @@
     X(VOTE_VERSION, "a late pre-vote may count as a vote") \
     X(CHANGE_ALONE, "a change of members may be anywhere in a message") \
     X(CHANGE_OPEN, "a change of members does not prove that the last one is committed") \
+    X(OFFER_KEPT, "a leader drops the manifest and the log that it has offered") \
     X(OFFER_AGAIN, "a leader whose snapshot is being fetched hears no refusal") \
     X(OWN_DISK, "entries are applied that are not on the own disk") \
     X(ELECTION_PAUSE, "the retries of an election come after a fixed pause") \

@@ -81,6 +81,9 @@ enum rio_snapshot_kind {
 };
 /* Sets the kind of the snapshot that libraft is taking now. */
 void rio_snapshot_kind(struct rio *rio, enum rio_snapshot_kind kind);
+/* The disk keeps at most this many entries before that snapshot, even if libraft keeps more in
+ * memory. 0: as many as libraft. */
+void rio_keep_on_disk(struct rio *rio, unsigned entries);
 
 /* ---- a damaged log ---- */
 

@@ -62,7 +62,9 @@ struct put { /* the snapshot that is being stored; there is only one at a time *
     struct env_msg msg;
     struct raft_io_snapshot_put *req;
     struct snapshot snapshot;
-    uint64_t compact_to;
+    /* the log is dropped up to these entries, in memory and on disk */
+    uint64_t compact_to, compact_disk_to;
+    unsigned on_disk; /* see rio_keep_on_disk */
     bool replaces_log;
     enum rio_snapshot_kind kind;
     /* the fetched files of a leader's snapshot; they belong to the caller of rio_install */

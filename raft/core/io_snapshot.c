@@ -60,7 +60,8 @@ static void snapshot_put_write(struct env_msg *msg)
     if (!rv && !put->replaces_log) {
         /* libraft has the trailing entries in memory, so they need not keep a damaged segment */
         rv = wal_compact(
-            rio->wal, wal_has_condemned(rio->wal) ? put->snapshot.index - 1 : put->compact_to, &em);
+            rio->wal, wal_has_condemned(rio->wal) ? put->snapshot.index - 1 : put->compact_disk_to,
+            &em);
     }
     put->is_stored = true;
     put->leaves_damage = !put->replaces_log && wal_has_condemned(rio->wal);
@@ -142,6 +143,11 @@ void rio_snapshot_kind(struct rio *rio, enum rio_snapshot_kind kind)
     rio->put.kind = kind;
 }
 
+void rio_keep_on_disk(struct rio *rio, unsigned entries)
+{
+    rio->put.on_disk = entries;
+}
+
 int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
                      const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
@@ -169,6 +175,8 @@ int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snaps
                   SNAPSHOT_MAX);
     }
     put->compact_to = snapshot->index > trailing ? snapshot->index - trailing : 0;
+    trailing = put->on_disk && put->on_disk < trailing ? put->on_disk : trailing;
+    put->compact_disk_to = snapshot->index > trailing ? snapshot->index - trailing : 0;
     if (put->replaces_log) {
         CHECK(put->install && put->install->index == snapshot->index);
         rio->next_index = snapshot->index + 1;

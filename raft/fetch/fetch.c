@@ -4,8 +4,10 @@
  * files that it is missing, oldest first. The files are requested in pieces from all members in
  * turn, with up to WINDOW requests outstanding. The pieces are written in order, and the files'
  * indexes are built as the pieces arrive. When the last file is complete, fetch/ is marked as
- * complete, and the owner hands the offer to libraft. If a newer offer has arrived in the meantime,
- * it is fetched first, which takes little additional data.
+ * complete, and the owner hands the offer to libraft. Of this node's own newest file, only the
+ * missing end is fetched. If the source has written more meanwhile than the leader keeps in its
+ * log, another offer follows, and each round is shorter than the one before. A long fetch also
+ * takes a newer offer between two files, so that it knows how much is left.
  *
  * Failure modes:
  * - A member that does not have a piece, or does not answer, is skipped for a while.
@@ -22,6 +24,7 @@
 #include "protocol/base/mutation.h"
 #include "raft/fetch/fetch_disk.h"
 #include "raft/fetch/fetch_index.h"
+#include "raft/fetch/fetch_trend.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
@@ -43,6 +46,10 @@ enum {
     AVOID_MS = 500, /* a member that failed to send a piece is not asked for this long */
     /* after this long without progress, pieces are requested again, or a newer offer is taken */
     STALL_S = 5,
+    RENEW_S = 10, /* a manifest of this age is replaced by a newer one when a file is complete */
+    /* If this node has less than this fraction of its newest file, it fetches the whole file. That
+     * is less work than writing the rest a second time, when it is appended. */
+    KEEP_DIVISOR = 8,
     RATE_MEASURE_MS = 300,        /* measure the rate over at least this time */
     RATE_MEASURE_BYTES = 8 << 20, /* measure the rate over at least this many bytes */
     /* A longer gap between two pieces counts as this much: a member that does not answer says
@@ -140,8 +147,13 @@ struct fetch {
     /* when a piece last came, or when we last held back requests on purpose */
     uint64_t progress_at;
     uint64_t arrived_at; /* when a piece last came, or a file was begun */
+    struct fetch_trend trend;
+    bool is_indexed; /* the pieces that are being written also go to `index` */
     /* bytes fetched so far; bytes in total; bytes in the files before this one */
     uint64_t done, of, before;
+    /* The installation appends this many fetched bytes to our own newest file, so the disk has them
+     * twice for a moment. */
+    uint64_t appended;
     bool waits_for_room;
     bool gone; /* a member has answered that it does not have a piece that we requested */
     /* disk tasks of a canceled fetch that have not finished; their results will be ignored */
@@ -240,6 +252,11 @@ static bool fetch_peer_is_up(struct fetch *f, uint64_t id)
     return up;
 }
 
+static void fetch_forgive_peers(struct fetch *f)
+{
+    memset(f->avoided, 0, sizeof f->avoided);
+}
+
 static bool fetch_is_avoided(const struct fetch *f, uint64_t id)
 {
     for (size_t i = 0; i < FETCH_PEERS; i++) {
@@ -283,7 +300,8 @@ static uint64_t fetch_choose_peer(struct fetch *f)
 
 /* If the operator has set no rate, files are fetched at four fifths of the possible rate. That rate
  * is measured again and again, by the bytes that are written to disk. At the full rate disks and
- * processors are never idle, and commits wait many times longer. */
+ * processors are never idle, and commits wait many times longer. But a node that hardly gains on
+ * the source takes all that it can get. */
 static void fetch_measure_rate(struct fetch *f, size_t n)
 {
     uint64_t now = env_now(f->loop), gap = now - f->pace.measured_at;
@@ -315,7 +333,7 @@ static uint64_t fetch_rate_limit(struct fetch *f, uint64_t now)
     if (f->pace.rate && now >= f->pace.until) {
         f->pace.rate = f->pace.measured = f->pace.bytes = 0;
     }
-    return rate ? rate : f->pace.rate;
+    return rate ? rate : fetch_trend_gains_little(&f->trend, now) ? 0 : f->pace.rate;
 }
 
 static bool fetch_rate_allows(struct fetch *f, uint32_t n)
@@ -376,11 +394,17 @@ static bool fetch_is_overdue(const struct fetch *f, const struct piece_request *
            now - (asked > f->progress_at ? asked : f->progress_at) > STALL_S * ENV_S;
 }
 
+static uint64_t fetch_missing(const struct fetch *f)
+{
+    return f->of > f->done ? f->of - f->done : 0;
+}
+
 static bool fetch_has_room(const struct fetch *f, uint64_t next)
 {
-    uint64_t missing = f->of > f->done ? f->of - f->done : 0;
+    uint64_t missing = fetch_missing(f);
+    next = next < missing ? next : missing;
     return !f->handler->has_room ||
-           f->handler->has_room(f->owner, f->done, missing, next < missing ? next : missing);
+           f->handler->has_room(f->owner, f->done, missing + f->appended, next + f->appended);
 }
 
 static bool fetch_must_wait_for_room(struct fetch *f)
@@ -450,6 +474,7 @@ static void fetch_end(struct fetch *f)
     f->phase = PHASE_IDLE;
     f->waits_for_room = false;
     f->whole_file.era = 0;
+    f->done = f->of = f->appended = 0;
     f->handler->fetching(f->owner, 0, 0);
     fetch_index_drop(f->index);
     fetch_drop_files(f);
@@ -462,6 +487,7 @@ static void fetch_begin_manifest(struct fetch *f)
     buf_free(&f->manifest);
     f->phase = PHASE_MANIFEST;
     f->gone = false;
+    fetch_forgive_peers(f); /* what they lacked may have belonged to the previous offer only */
     f->progress_at = f->arrived_at = env_now(f->loop);
     f->next = 0;
     f->end = f->offer.m.install_snapshot.data.len;
@@ -562,11 +588,12 @@ static void fetch_next_file(struct fetch *f, const struct state *before)
                                   .newest = fetch_is_newest(f, file)};
     memcpy(f->file.name, file->name, sizeof f->file.name);
     f->wrong_sums = 0;
-    /* Our own part of the file is copied in one go. Without room for that, it is fetched too. */
     if (state_file(here) && here->file.era == f->file.era &&
-        !strcmp(here->file.name, f->file.name) && fetch_has_room(f, here->boundary)) {
+        !strcmp(here->file.name, f->file.name) && f->file.sum && here->boundary <= f->file.size &&
+        here->boundary > f->file.size / KEEP_DIVISOR) {
         f->file.keep = here->boundary;
         f->file.keep_sum = here->proof.boundary_crc;
+        f->appended = f->file.size - f->file.keep;
     }
     if (before && state_file(before) && before->file.era == f->file.era &&
         !strcmp(before->file.name, f->file.name) && before->boundary < before->file.size) {
@@ -603,6 +630,7 @@ static void fetch_on_manifest(struct fetch *f)
         return;
     }
     f->target = target;
+    fetch_trend_add_manifest(&f->trend, env_now(f->loop), target);
     f->install = (struct install){.index = offer_index(&f->offer),
                                   .boundary = target->boundary,
                                   .size = target->file.size,
@@ -680,16 +708,27 @@ static void fetch_continue(struct fetch *f)
     }
 }
 
+/* A complete fetch is installed even if a newer offer has come, because under load there always is
+ * one. But libraft takes only an offer of the present term. */
+static bool fetch_switch_from_whole(struct fetch *f)
+{
+    return fetch_switch_offer(f, f->newest.m.install_snapshot.term !=
+                                         f->offer.m.install_snapshot.term ||
+                                     env_now(f->loop) - f->progress_at > STALL_S * ENV_S);
+}
+
 static void fetch_report_whole(struct fetch *f)
 {
-    if (fetch_switch_offer(f, true)) {
+    if (fetch_switch_from_whole(f)) {
         return;
     }
     if (fetch_first_lacking(f) < f->from) {
         /* A file that was complete here when the manifest came may have grown since, by an
          * unfinished transaction that the cluster cut before it took the snapshot. Then the file
          * has to be fetched as well. */
-        offer_move(&f->newest, &f->offer);
+        if (!f->newest.there) {
+            offer_move(&f->newest, &f->offer);
+        }
         fetch_begin_manifest(f);
         return;
     }
@@ -732,7 +771,10 @@ static void fetch_on_prepared(struct fetch *f, uint64_t at)
     f->next = at;
     f->end = f->file.size;
     f->done = f->before + at;
-    fetch_index_begin(f->index, &f->file, at);
+    f->is_indexed = !f->file.keep; /* storage continues the index of our own file */
+    if (f->is_indexed) {
+        fetch_index_begin(f->index, &f->file, at);
+    }
     fetch_continue(f);
 }
 
@@ -750,6 +792,7 @@ static void fetch_on_finished(struct fetch *f, bool right)
         for (size_t i = 0; i < n && f->wrong_sums > n; i++) {
             fetch_avoid_peer(f, ids[i]);
         }
+        f->appended = f->file.keep ? 0 : f->appended;
         f->file.keep = f->file.safe = 0;
         fetch_prepare_file(f);
         return;
@@ -759,10 +802,13 @@ static void fetch_on_finished(struct fetch *f, bool right)
     if (!f->file.newest) {
         fetch_note_whole_file(f, f->file.era, f->file.name);
     }
-    fetch_index_end(f->index, f->file.newest ? f->target->boundary : f->file.size);
-    if (f->file.newest) {
+    if (f->is_indexed) {
+        fetch_index_end(f->index, f->file.newest ? f->target->boundary : f->file.size);
+    }
+    bool is_old = env_now(f->loop) - f->trend.manifest_at > RENEW_S * ENV_S;
+    if (f->file.newest && f->is_indexed) {
         f->phase = PHASE_INDEX;
-    } else {
+    } else if (!fetch_switch_offer(f, is_old && !f->file.newest)) {
         fetch_next_file(f, NULL);
     }
 }
@@ -848,12 +894,13 @@ static void fetch_on_read(struct fetch *f, struct fetch_task *t)
 
 static void fetch_answer_manifest(struct fetch *f, uint64_t peer, const struct message_fetch *q)
 {
-    const struct snapshot *s = f->handler->snapshot(f->owner);
+    const struct buf *manifest = f->handler->manifest(f->owner, q->manifest);
     struct message_piece p = {.ticket = q->ticket, .status = PIECE_GONE};
-    if (s && s->index == q->manifest && q->offset <= s->data.len &&
-        q->n <= s->data.len - q->offset) {
-        p = (struct message_piece){
-            .ticket = q->ticket, .status = PIECE_HERE, .data = s->data.data + q->offset, .n = q->n};
+    if (manifest && q->offset <= manifest->len && q->n <= manifest->len - q->offset) {
+        p = (struct message_piece){.ticket = q->ticket,
+                                   .status = PIECE_HERE,
+                                   .data = manifest->data + q->offset,
+                                   .n = q->n};
     }
     fetch_answer_piece(f, peer, &p);
 }
@@ -914,7 +961,7 @@ void fetch_offered(struct fetch *f, uint64_t leader, struct raft_message *m, uin
         fetch_begin_manifest(f);
         env_timer_start(&f->tick, TICK_MS * ENV_MS);
     } else if (f->phase == PHASE_WHOLE) {
-        (void)fetch_switch_offer(f, true);
+        (void)fetch_switch_from_whole(f);
     } else {
         fetch_continue(f);
     }
@@ -975,11 +1022,13 @@ void fetch_installed(struct fetch *f)
 
 struct fetch_progress fetch_progress(const struct fetch *f)
 {
-    return (struct fetch_progress){.active = f->phase != PHASE_IDLE,
-                                   .index = offer_index(&f->offer),
-                                   .done = f->done,
-                                   .of = f->of,
-                                   .waits_for_room = f->waits_for_room};
+    return (struct fetch_progress){
+        .active = f->phase != PHASE_IDLE,
+        .index = offer_index(&f->offer),
+        .done = f->done,
+        .of = f->of,
+        .waits_for_room = f->waits_for_room,
+        .seconds_left = fetch_trend_seconds_left(&f->trend, env_now(f->loop), fetch_missing(f))};
 }
 
 static void fetch_on_disk_answer(void *owner, struct fetch_task *t)
@@ -998,12 +1047,18 @@ static void fetch_on_disk_answer(void *owner, struct fetch_task *t)
         t->piece = NULL;
         f->done += piece->n;
         fetch_measure_rate(f, piece->n);
-        fetch_index_there(f->index, piece);
-        fetch_continue(f);
+        fetch_trend_add_piece(&f->trend, env_now(f->loop), piece->n);
+        if (f->is_indexed) {
+            fetch_index_there(f->index, piece);
+            fetch_continue(f);
+        } else {
+            fetch_on_piece_indexed(f, piece);
+        }
         break;
     case FETCH_FINISH: fetch_on_finished(f, !t->status); break;
     case FETCH_MARK:
         f->phase = PHASE_WHOLE;
+        f->progress_at = env_now(f->loop);
         env_log(f->loop, ENV_INFO, "raft: all missing files have been fetched index=%" PRIu64,
                 f->install.index);
         fetch_report_whole(f);

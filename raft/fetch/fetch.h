@@ -30,7 +30,8 @@ struct fetch_handler {
     /* The replicated state as this node has applied it. Storage may still be writing the end of
      * it. */
     const struct state *(*state)(void *owner);
-    const struct snapshot *(*snapshot)(void *owner); /* our own last snapshot; may return NULL */
+    /* The manifest of a snapshot that this node has offered; NULL: it is gone. */
+    const struct buf *(*manifest)(void *owner, uint64_t index);
     /* The files of the snapshot of `leader` are being fetched. In this term, most refusals of its
      * appends must be turned into mere signs of life (rio_fetching in raft/core/io.h). leader 0:
      * the fetch is over. */
@@ -50,6 +51,7 @@ struct fetch_progress {
     uint64_t index;    /* log index of the snapshot that is being fetched */
     uint64_t done, of; /* bytes: fetched so far, and in total */
     bool waits_for_room;
+    uint32_t seconds_left; /* see fetch_trend_seconds_left */
 };
 
 struct fetch *fetch_open(struct env *loop, const char *data_dir,

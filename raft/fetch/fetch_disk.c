@@ -1,9 +1,9 @@
 /* fetch_disk.c: writes fetched files to disk without blocking the loop.
  *
  * Happy path: a file is prepared first. If an earlier fetch has left a part of the file in fetch/,
- * that part is read, to compute its checksum. If binlog/ has a longer part, that is copied. Then
- * the pieces are appended. When the file is complete, its checksum is compared with the manifest's,
- * and the file is synced.
+ * that part is read, to compute its checksum. The checksum of a part that binlog/ has is known.
+ * Then the pieces are appended. When the file is complete, its checksum is compared with the
+ * manifest's, and the file is synced.
  *
  * Failure modes: a file with a wrong checksum is removed, and the next attempt takes everything
  * from the members. A disk error terminates the process, except for a file that another member asks
@@ -97,20 +97,13 @@ static void fetch_disk_close_file(struct fetch_disk *d)
     d->path = NULL;
 }
 
-/* Adds the file's bytes from d->at to `end`, as far as it has them, to the checksum. Copies them to
- * `copy_to` if that is not NULL. */
-static int fetch_disk_sum_up(struct fetch_disk *d, struct env_file *f, uint64_t end,
-                             struct env_file *copy_to)
+/* Adds the open file's bytes from d->at to `end`, as far as it has them, to the checksum. */
+static int fetch_disk_sum_up(struct fetch_disk *d, uint64_t end)
 {
     d->block = d->block ? d->block : mem_array(BLOCK, 1);
     while (d->at < end && !atomic_load(&d->stop)) {
         size_t got, n = end - d->at < BLOCK ? (size_t)(end - d->at) : BLOCK;
-        int rv = env_pread(f, d->block, n, d->at, &got, &d->em);
-        if (!rv && copy_to) {
-            fetch_disk_die_if_unwritten(d, env_pwrite(copy_to, d->block, got, d->at, &d->em),
-                                        "write a file");
-            d->unsynced += got;
-        }
+        int rv = env_pread(d->handle, d->block, n, d->at, &got, &d->em);
         if (rv || got == 0) {
             return rv;
         }
@@ -125,55 +118,27 @@ static void fetch_disk_cut_to(struct fetch_disk *d, uint64_t size)
     fetch_disk_die_if(d, env_truncate(d->handle, size, &d->em), "truncate a file");
 }
 
-/* Copies the part of the file that binlog/ has. If its checksum is wrong, the file in binlog/ is
- * damaged, and everything is fetched from the members. */
-static void fetch_disk_copy_from_binlog(struct fetch_disk *d)
-{
-    LOCAL_FILE(from);
-    LOCAL_STR(path) = dirs_file(d->binlog_dir, d->file.era, d->file.name);
-    d->at = d->sum = 0;
-    fetch_disk_cut_to(d, 0);
-    int rv = env_open(d->env, path, ENV_READ, &from, &d->em);
-    rv = rv ? rv : fetch_disk_sum_up(d, from, d->file.keep, d->handle);
-    if (!rv && d->at == d->file.keep && d->sum != d->file.keep_sum) {
-        rv = err_set(&d->em, E_CORRUPT, "%s: checksum mismatch", path);
-    }
-    if (rv || d->at < d->file.keep) {
-        env_log(
-            d->env, ENV_WARN,
-            "raft: this node's copy of a file is not usable; fetching the whole file file=%s why=\"%s\"",
-            path, rv ? d->em.text : "too short");
-        d->at = d->sum = 0;
-        fetch_disk_cut_to(d, 0);
-    }
-}
-
 /* Reuses the bytes of this file that an earlier fetch has left on disk. */
 static void fetch_disk_use_leftover(struct fetch_disk *d)
 {
-    uint64_t size;
+    uint64_t size, wanted = d->distrust ? 0 : d->file.size;
     fetch_disk_die_if(d, env_size(d->handle, &size, &d->em), "get the size of a file");
-    if (size > d->file.size) {
-        size = d->file.size;
+    if (size > wanted) {
+        size = wanted;
         fetch_disk_cut_to(d, size);
     }
-    if (d->distrust) {
-        fetch_disk_cut_to(d, 0);
-        size = 0;
-    }
-    d->at = d->sum = 0;
-    fetch_disk_die_if(d, fetch_disk_sum_up(d, d->handle, size, NULL), "read a file");
-    d->unsynced = d->at;
-    if (d->at < d->file.keep && !d->distrust) {
-        fetch_disk_copy_from_binlog(d);
-    }
+    d->at = d->file.keep;
+    d->sum = d->file.keep ? d->file.keep_sum : 0;
+    fetch_disk_die_if(d, fetch_disk_sum_up(d, size), "read a file");
+    d->unsynced = size;
 }
 
 /* Is this file open already, so that it can be continued? If it ended inside a transaction that the
  * cluster may have cut since, it is first cut back to the end of the last transaction. */
 static bool fetch_disk_can_continue(struct fetch_disk *d, const struct fetch_file *f)
 {
-    if (!d->handle || d->file.era != f->era || strcmp(d->file.name, f->name) != 0 || d->distrust) {
+    if (!d->handle || d->file.era != f->era || strcmp(d->file.name, f->name) != 0 || d->distrust ||
+        d->file.keep != f->keep) {
         return false;
     }
     d->file = *f;
@@ -197,11 +162,14 @@ static void fetch_disk_open_file(struct fetch_disk *d, struct fetch_task *t)
     if (!fetch_disk_can_continue(d, &t->file)) {
         fetch_disk_close_file(d);
         d->file = t->file;
-        d->path = install_path(d->data_dir, t->file.era, t->file.name);
+        d->path = (t->file.keep ? install_tail_path : install_path)(d->data_dir, t->file.era,
+                                                                    t->file.name);
         LOCAL_STR(fetch) = mem_printf("%s/fetch", d->data_dir);
         int rv = env_make_dir(d->env, d->data_dir, "fetch", &d->em);
         rv = rv ? rv : dirs_make_era(d->env, fetch, t->file.era, &d->em);
         fetch_disk_die_if(d, rv, "create the directory");
+        rv = install_choose(d->env, d->data_dir, t->file.era, t->file.name, t->file.keep, &d->em);
+        fetch_disk_die_if(d, rv, "remove a file");
         fetch_disk_die_if(d,
                           env_open(d->env, d->path, ENV_READ | ENV_WRITE | ENV_CREATE | ENV_DIRECT,
                                    &d->handle, &d->em),

@@ -35,7 +35,8 @@ struct fetch_file {
     uint64_t size;
     uint32_t sum; /* CRC32C of the whole file; 0: unknown */
     bool newest;  /* this is the cluster's newest file, which may still grow */
-    /* this many bytes at the start of our own copy in binlog/ can be reused; 0: none */
+    /* Our own copy in binlog/ has this many bytes already, so only the rest is fetched, as a tail
+     * (storage/install.h). 0: the whole file is fetched. */
     uint64_t keep;
     uint32_t keep_sum;
     /* fetch/ has bytes of the file that were fetched for an earlier manifest. Only those before

@@ -296,8 +296,7 @@ void cluster_plan_describe_wait(const struct cluster *c, uint64_t id, char *text
     } else if (s && s->role == RAFT_SPARE) {
         snprintf(text, size, "waits until the cluster can connect to it");
     } else if (s && r && r->to_fetch) {
-        snprintf(text, size, "fetching missing files: %" PRIu64 " of %" PRIu64 " MiB",
-                 r->fetched >> 20, r->to_fetch >> 20);
+        snprintf(text, size, "%s", cluster_describe_fetch(r).text);
     } else if (s && s->role == RAFT_STANDBY && p->goal == MEMBER_VOTER) {
         snprintf(text, size, "catching up: %" PRIu64 " of %" PRIu64 " entries",
                  has < end ? has : end, end);

@@ -65,7 +65,7 @@ enum setting_kind {
     X(auto_rebuild, SETTING_CHOICE, 0, 0, "off|on", "off", \
       "on: the gate rebuilds a former source that cannot be rewound, and keeps its old data; needs managed mode") \
     X(fetch_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
-      "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits") \
+      "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits, or all of it if the source writes nearly as fast") \
     X(scrub_interval, SETTING_SECONDS, 0, 31536000, NULL, "604800", \
       "seconds between checks of all binlog files on a node's disk; the Raft log is checked at least every ten minutes; 0: never") \
     X(log_compression, SETTING_CHOICE, 0, 0, "auto|off|on", "auto", \

@@ -11,8 +11,10 @@ import pytest
 
 from harness import MYSQL, flavours, need_program, now, wait_until
 from harness.bench import ROUNDS, SECONDS, Results, room_for_load
+from harness.bulk import MB, Bulk, wait_back_on_log
 
 MIB = int(os.environ.get("HOLDFAST_BENCH_MIB", 1024))  # that a node lacks; with less than 256 it fetches no files
+RATE = int(os.environ.get("HOLDFAST_BENCH_RATE", 100))  # MB/s of binlog while a node returns
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(3600)]
 
@@ -81,6 +83,36 @@ def test_a_node_that_was_away(world, read_from):
         if lock:
             lock.kill()
     bench.finish()
+
+
+@pytest.mark.parametrize("away_s", [3, 60])
+@flavours(soak=MYSQL)
+def test_a_node_returns_under_load(world, away_s):
+    """The node is killed in the middle of a file of 1 GiB. The source does not sync, because it shares the disk."""
+    cluster, results = world.cluster(), Results()
+    cluster.holdfast("setting", "set", "fastest_leader=off")
+    source = world.protected_source(cluster, options=["--sync-binlog=0"])
+    leader, node = cluster.leader(), cluster.followers()[0]
+    bulk = Bulk(world, source, RATE)
+    began = now()
+    bulk.wait_megabytes(600)
+    title = f"away for {away_s} s"
+    results.add(title, "MB/s before", bulk.megabytes() / (now() - began))
+    node.kill()
+    killed = now()
+    time.sleep(away_s)
+    began = now()
+    leader.peak_memory(reset=True)
+    node.start()
+    results.add(title, "back after, s", wait_back_on_log(node, leader, 60 + 4 * away_s) - began)
+    results.add(title, "MB/s meanwhile", bulk.megabytes(began) / (now() - began))
+    results.add(title, "snapshots", node.log_text().count("fetched files installed"))
+    results.add(title, "written by the node / by the source", node.bytes_written() / MB / bulk.megabytes(killed))
+    results.add(title, "longest pause, s", bulk.longest_pause(began))
+    results.add(title, "the leader's peak, MiB", leader.peak_memory() >> 20)
+    bulk.stop()
+    results.print()
+    node.holdfast("log", "verify", timeout=900)
 
 
 @flavours(soak=MYSQL)

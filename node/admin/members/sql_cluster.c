@@ -49,10 +49,7 @@ static void put_member(struct table *table, const struct control *control,
     put_milliseconds(table, m->up ? m->speed.commit_us : 0);
     /* what the member waits for, or why it is unreachable */
     if (!m->wait[0] && m->up && m->to_fetch) {
-        table_printf(table, "fetching missing files: %llu of %llu MiB%s",
-                     (unsigned long long)(m->fetched >> 20),
-                     (unsigned long long)(m->to_fetch >> 20),
-                     m->fetch_waits_for_room ? "; waiting for disk space" : "");
+        table_text(table, cluster_describe_fetch(m).text);
     } else if (!m->wait[0] && m->up && m->drain) {
         table_text(table, DRAIN_STATE_NAMES[m->drain]);
     } else {
@@ -62,6 +59,11 @@ static void put_member(struct table *table, const struct control *control,
     table_text(table, m->site[0] ? m->site : NULL);
     const char *client_address = nodes_address(control, m);
     table_text(table, client_address[0] ? client_address : NULL);
+    bool fetches = m->up && m->to_fetch;
+    table_number_if(table, fetches, m->to_fetch - m->fetched);
+    table_number_if(
+        table, fetches && m->fetch_seconds_left && m->fetch_seconds_left != CLUSTER_FETCH_NEVER,
+        m->fetch_seconds_left);
 }
 
 void sql_show_members(struct sql_call *call)

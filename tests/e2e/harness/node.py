@@ -120,6 +120,10 @@ class Node(Cli, SqlEndpoint):
             Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")
         return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[1]) << 10
 
+    def bytes_written(self):
+        """To files and sockets, since the start."""
+        return int(re.search(r"wchar: (\d+)", Path(f"/proc/{self.process.pid}/io").read_text())[1])
+
     def log_text(self):
         return self.log.read_text(errors="replace") if self.process else ""
 

@@ -47,6 +47,7 @@ struct rig {
     bool deaf; /* no connection accepts anything */
     bool whole, is_full;
     uint64_t fetching, stalled;
+    uint64_t term; /* of the offers */
 };
 
 /* ---- the functions that fetch.c calls ---- */
@@ -85,9 +86,10 @@ static const struct state *applied(void *owner)
     return ((struct rig *)owner)->here;
 }
 
-static const struct snapshot *own_snapshot(void *owner)
+static const struct buf *own_manifest(void *owner, uint64_t index)
 {
     (void)owner;
+    (void)index;
     return NULL;
 }
 
@@ -112,7 +114,7 @@ static bool has_room(void *owner, uint64_t done, uint64_t missing, uint64_t next
 static const struct fetch_handler handler = {.send = send_frame,
                                              .peers = peers,
                                              .state = applied,
-                                             .snapshot = own_snapshot,
+                                             .manifest = own_manifest,
                                              .fetching = fetching,
                                              .whole = whole,
                                              .has_room = has_room};
@@ -141,8 +143,10 @@ static struct state *offered_state(const struct rig *r)
 
 static void rig_open_with(struct rig *r, const char *name, size_t pieces)
 {
-    *r = (struct rig){
-        .loop = test_env_new(unit_seed()), .dir = binlog_dir(name), .here = state_new()};
+    *r = (struct rig){.loop = test_env_new(unit_seed()),
+                      .dir = binlog_dir(name),
+                      .here = state_new(),
+                      .term = TERM};
     for (size_t i = 0; i < FILES; i++) {
         buf_init(&r->files[i], 32 << 20);
         for (size_t n = 0; n < pieces * MESSAGE_PIECE_MAX; n++) {
@@ -179,7 +183,7 @@ static void offer_of(struct rig *r, uint64_t index)
 {
     struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT};
     m.install_snapshot = (struct raft_install_snapshot){
-        .term = TERM, .last_index = index, .last_term = TERM, .conf_index = 1};
+        .term = r->term, .last_index = index, .last_term = TERM, .conf_index = 1};
     m.install_snapshot.data.len = r->manifest.len;
     raft_configuration_init(&m.install_snapshot.conf);
     UNIT_INT(raft_configuration_add(&m.install_snapshot.conf, LEADER, "a:1/1", RAFT_VOTER), 0);
@@ -242,10 +246,9 @@ static bool all_is_here(struct rig *r)
                have.len == r->files[i].len && !memcmp(have.data, r->files[i].data, have.len);
         buf_free(&have);
     }
-    /* The offer is of TERM. The leader of another term does not know of it, so it must not be
-     * handed over. */
-    UNIT_TRUE(!fetch_take(r->fetch, TERM + 1, &m, &install));
-    if (!UNIT_TRUE(fetch_take(r->fetch, TERM, &m, &install))) {
+    /* The leader of another term does not know of the offer, so it must not be handed over. */
+    UNIT_TRUE(!fetch_take(r->fetch, r->term + 1, &m, &install));
+    if (!UNIT_TRUE(fetch_take(r->fetch, r->term, &m, &install))) {
         return false;
     }
     same = same && install->index == INDEX && m.install_snapshot.data.len == r->manifest.len;
@@ -429,7 +432,7 @@ static void a_disk_that_rests_begins_nothing_anew(void)
     rig_close(&r);
 }
 
-/* From now on the leader offers the state `there`. */
+/* From now on a new leader offers the state `there`. */
 static void offers(struct rig *r, struct state *there)
 {
     state_free(r->there);
@@ -437,6 +440,7 @@ static void offers(struct rig *r, struct state *there)
     buf_reset(&r->manifest);
     state_encode(there, &r->manifest);
     r->whole = false;
+    r->term++;
 }
 
 static unsigned asked_for_first;
@@ -447,8 +451,8 @@ static void answer_counting(struct rig *r, const struct question *question)
     answer_rightly(r, question);
 }
 
-/* A newer offer comes after everything of the last one was fetched. Files that have not changed
- * must not even be read again. A file that has changed must be fetched. */
+/* A new leader's offer comes after everything of the last one was fetched. Files that have not
+ * changed must not even be read again. A file that has changed must be fetched. */
 static void what_is_whole_stays_whole(void)
 {
     struct rig r;
@@ -464,6 +468,7 @@ static void what_is_whole_stays_whole(void)
      * the file would be requested again. */
     UNIT_INT(env_pwrite(file, r.files[0].data + 1, 1, 0, &em), 0);
     r.whole = false;
+    r.term++;
     asked_for_first = 0;
     offer_of(&r, INDEX + 2);
     run(&r, answer_counting);
@@ -536,6 +541,70 @@ static void what_was_whole_and_is_cut_is_fetched(void)
     rig_close(&r);
 }
 
+/* This node has the first `size` bytes of the first file. */
+static void has_part_of_first(struct rig *r, size_t size)
+{
+    struct state *here = r->here;
+    struct filelist *one = filelist_add(here->files, 0, 0, 1, "mysql-bin.000001", NULL);
+    filelist_unref(here->files);
+    here->files = one;
+    here->index = INDEX - 2;
+    here->file = (struct state_file){.era = 1, .size = size, .name = "mysql-bin.000001"};
+    here->boundary = size;
+    here->proof.all_crc = here->proof.boundary_crc = crc32c_of(0, r->files[0].data, size);
+}
+
+/* There is no binlog/ in this test, so the fetch cannot even read the part that is here. */
+static void of_the_own_newest_file_only_the_end_is_fetched(void)
+{
+    enum { OWN = 3 * MESSAGE_PIECE_MAX + 100 };
+    struct rig r;
+    struct buf tail;
+    rig_open(&r, "end");
+    has_part_of_first(&r, OWN);
+    asked_for_first = 0;
+    offer(&r);
+    run(&r, answer_counting);
+    UNIT_TRUE(r.whole);
+    UNIT_UINT(asked_for_first, 1);
+    UNIT_TRUE(binlog_read(r.loop, &tail, "%s/fetch/1/mysql-bin.000001.tail", r.dir) &&
+              tail.len == r.files[0].len &&
+              !memcmp(tail.data + OWN, r.files[0].data + OWN, tail.len - OWN));
+    buf_free(&tail);
+    rig_close(&r);
+}
+
+static void answer_and_offer_more(struct rig *r, const struct question *question)
+{
+    static uint64_t newer = INDEX;
+    answer_rightly(r, question);
+    offer_of(r, ++newer);
+}
+
+/* Under load, a newer offer comes during each round. */
+static void a_complete_fetch_is_installed_although_newer_offers_come(void)
+{
+    struct rig r;
+    rig_open(&r, "busy");
+    offer(&r);
+    run(&r, answer_and_offer_more);
+    UNIT_TRUE(all_is_here(&r));
+    rig_close(&r);
+}
+
+/* The leader's answer that a manifest is gone says nothing about the next one. */
+static void a_newer_manifest_is_requested_at_once(void)
+{
+    struct rig r;
+    rig_open(&r, "gone");
+    offer_of(&r, INDEX - 1);
+    offer(&r);
+    struct question question = take_question(&r);
+    come(&r, LEADER, question.q.ticket, PIECE_GONE, NULL, 0);
+    UNIT_TRUE(r.n_waiting == 1 && r.waiting[0].q.manifest == INDEX);
+    rig_close(&r);
+}
+
 /* This node's own log advances while files are fetched. Its newest file was complete when the fetch
  * began, and now gets a tail that the cluster had cut before the snapshot. So this file has to be
  * fetched too, and the offer must not be handed over before that. */
@@ -546,13 +615,7 @@ static void what_has_a_tail_since_is_fetched(void)
     const struct install *install;
     rig_open(&r, "tail");
     struct state *here = r.here;
-    struct filelist *one = filelist_add(here->files, 0, 0, 1, "mysql-bin.000001", NULL);
-    filelist_unref(here->files);
-    here->files = one;
-    here->index = INDEX - 2;
-    here->file = (struct state_file){.era = 1, .size = r.files[0].len, .name = "mysql-bin.000001"};
-    here->boundary = here->file.size;
-    here->proof.all_crc = here->proof.boundary_crc = crc32c_of(0, r.files[0].data, r.files[0].len);
+    has_part_of_first(&r, r.files[0].len);
     asked_for_first = 0;
     offer(&r);
     run(&r, answer_counting);
@@ -566,8 +629,11 @@ static void what_has_a_tail_since_is_fetched(void)
     r.whole = false;
     offer(&r); /* the next leader may offer the same snapshot */
     run(&r, answer_counting);
-    UNIT_TRUE(asked_for_first > 0);
-    UNIT_TRUE(all_is_here(&r));
+    /* The tail is empty, so the installation only cuts the file. */
+    struct buf tail;
+    UNIT_TRUE(binlog_read(r.loop, &tail, "%s/fetch/1/mysql-bin.000001.tail", r.dir) && !tail.len);
+    UNIT_TRUE(r.whole && !asked_for_first);
+    buf_free(&tail);
     rig_close(&r);
 }
 
@@ -842,6 +908,9 @@ UNIT_MAIN("fetch", UNIT_TEST(a_complete_fetch_ends_when_the_log_has_caught_up),
           UNIT_TEST(a_disk_that_rests_begins_nothing_anew), UNIT_TEST(what_is_whole_stays_whole),
           UNIT_TEST(what_was_whole_and_is_cut_is_fetched), UNIT_TEST(what_is_cut_is_compared),
           UNIT_TEST(what_has_a_tail_since_is_fetched),
+          UNIT_TEST(of_the_own_newest_file_only_the_end_is_fetched),
+          UNIT_TEST(a_complete_fetch_is_installed_although_newer_offers_come),
+          UNIT_TEST(a_newer_manifest_is_requested_at_once),
           UNIT_TEST(a_rate_keeps_no_newer_offer_waiting),
           UNIT_TEST(where_no_rate_is_set_a_fifth_of_what_goes_is_left),
           UNIT_TEST(no_piece_waits_for_an_index_to_begin),

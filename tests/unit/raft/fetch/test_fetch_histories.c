@@ -82,7 +82,7 @@ struct rig {
 static uint8_t *pool; /* random bytes; each file takes its content from a random place here */
 
 static struct {
-    unsigned manifests, damaged, wholes, taken, starts;
+    unsigned manifests, damaged, wholes, taken, starts, tails;
 } counts;
 
 static uint64_t below(struct rig *r, uint64_t n)
@@ -235,6 +235,25 @@ static size_t first_lacking(const struct rig *r, const struct moment *m)
     return same ? at + 1 : at;
 }
 
+/* Reads the file as an installation would make it: our own complete transactions, then the tail. */
+static bool read_with_tail(const struct rig *r, const struct filelist_file *file, struct buf *have)
+{
+    const struct moment *here = &r->moments[r->here];
+    struct buf tail;
+    size_t own = here->state->boundary;
+    bool is_there = binlog_read(r->loop, &tail, "%s/fetch/%llu/%s.tail", r->dir,
+                                (unsigned long long)file->era, file->name) &&
+                    here->state->file.era == file->era &&
+                    !strcmp(here->state->file.name, file->name);
+    if (is_there) {
+        buf_bytes(have, here->newest.data, own);
+        buf_bytes(have, tail.data + own, tail.len > own ? tail.len - own : 0);
+        counts.tails++;
+    }
+    buf_free(&tail);
+    return is_there;
+}
+
 static bool stands_in_fetch(const struct rig *r, const struct moment *m,
                             const struct filelist_file *file)
 {
@@ -242,7 +261,8 @@ static bool stands_in_fetch(const struct rig *r, const struct moment *m,
     struct buf have;
     bool named = file_at(r, m, file->era, file->name, &want);
     bool same = binlog_read(r->loop, &have, "%s/fetch/%llu/%s", r->dir,
-                            (unsigned long long)file->era, file->name);
+                            (unsigned long long)file->era, file->name) ||
+                read_with_tail(r, file, &have);
     same = same && named && have.len == want.n && !memcmp(have.data, want.data, want.n);
     if (!same) {
         printf(
@@ -302,9 +322,10 @@ static const struct state *applied(void *owner)
     return r->moments[r->here].state;
 }
 
-static const struct snapshot *own_snapshot(void *owner)
+static const struct buf *own_manifest(void *owner, uint64_t index)
 {
     (void)owner;
+    (void)index;
     return NULL;
 }
 
@@ -330,7 +351,7 @@ static void whole(void *owner)
 static const struct fetch_handler handler = {.send = send_frame,
                                              .peers = peers,
                                              .state = applied,
-                                             .snapshot = own_snapshot,
+                                             .manifest = own_manifest,
                                              .fetching = fetching,
                                              .whole = whole};
 
@@ -644,7 +665,7 @@ static void what_is_whole_is_what_it_was(void)
     printf("# %u manifests, %u damaged pieces, %u wholes, %u of them taken, %u starts\n",
            counts.manifests, counts.damaged, counts.wholes, counts.taken, counts.starts);
     UNIT_TRUE(!right || (counts.manifests > 5 * HISTORIES && counts.damaged > 2 * HISTORIES &&
-                         counts.wholes > 2 * HISTORIES));
+                         counts.wholes > 2 * HISTORIES && counts.tails > HISTORIES / 2));
     mem_free(pool);
     mem_free(dir);
 }

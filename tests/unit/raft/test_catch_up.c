@@ -1,0 +1,100 @@
+/* test_catch_up: a member returns while the leader replaces its snapshot, and drops its log, faster
+ * than that member can fetch and install one. */
+#include "tests/unit/unit.h"
+
+#include "protocol/base/mem.h"
+#include "raft/cluster_impl.h"
+#include "raft/core/io_impl.h"
+#include "tests/sim/cluster_world.h"
+
+#include <stdio.h>
+
+/* Each entry counts as 4 KiB. So there is a snapshot every 32 ms, and the log lasts 128 ms. */
+enum { ENTRY_MS = 2, SNAPSHOT_ENTRIES = 16, KEEP_ENTRIES = 64, ENTRY_BYTES = 4096 };
+
+static struct world w;
+static struct world_node *leader, *away;
+static uint64_t longest_log; /* entries in the leader's memory */
+
+static void propose_noop(struct env_msg *msg)
+{
+    LOCAL_BUF(b, ENTRY_MAX);
+    entry_noop(&b);
+    cluster_propose(leader->cluster, &b, NULL, NULL);
+    mem_free(msg);
+}
+
+static uint64_t log_entries(void)
+{
+    return leader->cluster->state->index - leader->cluster->rio->first_index;
+}
+
+static void write_on(void *arg)
+{
+    env_post(leader->cluster->loop, MEM_NEW(struct env_msg, .run = propose_noop));
+    longest_log = log_entries() > longest_log ? log_entries() : longest_log;
+    sim_after(w.sim, ENTRY_MS * ENV_MS, write_on, arg);
+}
+
+static bool somebody_leads(struct world *world)
+{
+    return world_leader(world) != NULL;
+}
+
+/* Leaves a follower that has missed a second of the log, and is 30 ms away. */
+static void begin(void)
+{
+    world_make(&w, unit_seed(),
+               &(struct world_options){.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true});
+    for (size_t i = 0; i < 3; i++) {
+        w.nodes[i].config.snapshot_bytes = SNAPSHOT_ENTRIES * ENTRY_BYTES;
+        w.nodes[i].config.keep_bytes = KEEP_ENTRIES * ENTRY_BYTES;
+        world_node_start(&w, i);
+    }
+    UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
+    world_run(&w, 2 * ENV_S);
+    leader = world_leader(&w);
+    away = &w.nodes[(leader->number + 1) % 3];
+    sim_crash(away->host, SIM_KILL);
+    sim_host_distance(away->host, 30 * ENV_MS);
+    longest_log = 0;
+    write_on(NULL);
+    world_run(&w, ENV_S);
+}
+
+static bool is_close(struct world *world)
+{
+    (void)world;
+    return away->cluster &&
+           away->cluster->state->index + KEEP_ENTRIES > leader->cluster->state->index;
+}
+
+static void a_member_returns_under_load(void)
+{
+    begin();
+    sim_delay_disk(away->host, 5 * ENV_MS);
+    world_node_start(&w, away->number);
+    UNIT_TRUE(world_until(&w, is_close, 10 * ENV_S));
+    printf("# %u snapshots installed\n", w.installs);
+    UNIT_TRUE(w.installs >= 1 && w.installs <= 3);
+    world_free(&w);
+}
+
+/* The member needs longer for an installation than even the longer log lasts. */
+static void the_log_that_stays_for_it_is_bounded(void)
+{
+    begin();
+    sim_delay_disk(away->host, 150 * ENV_MS);
+    world_node_start(&w, away->number);
+    world_run(&w, 15 * ENV_S);
+    printf("# the log had up to %llu entries\n", (unsigned long long)longest_log);
+    UNIT_TRUE(longest_log > 4 * KEEP_ENTRIES && longest_log < 10 * KEEP_ENTRIES);
+    sim_crash(away->host, SIM_KILL);
+    world_run(&w, 4 * ENV_S);
+    printf("# and %llu without that member\n", (unsigned long long)log_entries());
+    UNIT_TRUE(log_entries() < 3 * KEEP_ENTRIES);
+    world_free(&w);
+}
+
+UNIT_MAIN("catch_up", UNIT_TEST(a_member_returns_under_load),
+          UNIT_TEST(the_log_that_stays_for_it_is_bounded))
