@@ -212,6 +212,9 @@ struct snapshot_request {
     struct env_msg msg;
     struct rio *rio;
     struct raft_io_snapshot_get *req;
+    /* A copy from the time of the request. libraft has already put that snapshot's term into its
+     * offer, and would not correct it if a newer snapshot were stored before the answer. */
+    struct raft_snapshot *snapshot;
 };
 
 /* libraft always gets its snapshot, also while the node closes: after an error libraft would free
@@ -220,8 +223,7 @@ static void snapshot_answer(struct env_msg *msg)
 {
     struct snapshot_request *get = CONTAINER_OF(msg, struct snapshot_request, msg);
     struct rio *rio = get->rio;
-    CHECK(rio->has_snapshot);
-    get->req->cb(get->req, rio_snapshot_for_raft(&rio->snapshot), 0);
+    get->req->cb(get->req, get->snapshot, 0);
     mem_free(get);
     rio->sends--;
     if (rio->closing) {
@@ -232,7 +234,10 @@ static void snapshot_answer(struct env_msg *msg)
 int rio_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
                      raft_io_snapshot_get_cb cb)
 {
-    struct snapshot_request *get = MEM_NEW(struct snapshot_request, .rio = rio_of(io), .req = req);
+    CHECK(rio_of(io)->has_snapshot);
+    struct snapshot_request *get =
+        MEM_NEW(struct snapshot_request, .rio = rio_of(io), .req = req,
+                .snapshot = rio_snapshot_for_raft(&rio_of(io)->snapshot));
     req->cb = cb;
     /* libraft sends the snapshot as soon as it gets it; raft_io must not close before that */
     rio_of(io)->sends++;
