@@ -51,7 +51,7 @@ void control_reply(struct sql_request *request)
 {
     struct sql_statement *s = request->statement;
     struct reply *reply = &request->reply;
-    if (reply->loop_values ||
+    if (reply->loop_values || reply->work ||
         (reply->kind == REPLY_ROWS && s && ON_WHICH(s->row->where) == ON_BOTH)) {
         /* This reply contains only data. sql_finish_on_worker makes the final reply from it, on the
          * worker. */

@@ -200,7 +200,9 @@ enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply 
     reply_ok(reply);
     *statement = NULL;
     from_loop->again = NULL;
-    if (ON_WHICH(s->row->where) == ON_BOTH) {
+    if (from_loop->work) {
+        from_loop->work->finish(from_loop->work, reply);
+    } else if (ON_WHICH(s->row->where) == ON_BOTH) {
         sql_filter_rows(&call, from_loop->table);
         from_loop->table = NULL;
     } else if (from_loop->kind == REPLY_ERROR) {

@@ -316,6 +316,10 @@ void reply_free(struct reply *reply)
     mem_free(reply->notes);
     sql_statement_free(reply->again);
     sql_vars_free(reply->loop_values);
+    if (reply->work) {
+        reply->work->free(reply->work);
+    }
+    reply->work = NULL;
     reply->again = NULL;
     reply->loop_values = NULL;
     reply->table = NULL;

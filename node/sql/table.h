@@ -38,6 +38,16 @@ struct reply_note {
     char text[256];
 };
 
+struct reply;
+
+/* The part of a reply that would take too long on the loop. A handler embeds this struct in one
+ * that has copies of the facts, or references to immutable ones. The client's worker calls
+ * finish(). The statement must not be AT_LEADER, because only rows can be forwarded. */
+struct reply_work {
+    void (*finish)(struct reply_work *work, struct reply *reply);
+    void (*free)(struct reply_work *work); /* on any thread, whether or not finish() has run */
+};
+
 struct reply {
     enum reply_kind kind;
     uint64_t affected;
@@ -52,6 +62,7 @@ struct reply {
      * makes the final reply (sql_finish_on_worker). NULL: this is the final reply. */
     struct sql_statement *again;
     struct sql_vars *loop_values; /* the data that `again` asked for, by name */
+    struct reply_work *work;      /* makes the final reply; NULL: none */
 };
 
 /* maximum number of notes in one reply; further ones are dropped */
