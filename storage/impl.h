@@ -8,6 +8,7 @@
  *     writer_repair.c              prepares a damaged file for its repair
  *     reset.c                      moves all files away
  *     purge.c                      removes the oldest files
+ *     trash.c                      deletes large files on a thread of its own
  *     writer.c                     writes the newest file
  *     writer_index.c, rebuild.c    write the indexes
  *     catalog.c, damage.c          tell readers and the loop about the files and their damage
@@ -53,6 +54,7 @@ enum job_kind {
     JOB_END_REPAIR,
     JOB_REMOVE_SALVAGED,
     JOB_OLDER,
+    JOB_EMPTY_TRASH,
     JOB_CLOSE
 };
 
@@ -132,6 +134,10 @@ struct writer {
     struct rebuild *rebuilds, **rebuilds_tail;
     /* the purge in progress, whose next step is already posted; NULL: none */
     struct purge *purging;
+    struct {
+        struct env *env;   /* NULL until it is needed */
+        atomic_bool stops; /* the store is closing; the thread `env` reads this */
+    } trash;
     bool closing;
     bool dirty; /* the newest file has bytes that are not synced */
     /* Adjacent bytes that are not written yet: [end - run_len, end) of the newest file. */
@@ -255,6 +261,14 @@ int purge_load_list(struct env *env, const char *binlog_dir, uint64_t list, stru
  * old list has a damaged end: the files that were named there may still exist. */
 int purge_resume(struct writer *w, uint64_t list, const struct filelist *files, bool *torn,
                  struct errmsg *em);
+
+/* ---- trash.c ---- */
+
+/* Removes a purged file from binlog/, like dirs_unlink. Its space may become free a little later.
+ */
+int trash_put(struct writer *w, const struct filelist_file *file, struct errmsg *em);
+void trash_resume(struct writer *w); /* deletes what an earlier process has left */
+void trash_close(struct writer *w);
 
 /* ---- writer_repair.c ---- */
 

@@ -55,10 +55,10 @@ static void purge_free(struct purge *p)
 
 static int unlink_one(const struct purge *p, const struct filelist_file *file, struct errmsg *em)
 {
-    const struct writer *w = p->writer;
+    struct writer *w = p->writer;
     LOCAL_STR(dir) = dirs_era(w->binlog_dir, file->era);
     size_t after = 0;
-    int rv = dirs_unlink(w->env, mem_printf("%s/%s", dir, file->name), em);
+    int rv = trash_put(w, file, em);
     rv = rv ? rv : dirs_unlink(w->env, index_path(w->store->index_dir, file->era, file->name), em);
     /* is the whole era purged? */
     bool gone = filelist_after_era(p->old, file->era, &after)

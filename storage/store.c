@@ -53,6 +53,7 @@ static int store_open_files(struct store *store, struct checkpoint *cp, struct e
 }
 
 static void store_hold_expired(struct env_timer *timer);
+static void store_do(struct store *store, const struct store_job *content);
 
 int store_open(struct env *loop, const char *data_dir, const struct store_options *options,
                struct store **out, struct errmsg *em)
@@ -88,6 +89,7 @@ int store_open(struct env *loop, const char *data_dir, const struct store_option
         store->writer.opened_index = store->checkpoint_index = cp.index;
         writer_continue(&store->writer, &cp);
         writer_publish(&store->writer);
+        store_do(store, &(struct store_job){.kind = JOB_EMPTY_TRASH});
         *out = store;
     }
     return rv;
@@ -192,7 +194,11 @@ static void store_run_job(struct env_msg *msg)
         case JOB_END_REPAIR: writer_end_repair(w, job->file); break;
         case JOB_REMOVE_SALVAGED: remove_salvaged(w, job->path); break;
         case JOB_OLDER: writer_find_older(w, job->older); break;
-        case JOB_CLOSE: writer_close(w); break;
+        case JOB_EMPTY_TRASH: trash_resume(w); break;
+        case JOB_CLOSE:
+            writer_close(w);
+            trash_close(w);
+            break;
         }
     }
     catalog_file_unref(job->file);

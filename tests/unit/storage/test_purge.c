@@ -322,6 +322,36 @@ static void a_purge_goes_on_after_a_stop(void)
     binlog_free_all(files, N);
 }
 
+/* The deletion of a large file must not hold up the storage thread. If the process ends before it,
+ * the next one deletes the file. */
+static void a_large_file_is_deleted_on_another_thread(void)
+{
+    struct fix f;
+    open_fix(&f, "trash", 5); /* with lives_options, the first file of each era is large */
+
+    store_purge(f.store, ++f.index, 1, files[1]->name, (struct filelist_kept){0});
+    test_env_run(f.loop);
+    UNIT_TRUE(!binlog_is_there(f.loop, f.dir, "trash/1.mysql-bin.000001"));
+    test_env_hold(f.loop, "trash", true);
+    store_purge(f.store, ++f.index, 2, files[4]->name, (struct filelist_kept){0});
+    binlog_put(f.store, files[5], binlog_era(5), 3000, &f.index);
+    test_env_run(f.loop);
+    UNIT_TRUE(!binlog_is_there(f.loop, f.dir, "binlog/2/mysql-bin.000001") &&
+              binlog_is_there(f.loop, f.dir, "trash/2.mysql-bin.000001"));
+    UNIT_TRUE(binlog_same(f.loop, f.dir, binlog_era(5), files[5]));
+    close_fix(&f);
+
+    struct env *env = test_env_new(1);
+    char *dir = binlog_dir("trash");
+    UNIT_TRUE(binlog_is_there(env, dir, "trash/2.mysql-bin.000001"));
+    struct store *store = binlog_store_with(env, dir, &lives_options);
+    test_env_run(env);
+    UNIT_TRUE(!binlog_is_there(env, dir, "trash/2.mysql-bin.000001"));
+    binlog_store_close(env, store);
+    mem_free(dir);
+    test_env_free(env);
+}
+
 static void count(void *arg)
 {
     ++*(unsigned *)arg;
@@ -360,4 +390,5 @@ UNIT_MAIN("purge", UNIT_TEST(a_crash_anywhere_is_mended),
           UNIT_TEST(a_start_in_a_purged_file_is_refused),
           UNIT_TEST(a_purge_between_two_looks_is_no_damage),
           UNIT_TEST(damage_of_a_purged_file_is_no_news), UNIT_TEST(a_name_may_come_again),
-          UNIT_TEST(a_purge_goes_on_after_a_stop), UNIT_TEST(old_files_are_found))
+          UNIT_TEST(a_purge_goes_on_after_a_stop),
+          UNIT_TEST(a_large_file_is_deleted_on_another_thread), UNIT_TEST(old_files_are_found))
