@@ -2,9 +2,9 @@
  *
  * Happy path: the list is an array of parts. A part has a few hundred files; its first record (KEY)
  * is complete, and the others say what changed. To find a file, the functions first look for its
- * part: by a binary search for the number of the file, or part by part for a name. Inside a part
- * they read the records in order. If the names of a part are numbered consecutively, the number in
- * the name gives the position in the part.
+ * part: by a binary search for the number of the file, or part by part for a name. If the names of
+ * a part are numbered consecutively, a name and its position follow from each other. Otherwise the
+ * records of the part are read in order, as they always are for a GTID state.
  *
  * Failure modes: damaged records are E_CORRUPT when they are loaded, damaged patches and GTID sets
  * when they are used. */
@@ -18,6 +18,7 @@
 #include "storage/store.h"
 
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -40,6 +41,10 @@ struct part {
     size_t first, n; /* number of the first file, and how many there are */
     uint64_t era;
     bool counts; /* the file names in this part are numbered consecutively */
+    struct part_record {
+        size_t offset;  /* in `bytes` */
+        uint64_t sizes; /* the sum of the sizes in the part's records up to this one */
+    } * records;
     size_t n_bytes;
     uint8_t bytes[];
 };
@@ -86,6 +91,7 @@ void filelist_unref(struct filelist *list)
     if (list && atomic_fetch_sub(&list->refs, 1) == 1) {
         for (size_t i = 0; i < list->n_parts; i++) {
             if (atomic_fetch_sub(&list->parts[i]->refs, 1) == 1) {
+                mem_free(list->parts[i]->records);
                 mem_free(list->parts[i]);
             }
         }
@@ -128,6 +134,21 @@ static void filelist_push_part(struct filelist *list, struct part *part)
     list->n_bytes += part->n_bytes;
 }
 
+static void filelist_read_record(struct cur *c, struct record *r);
+
+static void part_locate_records(struct part *part)
+{
+    struct cur records = cur_of(part->bytes, part->n_bytes);
+    uint64_t sizes = 0;
+    part->records = mem_array(part->n, sizeof *part->records);
+    for (size_t i = 0; i < part->n; i++) {
+        struct record r;
+        filelist_read_record(&records, &r);
+        sizes += r.size;
+        part->records[i] = (struct part_record){(size_t)(r.bytes - part->bytes), sizes};
+    }
+}
+
 static struct part *part_new(size_t first, size_t n, uint64_t era, bool counts,
                              const uint8_t *bytes, size_t n_bytes, const struct buf *more)
 {
@@ -143,6 +164,7 @@ static struct part *part_new(size_t first, size_t n, uint64_t era, bool counts,
     if (extra) {
         memcpy(part->bytes + n_bytes, more->data, extra);
     }
+    part_locate_records(part);
     return part;
 }
 
@@ -217,6 +239,47 @@ static size_t filelist_part_index(const struct filelist *list, size_t at)
     return low;
 }
 
+/* The size of a file is in the record of the next one. */
+uint64_t filelist_bytes_from(const struct filelist *list, size_t from)
+{
+    if (from >= list->n) {
+        return 0;
+    }
+    size_t i = filelist_part_index(list, from);
+    uint64_t sum = 0 - list->parts[i]->records[from - list->parts[i]->first].sizes;
+    for (; i < list->n_parts; i++) {
+        sum += list->parts[i]->records[list->parts[i]->n - 1].sizes;
+    }
+    return sum;
+}
+
+/* Splits a name into "base." (*base is its length) and the number after it. Returns false if the
+ * number is too long. */
+static bool split_file_name(const char *name, size_t *base, uint64_t *number)
+{
+    const char *dot = strrchr(name, '.');
+    if (!dot || strlen(dot + 1) > 18) {
+        return false;
+    }
+    *base = (size_t)(dot + 1 - name);
+    *number = strtoull(dot + 1, NULL, 10);
+    return true;
+}
+
+/* Does what n calls of count_up would. False: the name is unchanged, because its number is too
+ * long. */
+static bool count_up_by(char name[FILELIST_NAME_SIZE], size_t n)
+{
+    size_t base;
+    uint64_t number;
+    if (!split_file_name(name, &base, &number)) {
+        return false;
+    }
+    snprintf(name + base, FILELIST_NAME_SIZE - base, "%0*llu", (int)strlen(name + base),
+             (unsigned long long)(number + n));
+    return true;
+}
+
 /* ---- walks ---- */
 
 static void filelist_enter_part(struct filelist_place *at, size_t part)
@@ -254,10 +317,27 @@ static bool filelist_next_record(struct filelist_place *at, struct record *r)
     return true;
 }
 
+/* Moves a walk to a later file of the same part without reading the records between them. False:
+ * their names are needed. */
+static bool filelist_skip_to(struct filelist_walk *w, size_t to)
+{
+    const struct part *part = w->place.list->parts[w->place.part];
+    if (!part->counts || !count_up_by(w->file.name, to - w->place.next)) {
+        return false;
+    }
+    size_t offset = part->records[to - part->first].offset;
+    w->place.records = cur_of(part->bytes + offset, part->n_bytes - offset);
+    w->place.next = to;
+    return true;
+}
+
 void filelist_walk_begin(struct filelist_walk *w, const struct filelist *list, size_t from)
 {
     *w = (struct filelist_walk){.place = filelist_place_of(list, from)};
     while (w->place.next < from && filelist_walk_next(w)) {
+        if (w->place.next < from && filelist_skip_to(w, from)) {
+            return;
+        }
     }
 }
 
@@ -290,19 +370,6 @@ void filelist_get(const struct filelist *list, size_t at, struct filelist_file *
     *file = w.file;
 }
 
-/* Splits a name into "base." (*base is its length) and the number after it. Returns false if the
- * number is too long. */
-static bool split_file_name(const char *name, size_t *base, uint64_t *number)
-{
-    const char *dot = strrchr(name, '.');
-    if (!dot || strlen(dot + 1) > 18) {
-        return false;
-    }
-    *base = (size_t)(dot + 1 - name);
-    *number = strtoull(dot + 1, NULL, 10);
-    return true;
-}
-
 /* Does this part of the list have a file of that name? If its files are numbered consecutively, the
  * number in the name tells where to look. */
 static bool part_find_name(const struct filelist *list, const struct part *part, const char *name,
@@ -318,8 +385,7 @@ static bool part_find_name(const struct filelist *list, const struct part *part,
             return false;
         }
         *at = part->first + (size_t)(wanted - first);
-        filelist_get(list, *at, &file);
-        return strcmp(file.name, name) == 0;
+        return count_up_by(file.name, *at - part->first) && strcmp(file.name, name) == 0;
     }
     struct filelist_walk w;
     filelist_walk_begin(&w, list, part->first);
@@ -387,7 +453,8 @@ static void update_set(const struct record *r, struct buf *set)
     if (r->flags & KEY) {
         buf_reset(set);
         buf_bytes(set, r->set, r->set_len);
-    } else if (!set->err && !(r->flags & SAME_SET)) {
+    } else if (!set->err && !(r->flags & SAME_SET) &&
+               !patch_overwrite(set->data, set->len, cur_of(r->set, r->set_len))) {
         LOCAL_BUF(next, set->max);
         int rv = patch_apply(set->data, set->len, cur_of(r->set, r->set_len), &next);
         buf_move(set, &next);

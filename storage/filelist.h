@@ -76,6 +76,10 @@ size_t filelist_first_local(const struct filelist *list); /* the number of the o
 /* The number of the first file after the last gap (FILE_LOST); 0 if there is no gap. */
 size_t filelist_after_gap(const struct filelist *list);
 
+/* The total size of the files from number `from` on, without the newest one. Its cost does not grow
+ * with the number of these files. */
+uint64_t filelist_bytes_from(const struct filelist *list, size_t from);
+
 /* ---- reading ---- */
 
 struct filelist_file {

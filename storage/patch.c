@@ -102,3 +102,25 @@ int patch_apply(const void *from, size_t n, struct cur patch, struct buf *out)
     buf_bytes(out, tail, len);
     return out->err;
 }
+
+/* Goes through the steps of a patch, and writes to `bytes` unless that is NULL. */
+static bool overwrite_steps(uint8_t *bytes, size_t n, struct cur patch)
+{
+    for (size_t at = 0, put; cur_left(&patch) > 0; at += put) {
+        uint64_t same = cur_lenenc(&patch), drop = cur_lenenc(&patch);
+        const uint8_t *new_bytes = cur_lenenc_bytes(&patch, &put);
+        if (!cur_ok(&patch) || drop != put || same > n - at || put > n - at - same) {
+            return false;
+        }
+        at += (size_t)same;
+        if (bytes && put) {
+            memcpy(bytes + at, new_bytes, put);
+        }
+    }
+    return cur_ok(&patch);
+}
+
+bool patch_overwrite(void *bytes, size_t n, struct cur patch)
+{
+    return overwrite_steps(NULL, n, patch) && overwrite_steps(bytes, n, patch);
+}

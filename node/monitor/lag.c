@@ -41,19 +41,16 @@ struct lag {
 
 uint64_t lag_bytes(const struct state *state, uint64_t era, const char *file, uint64_t position)
 {
-    size_t at, n = filelist_count(state->files);
-    struct filelist_walk w;
-    uint64_t bytes = 0;
+    size_t at;
     if (!filelist_find(state->files, era, file, &at)) {
         return UINT64_MAX;
     }
-    filelist_walk_begin(&w, state->files, at);
-    while (filelist_walk_next(&w)) {
-        uint64_t end = w.file.at + 1 == n ? state->boundary : w.file.size;
-        uint64_t from = w.file.at == at ? position : 0;
-        bytes += end > from ? end - from : 0;
+    if (at + 1 == filelist_count(state->files)) {
+        return state->boundary > position ? state->boundary - position : 0;
     }
-    return bytes;
+    uint64_t later = filelist_bytes_from(state->files, at + 1),
+             size = filelist_bytes_from(state->files, at) - later;
+    return (size > position ? size - position : 0) + later + state->boundary;
 }
 
 static void count_new_bytes(struct lag *lag)

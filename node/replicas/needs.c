@@ -7,10 +7,15 @@ enum { NEW_DUMP_S = 10 }; /* seconds in which a dump counts as being where it be
 
 size_t replica_go_back(const struct filelist *files, size_t at, uint64_t position, uint64_t margin)
 {
-    struct filelist_file file;
-    while (at > 0 && position < margin) {
-        filelist_get(files, --at, &file);
-        position += file.size;
+    uint64_t after = filelist_bytes_from(files, at);
+    size_t low = 0;
+    while (low < at) { /* the result is between `low` and `at` */
+        size_t middle = at - (at - low) / 2;
+        if (filelist_bytes_from(files, middle) - after + position >= margin) {
+            low = middle;
+        } else {
+            at = middle - 1;
+        }
     }
     return at;
 }

@@ -76,13 +76,8 @@ bool disk_allows_fetch(struct disk_use disk, uint64_t own, uint64_t missing, uin
 
 uint64_t disk_binlog_bytes(const struct state *state)
 {
-    struct filelist_walk w;
-    uint64_t sum = filelist_count(state->files) ? state->file.size : 0;
-    filelist_walk_begin(&w, state->files, filelist_first_local(state->files));
-    while (filelist_walk_next(&w)) {
-        sum += w.file.size;
-    }
-    return sum;
+    uint64_t newest = filelist_count(state->files) ? state->file.size : 0;
+    return newest + filelist_bytes_from(state->files, filelist_first_local(state->files));
 }
 
 struct disk_need disk_own_need(const struct control *control)

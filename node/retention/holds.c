@@ -77,27 +77,17 @@ static size_t held_file(const struct state *state, const struct record_place *p)
     return p->state == PLACE_HELD ? find_file(state, p->era, p->file) : NO_FILE;
 }
 
-static uint64_t bytes_from(const struct state *state, size_t at)
-{
-    struct filelist_walk w;
-    uint64_t bytes = 0;
-    for (filelist_walk_begin(&w, state->files, at); filelist_walk_next(&w);) {
-        bytes += w.file.size;
-    }
-    return bytes;
-}
-
 uint64_t holds_bytes(const struct state *state, const struct record_place *place)
 {
     size_t at = held_file(state, place);
-    return at == NO_FILE ? 0 : bytes_from(state, at);
+    return at == NO_FILE ? 0 : filelist_bytes_from(state->files, at);
 }
 
-/* The oldest file, from number `at` on, for which bytes_from is at most `limit`. */
+/* The oldest file, from number `at` on, for which filelist_bytes_from is at most `limit`. */
 static size_t first_within(const struct state *state, size_t at, uint64_t limit)
 {
     struct filelist_walk w;
-    uint64_t bytes = bytes_from(state, at);
+    uint64_t bytes = filelist_bytes_from(state->files, at);
     filelist_walk_begin(&w, state->files, at);
     for (; bytes > limit && filelist_walk_next(&w); at++) {
         bytes -= w.file.size;
@@ -276,8 +266,8 @@ static bool follow_reader(const struct control *control, const struct user_accou
      * leave half of the limit for the time in which it will be away. */
     if (seen.is_connected) {
         uint64_t max = holds_max_bytes(a);
-        size_t within = first_within(state, held,
-                                     bytes_from(state, seen.needs) <= max / 4 ? max / 2 : max);
+        size_t within = first_within(
+            state, held, filelist_bytes_from(state->files, seen.needs) <= max / 4 ? max / 2 : max);
         held = within < seen.needs ? within : seen.needs;
         next = next > held ? next : held;
     }
@@ -316,7 +306,8 @@ static void renew_place(struct control *control, const struct user_account *a,
     struct reader_seen seen = see_reader(control, a, &p);
     if (p.state != PLACE_HELD) {
         /* With less room than this, the place would soon be given up again. */
-        if (seen.needs != NO_FILE && bytes_from(state, seen.needs) <= holds_max_bytes(a) / 2 &&
+        if (seen.needs != NO_FILE &&
+            filelist_bytes_from(state->files, seen.needs) <= holds_max_bytes(a) / 2 &&
             !disk_cluster_need(control).wanted) {
             p.seen_at = p.next_at = env_wall(control->loop);
             set_files(state, &p, seen.needs, seen.needs);

@@ -57,56 +57,29 @@ bool inventory_is_copying(const struct control *control, uint32_t server_id)
     return false;
 }
 
-static int inventory_compare_file(uint64_t era, const char *file, const struct backup_facts *b)
-{
-    return era != b->record->era ? (era < b->record->era ? -1 : 1) : strcmp(file, b->record->file);
-}
-
-static int inventory_by_file(const void *a, const void *b)
-{
-    const struct backup_facts *x = a;
-    return inventory_compare_file(x->record->era, x->record->file, b);
-}
-
 static int inventory_by_number(const void *a, const void *b)
 {
     const struct backup_facts *x = a, *y = b;
     return (x->record->number > y->record->number) - (x->record->number < y->record->number);
 }
 
-/* Reads the list of files once, because both lists can be long. A backup whose file is not listed
- * dates from before `source reset` or `archive off`, and keeps everything. */
+/* A backup whose file is not listed dates from before `source reset` or `archive off`, and keeps
+ * everything. */
 static void inventory_find_files(const struct state *state, struct inventory *inventory)
 {
     struct backup_set *set = &inventory->set;
-    size_t first = state_archive_first(state), after_gap = filelist_after_gap(state->files),
-           missing = 0;
-    struct filelist_walk w;
-    qsort(set->all, set->n, sizeof *set->all, inventory_by_file);
-    for (size_t i = 0; i < set->n; i++) {
-        missing += backup_needs_binlog(set->all[i].record);
-    }
-    for (filelist_walk_begin(&w, state->files, 0); missing && filelist_walk_next(&w);) {
-        size_t i = 0;
-        for (size_t end = set->n; i < end;) {
-            size_t middle = (i + end) / 2;
-            if (inventory_compare_file(w.file.era, w.file.name, &set->all[middle]) > 0) {
-                i = middle + 1;
-            } else {
-                end = middle;
-            }
-        }
-        for (; i < set->n && !inventory_compare_file(w.file.era, w.file.name, &set->all[i]); i++) {
-            if (backup_needs_binlog(set->all[i].record)) {
-                set->all[i].has_binlog = state_archive(state)->url[0] && w.file.at >= first &&
-                                         w.file.at >= after_gap;
-                inventory->oldest_need = inventory->oldest_need < w.file.at ? inventory->oldest_need
-                                                                            : w.file.at;
-                missing--;
-            }
+    size_t first = state_archive_first(state), after_gap = filelist_after_gap(state->files);
+    for (struct backup_facts *b = set->all; b < set->all + set->n; b++) {
+        size_t at;
+        if (backup_needs_binlog(b->record)) {
+            bool is_listed = b->record->era &&
+                             filelist_find(state->files, b->record->era, b->record->file, &at);
+            at = is_listed ? at : 0;
+            b->has_binlog = is_listed && state_archive(state)->url[0] && at >= first &&
+                            at >= after_gap;
+            inventory->oldest_need = inventory->oldest_need < at ? inventory->oldest_need : at;
         }
     }
-    inventory->oldest_need = missing ? 0 : inventory->oldest_need;
 }
 
 const struct record_backup *inventory_next_external(const struct state *state, size_t *i)

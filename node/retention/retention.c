@@ -243,12 +243,10 @@ bool purge_alarm(const struct control *control, const struct purge_plan *plan,
 {
     const struct state *state = cluster_state(control->cluster);
     const struct alarm *open = state_alarm_open(state, ALARM_FILES_HELD);
-    uint64_t most = setting_number(state, SETTING_ID_replica_holds_most), held = 0;
+    uint64_t most = setting_number(state, SETTING_ID_replica_holds_most);
+    uint64_t held = filelist_bytes_from(state->files, plan->n) -
+                    filelist_bytes_from(state->files, plan->wanted);
     struct filelist_file stays;
-    for (size_t i = plan->n; i < plan->wanted; i++) {
-        filelist_get(state->files, i, &stays);
-        held += stays.size;
-    }
     bool much = most && held > most;
     if (open ? much : !much || !plan->replica[0]) {
         /* Nothing changes. An open alarm stays while too many bytes are kept from being purged,

@@ -24,6 +24,12 @@ static bool patch_works(const struct buf *from, const struct buf *to, size_t *si
     int rv = patch_apply(from->data, from->len, cur_of(patch.data, patch.len), &out);
     bool same = !rv && out.len == to->len &&
                 (out.len == 0 || memcmp(out.data, to->data, out.len) == 0);
+    buf_reset(&out);
+    buf_bytes(&out, from->data, from->len);
+    const struct buf *wanted = patch_overwrite(out.data, out.len, cur_of(patch.data, patch.len))
+                                   ? to
+                                   : from;
+    same = same && out.len == wanted->len && (!out.len || !memcmp(out.data, wanted->data, out.len));
     *size = patch.len;
     buf_free(&patch);
     buf_free(&out);
@@ -176,6 +182,11 @@ static bool says(const struct filelist *list, const struct model *m, size_t at)
     bool ok = same_file(&f, &m->files[at]) && filelist_before(list, at, &before, NULL) == 0;
     ok = ok && !before == !m->before[at] && (!before || gtid_set_equal(before, m->before[at]));
     gtid_set_free(before);
+    uint64_t bytes = 0;
+    for (size_t i = at; i + 1 < filelist_count(list); i++) {
+        bytes += m->files[i].size;
+    }
+    ok = ok && filelist_bytes_from(list, at) == bytes;
     return ok && filelist_find(list, f.era, f.name, &found) && found == at;
 }
 
