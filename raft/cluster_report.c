@@ -35,7 +35,8 @@
 
 enum {
     FRESH_S = 3, /* a member that reports itself as the leader counts as the leader for this long */
-    READ_MS = 1000
+    READ_MS = 1000,
+    SUM_MS = 500 /* least time between two reports to a member that have the state_files_sum */
 };
 
 struct waiters { /* callers that wait for new reports of other members */
@@ -46,6 +47,7 @@ struct waiters { /* callers that wait for new reports of other members */
 
 struct reports {
     struct cluster_member_info last[CLUSTER_MEMBERS_MAX]; /* the last report of each member */
+    uint64_t summed_at[CLUSTER_MEMBERS_MAX]; /* when that member last got our state_files_sum */
     struct waiters polls, reads;
     /* number of our newest request for new reports from all members (a round); 0: none yet */
     uint64_t round;
@@ -111,7 +113,6 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
         /* the others refuse this node if it ever comes back with a lower term */
         .term = rio_term(c->rio),
         .applied = c->state->index,
-        .files_sum = state_files_sum(c->state),
         .stored = core_stored(c->core),
         .leader_id = cluster_leader(c),
         .drain = cluster_drain_of(c, c->id),
@@ -133,6 +134,20 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
     r->watch = cluster_own_watch(c);
 }
 
+/* The sum covers the whole GTID set, and clients can cause any number of reports. So a member gets
+ * it only in some of them. `theirs` is its last report; NULL: none has come. */
+static uint64_t cluster_files_sum_for(struct cluster *c, const struct cluster_member_info *theirs)
+{
+    if (theirs) {
+        uint64_t now = env_now(c->loop), *at = &c->reports->summed_at[theirs - c->reports->last];
+        if (*at && now - *at < SUM_MS * ENV_MS) {
+            return 0;
+        }
+        *at = now;
+    }
+    return state_files_sum(c->state);
+}
+
 void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
 {
     const struct cluster_member_info *theirs = cluster_last_report(c, to);
@@ -144,6 +159,7 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
      * reports */
     r.round = c->reports->polls.first || c->reports->reads.first ? c->reports->round : 0;
     r.answered = theirs ? theirs->round : 0;
+    r.files_sum = cluster_files_sum_for(c, theirs);
     if (c->handler->need) {
         c->handler->need(c->owner, &r.need);
     }
@@ -200,7 +216,8 @@ void cluster_report_compare(struct cluster *c)
 static void cluster_expect_files(struct cluster *c, const struct cluster_member_info *r)
 {
     /* A node that lags keeps its older expectation, or it would never reach one. */
-    if (r->id == cluster_leader(c) && c->reports->expected.index <= c->state->index) {
+    if (r->id == cluster_leader(c) && r->files_sum &&
+        c->reports->expected.index <= c->state->index) {
         c->reports->expected.index = r->applied;
         c->reports->expected.files_sum = r->files_sum;
         cluster_report_compare(c);
