@@ -5,6 +5,7 @@
 #include "node/admin/handler.h"
 
 /* sql_logs.c */
+void sql_show_logs(struct sql_call *call);
 void sql_show_all_logs(struct sql_call *call);
 void sql_show_purged(struct sql_call *call);
 void sql_show_start(struct sql_call *call);

@@ -1,8 +1,8 @@
-/* sql_logs.c: SHOW ALL BINARY LOGS, SHOW BINLOG START and SHOW BINLOG EVENTS.
+/* sql_logs.c: SHOW [ALL] BINARY LOGS, SHOW BINLOG START and SHOW BINLOG EVENTS.
  *
- * Happy path: the list of files comes from the replicated state, on the loop. Events are read on
- * the session's worker, from the position that the statement names up to the end of what is
- * committed.
+ * Happy path: the list of files comes from the replicated state, on the loop. Its rows are made,
+ * and events are read, on the session's worker. Events are read from the position that the
+ * statement names up to the end of what is committed.
  *
  * Failure modes: if something cannot be read, the reply is error 1220 with the file and the offset,
  * and never a partial result. Both the size of the reply and the number of bytes read are limited,
@@ -11,6 +11,8 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/admin/states.h"
+#include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
 #include "storage/filelist.h"
@@ -43,11 +45,73 @@ static void put_added_gtids(struct table *table, const struct gtid_set *before,
     }
 }
 
-static void put_source(struct table *table, const struct state *state, uint64_t id)
+/* What the loop notes for a list of files. A worker makes the rows, because there may be tens of
+ * thousands. */
+struct log_listing {
+    struct reply_work work;
+    struct filelist *files;
+    uint64_t newest_size;
+    bool is_mariadb;
+    /* only for SHOW ALL BINARY LOGS */
+    struct gtid_set *executed;
+    struct state_era *eras;
+    size_t n_eras;
+};
+
+static void log_listing_free(struct reply_work *work)
+{
+    struct log_listing *l = CONTAINER_OF(work, struct log_listing, work);
+    filelist_unref(l->files);
+    gtid_set_free(l->executed);
+    mem_free(l->eras);
+    mem_free(l);
+}
+
+static struct log_listing *log_listing_begin(struct sql_call *call,
+                                             void (*finish)(struct reply_work *, struct reply *))
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    struct log_listing *l = MEM_NEW(
+        struct log_listing, .work = {finish, log_listing_free}, .files = filelist_ref(state->files),
+        .newest_size = state->boundary, .is_mariadb = sql_is_mariadb(call));
+    call->reply->work = &l->work;
+    return l;
+}
+
+static uint64_t log_listing_size(const struct log_listing *l, const struct filelist_file *file)
+{
+    return file->at + 1 == filelist_count(l->files) ? l->newest_size : file->size;
+}
+
+static void list_newest_era(struct reply_work *work, struct reply *reply)
+{
+    const struct log_listing *l = CONTAINER_OF(work, struct log_listing, work);
+    struct table *table = l->is_mariadb ? table_of("Log_name #File_size")
+                                        : table_of("Log_name #File_size Encrypted");
+    struct filelist_walk w;
+    size_t era = filelist_count(l->files) ? filelist_newest_era(l->files) : 0,
+           gap = filelist_after_gap(l->files);
+    filelist_walk_begin(&w, l->files, era > gap ? era : gap);
+    while (filelist_walk_next(&w)) {
+        TABLE_ROW(table, w.file.name, log_listing_size(l, &w.file));
+        if (!l->is_mariadb) {
+            table_text(table, "No");
+        }
+    }
+    reply_rows(reply, table);
+}
+
+void sql_show_logs(struct sql_call *call)
+{
+    log_listing_begin(call, list_newest_era);
+    sql_wants_current(call);
+}
+
+static void put_source(struct table *table, const struct log_listing *l, uint64_t id)
 {
     const struct state_era *era = NULL;
-    for (size_t i = 0; i < state->n_eras; i++) {
-        era = state->eras[i].id == id ? &state->eras[i] : era;
+    for (size_t i = 0; i < l->n_eras; i++) {
+        era = l->eras[i].id == id ? &l->eras[i] : era;
     }
     if (!era) {
         table_text(table, NULL);
@@ -58,28 +122,26 @@ static void put_source(struct table *table, const struct state *state, uint64_t 
     }
 }
 
-void sql_show_all_logs(struct sql_call *call)
+static void list_all_eras(struct reply_work *work, struct reply *reply)
 {
     static const enum log_state states_of_places[] = {
         [FILE_LOCAL] = LOG_IS_SEALED, [FILE_ARCHIVED] = LOG_IS_ARCHIVED, [FILE_LOST] = LOG_IS_LOST};
-    const struct state *state = cluster_state(call->control->cluster);
-    size_t n = filelist_count(state->files);
+    const struct log_listing *l = CONTAINER_OF(work, struct log_listing, work);
     struct table *table = table_for(ANSWER_LOG);
     struct filelist_walk w;
     struct filelist_states states;
     struct gtid_set *before = NULL, *after;
-    filelist_walk_begin(&w, state->files, 0);
-    filelist_states_begin(&states, state->files, 0);
+    filelist_walk_begin(&w, l->files, 0);
+    filelist_states_begin(&states, l->files, 0);
     (void)filelist_states_next(&states, &before, NULL);
     while (filelist_walk_next(&w)) {
-        bool last = w.file.at + 1 == n;
-        uint64_t era = w.file.era;
-        TABLE_ROW(table, era, w.file.name, last ? state->boundary : w.file.size,
+        bool last = w.file.at + 1 == filelist_count(l->files);
+        TABLE_ROW(table, w.file.era, w.file.name, log_listing_size(l, &w.file),
                   LOG_STATE_NAMES[last ? LOG_IS_WRITTEN : states_of_places[w.file.place]]);
-        put_source(table, state, era);
+        put_source(table, l, w.file.era);
         (void)filelist_states_next(&states, &after, NULL);
-        if (last && state->executed) {
-            after = gtid_set_copy(state->executed);
+        if (last && l->executed) {
+            after = gtid_set_copy(l->executed);
         }
         /* Remove the pseudo-GTIDs with server id 0. They stand for transactions that a new MariaDB
          * source has applied but never logged (see gtid_unlogged_marks). */
@@ -90,7 +152,16 @@ void sql_show_all_logs(struct sql_call *call)
     }
     gtid_set_free(before);
     filelist_states_end(&states);
-    reply_rows(call->reply, table);
+    reply_rows(reply, table);
+}
+
+void sql_show_all_logs(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    struct log_listing *l = log_listing_begin(call, list_all_eras);
+    l->executed = state->executed ? gtid_set_copy(state->executed) : NULL;
+    l->eras = mem_dup(state->eras, state->n_eras * sizeof *state->eras);
+    l->n_eras = state->n_eras;
 }
 
 void sql_show_purged(struct sql_call *call)

@@ -30,7 +30,6 @@ void sql_show_count(struct sql_call *call);
 void sql_show_nothing(struct sql_call *call);
 void sql_flush_logs(struct sql_call *call);
 void sql_show_log_status(struct sql_call *call);
-void sql_show_logs(struct sql_call *call);
 void sql_show_replicas(struct sql_call *call);
 void sql_show_processlist(struct sql_call *call);
 void sql_kill(struct sql_call *call);

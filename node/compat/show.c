@@ -89,26 +89,6 @@ void sql_show_log_status(struct sql_call *call)
     reply_rows(call->reply, table);
 }
 
-void sql_show_logs(struct sql_call *call)
-{
-    const struct state *state = cluster_state(call->control->cluster);
-    bool mariadb = sql_is_mariadb(call);
-    struct table *table = mariadb ? table_of("Log_name #File_size")
-                                  : table_of("Log_name #File_size Encrypted");
-    size_t n = filelist_count(state->files);
-    struct filelist_walk w;
-    size_t era = n ? filelist_newest_era(state->files) : 0, gap = filelist_after_gap(state->files);
-    filelist_walk_begin(&w, state->files, era > gap ? era : gap);
-    while (filelist_walk_next(&w)) {
-        TABLE_ROW(table, w.file.name, w.file.at + 1 == n ? state->boundary : w.file.size);
-        if (!mariadb) {
-            table_text(table, "No");
-        }
-    }
-    sql_wants_current(call);
-    reply_rows(call->reply, table);
-}
-
 /* ---- replicas and connections ---- */
 
 struct connection_listing {
