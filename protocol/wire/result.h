@@ -134,6 +134,10 @@ void result_reset(struct result *r); /* empties the result, so that it can take 
 /* Forgets the rows that have been read so far, so that an answer of any size can be read. */
 void result_drop_rows(struct result *r);
 void result_free(struct result *r);
+/* These pass the columns and rows of a complete result to another process of the same program.
+ * result_load returns false, and leaves `r` unchanged, if the bytes are invalid. */
+void result_save(const struct result *r, struct buf *out);
+bool result_load(struct result *r, const void *data, size_t n);
 
 /* Takes the next packet. Returns RESULT_MORE or RESULT_DONE. E_PEER, E_DENIED: an error of the
  * server; the connection can be used again. E_MALFORMED, E_TOOBIG: close the connection. */

@@ -47,6 +47,34 @@ void result_free(struct result *r)
     result_init(r, r->text.max);
 }
 
+void result_save(const struct result *r, struct buf *out)
+{
+    buf_lenenc(out, r->ncols);
+    buf_lenenc(out, r->nrows);
+    buf_lenenc_bytes(out, r->text.data, r->text.len);
+    buf_lenenc_bytes(out, r->index.data, r->index.len);
+}
+
+bool result_load(struct result *r, const void *data, size_t n)
+{
+    struct cur c = cur_of(data, n);
+    size_t text_len, index_len;
+    uint64_t ncols = cur_lenenc(&c), nrows = cur_lenenc(&c);
+    const uint8_t *text = cur_lenenc_bytes(&c, &text_len),
+                  *index = cur_lenenc_bytes(&c, &index_len);
+    if (!cur_done(&c) || text_len > r->text.max || index_len > r->index.max) {
+        return false;
+    }
+    result_reset(r);
+    buf_bytes(&r->text, text, text_len);
+    buf_bytes(&r->index, index, index_len);
+    r->has_rows = true;
+    r->state = COMPLETE;
+    r->seen_cols = r->ncols = (size_t)ncols;
+    r->nrows = (size_t)nrows;
+    return !r->text.err && !r->index.err;
+}
+
 /* ---- packets ---- */
 
 static int result_malformed(struct errmsg *em, const char *what)

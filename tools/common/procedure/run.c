@@ -540,9 +540,11 @@ bool run_read_changes(struct run *r)
 
 bool run_read_status_and_gtids(struct run *r)
 {
-    if (!run_read_status(r)) {
-        return false;
-    }
+    return run_read_status(r) && run_take_gtids(r);
+}
+
+bool run_take_gtids(struct run *r)
+{
     const char *text = run_status(r, STATUS_gtid_executed);
     gtid_set_free(r->held);
     r->held = gtid_set_new(strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB);

@@ -253,6 +253,7 @@ bool run_read_settings(struct run *r);
 bool run_read_changes(struct run *r); /* needs a majority */
 /* run_read_status, and r->held. Fails if the cluster holds no GTID. */
 bool run_read_status_and_gtids(struct run *r);
+bool run_take_gtids(struct run *r); /* sets r->held from r->status */
 /* Reads the changes, the servers, the settings, the status and r->held. */
 bool run_read_cluster(struct run *r);
 /* The dialect of the cluster's servers, from r->held. Its version is unknown. */

@@ -57,11 +57,22 @@ static bool move_may_restart(const struct server *s)
     return s->receives && s->applies && s->by_gtid && !s->has_until;
 }
 
+static bool move_list_readers(struct run *r, struct shared_answer *readers)
+{
+    if (shared_answer_take(readers, &r->rows)) {
+        return true;
+    }
+    bool is_answered = run_try(r, "SHOW CLUSTER REPLICAS");
+    shared_answer_give(readers, is_answered ? &r->rows : NULL);
+    return is_answered;
+}
+
 /* A node that loses power closes no connection, and a replica sends nothing that would reveal that.
  * The node lists the replicas that have left it, too. So it has no row for this one only if it has
  * restarted since the replica connected. */
 static void move_look_for_connection(struct run *r, const struct server *s,
-                                     const struct nodes *nodes, struct auto_move *m)
+                                     const struct nodes *nodes, struct auto_move *m,
+                                     struct shared_answer *readers)
 {
     const struct node_place *node = nodes_find(nodes, s->source);
     bool is_idle = s->read_position ==
@@ -69,7 +80,7 @@ static void move_look_for_connection(struct run *r, const struct server *s,
     m->read_position = s->read_position;
     m->reconnects = is_idle ? m->reconnects : 0;
     bool is_unseen = is_idle && nodes->self_leads && node && node->serves && move_may_restart(s) &&
-                     (s->connected || !s->io_errno) && run_try(r, "SHOW CLUSTER REPLICAS");
+                     (s->connected || !s->io_errno) && move_list_readers(r, readers);
     for (struct row_reader in = {.rows = &r->rows}; is_unseen && in.row < r->rows.nrows; in.row++) {
         if (row_number(&in, REPLICA_Server_id) == s->server_id &&
             row_number(&in, REPLICA_Node) == node->id &&
@@ -139,14 +150,15 @@ static void move_repair(struct run *r, struct server *s, struct auto_move *m)
     snprintf(m->repair_error, sizeof m->repair_error, "%.299s", run_ok(r) ? "" : r->failure.text);
 }
 
-void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, struct auto_move *m)
+void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, struct auto_move *m,
+                         struct shared_answer *readers)
 {
     struct env_addr node;
     if (s->running) {
         m->repair_error[0] = 0;
         m->repairs = clock_seconds() > m->next_repair_at + REPAIR_S ? 0 : m->repairs;
     }
-    move_look_for_connection(r, s, nodes, m);
+    move_look_for_connection(r, s, nodes, m, readers);
     enum move_task task = move_choose_task(r, s, nodes, m);
     if (!task || !known_servers_read(r) ||
         (task == MOVE_TO_OTHER_NODE && !nodes_choose(r, s, nodes, &node)) ||

@@ -3,6 +3,7 @@
 #define HOLDFAST_TOOLS_HA_REPLICA_AUTO_MOVE_H
 
 #include "tools/common/procedure/node_addresses.h"
+#include "tools/ha/replica/shared_answer.h"
 
 /* The state between two calls. Zero it for each new connection to the server. The times are those
  * of clock_seconds. */
@@ -16,7 +17,8 @@ struct auto_move {
 
 /* Repairs the replica's channel, moves the replica if its node is gone, and brings its list of
  * sources up to date. It does nothing unless the node of this run leads. Needs server_look and
- * run_read_status_and_gtids. */
-void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, struct auto_move *m);
+ * run_read_status_and_gtids. `readers` is for SHOW CLUSTER REPLICAS. */
+void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, struct auto_move *m,
+                         struct shared_answer *readers);
 
 #endif

@@ -3,8 +3,8 @@
  * (auto_move.h).
  *
  * Happy path: this process keeps one child for each known server but the source, so that a hung
- * server does not delay the others. Once a second, the child asks the leader what the cluster
- * holds, looks at its server, and reports (node/replicas/roster.h).
+ * server does not delay the others. Once a second, one of the children asks the leader what the
+ * cluster holds. Each then looks at its server, and reports (node/replicas/roster.h).
  *
  * Failure modes: without a leader nothing is reported, because this node may not know the newest
  * transactions. A child that cannot log in reports that and ends. The next one reads the password
@@ -41,6 +41,27 @@ enum {
     MOVE_POLL_US = 50000,
     WATCHED_MAX = 256
 };
+
+/* The children inherit this. */
+static struct {
+    struct shared_answer status, readers;
+    unsigned phase_ms; /* keeps the children of different nodes from waking at the same moment */
+} shared;
+
+/* Returns the time until all children wake, which they do once in `period_ms`. */
+static unsigned ms_until_look(unsigned period_ms)
+{
+    uint64_t now_ms = (uint64_t)(clock_seconds() * 1000);
+    return period_ms - (unsigned)((now_ms + shared.phase_ms) % period_ms);
+}
+
+static bool read_shared_status(struct run *r)
+{
+    if (!shared_answer_take(&shared.status, &r->status)) {
+        shared_answer_give(&shared.status, run_read_status(r) ? &r->status : NULL);
+    }
+    return run_ok(r) && run_take_gtids(r);
+}
 
 /* ---- one server ---- */
 
@@ -160,7 +181,7 @@ static void watched_report_progress(struct watched *w)
     struct run *r = w->r;
     struct server *s = &w->server;
     struct attempt attempt = run_attempt(r);
-    for (double end = clock_seconds() + LOOK_MS / 1000.0; clock_seconds() < end;) {
+    for (double end = clock_seconds() + ms_until_look(LOOK_MS) / 1000.0; clock_seconds() < end;) {
         usleep(1000 * FLOW_SAMPLE_MS);
         if (s->conn && server_look_at_gtids(r, s)) {
             LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -182,7 +203,7 @@ static void watched_move(struct watched *w)
         return;
     }
     if (nodes_read(r, &w->server, &nodes)) {
-        auto_move_if_needed(r, &w->server, &nodes, &w->move);
+        auto_move_if_needed(r, &w->server, &nodes, &w->move, &shared.readers);
     }
     if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
         report_warn("cannot keep %s attached to a node: %s", w->known->address, r->failure.text);
@@ -232,7 +253,7 @@ void watch_one_server(struct run *r, const struct known_server *known)
     r->node->timeout = ANSWER_S;
     while (state != REPLICATION_UNREACHABLE) {
         struct attempt attempt = run_attempt(r);
-        if (run_read_status_and_gtids(r)) {
+        if (read_shared_status(r)) {
             if (known_server_is_source(r, known)) {
                 break;
             }
@@ -260,7 +281,8 @@ void watch_one_server(struct run *r, const struct known_server *known)
         if (w.reports_progress) {
             watched_report_progress(&w);
         } else {
-            usleep(1000 * (state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
+            usleep(1000 *
+                   ms_until_look(state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
         }
     }
     applied_lag_free(&w.lag);
@@ -326,6 +348,9 @@ void watch_replicas(struct run *r)
     if (r->options.unattended) {
         end_with_node(SIGTERM);
     }
+    shared_answer_open(&shared.status);
+    shared_answer_open(&shared.readers);
+    shared.phase_ms = (unsigned)getpid() * 617 % LOOK_MS;
     r->node->timeout = ANSWER_S;
     while (run_connect(r)) {
         struct attempt attempt = run_attempt(r);
