@@ -295,6 +295,7 @@ void source_settings_changed(struct source *s)
 void source_leading(struct source *s, bool leading)
 {
     s->leading = leading;
+    s->was_far_behind = false;
     source_settings_changed(s);
 }
 

@@ -86,8 +86,8 @@ static bool may_be_far_behind(const struct source *s)
     uint32_t newest = cluster_state(s->cluster)->last_timestamp;
     /* event timestamps are the source's, so compare them with the source's clock */
     uint64_t now = s->peer.clock ? s->peer.clock : env_wall(s->loop) / 1000000;
-    bool old = newest + (uint64_t)SOURCE_RECENT_S < now || source_newest_file_is_torn(s) ||
-               source_is_another(s);
+    bool old = s->was_far_behind || newest + (uint64_t)SOURCE_RECENT_S < now ||
+               source_newest_file_is_torn(s) || source_is_another(s);
     return s->short_dump == SHORT_DUMP_NONE && !s->skip_logs && old;
 }
 

@@ -209,6 +209,9 @@ struct source {
     uint32_t caps;
     size_t step; /* the query under way, as a row in the table of source_ask.c */
     enum source_short_dump short_dump; /* changed only by source_set_short_dump */
+    /* The last dump began far behind. A busy source writes gigabytes in SOURCE_RECENT_S, so the
+     * next connection asks again how much is left. */
+    bool was_far_behind;
     bool skip_logs;      /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
     bool skip_base_name; /* log_bin_basename has turned out not to be the name of the files */
     bool skip_current_file; /* the link is past all files that may be torn, or got no answer */

@@ -542,6 +542,7 @@ void source_stream_begin(struct source *s)
                             source_file_may_be_torn(s, s->file);
     s->peer.was_fenced = s->holds_all_commits && s->holds_all_commits(s->fence_arg);
     s->status.behind = s->peer.behind;
+    s->was_far_behind = s->peer.behind > SOURCE_NEARLY_CAUGHT_UP;
     note_unprotected(s);
     env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
     if (s->status.semi_sync && s->peer.origin.flavour == FLAVOUR_MYSQL &&
