@@ -17,7 +17,7 @@ PARALLEL_APPLIERS = ("loose-slave_parallel_threads = 16\nloose-slave_parallel_mo
 
 class Topology:
     def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
-                 http=True, options=(), account=True, pager=False, before=None):
+                 http=True, options=(), account=True, pager=False, before=None, settings=()):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
@@ -42,6 +42,8 @@ class Topology:
         if world.quiet:
             self.set("probe=off")
             self.set("verify_rate=0")
+        for setting in settings:
+            self.set(setting)
         if gates:
             self.servers = start_servers(config=config, gate=self.cluster)
         self.source, self.heir, self.third = self.servers
