@@ -79,7 +79,7 @@ class Topology:
     def ops_words(self, *words):
         """The words of a command, by its verb, as the account `ops`. A server stands for its address."""
         group = [] if words[0] in ("switchover", "failover", "check") else [
-            "replica" if words[0] in ("rejoin", "fill", "set", "remove") else "source"]
+            "replica" if words[0] in ("add", "rejoin", "fill", "set", "remove") else "source"]
         return [*group, *(getattr(word, "address", word) for word in words), "--db-user", "ops"]
 
     def ops(self, *words, **options):
