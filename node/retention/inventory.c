@@ -206,8 +206,13 @@ uint32_t inventory_server_of(const char *user)
 }
 
 /* The search starts at random, so that one backup whose work keeps failing blocks no other. */
-void inventory_put_work(const struct control *control, struct table *table)
+void inventory_put_work(const struct control *control, bool is_uploader, struct table *table)
 {
+    if (!is_uploader) {
+        table_text(table, "");
+        table_text(table, "");
+        return;
+    }
     LOCAL_INVENTORY(inventory, control);
     const char *to_check = "", *to_delete = "";
     uint16_t start;

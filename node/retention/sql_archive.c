@@ -13,6 +13,7 @@
 #include "node/retention/uploaders.h"
 
 #include "protocol/admin/states.h"
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "raft/state/settings.h"
 
@@ -20,9 +21,12 @@
 #include <stdio.h>
 
 enum {
-    FILES_MAX = 64,        /* files in one answer */
-    ANSWER_MAX = 64 << 10, /* bytes after which no further file is added to an answer */
-    SET_MAX = 64 << 20     /* bytes of an encoded GTID set */
+    FILES_MAX = 64, /* files in one answer */
+    /* The uploader needs the name of the file after a closed one, however large the GTID sets are.
+     */
+    FILES_MIN = 2,
+    ANSWER_MAX = 1 << 20, /* bytes after which no further file is added to an answer */
+    SET_MAX = 64 << 20    /* bytes of an encoded GTID set */
 };
 
 static void put_file_name(struct table *t, uint64_t era, const char *name)
@@ -70,55 +74,109 @@ static void put_gtids(struct table *t, const struct gtid_set *set)
     table_bytes(t, set ? bytes.data : NULL, bytes.len);
 }
 
-static const struct entry_origin *era_origin(const struct state *state, uint64_t era)
+/* What the loop notes for SHOW ARCHIVE FILES. A worker makes the rows, because the GTID set of a
+ * file has to be computed from those of up to a thousand files before it. */
+struct file_listing {
+    struct reply_work work;
+    struct filelist *files;
+    size_t from,
+        next; /* numbers of the first file to list, and of the one that is being uploaded */
+    uint64_t next_offset;
+    struct state_era *eras;
+    size_t n_eras;
+    bool has_gtids; /* only the files that are to be uploaded need them */
+    /* of the newest file, up to its last transaction */
+    uint64_t size;
+    uint32_t sum;
+    struct gtid_set *executed;
+};
+
+static const struct entry_origin *era_origin(const struct file_listing *l, uint64_t era)
 {
-    size_t i = state->n_eras - 1;
-    while (i > 0 && state->eras[i].id > era) {
+    size_t i = l->n_eras - 1;
+    while (i > 0 && l->eras[i].id > era) {
         i--;
     }
-    return &state->eras[i].origin;
+    return &l->eras[i].origin;
+}
+
+static bool has_room_for_file(const struct table *t)
+{
+    return table_rows(t) < FILES_MIN ||
+           (table_rows(t) < FILES_MAX && table_bytes_held(t) < ANSWER_MAX);
 }
 
 /* `Stored` is the number of bytes of the file that the archive is known to have. */
-static int describe_files(const struct state *state, size_t from, struct table *t,
-                          struct errmsg *em)
+static int describe_files(const struct file_listing *l, struct table *t, struct errmsg *em)
 {
-    const struct record_archive *a = state_archive(state);
-    size_t n = filelist_count(state->files), next = state_archive_next(state);
+    size_t n = filelist_count(l->files);
     struct filelist_file previous = {.era = 0};
     struct filelist_states states;
     struct filelist_walk w;
     LOCAL_GTIDS(before) = NULL;
-    if (from > 0) {
-        filelist_get(state->files, from - 1, &previous);
+    if (l->from > 0) {
+        filelist_get(l->files, l->from - 1, &previous);
     }
-    filelist_walk_begin(&w, state->files, from);
-    filelist_states_begin(&states, state->files, from);
+    filelist_walk_begin(&w, l->files, l->from);
+    filelist_states_begin(&states, l->files, l->has_gtids ? l->from : n);
     int rv = filelist_states_next(&states, &before, em);
-    while (rv > 0 && table_rows(t) < FILES_MAX && table_bytes_held(t) < ANSWER_MAX &&
-           filelist_walk_next(&w)) {
+    while (rv >= 0 && has_room_for_file(t) && filelist_walk_next(&w)) {
         const struct filelist_file *f = &w.file;
-        const struct entry_origin *origin = era_origin(state, f->era);
+        const struct entry_origin *origin = era_origin(l, f->era);
         bool is_closed = f->at + 1 < n;
-        bool is_next = f->era == a->next_era && !strcmp(f->name, a->next_file);
         TABLE_ROW(t, f->era, f->name, previous.era, previous.name, is_closed ? "yes" : "no",
-                  f->place == FILE_LOST ? "yes" : "no", is_closed ? f->size : state->boundary,
-                  is_closed ? f->sum : state->proof.boundary_crc,
-                  f->at < next ? f->size
-                  : is_next    ? a->next_offset
-                               : 0);
+                  f->place == FILE_LOST ? "yes" : "no", is_closed ? f->size : l->size,
+                  is_closed ? f->sum : l->sum,
+                  f->at < l->next    ? f->size
+                  : f->at == l->next ? l->next_offset
+                                     : 0);
         table_number(t, origin->flavour);
         table_number(t, origin->server_id);
         table_text(t, origin->uuid);
         put_gtids(t, before);
         gtid_set_free(before);
-        before = NULL;
-        rv = is_closed ? filelist_states_next(&states, &before, em) : 0;
-        put_gtids(t, is_closed ? before : state->executed);
+        rv = filelist_states_next(&states, &before, em);
+        put_gtids(t, is_closed ? before : l->executed);
         previous = *f;
     }
     filelist_states_end(&states);
     return rv < 0 ? rv : 0;
+}
+
+static void file_listing_finish(struct reply_work *work, struct reply *reply)
+{
+    struct errmsg em;
+    struct table *t = table_for(ANSWER_ARCHIVE_FILE);
+    if (describe_files(CONTAINER_OF(work, struct file_listing, work), t, &em)) {
+        table_free(t);
+        reply_fail(reply, ERROR_binlog_unreadable, "%s", em.text);
+    } else {
+        reply_rows(reply, t);
+    }
+}
+
+static void file_listing_free(struct reply_work *work)
+{
+    struct file_listing *l = CONTAINER_OF(work, struct file_listing, work);
+    filelist_unref(l->files);
+    gtid_set_free(l->executed);
+    mem_free(l->eras);
+    mem_free(l);
+}
+
+static struct reply_work *file_listing_new(const struct state *state, size_t from, bool has_gtids)
+{
+    const struct record_archive *a = state_archive(state);
+    size_t next = 0;
+    bool is_begun = a->next_era && filelist_find(state->files, a->next_era, a->next_file, &next);
+    struct file_listing *l = MEM_NEW(
+        struct file_listing, .work = {file_listing_finish, file_listing_free},
+        .files = filelist_ref(state->files), .from = from, .next = is_begun ? next : 0,
+        .next_offset = is_begun ? a->next_offset : 0,
+        .eras = mem_dup(state->eras, state->n_eras * sizeof *state->eras), .n_eras = state->n_eras,
+        .has_gtids = has_gtids, .size = state->boundary, .sum = state->proof.boundary_crc,
+        .executed = has_gtids && state->executed ? gtid_set_copy(state->executed) : NULL);
+    return &l->work;
 }
 
 static void files_are_written(void *arg)
@@ -145,16 +203,13 @@ void sql_show_archive_files(struct sql_call *call)
     if (!oldest && !name && from < filelist_first_local(state->files)) {
         from = filelist_first_local(state->files); /* the files before it are lost */
     }
-    struct errmsg em;
-    struct table *t = table_for(ANSWER_ARCHIVE_FILE);
-    if (state_file(state) && describe_files(state, from, t, &em)) {
-        table_free(t);
-        sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
+    if (!state_file(state)) {
+        reply_rows(call->reply, table_for(ANSWER_ARCHIVE_FILE));
         return;
     }
+    call->reply->work = file_listing_new(state, from, !oldest && !name);
     /* The state is ahead of the storage thread. Until that has caught up, the file may be shorter,
      * or may have an unfinished transaction where other bytes are going to be. */
-    reply_rows(call->reply, t);
     call->later = true;
     store_drain(cluster_store(call->control->cluster), files_are_written, call->request);
 }
@@ -235,6 +290,6 @@ void sql_report_archive(struct sql_call *call)
     for (size_t i = 0; i < sizeof place / sizeof *place; i++) {
         table_text(t, place[i]);
     }
-    inventory_put_work(call->control, t);
+    inventory_put_work(call->control, chosen == node, t);
     reply_rows(call->reply, t);
 }

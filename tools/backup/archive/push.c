@@ -79,7 +79,7 @@ static bool transfer_goes_on(void *arg)
 static void forget_work(struct push *p)
 {
     files_forget(p);
-    p->searched.era = 0;
+    p->searched.era = p->repeated.era = 0;
     p->has_listed = false;
 }
 

@@ -17,6 +17,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* clang-format off */
+#define MSG_NO_PROGRESS \
+    "the upload makes no progress: the node asks for %" PRIu64 "/%s again, although the archive has it"
+/* clang-format on */
+
 #define LOCAL_DESCRIPTION(name) \
     __attribute__((cleanup(archive_file_free))) struct archive_file name = {.size = 0}
 
@@ -239,6 +244,11 @@ int files_upload(struct push *p, bool *more)
     LOCAL_RESULT(rows);
     struct progress g = {.recorded_at = clock_seconds()};
     int rv = push_list_files(p, "", NULL, &rows);
+    struct archive_name first = row_file(&(struct row_reader){.rows = &rows}, ARCHIVE_FILE_Era,
+                                         ARCHIVE_FILE_File);
+    if (first.era && archive_same_name(&first, &p->repeated)) {
+        rv = err_set(&p->em, E_PEER, MSG_NO_PROGRESS, first.era, first.file);
+    }
     for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
         /* The progress names the next file, so a closed file in the last row has to wait. */
         *more = in.row + 1 == rows.nrows && row_is_yes(&in, ARCHIVE_FILE_Closed);
@@ -246,6 +256,7 @@ int files_upload(struct push *p, bool *more)
     }
     struct errmsg why = p->em;
     int recorded = record_progress(p, &g);
+    p->repeated = !rv && !recorded && *more ? first : (struct archive_name){.era = 0};
     return rv ? err_set(&p->em, rv, "%s", why.text) : recorded;
 }
 

@@ -71,6 +71,7 @@ struct push {
     uint32_t first_time;      /* of that file */
     bool may_be_ahead;        /* the archive may have more than the cluster has recorded */
     double piece_at;
+    struct archive_name repeated; /* the first file of the last list, if that list had no end */
     struct archive_name
         searched; /* no time was found from this file on, and nothing is new since */
 

@@ -9,6 +9,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* clang-format off */
+#define MSG_ONLY_ONE_FILE \
+    "the node cannot describe the files of so large a GTID set. Restart it with the current version of holdfastd"
+/* clang-format on */
+
 enum { STATEMENT_MAX = 4096 };
 
 #define READ_TEXT(in, column, to) snprintf(to, sizeof to, "%s", row_text(in, column))
@@ -94,5 +99,10 @@ int push_list_files(struct push *p, const char *which, const struct archive_name
         buf_printf(&sql, " %" PRIu64, from->era);
         sql_literal(&sql, " ", from->file);
     }
-    return push_query(p, buf_cstr(&sql), rows);
+    int rv = push_query(p, buf_cstr(&sql), rows);
+    /* Each caller continues with the last row, so it would get the same answer for ever. */
+    if (!rv && rows->nrows == 1 && value_is_yes(rows_text(rows, 0, ARCHIVE_FILE_Closed))) {
+        return err_set(&p->em, E_PEER, MSG_ONLY_ONE_FILE);
+    }
+    return rv;
 }
