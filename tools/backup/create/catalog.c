@@ -10,7 +10,11 @@
 
 #include <sys/random.h>
 
-enum { CONFIRM_S = 300, ERROR_MAX = 399 /* bytes that the cluster stores */ };
+enum {
+    CONFIRM_S = 300,
+    STANDSTILL_S = 600, /* without progress of the archive, after which a backup gives up */
+    ERROR_MAX = 399     /* bytes that the cluster stores */
+};
 
 /* the lease of this process */
 static struct {
@@ -173,10 +177,12 @@ bool catalog_renew(struct run *r, const char *id)
     return true;
 }
 
+/* The last CHECK ARCHIVED GTIDS with the position from its answer; see sql_check_archived. It is
+ * empty as long as the cluster itself is missing some of the transactions. */
+static struct buf follow_up = {.max = RUN_TEXT_MAX};
+
 bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
 {
-    /* The last statement with the position from its answer; see sql_check_archived. */
-    static struct buf follow_up = {.max = RUN_TEXT_MAX};
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     LOCAL_RESULT(rows);
     if (!run_ok(r)) {
@@ -194,6 +200,28 @@ bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
         buf_printf(&follow_up, " %s", rows_text(&rows, 0, ARCHIVED_Offset));
     }
     return value_is_yes(rows_text(&rows, 0, ARCHIVED_Archived));
+}
+
+/* An archive that is hours behind is worth the wait, because the copy has taken hours too. */
+bool catalog_await_archive(struct run *r, const char *id, const struct gtid_set *gtids)
+{
+    struct waiting w = {.began = clock_seconds(), .timeout = STANDSTILL_S};
+    char reached[2 * ARCHIVE_NAME_SIZE] = "", now[sizeof reached];
+    while (catalog_renew(r, id) && !catalog_is_archived(r, gtids)) {
+        LOCAL_RESULT(rows);
+        catalog_query(r, "SHOW ARCHIVE", &rows);
+        snprintf(now, sizeof now, "%s:%s", rows_text(&rows, 0, ARCHIVE_Next_file),
+                 rows_text(&rows, 0, ARCHIVE_Next_offset));
+        if (follow_up.len && strcmp(now, reached) != 0) {
+            memcpy(reached, now, sizeof reached);
+            w.began = clock_seconds();
+        }
+        run_wait(
+            r, &w,
+            "the archive is at %s, and does not have the binlog up to the backup yet; see holdfast archive show",
+            now);
+    }
+    return run_ok(r);
 }
 
 static bool catalog_is_confirmed(struct run *r, const char *id)

@@ -24,8 +24,7 @@
 #include <stdlib.h>
 
 enum {
-    ARCHIVED_S = 3600, /* for the binlog archive to reach the position of the backup */
-    CATALOG_S = 600    /* for a query over all tables */
+    CATALOG_S = 600 /* for a query over all tables */
 };
 
 /* Without an account, MariaDB's default for the server's own user is tried first: the backup tool
@@ -138,13 +137,7 @@ static bool create_publish(struct creation *c)
     struct run *r = c->r;
     struct archive *archive = NULL;
     struct errmsg em;
-    struct waiting w = {.began = clock_seconds(), .timeout = ARCHIVED_S};
-    while (
-        catalog_renew(r, c->manifest.id) && !catalog_is_archived(r, c->manifest.gtids) &&
-        run_wait(
-            r, &w,
-            "the archive does not have the binlog up to the backup yet; see holdfast archive show")) {
-    }
+    catalog_await_archive(r, c->manifest.id, c->manifest.gtids);
     run_sql(r, "SHOW ARCHIVE");
     c->manifest.era = strtoull(rows_text(&r->rows, 0, ARCHIVE_Next_file), NULL, 10);
     if (run_ok(r) && (archive_open(&c->place.access, c->place.cluster, &archive, &em) ||
