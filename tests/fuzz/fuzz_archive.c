@@ -167,7 +167,8 @@ static void put_files(struct archive *a)
         file.previous = i % 2 ? NAMES[i - 1] : file.previous;
         if (i + 1 < FILES) {
             MUST(!archive_put_segment(a, &file.name, 0, bytes, NULL));
-            MUST(!archive_put_closed(a, &file, bytes, NULL));
+            MUST(!archive_put_index(a, &file.name, bytes, NULL));
+            MUST(!archive_put_closed(a, &file, NULL));
         } else {
             MUST(!archive_put_piece(a, &file, bytes, NULL));
         }

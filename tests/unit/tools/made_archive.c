@@ -66,7 +66,8 @@ int made_put_as(struct archive *a, unsigned number, const struct archive_file *f
     index_builder_settle(builder);
     index_builder_seal(builder);
     const struct buf *index = index_builder_out(builder);
-    rv = rv ? rv : archive_put_closed(a, file, (struct span){index->data, index->len}, em);
+    rv = rv ? rv : archive_put_index(a, &file->name, (struct span){index->data, index->len}, em);
+    rv = rv ? rv : archive_put_closed(a, file, em);
     index_builder_free(builder);
     return rv;
 }

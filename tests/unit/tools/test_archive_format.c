@@ -376,7 +376,8 @@ static void verify_finds_objects_that_do_not_fit_together(void)
     LOCAL_BUF(bytes, OBJECT_MAX);
     made_bytes(4, 100, &bytes);
     archive_put_segment(a, &files[3].name, 0, span_of(&bytes), &em);
-    archive_put_closed(a, &files[3], text_of("not an index"), &em);
+    archive_put_index(a, &files[3].name, text_of("not an index"), &em);
+    archive_put_closed(a, &files[3], &em);
     for (unsigned i = 0; i < 5; i++) {
         UNIT_INT(made_put_as(a, i + 1, &files[i], &em), i == 3 ? E_CONTRADICTION : 0);
     }

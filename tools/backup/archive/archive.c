@@ -79,6 +79,21 @@ int archive_open(const struct archive_access *access, const char *cluster, struc
     return 0;
 }
 
+/* The key file is not read again. It may have been replaced since the key of `a` was checked. */
+int archive_open_beside(const struct archive *a, const struct archive_access *access,
+                        struct archive **out, struct errmsg *em)
+{
+    struct remote *remote;
+    int rv = remote_open(access, &remote, em);
+    if (!rv) {
+        remote_share_meter(remote, a->remote);
+        *out = MEM_NEW(struct archive, .remote = remote, .cluster = mem_str(a->cluster),
+                       .stored.max = OBJECT_MAX);
+        (*out)->cipher = a->cipher;
+    }
+    return rv;
+}
+
 void archive_close(struct archive *a)
 {
     if (a) {
@@ -357,17 +372,21 @@ int archive_put_piece(struct archive *a, const struct archive_file *file, struct
     return rv == E_EXISTS ? archive_read_back(a, key, bytes, em) : rv;
 }
 
-int archive_put_closed(struct archive *a, const struct archive_file *file, struct span index,
-                       struct errmsg *em)
+int archive_put_index(struct archive *a, const struct archive_name *name, struct span index,
+                      struct errmsg *em)
 {
-    struct layout_object object = {.kind = LAYOUT_INDEX, .name = file->name};
-    LOCAL_STR(index_key) = layout_key(a->cluster, &object);
-    object.kind = LAYOUT_DESCRIPTION;
+    struct layout_object object = {.kind = LAYOUT_INDEX, .name = *name};
+    LOCAL_STR(key) = layout_key(a->cluster, &object);
+    return archive_put_verified(a, key, index, em);
+}
+
+int archive_put_closed(struct archive *a, const struct archive_file *file, struct errmsg *em)
+{
+    struct layout_object object = {.kind = LAYOUT_DESCRIPTION, .name = file->name};
     LOCAL_STR(key) = layout_key(a->cluster, &object);
     LOCAL_BUF(text, OBJECT_MAX);
     description_print(file, &text);
-    int rv = archive_put_verified(a, index_key, index, em);
-    rv = rv ? rv : archive_upload(a, key, archive_span(&text), file, em);
+    int rv = archive_upload(a, key, archive_span(&text), file, em);
     if (rv && rv != E_EXISTS) {
         return rv;
     }

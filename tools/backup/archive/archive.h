@@ -67,6 +67,10 @@ struct archive;
  * there; if there are several, the error names them. */
 int archive_open(const struct archive_access *access, const char *cluster, struct archive **out,
                  struct errmsg *em);
+/* Opens the same archive for another thread. It has the key, the rate limit and the count of moved
+ * bytes of `a`, which may be in use meanwhile. Close it before `a`. */
+int archive_open_beside(const struct archive *a, const struct archive_access *access,
+                        struct archive **out, struct errmsg *em);
 void archive_close(struct archive *a); /* NULL is allowed */
 const char *archive_cluster(const struct archive *a);
 struct remote *archive_remote(struct archive *a);
@@ -88,9 +92,11 @@ int archive_put_segment(struct archive *a, const struct archive_name *name, uint
 /* `bytes` are the last ones before file->size. */
 int archive_put_piece(struct archive *a, const struct archive_file *file, struct span bytes,
                       struct errmsg *em);
-/* Completes a file whose segments are written. `index`: see storage/index.h. */
-int archive_put_closed(struct archive *a, const struct archive_file *file, struct span index,
-                       struct errmsg *em);
+/* `index`: see storage/index.h. */
+int archive_put_index(struct archive *a, const struct archive_name *name, struct span index,
+                      struct errmsg *em);
+/* Completes a file whose segments and index are written. */
+int archive_put_closed(struct archive *a, const struct archive_file *file, struct errmsg *em);
 
 struct archive_piece {
     struct archive_name name;

@@ -26,12 +26,17 @@ enum {
     REST_MAX_S = 30 /* the rest after a failure doubles up to this */
 };
 
+struct archive_access place_access(const struct place *place)
+{
+    return (struct archive_access){.url = place->url,
+                                   .credentials_file = place->credentials_file,
+                                   .ca_file = place->ca_file,
+                                   .key_file = place->key_file};
+}
+
 int place_open(const struct place *place, struct archive **out, struct errmsg *em)
 {
-    struct archive_access access = {.url = place->url,
-                                    .credentials_file = place->credentials_file,
-                                    .ca_file = place->ca_file,
-                                    .key_file = place->key_file};
+    struct archive_access access = place_access(place);
     return archive_open(&access, place->cluster, out, em);
 }
 
@@ -58,7 +63,7 @@ bool push_goes_on(void *arg)
 }
 
 /* A stalled transfer goes on until it gives up by itself, because its error says more. */
-static bool transfer_goes_on(void *arg)
+bool push_transfer_goes_on(void *arg)
 {
     struct push *p = arg;
     uint64_t moved = remote_moved(archive_remote(p->archive));
@@ -87,6 +92,7 @@ static void forget_work(struct push *p)
 static void leave_archive(struct push *p)
 {
     forget_work(p);
+    queue_close(p);
     archive_close(p->archive);
     p->archive = NULL;
 }
@@ -119,10 +125,11 @@ int place_check(struct push *p)
 static void reach_archive(struct push *p)
 {
     p->state = p->state == UPLOADER_UNREACHABLE ? p->state : UPLOADER_CHECKING;
-    int rv = place_open(&p->orders.place, &p->archive, &p->em);
+    p->place = p->orders.place;
+    int rv = place_open(&p->place, &p->archive, &p->em);
     if (!rv) {
         p->moved = 0;
-        remote_on_tick(archive_remote(p->archive), transfer_goes_on, p);
+        remote_on_tick(archive_remote(p->archive), push_transfer_goes_on, p);
         rv = place_check(p);
     }
     if (rv == E_CANCELED) {

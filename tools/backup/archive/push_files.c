@@ -1,9 +1,10 @@
-/* push_files.c: uploads the binlog files, strictly in the order of the log.
+/* push_files.c: uploads the binlog files, and records the progress in the order of the log.
  *
- * Happy path: the node describes the next files. Each is scanned, and its new segments are written.
- * A closed file then gets its description, and loses its pieces. The newest file gets a piece if
- * one is due. The progress is recorded about once a second, so small files do not wait for the
- * cluster.
+ * Happy path: the node describes the next files. Each is scanned, and its new segments are queued
+ * (push_queue.c), followed by the index if the file is closed. The results are taken in that order,
+ * so the progress never passes a missing object. After its index, a file gets its description and
+ * loses its pieces. The newest file gets a piece if one is due. The progress is recorded about once
+ * a second, so small files do not wait for the cluster.
  *
  * Failure modes: a damaged local file is an error like any other, so another member uploads it.
  * After `holdfast recover` the archive may have more than the cluster. Then the cluster either gets
@@ -170,34 +171,95 @@ static int scan_file(struct push *p, struct archive_file *file, uint32_t sum, ui
     return rv || !is_new ? rv : pieces_adopt(p, file);
 }
 
-static int put_segments(struct push *p, uint64_t end, struct progress *g)
+static void note_time(struct progress *g, const struct archive_file *file)
 {
-    struct span bytes;
-    int rv = 0;
-    while (!rv && p->segments_end < end) {
-        rv = local_file_segment(p->file, p->segments_end, &bytes, &p->em);
-        rv = rv ? rv : archive_put_segment(p->archive, &p->name, p->segments_end, bytes, &p->em);
-        p->segments_end += rv ? 0 : bytes.len;
-        if (!rv && p->segments_end < end) {
-            rv = advance(p, g, &p->name, p->segments_end);
-        }
+    if (file->last_time > g->time && file->last_time < time(NULL) + ARCHIVE_FUTURE_S) {
+        g->time = file->last_time;
     }
-    return rv;
 }
 
-static int put_closed(struct push *p, const struct archive_file *file)
+/* `rv` is the result of writing the file's index. */
+static int put_description(struct push *p, const struct archive_file *file, int rv)
 {
-    struct span index;
-    int rv = local_file_index(p->file, &index, &p->em);
-    rv = rv ? rv : archive_put_closed(p->archive, file, index, &p->em);
+    rv = rv ? rv : archive_put_closed(p->archive, file, &p->em);
     if (rv == E_CONTRADICTION) {
         /* The same file may be described with another predecessor: that one has expired since. */
         struct errmsg why = p->em;
         rv = compare_with_closed(p, file);
         rv = rv == E_NOTFOUND ? err_set(&p->em, E_CONTRADICTION, "%s", why.text) : rv;
     }
-    files_forget(p);
     return rv ? rv : pieces_delete_all(p, &file->name);
+}
+
+/* After an error the queue is empty, so that no later object can count as progress. */
+static int finish_oldest(struct push *p, struct progress *g)
+{
+    struct upload u;
+    int rv = queue_take(p, &u);
+    if (u.closed.name.era) {
+        rv = put_description(p, &u.closed, rv);
+    }
+    if (!rv && u.reached.era) {
+        note_time(g, &u.closed);
+        rv = advance(p, g, &u.reached, u.reached_offset);
+    }
+    archive_file_free(&u.closed);
+    if (rv) {
+        queue_cancel(p);
+    }
+    return rv;
+}
+
+static int finish_all(struct push *p, struct progress *g)
+{
+    int rv = 0;
+    while (p->queue.n) {
+        rv = finish_oldest(p, g);
+    }
+    return rv;
+}
+
+static int make_room(struct push *p, struct progress *g)
+{
+    int rv = 0;
+    while (queue_is_full(p)) {
+        rv = finish_oldest(p, g);
+    }
+    return rv;
+}
+
+static int queue_segments(struct push *p, uint64_t end, struct progress *g)
+{
+    int rv = 0;
+    while (!rv && p->segments_end < end) {
+        struct upload u = {.name = p->name, .from = p->segments_end};
+        struct span bytes = {NULL, 0};
+        rv = make_room(p, g);
+        rv = rv ? rv : local_file_segment(p->file, u.from, &bytes, &p->em);
+        p->segments_end += bytes.len;
+        if (p->segments_end < end) {
+            u.reached = p->name;
+            u.reached_offset = p->segments_end;
+        }
+        rv = rv ? rv : queue_add(p, &u, bytes);
+    }
+    return rv;
+}
+
+/* Takes over the description. */
+static int queue_index(struct push *p, struct archive_file *file, struct archive_name next,
+                       struct progress *g)
+{
+    struct span index;
+    int rv = make_room(p, g);
+    rv = rv ? rv : local_file_index(p->file, &index, &p->em);
+    if (!rv) {
+        rv = queue_add(p, &(struct upload){.name = file->name, .closed = *file, .reached = next},
+                       index);
+        file->before = file->after = NULL;
+    }
+    files_forget(p);
+    return rv;
 }
 
 static int upload_file(struct push *p, struct row_reader *in, struct progress *g)
@@ -219,22 +281,20 @@ static int upload_file(struct push *p, struct row_reader *in, struct progress *g
         return 0;
     }
     int rv = scan_file(p, &file, sum, stored);
-    rv = rv ? rv : put_segments(p, end, g);
+    rv = rv ? rv : queue_segments(p, end, g);
     if (rv || (!file.is_closed && !is_due)) {
         return rv;
     }
-    rv = file.is_closed ? put_closed(p, &file) : pieces_extend(p, &file);
+    if (file.is_closed) {
+        struct row_reader after = {.rows = in->rows, .row = in->row + 1};
+        return queue_index(p, &file, row_file(&after, ARCHIVE_FILE_Era, ARCHIVE_FILE_File), g);
+    }
+    rv = finish_all(p, g);
+    rv = rv ? rv : pieces_extend(p, &file);
     if (rv) {
         return rv;
     }
-    if (file.last_time > g->time && file.last_time < time(NULL) + ARCHIVE_FUTURE_S) {
-        g->time = file.last_time;
-    }
-    if (file.is_closed) {
-        struct row_reader after = {.rows = in->rows, .row = in->row + 1};
-        struct archive_name next = row_file(&after, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
-        return advance(p, g, &next, 0);
-    }
+    note_time(g, &file);
     p->piece_at = now;
     return advance(p, g, &file.name, file.size);
 }
@@ -254,7 +314,13 @@ int files_upload(struct push *p, bool *more)
         *more = in.row + 1 == rows.nrows && row_is_yes(&in, ARCHIVE_FILE_Closed);
         rv = *more ? 0 : upload_file(p, &in, &g);
     }
+    /* If a file cannot be read, those before it are still completed. */
     struct errmsg why = p->em;
+    int finished = finish_all(p, &g);
+    if (finished) {
+        rv = finished;
+        why = p->em;
+    }
     int recorded = record_progress(p, &g);
     p->repeated = !rv && !recorded && *more ? first : (struct archive_name){.era = 0};
     return rv ? err_set(&p->em, rv, "%s", why.text) : recorded;

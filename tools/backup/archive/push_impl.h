@@ -8,6 +8,8 @@
 #include "tools/backup/archive/local_file.h"
 #include "tools/backup/archive/upload.h"
 
+#include <pthread.h>
+#include <stdatomic.h>
 #include <string.h>
 
 /* The note that `archive set` leaves. A member that can read it has the right place and key. */
@@ -39,6 +41,35 @@ struct known_piece {
     bool is_verified; /* it was read back, and has the bytes of the local file */
 };
 
+/* Objects that are written at the same time. Each takes up to three segments of memory. */
+enum { UPLOADS_MAX = 12 };
+
+/* A segment, or the index of a closed file. */
+struct upload {
+    struct archive_name name;
+    uint64_t from;              /* where the segment begins */
+    struct archive_file closed; /* the description that follows the index; era 0: a segment */
+    /* How far the archive reaches with this object and all before it. Era 0: no further. */
+    struct archive_name reached;
+    uint64_t reached_offset;
+};
+
+struct upload_queue {
+    /* Until has_ended is set, a slot in the queue belongs to its thread. */
+    struct upload_slot {
+        struct push *push;
+        struct archive *archive; /* NULL: not opened yet */
+        pthread_t thread;
+        struct upload upload;
+        struct buf bytes;
+        atomic_bool has_ended;
+        int rv;
+        struct errmsg em;
+    } slots[UPLOADS_MAX];
+    size_t first, n;
+    atomic_bool is_canceled;
+};
+
 /* Times are those of clock_seconds. */
 struct push {
     struct node *node;
@@ -54,6 +85,7 @@ struct push {
     double resume_at;
 
     uint64_t epoch;          /* of `archive` */
+    struct place place;      /* of `archive`; the orders may change during an upload */
     struct archive *archive; /* NULL: it has not been reached */
     uint64_t moved;          /* remote_moved at `moved_at` */
     double moved_at;
@@ -67,13 +99,15 @@ struct push {
     /* push_files.c */
     struct archive_name name; /* of `file` */
     struct local_file *file;  /* NULL: none is open */
-    uint64_t segments_end;    /* the archive has the segments of that file up to here */
+    uint64_t segments_end;    /* its segments up to here are in the archive, or in the queue */
     uint32_t first_time;      /* of that file */
     bool may_be_ahead;        /* the archive may have more than the cluster has recorded */
     double piece_at;
     struct archive_name repeated; /* the first file of the last list, if that list had no end */
     struct archive_name
         searched; /* no time was found from this file on, and nothing is new since */
+
+    struct upload_queue queue; /* push_queue.c; it is empty outside of files_upload */
 
     /* push_expire.c */
     double expire_at;
@@ -127,10 +161,13 @@ struct archive_name row_file(struct row_reader *in, enum answer_column era,
 
 /* ---- push.c ---- */
 
+struct archive_access place_access(const struct place *place);
 int place_open(const struct place *place, struct archive **out, struct errmsg *em);
 int place_check(struct push *p); /* reads PLACE_NOTE */
 /* For long work, with a struct push: reports every second. False: the work is to be given up. */
 bool push_goes_on(void *arg);
+/* The same while bytes should be moving. It notices if they are not. */
+bool push_transfer_goes_on(void *arg);
 
 /* ---- push_files.c ---- */
 
@@ -139,6 +176,16 @@ int files_upload(struct push *p, bool *more);
 void files_forget(struct push *p);
 /* Finds and records the first recoverable second, from orders.untimed on. */
 int files_find_beginning(struct push *p);
+
+/* ---- push_queue.c ---- */
+
+bool queue_is_full(const struct push *p);
+/* Begins to write the object. Copies the bytes, and takes over upload->closed. */
+int queue_add(struct push *p, const struct upload *upload, struct span bytes);
+/* Waits for the oldest object, and returns its result. The caller frees upload->closed. */
+int queue_take(struct push *p, struct upload *upload);
+void queue_cancel(struct push *p); /* empties the queue */
+void queue_close(struct push *p);  /* closes its connections; call it before p->archive is closed */
 
 /* ---- push_pieces.c ---- */
 

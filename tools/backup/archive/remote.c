@@ -6,6 +6,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/client/clock.h"
 
+#include <stdatomic.h>
 #include <string.h>
 
 int remote_open(const struct archive_access *access, struct remote **out, struct errmsg *em)
@@ -25,6 +26,7 @@ int remote_open(const struct archive_access *access, struct remote **out, struct
     }
     struct remote *r = MEM_NEW(struct remote, .kind = is_s3 ? &REMOTE_S3 : &REMOTE_DIRECTORY,
                                .url = mem_printf("%.*s", (int)n, url));
+    r->meter = &r->own_meter;
     int rv = r->kind->open(r, strstr(url, "//") + 2, access, em);
     if (rv) {
         remote_close(r);
@@ -52,7 +54,7 @@ const char *remote_url(const struct remote *r)
 
 void remote_limit(struct remote *r, uint64_t rate)
 {
-    r->rate = rate;
+    r->meter->rate = rate;
 }
 
 void remote_on_tick(struct remote *r, bool (*tick)(void *arg), void *arg)
@@ -64,7 +66,12 @@ void remote_on_tick(struct remote *r, bool (*tick)(void *arg), void *arg)
 
 uint64_t remote_moved(const struct remote *r)
 {
-    return r->moved;
+    return r->meter->moved;
+}
+
+void remote_share_meter(struct remote *r, const struct remote *other)
+{
+    r->meter = other->meter;
 }
 
 bool remote_goes_on(struct remote *r)
@@ -91,19 +98,22 @@ bool remote_sleep(struct remote *r, double seconds)
 
 bool remote_pace(struct remote *r, size_t n)
 {
-    r->moved += n;
-    if (!r->rate) {
+    uint64_t rate = r->meter->rate;
+    r->meter->moved += n;
+    if (!rate) {
         return remote_goes_on(r);
     }
     /* A pause earns no more than a tenth of a second. */
-    double now = clock_seconds(), earliest = now - 0.1;
-    r->paid_for = (r->paid_for > earliest ? r->paid_for : earliest) + (double)n / (double)r->rate;
-    return remote_sleep(r, r->paid_for - now);
+    double now = clock_seconds(), earliest = now - 0.1, before = r->meter->paid_for, after;
+    do {
+        after = (before > earliest ? before : earliest) + (double)n / (double)rate;
+    } while (!atomic_compare_exchange_weak(&r->meter->paid_for, &before, after));
+    return remote_sleep(r, after - now);
 }
 
 size_t remote_portion(const struct remote *r, size_t n)
 {
-    uint64_t most = r->rate ? r->rate / 10 + 1 : 1 << 20;
+    uint64_t rate = r->meter->rate, most = rate ? rate / 10 + 1 : 1 << 20;
     return n < most ? n : (size_t)most;
 }
 

@@ -35,6 +35,9 @@ void remote_on_tick(struct remote *remote, bool (*tick)(void *arg), void *arg);
 
 /* The bytes sent and received so far. It grows during a transfer too. */
 uint64_t remote_moved(const struct remote *remote);
+/* From now on the two have one rate limit, and one count of bytes. Another thread may be using
+ * `other`, which has to stay open. */
+void remote_share_meter(struct remote *remote, const struct remote *other);
 
 /* Creates a folder directly below the URL; it may exist. In a directory, the other calls fail if
  * the first folder of their key is missing. Otherwise an empty mount point would look like an

@@ -29,15 +29,20 @@ struct remote_kind {
 
 extern const struct remote_kind REMOTE_DIRECTORY, REMOTE_S3;
 
+/* Several threads may share it. */
+struct remote_meter {
+    _Atomic uint64_t rate;   /* bytes per second; 0: no limit */
+    _Atomic double paid_for; /* the time at which the rate allows the bytes so far */
+    _Atomic uint64_t moved;
+};
+
 struct remote {
     const struct remote_kind *kind;
     char *url;       /* for messages: without parameters, and without a slash at its end */
     char *directory; /* REMOTE_DIRECTORY */
     struct s3 *s3;   /* REMOTE_S3 */
 
-    uint64_t rate;   /* bytes per second; 0: no limit */
-    double paid_for; /* the time at which the rate allows the bytes so far */
-    uint64_t moved;
+    struct remote_meter own_meter, *meter;
     bool (*tick)(void *arg);
     void *tick_arg;
     double ticked_at;

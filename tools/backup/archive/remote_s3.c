@@ -99,7 +99,7 @@ static bool s3_count_bytes(struct s3_request *q, size_t n)
         q->answer.stopped = E_CANCELED;
     }
     q->answer.moved += n;
-    if (q->answer.moved >= PROGRESS_MIN || q->remote->rate) {
+    if (q->answer.moved >= PROGRESS_MIN || q->remote->meter->rate) {
         q->answer.moved = 0;
         q->answer.moved_at = clock_seconds();
     }
