@@ -49,7 +49,8 @@ int index_walk_begin(struct index_walk *w, const void *data, size_t n, uint64_t 
     if (!cur_ok(c) || memcmp(magic, INDEX_MAGIC, 4) != 0) {
         return err_set(em, E_CORRUPT, "not an index file");
     }
-    if (version != INDEX_VERSION) {
+    w->version = version;
+    if (version != INDEX_VERSION && version != INDEX_VERSION_WITHOUT_TABLES) {
         return err_set(em, E_VERSION, "index version %u, but this holdfastd supports %d",
                        (unsigned)version, INDEX_VERSION);
     }
@@ -89,6 +90,9 @@ static void index_read_entry(struct index_walk *w, struct cur *c, struct index_r
     index_read_flags(w, c, record);
     uint64_t step = cur_lenenc(c);
     record->tail = cur_u32(c);
+    uint8_t tables = w->version == INDEX_VERSION_WITHOUT_TABLES ? STRETCH_ALL_TABLES : cur_u8(c);
+    record->concerns_all = tables == STRETCH_ALL_TABLES;
+    record->tables = cur_sub(c, record->concerns_all ? 0 : tables * sizeof(uint32_t));
     index_read_set(c, record);
     if (step < w->step || step > INT64_MAX - w->place || w->in_group == INDEX_GROUP) {
         cur_fail(c);

@@ -7,10 +7,11 @@
  *
  *     header   "HFIX" version:2 name_len:2 era:8 step:4 block:4 name crc32c:4
  *     record   len:4 crc32c:4 body         the CRC covers len and body and continues the one before
- *     body     ENTRY 1  flags:1 step:lenenc tail:4 set
+ *     body     ENTRY 1  flags:1 step:lenenc tail:4 tables set
  *              GROUP 2  flags:1 set
  *              HASH  3  xxh3:16
  *              SEAL  4  size:8 xxh3:16
+ *     tables   count:1 and as many keys of 4 bytes; missing in version 2
  *     set      flavour:1 and the bytes of gtid_set_encode; only 0 if there are no GTIDs
  *
  * - header: `step` and `block` are index_step and index_block of struct store_options.
@@ -18,6 +19,8 @@
  *   first one counts from offset 4). That is at least the header's `step`. `set` has the GTIDs
  *   between the two places. `tail` is the CRC32C of the 64 bytes before the place (fewer at the
  *   beginning of the file); it proves that the index belongs to the file.
+ *   `tables` are those whose rows were changed between the two places (storage/index_tables.h). A
+ *   count of 255 has no keys, and means that any table may be concerned.
  * - GROUP: after each 32 entries, the union of their sets.
  * - HASH: the hash of the next `block` bytes of the file, from offset 0 on.
  * - SEAL: the size of the file, and the hash of the bytes after the last whole block.
@@ -46,6 +49,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 #include "protocol/binlog/gtid.h"
+#include "storage/index_tables.h"
 #include "storage/store.h"
 
 #define INDEX_MAGIC "HFIX"
@@ -53,7 +57,10 @@
 struct XXH3_state_s;
 
 enum {
-    INDEX_VERSION = 2,
+    INDEX_VERSION = 3,
+    /* Holdfast 0.3 reads only this version, so the archive has it too. Members write the same
+     * objects there, whichever version they run. */
+    INDEX_VERSION_WITHOUT_TABLES = 2,
     INDEX_STEP = 64 << 10,
     INDEX_BLOCK = 1 << 20,
     INDEX_GROUP = 32, /* entries in a group */
@@ -78,13 +85,15 @@ struct index_builder;
 /* The output buffer of the new builder already has the header. */
 struct index_builder *index_builder_new(uint64_t era, const char *name, uint32_t step,
                                         uint32_t block);
+struct index_builder *index_builder_new_version(unsigned version, uint64_t era, const char *name,
+                                                uint32_t step, uint32_t block);
 void index_builder_free(struct index_builder *b); /* NULL is allowed */
 
-/* Continues an existing index. `limit` is a transaction end in the binlog file. The function keeps
- * the index's records up to the last entry that points to an offset at or below `limit`. It also
- * keeps the hashes after that entry, for blocks that end at or below `size`: the file has not
- * changed up to there. *kept is the number of bytes of `data` that these records have. Returns NULL
- * if nothing can be used.
+/* Continues an existing index, in its version. `limit` is a transaction end in the binlog file. The
+ * function keeps the index's records up to the last entry that points to an offset at or below
+ * `limit`. It also keeps the hashes after that entry, for blocks that end at or below `size`: the
+ * file has not changed up to there. *kept is the number of bytes of `data` that these records have.
+ * Returns NULL if nothing can be used.
  *
  * Then give the bytes of the file from index_builder_at on, and the transaction ends after
  * index_builder_place. */
@@ -127,6 +136,7 @@ enum index_kind { INDEX_END, INDEX_ENTRY = 1, INDEX_GROUP_SUM, INDEX_HASH, INDEX
 
 struct index_walk {
     struct cur c;
+    unsigned version;
     uint32_t step, block;
     uint32_t crc;
     uint64_t place;  /* binlog offset to which the last index entry that was read points */
@@ -143,6 +153,9 @@ struct index_record {
     bool vague;
     /* ENTRY: CRC32C of the binlog bytes just before the offset that the entry points to */
     uint32_t tail;
+    /* ENTRY: the keys of its tables, unless it may concern any table */
+    bool concerns_all;
+    struct cur tables;
     uint64_t size;       /* SEAL: size of the file */
     const uint8_t *hash; /* HASH, SEAL: hash of a part of the file */
     enum flavour flavour;

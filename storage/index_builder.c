@@ -22,8 +22,13 @@
 #include <string.h>
 #include <xxhash.h>
 
+/* An entry for more blocks than this names no tables. Otherwise a restart in the middle of a huge
+ * transaction would have to read all of it again. */
+enum { STRETCH_BLOCKS_MAX = 64 };
+
 struct index_builder {
     struct buf out;
+    unsigned version;
     uint32_t step, block;
     uint32_t crc;   /* CRC of the last record; the next one continues it */
     uint64_t total; /* bytes of the index so far, including `out` */
@@ -39,12 +44,13 @@ struct index_builder {
     size_t last_n;
     uint8_t kept[INDEX_TAIL]; /* the bytes before `last` */
     size_t kept_n;
-    /* bytes before this offset are needed only for the CRC of the next entry, and are not hashed */
+    /* bytes before this offset are needed only for the next entry, and are not hashed */
     uint64_t hash_from;
     XXH3_state_t *hash; /* hash so far of the block that contains `at` */
     uint8_t *full;      /* hashes of full blocks that are not written yet */
     size_t n_full, cap_full;
     uint64_t hashes_put;
+    struct stretch stretch; /* the tables in the bytes after `place` */
     /* The next fields describe the transactions that the builder has got. */
     uint64_t end;   /* the last transaction end that was given */
     uint64_t place; /* binlog offset to which the last index entry points */
@@ -121,8 +127,18 @@ static void restart_hash(struct index_builder *b)
     CHECK(XXH3_128bits_reset(b->hash) == XXH_OK);
 }
 
+/* Lets b->stretch read up to `end`, which is in the bytes given last. */
+static void read_tables(struct index_builder *b, uint64_t end)
+{
+    if (b->version != INDEX_VERSION_WITHOUT_TABLES) {
+        uint64_t from = b->at - b->last_n;
+        stretch_read(&b->stretch, from, (struct span){b->last, (size_t)(end - from)});
+    }
+}
+
 void index_builder_settle(struct index_builder *b)
 {
+    read_tables(b, b->at);
     size_t n = b->last_n < INDEX_TAIL ? b->last_n : INDEX_TAIL;
     size_t stay = b->kept_n < INDEX_TAIL - n ? b->kept_n : INDEX_TAIL - n;
     if (n > 0) {
@@ -211,9 +227,14 @@ static void put_entry(struct index_builder *b, uint64_t end)
     buf_u8(&b->out, b->vague);
     buf_lenenc(&b->out, end - b->place);
     buf_u32(&b->out, b->place_tail);
+    if (b->version != INDEX_VERSION_WITHOUT_TABLES) {
+        read_tables(b, end);
+        stretch_put(&b->stretch, end - b->place > (uint64_t)STRETCH_BLOCKS_MAX * b->block, &b->out);
+    }
     index_put_set(b, b->added);
     end_record(b, at);
     b->place = end;
+    stretch_begin(&b->stretch, end);
     if (b->added && gtid_set_union(b->group, b->added)) {
         become_vague(b); /* too many GTIDs for one set */
     }
@@ -257,12 +278,17 @@ void index_builder_put_hashes(struct index_builder *b)
 }
 
 /* Continues at the beginning of `block`. The caller gives the bytes from there again, and some
- * bytes before them that the next CRC needs. */
+ * bytes before them that the next CRC needs. The tables of the next entry are found again too, so
+ * the bytes normally begin at the last entry. */
 static void continue_at_block(struct index_builder *b, uint64_t block)
 {
     b->hash_from = block * b->block;
     b->n_full = (size_t)(block - b->hashes_put);
-    b->at = b->hash_from < INDEX_TAIL ? 0 : b->hash_from - INDEX_TAIL;
+    bool reads_tables = b->version != INDEX_VERSION_WITHOUT_TABLES && b->place < b->hash_from &&
+                        b->hash_from - b->place <= (uint64_t)STRETCH_BLOCKS_MAX * b->block;
+    uint64_t from = reads_tables ? b->place : b->hash_from;
+    b->at = from < INDEX_TAIL ? 0 : from - INDEX_TAIL;
+    stretch_begin(&b->stretch, b->place);
     b->last_n = b->kept_n = 0;
     restart_hash(b);
 }
@@ -297,13 +323,14 @@ void index_builder_seal(struct index_builder *b)
 
 /* ---- begin and end ---- */
 
-static struct index_builder *builder_new(uint32_t step, uint32_t block)
+static struct index_builder *builder_new(unsigned version, uint32_t step, uint32_t block)
 {
     CHECK(step > 0 && block >= INDEX_TAIL);
-    struct index_builder *b = MEM_NEW(struct index_builder, .out.max = INDEX_MAX, .step = step,
-                                      .block = block, .end = STORE_MAGIC, .place = STORE_MAGIC,
-                                      .hash = XXH3_createState());
+    struct index_builder *b = MEM_NEW(
+        struct index_builder, .out.max = INDEX_MAX, .version = version, .step = step,
+        .block = block, .end = STORE_MAGIC, .place = STORE_MAGIC, .hash = XXH3_createState());
     CHECK(b->hash);
+    stretch_begin(&b->stretch, b->place);
     restart_hash(b);
     return b;
 }
@@ -311,10 +338,16 @@ static struct index_builder *builder_new(uint32_t step, uint32_t block)
 struct index_builder *index_builder_new(uint64_t era, const char *name, uint32_t step,
                                         uint32_t block)
 {
-    struct index_builder *b = builder_new(step, block);
+    return index_builder_new_version(INDEX_VERSION, era, name, step, block);
+}
+
+struct index_builder *index_builder_new_version(unsigned version, uint64_t era, const char *name,
+                                                uint32_t step, uint32_t block)
+{
+    struct index_builder *b = builder_new(version, step, block);
     size_t name_len = strlen(name);
     buf_str(&b->out, INDEX_MAGIC);
-    buf_u16(&b->out, INDEX_VERSION);
+    buf_u16(&b->out, (uint16_t)version);
     buf_u16(&b->out, (uint16_t)name_len);
     buf_u64(&b->out, era);
     buf_u32(&b->out, step);
@@ -432,7 +465,7 @@ struct index_builder *index_builder_load(const void *data, size_t n, uint64_t er
     if (index_walk_begin(&w, data, n, era, name, NULL) || w.step != step || w.block != block) {
         return NULL;
     }
-    struct index_builder *b = builder_new(step, block);
+    struct index_builder *b = builder_new(w.version, step, block);
     struct index_walk good = w;
     while (index_walk_next(&w, &record, NULL) == 1 && record.kind != INDEX_SEAL) {
         if (record.kind == INDEX_ENTRY) {

@@ -403,7 +403,7 @@ void reader_jump(struct reader *r)
     forget_jump(r);
 }
 
-static void note_skipped(struct reader *r)
+void reader_note_skipped(struct reader *r)
 {
     r->skipped = true;
     r->skipped_end = r->at;
@@ -483,7 +483,7 @@ int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *sh
         rv = event_gtid_read(&r->format, event, h.size, &g, em);
         if (!rv && r->jump.offset > r->at) {
             reader_jump(r); /* leave out all transactions from this one up to r->jump */
-            note_skipped(r);
+            reader_note_skipped(r);
             *show = false;
             return 0;
         }
@@ -516,7 +516,7 @@ int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *sh
     }
     if (where == TXN_END && r->leaving_out) {
         r->leaving_out = false;
-        note_skipped(r);
+        reader_note_skipped(r);
     } else if (where == TXN_END && wanted && r->have && r->txn.gtid.flavour == FLAVOUR_MYSQL) {
         rv = gtid_set_add(r->have, &r->txn.gtid);
         return rv ? err_set(em, rv, "the replica's GTID set has too many parts") : 0;

@@ -140,6 +140,12 @@ int reader_next_piece(struct reader *reader, size_t max, const uint8_t **bytes, 
  * it again if reader_may_retry says so. */
 int reader_read_whole(struct reader *reader, struct reader_event *event, struct errmsg *em);
 
+/* For a reader by position: may leave out transactions that only change rows of other tables than
+ * these (protocol/binlog/pattern.h; the list must stay valid). It does so between two transactions,
+ * where the file's index allows it, and reports that as it does for those that a replica has. Call
+ * it before each read. Returns the bytes of index that it has read. */
+size_t reader_skip_other_tables(struct reader *reader, const char *patterns);
+
 /* Frees the buffer while the reader is idle. The last event is not valid any more. */
 void reader_free_buffer(struct reader *reader);
 

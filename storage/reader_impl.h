@@ -1,6 +1,6 @@
 /* reader_impl.h: private to storage/reader*.c and search.c: the struct of a reader, and the
- * functions that these files share. They call each other downwards only: reader_open.c and
- * reader_run.c, reader.c, then reader_position.c and reader_window.c. */
+ * functions that these files share. They call each other downwards only: reader_open.c,
+ * reader_run.c and reader_tables.c, reader.c, then reader_position.c and reader_window.c. */
 #ifndef HOLDFAST_STORAGE_READER_IMPL_H
 #define HOLDFAST_STORAGE_READER_IMPL_H
 
@@ -92,6 +92,11 @@ struct reader {
         /* the bytes between these offsets have been checked against their hashes */
         uint64_t from, to;
     } hashes;
+    struct { /* The parts of the file that concern only other tables; see reader_tables.c. */
+        uint64_t ordinal; /* of the file for which they were found; 0: none */
+        struct buf parts;
+        size_t next;
+    } others;
     bool skipped;
     char skipped_file[STORE_NAME_SIZE];
     uint64_t skipped_end;
@@ -128,6 +133,8 @@ int reader_find_jump(struct reader *r, struct errmsg *em);
 int reader_find_position(struct reader *r, uint64_t position, struct errmsg *em);
 /* Continues at r->jump. */
 void reader_jump(struct reader *r);
+/* Notes that transactions were left out up to r->at. */
+void reader_note_skipped(struct reader *r);
 int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *show,
                 struct errmsg *em);
 /* Sets r->jump to the last indexed offset at or below `limit`, if there is one, and r->jump_state

@@ -31,6 +31,7 @@ void reader_close(struct reader *r)
         gtid_set_free(r->held);
         gtid_set_free(r->run_gtids);
         buf_free(&r->run_sizes);
+        buf_free(&r->others.parts);
         mem_free(r->unreached);
         mem_free(r);
     }

@@ -80,6 +80,18 @@ static void file_check_end(struct file_check *c)
     c->path = NULL;
 }
 
+/* The new index is compared with the one on disk, so it has to be of the same version. */
+static unsigned version_on_disk(const struct file_check *c)
+{
+    LOCAL_STR(path) = index_path(c->index_dir, c->file->era, c->file->name);
+    LOCAL_BUF(have, INDEX_MAX);
+    struct index_walk w;
+    return env_read_file(c->env, path, &have, NULL) ||
+                   index_walk_begin(&w, have.data, have.len, c->file->era, c->file->name, NULL)
+               ? INDEX_VERSION
+               : w.version;
+}
+
 /* Compares the index on disk with the new one. For a sealed file both are complete; otherwise one
  * may be longer. */
 static enum verify_verdict compare_indexes(const struct file_check *c, const struct buf *have,
@@ -280,8 +292,8 @@ static void verify_step(struct verify *v)
     if (!c->file) {
         const struct verify_file *f = c->file = &v->files[v->at];
         c->path = dirs_file(v->binlog_dir, f->era, f->name);
-        c->builder = index_builder_new(f->era, f->name, v->options.index_step,
-                                       v->options.index_block);
+        c->builder = index_builder_new_version(version_on_disk(c), f->era, f->name,
+                                               v->options.index_step, v->options.index_block);
         rv = scan_open(c->env, c->path, c->builder, STORE_MAGIC, f->size, &c->scan, &r->em);
     }
     rv = rv ? rv : scan_step(c->scan, STEP, &r->em);

@@ -6,8 +6,8 @@
  * file is sealed. A checkpoint also writes the hashes of whole blocks in an open transaction.
  *
  * When the daemon starts, the index is cut to the checkpoint. Then the end of the file, which the
- * index does not cover, is scanned. If none of the index was lost, that is at most about a step and
- * a block (storage/index.h), however large the transactions are.
+ * index does not cover, is scanned. If none of the index was lost, that is about a step and a block
+ * (storage/index.h), and at most 64 blocks of an open transaction, however large that is.
  *
  * Failure modes: a failed call on the index terminates the process, as it does for the file itself.
  * If the index is missing or torn, or does not match its file, it is rebuilt at startup. If the

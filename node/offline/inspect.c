@@ -392,7 +392,12 @@ static int print_index(const struct buf *b)
     while (!rv && (rv = index_walk_next(&walk, &r, &em)) == 1) {
         LOCAL_GTIDS(set) = r.flavour == FLAVOUR_NONE ? NULL : gtid_set_new(r.flavour);
         switch (r.kind) {
-        case INDEX_ENTRY: printf("place=%" PRIu64 " tail=%08" PRIx32, walk.place, r.tail); break;
+        case INDEX_ENTRY:
+            printf("place=%" PRIu64 " tail=%08" PRIx32, walk.place, r.tail);
+            if (!r.concerns_all) {
+                printf(" tables=%zu", cur_left(&r.tables) / sizeof(uint32_t));
+            }
+            break;
         case INDEX_GROUP_SUM: printf("group"); break;
         case INDEX_HASH: printf("hash of block %" PRIu64, walk.hashes); break;
         default: printf("seal size=%" PRIu64, r.size); break;

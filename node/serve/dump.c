@@ -209,6 +209,9 @@ static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
         int rv = dump_put_piece(d, max, em);
         return rv ? rv : 1;
     }
+    if (d->search_tables) {
+        d->examined += reader_skip_other_tables(d->reader, d->search_tables);
+    }
     int rv = send_next_run(d, max, em);
     if (rv) {
         return rv;

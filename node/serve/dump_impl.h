@@ -63,6 +63,7 @@ struct dump {
     /* The client is `holdfast log` or `holdfast undo`, and no replica: the loop does not hear of
      * it. It gets each transaction of all eras once. */
     bool is_search;
+    char *search_tables; /* it needs no rows of other tables than these; NULL: it needs all */
     uint32_t server_id;
     char uuid[UUID_TEXT_SIZE];
     uint64_t period;     /* heartbeat interval, ns; 0: no heartbeats */
@@ -93,7 +94,7 @@ struct dump {
     struct reader_event large;
     size_t holds;    /* bytes of memory for a large event that it is in the middle of; 0: none */
     uint64_t fed_at; /* offset of the last event that the filter got */
-    size_t examined; /* bytes that the filter has got in this turn of the worker's loop */
+    size_t examined; /* bytes that the filter has got, and of indexes, in this turn of the loop */
     struct env_timer pause; /* ends the pause after such a turn */
 
     /* Event types that this replica may not get as they are stored. Transactions with such events

@@ -341,6 +341,7 @@ void dump_free(struct dump *d)
         gtid_set_free(d->state);
         gtid_set_free(d->until_all);
         mem_free(d->until);
+        mem_free(d->search_tables);
         filter_free(d->filter);
         buf_free(&d->scratch);
         mem_free(d);
@@ -427,6 +428,7 @@ static struct dump *read_request(struct session *s, const struct binlog_dump *as
     d->annotate = asked->flags & DUMP_ANNOTATE_ROWS;
     if (search_position_of(s)) {
         d->is_search = true;
+        d->search_tables = mem_str(sql_vars_get(s->sql.vars, "holdfast_search_tables"));
         d->position = search_position_of(s);
         d->non_block = asked->flags & DUMP_NON_BLOCK;
         return d;

@@ -50,6 +50,29 @@ bool pattern_next(const char **patterns, struct pattern_part *db, struct pattern
     return begin < end;
 }
 
+bool pattern_has_wildcard(struct pattern_part part)
+{
+    while (part.begin < part.end && !strchr("*%?", *part.begin)) {
+        part.begin++;
+    }
+    return part.begin < part.end;
+}
+
+static void append_name(struct buf *list, const char *name)
+{
+    for (; *name; name++) {
+        buf_u8(list, (uint8_t)(strchr(",. *%`\"'\\", *name) ? '?' : *name));
+    }
+}
+
+void pattern_append(struct buf *list, const char *db, const char *table)
+{
+    buf_str(list, list->len ? "," : "");
+    append_name(list, db);
+    buf_str(list, table ? "." : ".*");
+    append_name(list, table ? table : "");
+}
+
 bool table_list_has(const struct table_list *list, const char *db, const char *table)
 {
     struct pattern_part d, t;

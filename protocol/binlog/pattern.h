@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_PROTOCOL_BINLOG_PATTERN_H
 #define HOLDFAST_PROTOCOL_BINLOG_PATTERN_H
 
+#include "protocol/base/buf.h"
 #include "protocol/base/err.h"
 
 #include <stdbool.h>
@@ -20,6 +21,13 @@ struct pattern_part {
 
 /* Takes the next pattern from a list, and splits it at its dot. False: the list has ended. */
 bool pattern_next(const char **patterns, struct pattern_part *db, struct pattern_part *table);
+
+bool pattern_has_wildcard(struct pattern_part part);
+
+/* Appends a pattern for this table to a list; if `table` is NULL, for all tables of the database. A
+ * character that a list cannot have becomes a wildcard, so the pattern may match other tables too.
+ */
+void pattern_append(struct buf *list, const char *db, const char *table);
 
 /* If `table` is NULL: may a table of this database match? */
 bool table_list_has(const struct table_list *list, const char *db, const char *table);

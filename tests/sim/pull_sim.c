@@ -10,7 +10,8 @@ enum { IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17 }; /* place of the in-use bit, whic
 static void put_index(const struct history *h, size_t file, uint64_t era, struct span bytes,
                       struct buf *out)
 {
-    struct index_builder *b = index_builder_new(era, h->files[file]->name, INDEX_STEP, INDEX_BLOCK);
+    struct index_builder *b = index_builder_new_version(
+        INDEX_VERSION_WITHOUT_TABLES, era, h->files[file]->name, INDEX_STEP, INDEX_BLOCK);
     index_builder_bytes(b, bytes.data, bytes.len);
     for (size_t i = h->files[file]->first_txn; i < h->n_txns && h->txns[i].file == file; i++) {
         index_builder_txn(b, &(struct store_txn){.end = h->txns[i].end, .gtid = h->txns[i].gtid});

@@ -207,7 +207,13 @@ def test_rotten_bytes_are_left_to_another_member(world):
     stored.write_bytes(s3.read(*s3.keys("/index")))
     need_program("zstd")
     world.run("zstd", "-d", stored)
-    assert stored.with_suffix("").read_bytes() == index
+
+    # So small a file has no entries. The two differ only in the version, and in the CRCs that continue from it.
+    def without_crcs(data):
+        return data[:4], data[6:-37], data[-33:-29], data[-25:]
+
+    archived = stored.with_suffix("").read_bytes()
+    assert (archived[4], index[4]) == (2, 3) and without_crcs(archived) == without_crcs(index)
 
 
 @flavours(full=MARIADB)

@@ -5,12 +5,16 @@
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
+#include "protocol/binlog/pattern.h"
+#include "protocol/binlog/query.h"
+#include "protocol/binlog/table_map.h"
 #include "storage/reader.h"
 #include "storage/verify.h"
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"
 #include "tests/unit/unit.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -856,7 +860,93 @@ static void the_state_at_each_place_is_known(void)
     }
 }
 
-UNIT_MAIN("index", UNIT_TEST(whatever_pieces_come_the_index_is_the_same),
+/* ---- the tables of each entry ---- */
+
+/* May a search for these tables need the event? This reads it as the commands do. */
+static bool may_need_event(const struct event_format *format, const uint8_t *event, size_t n,
+                           const char *patterns)
+{
+    char db[TABLE_MAP_NAME_SIZE], table[TABLE_MAP_NAME_SIZE];
+    struct cur rest, db_name, table_name;
+    struct event_query q;
+    switch (event[4]) {
+    case EVENT_TABLE_MAP:
+        UNIT_INT(table_map_read_head(format, event, n, &rest, &db_name, &table_name, NULL), 0);
+        cur_text(&db_name, cur_left(&db_name), db, sizeof db);
+        cur_text(&table_name, cur_left(&table_name), table, sizeof table);
+        return table_list_has(&(struct table_list){patterns, true}, db, table);
+    case EVENT_QUERY:
+        UNIT_INT(event_query_read(format, event, n, &q, NULL), 0);
+        return query_kind(&q) != QUERY_CONTROL && query_kind(&q) != QUERY_ROLLBACK;
+    case EVENT_QUERY_COMPRESSED:
+    case EVENT_EXECUTE_LOAD_QUERY:
+    case EVENT_TRANSACTION_PAYLOAD:
+    case EVENT_INCIDENT: return true;
+    default: return false;
+    }
+}
+
+/* Reads the first file. Returns the number of events that were left out. */
+static size_t search_tables(struct fix *f, const char *patterns)
+{
+    const struct binlog *b = f->b[0];
+    struct reader *r;
+    struct reader_event ev;
+    size_t left_out = 0, n;
+    const uint8_t *fde;
+    UNIT_INT(reader_open_once(&f->sub, 1, b->name, STORE_MAGIC, &r, NULL), 0);
+    for (size_t i = 0; i < b->n_events; i++) {
+        (void)reader_skip_other_tables(r, patterns);
+        UNIT_INT(reader_next(r, &ev, NULL), 1);
+        UNIT_TRUE(ev.skipped == (ev.start != b->events[i].start));
+        for (; i < b->n_events && b->events[i].start != ev.start; i++, left_out++) {
+            const struct binlog_event *e = &b->events[i];
+            UNIT_TRUE(!may_need_event(reader_format(r, &fde, &n), b->bytes + e->start,
+                                      e->end - e->start, patterns));
+        }
+        UNIT_TRUE(!ev.skipped || (b->events[i - 1].boundary && ev.skipped_end == ev.start));
+    }
+    reader_close(r);
+    return left_out;
+}
+
+/* Searches for the table of each TABLE_MAP event, in four spellings. */
+static void search_each_table(struct fix *f, size_t most)
+{
+    for (const struct binlog_event *e = f->b[0]->events; e < f->b[0]->events + f->b[0]->n_events;
+         e++) {
+        const char *db = (const char *)f->b[0]->bytes + e->start + EVENT_HEADER_SIZE + 9;
+        const char *table = e->type == EVENT_TABLE_MAP ? db + strlen(db) + 2 : NULL;
+        for (int form = 0; table && form < 4; form++) {
+            LOCAL_STR(pattern) = mem_printf("no.such,%s.%s", form == 1 ? "*" : db,
+                                            form == 2 ? "?*" : table);
+            for (char *c = pattern; form == 3 && *c; c++) {
+                *c = (char)toupper(*c);
+            }
+            UNIT_TRUE(search_tables(f, pattern) <= most);
+        }
+    }
+}
+
+static void a_search_passes_over_other_tables_and_nothing_else(void)
+{
+    static const char *const samples[] = {"mysql-9.7-all-events", "mysql-5.6-all-events",
+                                          "mariadb-10.11-all-events", "mariadb-11.8-all-events"};
+    for (size_t i = 0; i < sizeof samples / sizeof *samples; i++) {
+        struct fix f;
+        open_fix(&f, samples[i], &(struct store_options){.index_step = 1}, samples[i], 1);
+        size_t most = search_tables(&f, "");
+        UNIT_TRUE(most > 10);
+        UNIT_TRUE(search_tables(&f, "*") < 10); /* transactions without rows */
+        search_each_table(&f, most);
+        UNIT_INT(env_unlink(f.loop, f.path, NULL), 0);
+        UNIT_UINT(search_tables(&f, ""), 0);
+        close_fix(&f);
+    }
+}
+
+UNIT_MAIN("index", UNIT_TEST(a_search_passes_over_other_tables_and_nothing_else),
+          UNIT_TEST(whatever_pieces_come_the_index_is_the_same),
           UNIT_TEST(starts_with_an_index_are_those_without),
           UNIT_TEST(what_is_passed_over_is_not_read), UNIT_TEST(no_flipped_bit_makes_a_start_wrong),
           UNIT_TEST(an_index_of_other_bytes_is_not_used), UNIT_TEST(a_damaged_file_gets_no_index),

@@ -60,8 +60,8 @@ int made_put_as(struct archive *a, unsigned number, const struct archive_file *f
         size_t n = bytes.len - at < ARCHIVE_SEGMENT ? bytes.len - at : ARCHIVE_SEGMENT;
         rv = archive_put_segment(a, &file->name, at, (struct span){bytes.data + at, n}, em);
     }
-    struct index_builder *builder = index_builder_new(file->name.era, file->name.file, INDEX_STEP,
-                                                      INDEX_BLOCK);
+    struct index_builder *builder = index_builder_new_version(
+        INDEX_VERSION_WITHOUT_TABLES, file->name.era, file->name.file, INDEX_STEP, INDEX_BLOCK);
     index_builder_bytes(builder, bytes.data, bytes.len);
     index_builder_settle(builder);
     index_builder_seal(builder);

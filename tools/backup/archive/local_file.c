@@ -44,7 +44,8 @@ int local_file_open(const char *data_dir, const struct archive_name *name, struc
     *out = MEM_NEW(struct local_file, .path = mem_str(path), .fd = fd,
                    .sums = mem_new(sizeof(uint32_t)), .window.max = EVENT_SIZE_MAX + WINDOW,
                    .segment.max = ARCHIVE_SEGMENT,
-                   .index = index_builder_new(name->era, name->file, INDEX_STEP, INDEX_BLOCK));
+                   .index = index_builder_new_version(INDEX_VERSION_WITHOUT_TABLES, name->era,
+                                                      name->file, INDEX_STEP, INDEX_BLOCK));
     event_format_init(&(*out)->format, FLAVOUR_NONE, CHECKSUM_NONE);
     txn_init(&(*out)->txn);
     return 0;
