@@ -108,6 +108,7 @@ static const struct ddl *find_later_ddl(struct log_columns *c, const struct log_
     struct log_item item;
     if (!c->scout) {
         c->scout = log_reader_open(c->r, &(struct log_start){.place = &txn->place}, false);
+        log_reader_want_tables(c->scout, "");
     }
     while (c->scout && log_reader_next(c->scout, &item)) {
         if (item.kind == LOG_BEGIN) {
@@ -125,7 +126,9 @@ static const struct ddl *find_later_ddl(struct log_columns *c, const struct log_
 
 void log_columns_pass(struct log_columns *c, const struct log_item *item)
 {
-    if (item->kind == LOG_END && c->scout && places_are_equal(&item->txn->place, &c->scouted)) {
+    /* The caller's reader may have left out the scout's last transaction. */
+    if (c->scout && (item->kind == LOG_BEGIN || item->kind == LOG_END) &&
+        log_place_compare(&item->txn->place, &c->scouted) >= (item->kind == LOG_BEGIN)) {
         recall_scout(c);
     }
     if (!item_is_ddl(item)) {

@@ -267,6 +267,9 @@ static void begin_transaction(struct search *s, const struct log_txn *txn)
     if (txn->time >= o->since) { /* an older time stays where the transaction before it is */
         if (!s->is_open) {
             note_oldest(s, txn);
+            /* Not earlier, because a transaction of any table may be the one that opens the range.
+             */
+            log_reader_want_tables(s->reader, o->tables);
         }
         s->is_open = true;
         s->is_inside = !o->until || txn->time <= o->until;
@@ -349,7 +352,9 @@ static void say_nothing_found(const struct search *s)
     char from[LOG_TIME_SIZE], to[LOG_TIME_SIZE];
     log_time_text(s->searched ? s->first_time : o->since, from);
     log_time_text(s->searched ? s->last_time : o->until, to);
-    if (s->searched) {
+    if (s->searched && log_reader_has_skipped(s->reader)) {
+        report_note("nothing found from %s to %s UTC%s", from, to, o->since ? "" : ". " OLDER_ONES);
+    } else if (s->searched) {
         report_note("nothing found in %" PRIu64 " transaction%s from %s to %s UTC%s", s->searched,
                     s->searched == 1 ? "" : "s", from, to, o->since ? "" : ". " OLDER_ONES);
     } else {

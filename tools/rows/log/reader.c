@@ -389,6 +389,18 @@ void log_reader_close(struct log_reader *reader)
     }
 }
 
+void log_reader_want_tables(struct log_reader *reader, const char *patterns)
+{
+    if (reader) {
+        log_stream_want_tables(&reader->stream, patterns);
+    }
+}
+
+bool log_reader_has_skipped(const struct log_reader *reader)
+{
+    return reader->stream.has_skipped;
+}
+
 bool log_reader_began_at_oldest(const struct log_reader *reader)
 {
     return reader->stream.began_at_oldest;

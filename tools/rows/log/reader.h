@@ -88,6 +88,12 @@ void log_reader_close(struct log_reader *reader); /* NULL is allowed */
  * goes on with what was committed since. */
 bool log_reader_next(struct log_reader *reader, struct log_item *item);
 
+/* From now on the reader may leave out transactions that only change rows of other tables than
+ * these (protocol/binlog/pattern.h; NULL: it leaves out none). It returns all others completely,
+ * and never leaves out DDL, other statements or incidents. */
+void log_reader_want_tables(struct log_reader *reader, const char *patterns);
+bool log_reader_has_skipped(const struct log_reader *reader); /* has it left out any? */
+
 /* Did the reader begin with the oldest transaction that the cluster has? */
 bool log_reader_began_at_oldest(const struct log_reader *reader);
 

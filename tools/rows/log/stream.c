@@ -12,6 +12,7 @@
 #include "tools/rows/log/stream.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/base/mem.h"
 #include "protocol/wire/command.h"
 #include "storage/store.h"
 #include "tools/common/client/progress.h"
@@ -21,7 +22,11 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { RECONNECT_S = 30, RETRY_US = 200000 };
+enum {
+    RECONNECT_S = 30,
+    RETRY_US = 200000,
+    TABLES_MAX = 8000 /* bytes of a list of tables; with a longer one, nothing is left out */
+};
 
 /* ---- where to begin ---- */
 
@@ -111,6 +116,17 @@ void log_stream_close(struct log_stream *s)
     node_close(&s->node);
     explicit_bzero(s->node.password, sizeof s->node.password);
     buf_free(&s->format_event);
+    mem_free(s->tables);
+}
+
+void log_stream_want_tables(struct log_stream *s, const char *patterns)
+{
+    patterns = patterns && strlen(patterns) <= TABLES_MAX ? patterns : NULL;
+    if (patterns && s->tables ? strcmp(patterns, s->tables) != 0 : patterns != s->tables) {
+        mem_free(s->tables);
+        s->tables = mem_str(patterns);
+        s->is_outdated = true;
+    }
 }
 
 /* ---- the connection ---- */
@@ -159,6 +175,9 @@ static void request_dump(struct log_stream *s)
                "SET @holdfast_search_from = %" PRIu64 ", @source_binlog_checksum = 'NONE', "
                "@mariadb_slave_capability = 4, @source_heartbeat_period = 500000000",
                s->next.offset);
+    if (s->tables) { /* a node of version 0.3 ignores it, and sends everything */
+        sql_literal(&sql, ", @holdfast_search_tables = ", s->tables);
+    }
     rv = rv ? rv : node_try(&s->node, buf_cstr(&sql), &answer);
     if (rv) {
         bool may_pass = rv == OUTCOME_UNREACHABLE || error_passes(s->node.error_number);
@@ -185,6 +204,10 @@ static int take_rotate(struct log_stream *s, struct span event, struct errmsg *e
                                event.len, &rotate, em);
     if (!rv) {
         const char *file = store_split_name(rotate.name, &s->next.era);
+        if (!strcmp(file, s->next.file) && rotate.pos > s->next.offset) {
+            s->bytes_read += rotate.pos - s->next.offset;
+            s->has_skipped = s->tables != NULL;
+        }
         snprintf(s->next.file, sizeof s->next.file, "%.*s", LOG_FILE_SIZE - 1, file);
         s->next.offset = rotate.pos;
     }
@@ -229,6 +252,10 @@ static int take_event(struct log_stream *s, struct span event, struct errmsg *em
 bool log_stream_next(struct log_stream *s, struct span *event)
 {
     struct errmsg em;
+    if (s->is_outdated) {
+        s->is_outdated = false;
+        node_close(&s->node);
+    }
     while (run_ok(s->r)) {
         if (!s->next.era) {
             find_start(s, "");

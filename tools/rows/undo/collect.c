@@ -1,9 +1,9 @@
 /* collect.c: reads the mistake from the binlog, and everything after it.
  *
  * Happy path: the changes of the named transactions go to mistake.c. Later changes of the same
- * tables tell mistake.c where those rows are now. The reading ends only when the node has all that
- * the source has committed, because a DDL statement that is still on its way could make the undo
- * wrong.
+ * tables tell mistake.c where those rows are now; the node may leave out those of other tables. The
+ * reading ends only when the node has all that the source has committed, because a DDL statement
+ * that is still on its way could make the undo wrong.
  *
  * Failure modes: the binlog does not have enough information, or a table was altered: the undo is
  * refused. */
@@ -266,6 +266,9 @@ static void take_item(struct undo *u, struct log_item *item)
     case LOG_END:
         if (u->in_mistake && item->txn->is_xa_prepare) {
             refuse_xa(u, item->txn);
+        }
+        if (u->in_mistake && txn_names_all_found(u->names)) {
+            tables_tell_reader(u, u->reader);
         }
         u->in_mistake = false;
         break;

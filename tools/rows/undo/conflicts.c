@@ -196,6 +196,7 @@ static void find_causes(struct undo *u)
     const char *own = (const char *)u->committed.data; /* our transactions, in their order */
     size_t next_own = 0;
     bool is_ours = false;
+    tables_tell_reader(u, reader);
     while (reader && log_reader_next(reader, &item)) {
         if (item.kind == LOG_BEGIN) {
             char name[LOG_NAME_SIZE];

@@ -6,6 +6,8 @@
 
 #include "protocol/binlog/pattern.h"
 
+#include "protocol/binlog/pattern.h"
+
 #include <strings.h>
 
 struct table *table_find(const struct undo *u, const char *db, const char *name)
@@ -16,6 +18,15 @@ struct table *table_find(const struct undo *u, const char *db, const char *name)
         t = t->next;
     }
     return t;
+}
+
+void tables_tell_reader(const struct undo *u, struct log_reader *reader)
+{
+    LOCAL_BUF(list, RUN_TEXT_MAX);
+    for (const struct table *t = u->tables; t; t = t->next) {
+        pattern_append(&list, t->db, t->name);
+    }
+    log_reader_want_tables(reader, list.err ? NULL : buf_cstr(&list));
 }
 
 struct table *table_by_number(const struct undo *u, unsigned number)

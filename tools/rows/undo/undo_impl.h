@@ -251,6 +251,8 @@ struct table *table_find(const struct undo *u, const char *db, const char *name)
 struct table *table_by_number(const struct undo *u, unsigned number);
 /* Finds the table, or adds it with its schema. */
 struct table *table_get(struct undo *u, const char *db, const char *name);
+/* Lets the reader leave out the rows of all tables that table_find does not find now. */
+void tables_tell_reader(const struct undo *u, struct log_reader *reader);
 /* Makes it one of the tables to undo. If that is impossible, sets t->refusal. */
 void table_begin(struct undo *u, struct table *t, const struct log_item *first);
 void table_note_refusal(struct table *t, const char *reason, const char *fmt, ...) PRINTF_LIKE(3);
