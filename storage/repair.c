@@ -12,6 +12,7 @@
 #include "storage/dirs.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,6 +23,7 @@ struct repair {
     void (*done)(void *owner, int status, const char *why);
     void *owner;
     char *binlog_dir;
+    char *bookmark; /* its path; NULL: none is kept */
     bool busy, closed;
     /* While `busy`, the following fields belong to the thread. */
     struct repair_file file;
@@ -115,6 +117,17 @@ static void repair_drop_patches(struct repair *r)
     r->n_patches = 0;
 }
 
+/* Nothing is synced, and errors are ignored: without a valid bookmark, some files are only checked
+ * earlier than necessary. */
+static void repair_write_bookmark(struct repair *r)
+{
+    LOCAL_FILE(file);
+    LOCAL_STR(name) = mem_printf("%" PRIu64 "/%s", r->file.era, r->file.name);
+    if (!env_open(r->env, r->bookmark, ENV_WRITE | ENV_CREATE, &file, NULL)) {
+        (void)env_pwrite(file, name, strlen(name) + 1, 0, NULL);
+    }
+}
+
 static void repair_on_step_done(struct env_msg *msg);
 
 static void repair_run_step(struct env_msg *msg)
@@ -122,6 +135,9 @@ static void repair_run_step(struct env_msg *msg)
     struct repair *r = CONTAINER_OF(msg, struct repair, step);
     if (r->at == 0) { /* the last pass may have been abandoned */
         repair_drop_patches(r);
+    }
+    if (r->at == 0 && r->bookmark) {
+        repair_write_bookmark(r);
     }
     r->status = repair_do_step(r);
     if (r->status != REPAIR_MORE) {
@@ -140,6 +156,7 @@ static void repair_run_stop(struct env_msg *msg)
 static void repair_free(struct repair *r)
 {
     mem_free(r->binlog_dir);
+    mem_free(r->bookmark);
     mem_free(r->path);
     mem_free(r->patches);
     mem_free(r);
@@ -184,6 +201,17 @@ void repair_check(struct repair *r)
 void repair_take(struct repair *r, const uint8_t *piece)
 {
     repair_post_step(r, mem_dup(piece, repair_piece_size(r)));
+}
+
+void repair_keep_bookmark(struct repair *r, const char *data_dir, struct repair_file *last)
+{
+    LOCAL_BUF(text, 2 * FILELIST_NAME_SIZE);
+    r->bookmark = mem_printf("%s/scrub", data_dir);
+    *last = (struct repair_file){.era = 0};
+    if (!env_read_file(r->loop, r->bookmark, &text, NULL)) {
+        snprintf(last->name, sizeof last->name, "%s",
+                 store_split_name(buf_cstr(&text), &last->era));
+    }
 }
 
 void repair_select(struct repair *r, const struct repair_file *file)

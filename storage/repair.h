@@ -26,6 +26,10 @@ struct repair *repair_open(struct env *loop, const char *data_dir, const char *t
                            void (*done)(void *owner, int status, const char *why), void *owner);
 void repair_close(struct repair *repair); /* waits for the current step; done() is not called */
 
+/* From now on, the name of each file is written to DATA/scrub when a pass over it begins. *last
+ * gets the name that is there now; era 0: none. Call it at the start, because it blocks. */
+void repair_keep_bookmark(struct repair *repair, const char *data_dir, struct repair_file *last);
+
 /* Begins a pass over this file. All steps of a pass are of the same kind. */
 void repair_select(struct repair *repair, const struct repair_file *file);
 uint64_t repair_offset(const struct repair *repair); /* of the next piece */

@@ -1,9 +1,13 @@
 /* scrub.c: reads the Raft log and the binlog files in the background, so that damage is found while
  * other copies still exist.
  *
- * Happy path: a minute after startup, and then every scrub_interval, each binlog file is compared
- * with the checksum in the replicated state, at 16 MiB/s. The log is small and matters more, so it
- * is checked every ten minutes, one segment each second.
+ * Happy path: a pass over the binlog files begins a minute after startup, and then every
+ * scrub_interval. It compares each file with the checksum in the replicated state, at a rate that
+ * lets it end within half of that interval. The log is small and matters more, so it is checked
+ * every ten minutes, one segment each second.
+ *
+ * The file DATA/scrub names the file that is being checked. After a restart the files from there on
+ * come first. Otherwise a node that restarts often would only ever check its oldest files.
  *
  * Failure modes: a damaged binlog file is reported to the store, and refetch.c repairs it. For the
  * log see raft/core/io_scrub.c. */
@@ -20,20 +24,25 @@
 enum {
     FIRST_PASS_S = 60,
     LOG_INTERVAL_S = 600,
-    PIECE_PAUSE_MS = 16 /* between two reads of REPAIR_PIECE bytes */
+    /* From one read of REPAIR_PIECE bytes to the next: 16 to 256 MiB/s. Each wakes the loop. */
+    PIECE_MAX_US = 16000,
+    PIECE_MIN_US = 1000
 };
 
 struct pass {
     bool running, is_first;
-    uint64_t ended_at;
+    uint64_t began_at;
 };
 
 struct scrub {
     struct cluster *cluster;
     struct pass log, files;
     struct repair *reader;
-    struct repair_file file; /* the one being checked; era 0: none yet in this pass */
-    struct binlog_end last;  /* the newest file when the pass began */
+    struct repair_file file;   /* the one being checked */
+    struct binlog_end last;    /* the newest file when the pass began */
+    struct repair_file resume; /* the name that DATA/scrub had at the start; era 0: none */
+    uint64_t piece_us;         /* from one read to the next; chosen anew at each tick */
+    uint64_t read_at;          /* when the last read was due */
     struct env_timer pause;
 };
 
@@ -50,15 +59,22 @@ bool cluster_file_facts(const struct cluster *c, size_t at, struct repair_file *
     return file->sum != 0;
 }
 
-static void scrub_end_pass(struct scrub *s, struct pass *pass)
+static uint64_t scrub_piece_us(const struct state *state)
 {
-    *pass = (struct pass){.ended_at = env_now(s->cluster->loop)};
+    size_t first = filelist_first_local(state->files);
+    uint64_t bytes = filelist_bytes_from(state->files, first) + state->boundary;
+    uint64_t pieces = bytes / REPAIR_PIECE + (filelist_count(state->files) - first) + 1;
+    uint64_t us = setting_number(state, SETTING_ID_scrub_interval) * 1000000 / 2 / pieces;
+    return us < PIECE_MIN_US ? PIECE_MIN_US : us > PIECE_MAX_US ? PIECE_MAX_US : us;
 }
 
+/* The time of a read counts as part of the pause. Time that was lost is not made up for. */
 static void scrub_read_soon(void *arg)
 {
     struct scrub *s = arg;
-    env_timer_start(&s->pause, PIECE_PAUSE_MS * ENV_MS);
+    uint64_t now = env_now(s->cluster->loop), due = s->read_at + s->piece_us * (ENV_MS / 1000);
+    s->read_at = due > now ? due : now;
+    env_timer_start(&s->pause, s->read_at - now + 1);
 }
 
 static void scrub_read_piece(struct env_timer *timer)
@@ -66,22 +82,42 @@ static void scrub_read_piece(struct env_timer *timer)
     repair_check(CONTAINER_OF(timer, struct scrub, pause)->reader);
 }
 
-static void scrub_next_file(struct scrub *s)
+/* Goes on with file number `at`, or with the next one that can be checked. */
+static void scrub_from_file(struct scrub *s, size_t at)
 {
     struct cluster *c = s->cluster;
-    const struct filelist *files = c->state->files;
-    size_t at, last = 0;
-    bool goes_on = s->file.era && filelist_find_local(files, s->file.era, s->file.name, &at);
-    bool has_files = s->last.era && filelist_find_local(files, s->last.era, s->last.name, &last) &&
+    size_t last = 0;
+    bool has_files = s->last.era &&
+                     filelist_find_local(c->state->files, s->last.era, s->last.name, &last) &&
                      setting_number(c->state, SETTING_ID_scrub_interval);
-    for (at = goes_on ? at + 1 : filelist_first_local(files); has_files && at <= last; at++) {
+    for (; has_files && at <= last; at++) {
         if (cluster_file_facts(c, at, &s->file)) {
             repair_select(s->reader, &s->file);
             store_drain(c->store, scrub_read_soon, s); /* the state is ahead of the files */
             return;
         }
     }
-    scrub_end_pass(s, &s->files);
+    s->files.running = false;
+}
+
+/* The number of this file plus `n`; that of the oldest local file if it has been purged. */
+static size_t scrub_find_file(const struct scrub *s, const struct repair_file *file, size_t n)
+{
+    const struct filelist *files = s->cluster->state->files;
+    size_t at;
+    return file->era && filelist_find_local(files, file->era, file->name, &at)
+               ? at + n
+               : filelist_first_local(files);
+}
+
+static void scrub_begin_files(struct scrub *s)
+{
+    size_t at = scrub_find_file(s, &s->resume, 0);
+    s->resume.era = 0;
+    s->last = state_end(s->cluster->state);
+    /* The rest of an interrupted pass is followed by a whole one. */
+    s->files.is_first = at > filelist_first_local(s->cluster->state->files);
+    scrub_from_file(s, at);
 }
 
 static void scrub_on_piece_read(void *owner, int status, const char *why)
@@ -105,15 +141,17 @@ static void scrub_on_piece_read(void *owner, int status, const char *why)
     } else if (status) {
         env_log(c->loop, is_expected ? ENV_WARN : ENV_INFO, "scrub: skipping a file: %s", why);
     }
-    scrub_next_file(s);
+    scrub_from_file(s, scrub_find_file(s, &s->file, 1));
 }
 
 static bool scrub_begin_if_due(struct scrub *s, struct pass *pass, uint64_t interval_s)
 {
     interval_s = pass->is_first && interval_s > FIRST_PASS_S ? FIRST_PASS_S : interval_s;
     bool is_due = !pass->running && interval_s &&
-                  env_now(s->cluster->loop) - pass->ended_at >= interval_s * ENV_S;
-    pass->running = pass->running || is_due;
+                  env_now(s->cluster->loop) - pass->began_at >= interval_s * ENV_S;
+    if (is_due) {
+        *pass = (struct pass){.running = true, .began_at = env_now(s->cluster->loop)};
+    }
     return is_due;
 }
 
@@ -123,20 +161,20 @@ void cluster_scrub_tick(struct cluster *c)
     uint64_t interval = setting_number(c->state, SETTING_ID_scrub_interval);
     scrub_begin_if_due(s, &s->log, interval < LOG_INTERVAL_S ? interval : LOG_INTERVAL_S);
     if (s->log.running && !rio_scrub_next(c->rio)) {
-        scrub_end_pass(s, &s->log);
+        s->log.running = false;
     }
+    s->piece_us = scrub_piece_us(c->state);
     if (!MUTATED(SCRUB_FILES) && scrub_begin_if_due(s, &s->files, interval)) {
-        s->file.era = 0;
-        s->last = state_end(c->state);
-        scrub_next_file(s);
+        scrub_begin_files(s);
     }
 }
 
 void cluster_scrub_open(struct cluster *c, const char *data_dir)
 {
-    struct pass first = {.is_first = true, .ended_at = env_now(c->loop)};
+    struct pass first = {.is_first = true, .began_at = env_now(c->loop)};
     c->scrub = MEM_NEW(struct scrub, .cluster = c, .log = first, .files = first);
     c->scrub->reader = repair_open(c->loop, data_dir, "scrub", scrub_on_piece_read, c->scrub);
+    repair_keep_bookmark(c->scrub->reader, data_dir, &c->scrub->resume);
     env_timer_open(c->loop, &c->scrub->pause, scrub_read_piece);
 }
 

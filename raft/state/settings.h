@@ -67,7 +67,7 @@ enum setting_kind {
     X(fetch_rate, SETTING_BYTES, 0, 1ull << 40, NULL, "0", \
       "bytes per second at which a member fetches missing files; 0: four fifths of the possible rate, to leave room for commits, or all of it if the source writes nearly as fast") \
     X(scrub_interval, SETTING_SECONDS, 0, 31536000, NULL, "604800", \
-      "seconds between checks of all binlog files on a node's disk; the Raft log is checked at least every ten minutes; 0: never") \
+      "seconds between checks of all binlog files on a node's disk, each of which takes up to half of that time at 16 to 256 MiB/s; the Raft log is checked at least every ten minutes; 0: never") \
     X(log_compression, SETTING_CHOICE, 0, 0, "auto|off|on", "auto", \
       "compress events with lz4 in the log and between members, where it saves an eighth; auto: large entries, and all if a member is far away") \
     X(fastest_leader, SETTING_CHOICE, 0, 0, "on|off", "on", \

@@ -68,7 +68,7 @@ def test_segments_are_written_together_and_none_counts_before_an_earlier_one(wor
     uploads.set()
 
     def written(name):
-        return sum(put.status == 200 and "/segments/" in put.key for put in s3.proxy.seen("PUT", name))
+        return sum(put.status == 200 and put.key.endswith(".zst") for put in s3.proxy.seen("PUT", name))
 
     wait_for(lambda: (written(first), written(second)), (4, 5))
     holds_for(lambda: uploads.position() <= (f"1/{first}", SEGMENT) and not s3.keys("/files/"), 2)
