@@ -134,12 +134,31 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
 
 /* ---- the start ---- */
 
-/* Modest, because another server may run on this machine. */
+/* The number that follows `label` in a file of the kernel. UINT64_MAX: there is none. */
+static uint64_t private_read_number(const char *path, const char *label)
+{
+    char text[4096] = "", *end;
+    FILE *file = fopen(path, "re");
+    if (file) {
+        text[fread(text, 1, sizeof text - 1, file)] = '\0';
+        fclose(file);
+    }
+    const char *at = strstr(text, label);
+    uint64_t n = at ? strtoull(at + strlen(label), &end, 10) : 0;
+    return at && end > at + strlen(label) ? n : UINT64_MAX;
+}
+
+/* A replay reads a page for nearly each row that is not cached, so its speed depends on this. But
+ * another server may run on this machine, and grow meanwhile. So the pool takes a quarter of the
+ * memory that is free now, or of the limit of a container. */
 static uint64_t private_buffer_pool(const struct backup_manifest *m)
 {
     const uint64_t chunk = 128 << 20;
-    uint64_t memory = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
-    uint64_t chunks = (m->restored_size < memory ? m->restored_size : memory) / 16 / chunk;
+    uint64_t kib = private_read_number("/proc/meminfo", "MemAvailable:");
+    uint64_t limit = private_read_number("/sys/fs/cgroup/memory.max", "");
+    uint64_t memory = kib == UINT64_MAX ? 0 : kib * 1024;
+    uint64_t bytes = (memory < limit ? memory : limit) / 4;
+    uint64_t chunks = (m->restored_size < bytes ? m->restored_size : bytes) / chunk;
     return (chunks ? chunks : 1) * chunk;
 }
 
