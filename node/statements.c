@@ -247,7 +247,7 @@ static const struct sql_row rows[] = {
      "RESET REPLICA KEEP OLD 'before-the-reset'"},
     {"CREATE USER",
      "[IF NOT EXISTS] 'user'@'host' IDENTIFIED [WITH plugin] BY 'password' | AS 'hash', ... [REQUIRE NONE|SSL] "
-     "[ACCOUNT LOCK|UNLOCK] [TABLES 'list'] [UNPACK] [HOLD seconds] [HOLD MAX bytes] [UNTIL 'era/file' position [WITHOUT ROWS OF 'list']]",
+     "[ACCOUNT LOCK|UNLOCK] [TABLES 'list'] [UNPACK] [HOLD seconds] [HOLD MAX bytes] [UNTIL 'era/file' position [WITHOUT ROWS OF|EXCEPT 'list']]",
      SQL_ADMIN, ON_LEADER, sql_create_user,
      "create an account; plugin: mysql_native_password or caching_sha2_password, by default both; host: %, localhost, an address, 10.1.% or 10.1.0.0/16; TABLES: its readers get only the rows of these tables; UNPACK: they get compressed events as plain ones; UNTIL: its replicas get nothing after the transaction that begins there",
      "CREATE USER IF NOT EXISTS 'repl'@'10.1.%' IDENTIFIED WITH caching_sha2_password BY 'secret' REQUIRE SSL"},

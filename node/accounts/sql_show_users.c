@@ -239,7 +239,8 @@ void sql_show_create_user(struct sql_call *call)
                    (unsigned long long)a->limit.offset);
     }
     if (a->filter.omits_rows) {
-        buf_printf(&text, " WITHOUT ROWS OF '%s'", a->filter.tables);
+        buf_printf(&text, " WITHOUT ROWS %s '%s'", a->filter.omits_others ? "EXCEPT" : "OF",
+                   a->filter.tables);
     }
     snprintf(head, sizeof head, "CREATE USER for %s@%s", who.name, who.host);
     struct table *table = table_new();

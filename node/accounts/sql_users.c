@@ -62,6 +62,7 @@ struct user_change {
     enum option_change is_limited;
     char tables[ACCOUNT_TABLES_SIZE]; /* if is_limited is TURN_ON */
     bool omits_rows;                  /* of those tables; only together with `limit` */
+    bool omits_others;
     enum option_change holds;
     struct account_hold hold;   /* seconds: if `holds` is TURN_ON; max_bytes 0: it stays */
     struct account_limit limit; /* only CREATE USER can give one */
@@ -188,6 +189,7 @@ static void put_changed_account(const struct user_change *change, const struct u
     if (change->is_limited != AS_IT_IS) {
         memcpy(u->account.filter.tables, change->tables, sizeof change->tables);
         u->account.filter.omits_rows = change->omits_rows;
+        u->account.filter.omits_others = change->omits_rows && change->omits_others;
     }
     u->account.filter.unpack = apply_option(change->unpack, u->account.filter.unpack);
     /* No other change is made at this index of the log, so the id is new. */
@@ -218,7 +220,7 @@ static bool build_users(struct control *control, const void *what, struct reply 
     size_t n = 0;
     if (change->omits_rows && cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
         return reply_fail(reply, ERROR_not_upgraded,
-                          "WITHOUT ROWS OF is possible only after all nodes have been upgraded");
+                          "WITHOUT ROWS is possible only after all nodes have been upgraded");
     }
     for (size_t i = 0; i < change->n && reply->kind != REPLY_ERROR; i++) {
         if (match_account(change, &change->items[i], state, reply)) {
@@ -514,7 +516,9 @@ void sql_create_user(struct sql_call *call)
     read_accounts(call, &change);
     if (sql_take_word(call, "UNTIL")) {
         read_limit(call, &change.limit);
-        if (sql_match(call, "WITHOUT ROWS OF") && read_tables(call, &change)) {
+        change.omits_others = sql_match(call, "WITHOUT ROWS EXCEPT");
+        if ((change.omits_others || sql_match(call, "WITHOUT ROWS OF")) &&
+            read_tables(call, &change)) {
             change.omits_rows = change.is_limited == TURN_ON;
         }
     }

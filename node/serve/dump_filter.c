@@ -49,6 +49,7 @@ bool dump_filter_open(struct dump *d)
     struct filter_options options = {.tables = sql_session_tables(&d->session->sql)};
     d->filter_asked = filter_of_account(d->session);
     options.omitted_rows = d->filter_asked.omits_rows ? d->filter_asked.tables : NULL;
+    options.omits_others = d->filter_asked.omits_others;
     d->is_server = is_mysql_server(d) || is_mariadb_server(d);
     options.keeps_sizes = is_mysql_server(d) && d->mode == DUMP_BY_POSITION;
     options.unpacks_events = d->filter_asked.unpack && !options.keeps_sizes &&

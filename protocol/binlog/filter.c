@@ -283,6 +283,12 @@ static void end_held_statement(struct filter *f)
     release_held(f);
 }
 
+static bool omits_rows(const struct filter *f, const char *db, const char *table)
+{
+    struct table_list listed = {f->omitted_rows, .ignores_case = f->options.omits_others};
+    return f->omitted_rows && table_list_has(&listed, db, table) != f->options.omits_others;
+}
+
 /* `names`: those of database and table, each with its length in front. */
 static bool is_shown_table(struct filter *f, uint64_t id, struct span names)
 {
@@ -295,7 +301,7 @@ static bool is_shown_table(struct filter *f, uint64_t id, struct span names)
         cur_text(&c, cur_u8(&c), table, sizeof table);
         keep_decision(last, names,
                       cur_ok(&c) && table_list_has(&f->options.tables, db, table) &&
-                          !(f->omitted_rows && pattern_matches(f->omitted_rows, db, table)));
+                          !omits_rows(f, db, table));
     }
     return last->is_shown;
 }

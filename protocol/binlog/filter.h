@@ -20,6 +20,7 @@ struct filter;
 struct filter_options {
     struct table_list tables;
     const char *omitted_rows; /* tables of which only the statements are shown; NULL: none */
+    bool omits_others;        /* that applies to all tables except those, in any case of letters */
     /* Unpacks what MariaDB has compressed. MySQL's compressed transactions are always unpacked,
      * because they could not be filtered otherwise. */
     bool unpacks_events;

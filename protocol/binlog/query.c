@@ -28,7 +28,7 @@ struct statement {
     void (*found)(struct statement *s, const struct target *target); /* may be NULL */
     void *arg;
     bool is_unknown, drops_foreign_key, reads_model, reads_new_name;
-    bool defines_tables, copies_rows; /* see struct query_form */
+    bool defines_tables, copies_rows, examines_rows; /* see struct query_form */
     unsigned names_per_item;
     const uint8_t *name_end; /* in the text, of the name that was read last */
     unsigned effects;        /* QUERY_DROPS_TABLE and so on */
@@ -274,6 +274,7 @@ static void read_definition(struct statement *s)
             s->effects |= QUERY_DROPS_TABLE | QUERY_REMOVES_ROWS;
         }
         if (alters) {
+            s->examines_rows = true;
             read_alter_table(s);
         } else if (creates) { /* MySQL logs IF NOT EXISTS also when it does nothing */
             read_table(s, !is_temporary && !has_condition);
@@ -291,6 +292,7 @@ static void read_definition(struct statement *s)
             read_database(s, !creates || replaces);
         }
     } else if (take(s, "INDEX")) {
+        s->examines_rows = true;
         skip_past(s, "ON");
         read_table(s, !creates || replaces || is_unique || !is_plain_index(s->lex));
     } else if (take(s, "VIEW")) {
@@ -459,8 +461,9 @@ static void visit_target(struct statement *s, const struct target *t)
     char db[2 * NAME_SIZE], table[2 * NAME_SIZE];
     bool db_is_utf8 = name_to_utf8(t->has_default_db ? QUERY_UTF8 : s->lex.charset, t->db, db);
     bool is_utf8 = name_to_utf8(s->lex.charset, t->table, table) && db_is_utf8;
-    visitor->found(visitor->arg, &(struct query_name){db, table[0] ? table : NULL, t->written,
-                                                      is_utf8, t->is_model, t->is_new});
+    visitor->found(visitor->arg,
+                   &(struct query_name){db, table[0] ? table : NULL, t->written, is_utf8,
+                                        t->is_model, t->is_new, t->has_default_db});
 }
 
 struct query_form query_each_name(const struct event_query *q, enum flavour flavour,
@@ -469,7 +472,35 @@ struct query_form query_each_name(const struct event_query *q, enum flavour flav
 {
     struct statement s = {.q = q, .found = visit_target, .arg = &(struct name_visitor){found, arg}};
     read_statement(&s, flavour == FLAVOUR_MARIADB);
-    return (struct query_form){s.is_unknown, s.defines_tables, s.copies_rows, s.names_per_item};
+    return (struct query_form){s.is_unknown, s.defines_tables, s.copies_rows, s.names_per_item,
+                               s.examines_rows};
+}
+
+void query_each_parent(const struct event_query *q, enum flavour flavour,
+                       void (*found)(void *arg, const struct query_name *name), void *arg)
+{
+    struct statement s = {.q = q, .found = visit_target, .arg = &(struct name_visitor){found, arg}};
+    query_lex_begin(&s.lex, q, flavour == FLAVOUR_MARIADB);
+    while (s.lex.token != QUERY_TOKEN_END && !s.is_unknown) {
+        if (take(&s, "REFERENCES")) {
+            read_table(&s, false);
+        } else {
+            query_lex_next(&s.lex);
+        }
+    }
+    if (s.is_unknown) {
+        found(arg, &(struct query_name){.db = ""});
+    }
+}
+
+bool query_has_word(const struct event_query *q, enum flavour flavour, const char *words)
+{
+    struct query_lex l;
+    query_lex_begin(&l, q, flavour == FLAVOUR_MARIADB);
+    while (l.token != QUERY_TOKEN_END && !query_lex_is(&l, words)) {
+        query_lex_next(&l);
+    }
+    return l.token != QUERY_TOKEN_END;
 }
 
 /* ---- what protects data ---- */

@@ -39,6 +39,7 @@ struct query_name {
     bool is_utf8;           /* false: `db` or `table` could not be converted to UTF-8 */
     bool is_model;          /* the table after LIKE in CREATE TABLE, which is not changed */
     bool is_new;            /* the name that a table gets by RENAME, or a partition by CONVERT */
+    bool has_default_db;    /* the text has no database, so `db` is that of the event */
 };
 
 struct query_form {
@@ -48,6 +49,7 @@ struct query_form {
     bool copies_rows; /* CREATE TABLE ... SELECT */
     /* If it has a list with commas, the number of names in each item: 1 for DROP, 2 for RENAME. */
     unsigned names_per_item;
+    bool examines_rows; /* ALTER TABLE, or DDL for an index: it may fail because of the rows */
 };
 
 /* Calls `found` for each name, in the order of the text: the tables that the statement changes, and
@@ -55,6 +57,13 @@ struct query_form {
 struct query_form query_each_name(const struct event_query *q, enum flavour flavour,
                                   void (*found)(void *arg, const struct query_name *name),
                                   void *arg);
+
+/* Calls `found` for each table that follows the keyword REFERENCES. If its name cannot be read,
+ * `table` is NULL. */
+void query_each_parent(const struct event_query *q, enum flavour flavour,
+                       void (*found)(void *arg, const struct query_name *name), void *arg);
+/* Does the text have one of these words, such as "UNION|NEXT", outside of quotes and comments? */
+bool query_has_word(const struct event_query *q, enum flavour flavour, const char *words);
 
 /* May this QUERY_DDL have changed the columns, the keys or the rows of the table, or have put
  * another table in its place? False only if that is certain: the statement does not name the table

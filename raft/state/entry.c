@@ -37,7 +37,8 @@ enum {
     ACCOUNT_UNPACK = 16,
     ACCOUNT_HOLD = 32,
     ACCOUNT_OMITS_ROWS = 64,
-    ACCOUNT_BITS = 127
+    ACCOUNT_OMITS_OTHERS = 128,
+    ACCOUNT_BITS = 255
 };
 
 enum {
@@ -467,6 +468,7 @@ void entry_account_put(struct buf *b, const struct user_account *a)
                             (a->filter.tables[0] ? ACCOUNT_TABLES : 0) |
                             (a->filter.unpack ? ACCOUNT_UNPACK : 0) |
                             (a->filter.omits_rows ? ACCOUNT_OMITS_ROWS : 0) |
+                            (a->filter.omits_others ? ACCOUNT_OMITS_OTHERS : 0) |
                             (a->hold.id ? ACCOUNT_HOLD : 0)));
     }
     if (a->limit.era) {
@@ -505,6 +507,7 @@ static void entry_get_account_more(struct cur *c, struct user_account *a)
         entry_get_text(c, a->filter.tables, sizeof a->filter.tables);
     }
     a->filter.omits_rows = bits & ACCOUNT_OMITS_ROWS;
+    a->filter.omits_others = bits & ACCOUNT_OMITS_OTHERS;
     a->filter.unpack = bits & ACCOUNT_UNPACK;
     if (bits & ACCOUNT_HOLD) {
         a->hold.id = cur_u64(c);

@@ -12,6 +12,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 #include "protocol/binlog/gtid.h"
+#include "protocol/binlog/pattern.h"
 #include "protocol/wire/auth_hash.h"
 #include "storage/store.h"
 
@@ -129,13 +130,12 @@ struct account_limit {
     uint64_t offset; /* where that transaction begins */
 };
 
-enum { ACCOUNT_TABLES_SIZE = 2048 };
-
 /* How the binlog is changed for the readers of an account: see protocol/binlog/filter.h. */
 struct account_filter {
     char tables[ACCOUNT_TABLES_SIZE]; /* see protocol/binlog/pattern.h; "": all tables */
-    bool omits_rows; /* the reader gets everything, except the row events of `tables` */
-    bool unpack;     /* compressed events are sent as plain ones */
+    bool omits_rows;   /* the reader gets everything, except the row events of `tables` */
+    bool omits_others; /* with omits_rows: except those of all other tables instead */
+    bool unpack;       /* compressed events are sent as plain ones */
 };
 
 /* Binlog files stay for the readers of an account: see node/retention/holds.h. */

@@ -9,6 +9,12 @@
 #include "protocol/binlog/query.h"
 #include "tests/fuzz/fuzz.h"
 
+static void check_parent(void *arg, const struct query_name *name)
+{
+    (void)arg;
+    MUST(name->db && (!name->table || name->table[0]));
+}
+
 static void check_query(const struct event_query *q)
 {
     LOCAL_BUF(tables, SIZE_MAX);
@@ -25,6 +31,8 @@ static void check_query(const struct event_query *q)
     (void)query_may_alter(q, "shop", "bücher");
     (void)query_may_drop_foreign_key(q);
     (void)query_effects(q);
+    (void)query_has_word(q, FLAVOUR_MARIADB, "UNION");
+    query_each_parent(q, FLAVOUR_MYSQL, check_parent, NULL);
     (void)query_may_assign(q, "shop", "orders", "id");
 }
 

@@ -261,6 +261,8 @@ static bool channel_make_account(struct restore *x, const char *password)
          * alternative, because it would also skip the table's DDL. */
         if (x->excluded) {
             sql_literal(b, " WITHOUT ROWS OF ", x->excluded);
+        } else if (x->replayed) {
+            sql_literal(b, " WITHOUT ROWS EXCEPT ", x->replayed);
         }
     }
     if (x->server->is_private) { /* nothing that lasts is changed, so nothing is printed */

@@ -94,6 +94,7 @@ static void from_backup_forget(struct backup_restore *b)
     from_archive_close(x);
     gtid_set_free(x->backup);
     gtid_set_free(x->point.gtids);
+    related_free(&x->related);
     *x = (struct restore){
         .r = x->r, .options = &b->options, .server = &b->planned, .is_current = b->is_current};
     x->r->node = b->cluster;
@@ -137,6 +138,7 @@ static bool from_backup_accept(struct run *r, const struct backup_manifest *m, v
     snprintf(x->backup_name, sizeof x->backup_name, "backup %s", m->id);
     x->backup = gtid_set_copy(m->gtids);
     x->backup_time = m->finished;
+    related_begin(&x->related);
     x->usual_era = b->options.backup ? m->era : b->has_cluster ? UINT64_MAX : 0;
     if (from_archive_open(x) && !from_archive_has_era(x, m->era)) {
         return run_fail(
@@ -212,6 +214,7 @@ static bool from_backup_run(struct backup_restore *b, const char *dir, struct ow
     if (!r->options.dry_run) {
         x->server = &b->unpacked.private.server;
         LOCAL_GTIDS(logged) = gtid_set_copy(x->server->has);
+        x->replayed = x->point.lacking && o->tables ? related_choose(x) : NULL;
         if (x->point.lacking && channel_run(x)) {
             channel_close_private(x);
         }

@@ -226,6 +226,8 @@ static void walk_to_point(struct walk *w)
             }
         } else if (item.kind == LOG_INCIDENT && lacks) {
             log_txn_name(item.txn, w->hole);
+        } else if (item.kind == LOG_QUERY && lacks && o->tables) {
+            related_note(&w->x->related, &item);
         } else if (item.kind == LOG_END) {
             w->is_reached = is_named;
             if (!item.txn->has_probe_row) {

@@ -29,6 +29,14 @@ struct point {
     bool has_next;
 };
 
+/* What `restore --table` learns about the tables that its own depend on; see related.c. */
+struct related {
+    struct buf links;              /* pairs of names */
+    struct buf altered;            /* names */
+    char doubt[2 * LOG_NAME_SIZE]; /* why all rows have to be replayed; "": no reason so far */
+    struct buf replayed;
+};
+
 struct restore {
     struct run *r;
     const struct restore_options *options;
@@ -36,8 +44,10 @@ struct restore {
     char backup_name[SERVER_NAME_SIZE + 16]; /* for messages */
     /* The server's transactions before the restore. MariaDB: a position. */
     struct gtid_set *backup;
-    uint64_t backup_time; /* when its copy ended; 0: unknown */
-    const char *excluded; /* the tables that are empty in the backup, and stay so; NULL: none */
+    uint64_t backup_time;   /* when its copy ended; 0: unknown */
+    const char *excluded;   /* the tables that are empty in the backup, and stay so; NULL: none */
+    struct related related; /* only with options->tables */
+    const char *replayed;   /* the tables whose rows are replayed; NULL: all but `excluded` */
     struct point point;
     char gap[LOG_NAME_SIZE]; /* the first file after the backup that is lost; "": none */
 
@@ -91,6 +101,15 @@ bool point_await_second(struct run *r, uint32_t until); /* until that second is 
 bool point_are_all_empty(struct run *r, const char *gtids);
 /* Prints the transactions around the point, and adds its fields to the JSON. */
 void point_show(struct restore *x);
+
+/* ---- related.c ---- */
+
+void related_begin(struct related *t);
+void related_free(struct related *t); /* it may also be zeroed */
+/* Takes each LOG_QUERY between the backup and the point. */
+void related_note(struct related *t, const struct log_item *item);
+/* Asks the server, which must still be as in the backup. Returns x->replayed, and reports it. */
+const char *related_choose(struct restore *x);
 
 /* ---- tuning.c: the server's settings during a restore ---- */
 

@@ -2,7 +2,8 @@
  *
  * Happy path:
  * - Check the destination first, because the restore may take hours.
- * - Restore the whole server in a scratch directory (restore_scratch).
+ * - Restore the server in a scratch directory (restore_scratch). Tables that are unrelated to the
+ *   wanted ones keep the rows of the backup (related.c).
  * - Read the definitions (table_definition.c) and the rows of the matching tables there. Write them
  *   to a file, or load them into the source (table_load.c).
  *
