@@ -25,8 +25,8 @@ enum {
     /* The uploader needs the name of the file after a closed one, however large the GTID sets are.
      */
     FILES_MIN = 2,
-    ANSWER_MAX = 1 << 20, /* bytes after which no further file is added to an answer */
-    SET_MAX = 64 << 20    /* bytes of an encoded GTID set */
+    ANSWER_MAX = 512 << 10, /* bytes after which no further file is added to an answer */
+    SET_MAX = 64 << 20      /* bytes of an encoded GTID set */
 };
 
 static void put_file_name(struct table *t, uint64_t era, const char *name)

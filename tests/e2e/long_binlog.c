@@ -1,10 +1,11 @@
 /* long_binlog: makes a long MySQL binlog from a short real one, as fast as the disk writes.
  *
- *     long_binlog SAMPLE DIRECTORY FILES BYTES GTIDS
+ *     long_binlog SAMPLE DIRECTORY FILES BYTES GTIDS [KEPT]
  *
  * Writes DIRECTORY/mysql-bin.000001 and so on, and their index. Each file is filled to BYTES by
  * repeating the transactions of the file SAMPLE with new GTIDs, positions and checksums. GTIDS is a
- * file with the set that precedes the first transaction. Prints the number of transactions.
+ * file with the set that precedes the first transaction. Prints the number of transactions. KEPT
+ * is the number of files that the directory has already; the new ones follow them.
  *
  * Each BIGINT in an inserted row whose upper half is 0x5a5b5c5d is replaced by a serial number, so
  * that a server can replay the result without duplicate keys. */
@@ -130,7 +131,7 @@ static void write_file(struct writer *w, struct gtid_set *executed, uint64_t byt
 
 int main(int argc, char **argv)
 {
-    need(argc == 6, "run without the arguments SAMPLE DIRECTORY FILES BYTES GTIDS");
+    need(argc == 6 || argc == 7, "run without the arguments SAMPLE DIRECTORY FILES BYTES GTIDS");
     static struct writer w = {.event.max = INPUT_MAX};
     w.sample = read_file(argv[1]);
     for (size_t at = EVENT_MAGIC_SIZE; at < w.sample.len; at += event_size(w.sample.data + at)) {
@@ -150,9 +151,10 @@ int main(int argc, char **argv)
 
     char path[4096];
     snprintf(path, sizeof path, "%s/mysql-bin.index", argv[2]);
-    FILE *index = fopen(path, "w");
+    unsigned kept = argc == 7 ? (unsigned)atoi(argv[6]) : 0;
+    FILE *index = fopen(path, kept ? "a" : "w");
     need(index, "create the index");
-    for (unsigned n = 1, files = (unsigned)atoi(argv[3]); n <= files; n++) {
+    for (unsigned n = kept + 1, files = kept + (unsigned)atoi(argv[3]); n <= files; n++) {
         snprintf(path, sizeof path, "%s/mysql-bin.%06u", argv[2], n);
         fprintf(index, "%s\n", path);
         w.out = fopen(path, "wb");

@@ -45,3 +45,14 @@ def replace_binlog(server, files=1, file_size=0, uuids=0, sample=None):
     count = world.run(built("tests/e2e/long_binlog"), kept, directory, files, file_size, gtids, timeout=3600).out
     server.start()
     return int(count)
+
+
+def extend_binlog(server, files, file_size):
+    """Like replace_binlog, but the files follow those that the server has. Call it only once for a server."""
+    world = server.world
+    server.sql(f"FLUSH BINARY LOGS; {sysbench_rows(server)}; FLUSH BINARY LOGS", timeout=600)
+    kept, gtids = server.binlogs(), world.file(f"{server}-gtids", server.gtids())
+    server.stop()
+    world.run(built("tests/e2e/long_binlog"), kept[-2], server.dir / "binlog", files, file_size, gtids, len(kept),
+              timeout=3600)
+    server.start()

@@ -26,7 +26,7 @@ def loop_seconds(node):
 
 
 @flavours(full=MYSQL)
-@pytest.mark.parametrize("uuids", [500, 10000])  # with the latter, one file exceeds the size of an answer
+@pytest.mark.parametrize("uuids", [500, 4000])  # with the latter, one file exceeds the size of an answer
 def test_the_archive_takes_moves_and_expires_files_with_a_large_gtid_set(world, uuids):
     uploads, source = archiving(world, files=6, uuids=uuids)  # without transactions, so without a time
     cluster = uploads.cluster
@@ -37,6 +37,7 @@ def test_the_archive_takes_moves_and_expires_files_with_a_large_gtid_set(world, 
     uploads.set().wait_caught_up(30)  # the members compare the location with the list of files
 
     source.sql("FLUSH BINARY LOGS")
+    cluster.holdfast("setting", "set", "replica_grace=0")
     cluster.holdfast("setting", "set", "archive_expire=1")
     wait_for(lambda: uploads.show()["archive"]["oldest_file"], f"1/{source.binlogs()[-1].name}", 30)
 

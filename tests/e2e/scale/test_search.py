@@ -2,7 +2,8 @@
 import re
 from pathlib import Path
 
-from harness import BOTH, MARIADB, Topology, flavours
+from cluster.test_upgrade import Previous
+from harness import BOTH, MARIADB, MYSQL_8_4, Topology, flavours
 from undo.test_log_find import find, gtids
 from undo.test_undo import APPLY, Shop
 
@@ -41,7 +42,7 @@ def test_a_mistake_is_found_and_undone_without_reading_the_other_tables(world):
     mistake = shop.commit("UPDATE orders SET status = 'lost'")
     shop.sql("FLUSH BINARY LOGS")
     later = shop.commit("BEGIN; INSERT INTO orders_log VALUES (NULL, ''); SAVEPOINT s; "
-                        "UPDATE orders SET id = 9 WHERE id = 1; COMMIT")
+                        "UPDATE orders SET a = 9 WHERE id = 1; COMMIT")
     shop.node.kill()  # the index of the newest file is continued after a restart
     shop.node.start()
     for _ in range(6):
@@ -57,7 +58,7 @@ def test_a_mistake_is_found_and_undone_without_reading_the_other_tables(world):
 
     before = bytes_read(shop.node)
     assert shop.undo(mistake, *APPLY)["ok"] and bytes_read(shop.node) - before < 3 * NOISE
-    assert shop.sql("SELECT id, status FROM orders WHERE id IN (1, 2, 9) ORDER BY id") == [(2, "new"), (9, "new")]
+    assert shop.sql("SELECT status, a FROM orders WHERE id < 3 ORDER BY id") == [("new", 9), ("new", 1)]
     shop.node.holdfast("log", "verify")
 
 
@@ -82,7 +83,7 @@ def test_undo_sees_what_decides_its_verdict_in_the_midst_of_other_tables(world):
     assert shop.undo(*both, *APPLY)["ok"] and shop.column("SELECT id FROM items") == [1]
 
 
-@flavours(full=MARIADB)
+@flavours(full=MYSQL_8_4)  # MariaDB names the children in the parent's transaction, and MySQL 9 logs their rows
 def test_undo_sees_the_parents_of_its_keys_in_the_midst_of_other_tables(world):
     shop = NoisyShop(world)
     shop.sql("CREATE TABLE notes (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES orders (id) ON UPDATE CASCADE); "
@@ -106,4 +107,39 @@ def test_a_search_for_a_table_returns_each_transaction_once_across_eras(world):
         make_noise(server)
     node = topology.cluster.leader()
     expected = [txn for txn in find(node, "--kind", "insert") if "shop.orders'" in str(txn)]
+    before = bytes_read(node)
     assert len(expected) == 4 and find(node, "--kind", "insert", "--table", "shop.orders") == expected
+    assert bytes_read(node) - before < 2 * NOISE
+
+
+@flavours(full=MARIADB)
+def test_searches_work_with_nodes_and_indexes_of_the_previous_release(world):
+    previous = Previous(world)
+    with previous.programs():
+        cluster = world.cluster()
+        source = world.followed_source(cluster)
+    node, expected = cluster[1], []
+    source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY)")
+    create_noise_table(source)
+
+    def write_and_search():
+        for flush in "FLUSH BINARY LOGS", "DO 0":
+            source.sql(f"{flush}; INSERT INTO shop.orders VALUES ({len(expected)})")
+            expected.append(source.gtids())
+            make_noise(source)
+        node.wait_files_equal(source)
+        assert gtids(find(node, "--kind", "insert", "--table", "shop.orders")) == expected
+
+    write_and_search()
+    node.stop()
+    node.start()
+    for _ in range(2):
+        write_and_search()
+        node.holdfast("log", "verify")
+
+    node.stop()  # a rollback, before the feature level has risen
+    with previous.programs():
+        node.start()
+    assert previous.runs(node)
+    write_and_search()
+    node.holdfast("log", "verify", "--rebuild")
