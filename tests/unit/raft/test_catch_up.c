@@ -20,7 +20,9 @@ static void propose_noop(struct env_msg *msg)
 {
     LOCAL_BUF(b, ENTRY_MAX);
     entry_noop(&b);
-    cluster_propose(leader->cluster, &b, NULL, NULL);
+    if (leader) {
+        cluster_propose(leader->cluster, &b, NULL, NULL);
+    }
     mem_free(msg);
 }
 
@@ -31,6 +33,9 @@ static uint64_t log_entries(void)
 
 static void write_on(void *arg)
 {
+    if (!leader) {
+        return;
+    }
     env_post(leader->cluster->loop, MEM_NEW(struct env_msg, .run = propose_noop));
     longest_log = log_entries() > longest_log ? log_entries() : longest_log;
     sim_after(w.sim, ENTRY_MS * ENV_MS, write_on, arg);
@@ -62,6 +67,14 @@ static void begin(void)
     world_run(&w, ENV_S);
 }
 
+/* The writes must have ended before the nodes are freed. */
+static void end(void)
+{
+    leader = NULL;
+    world_run(&w, 2 * ENTRY_MS * ENV_MS);
+    world_free(&w);
+}
+
 static bool is_close(struct world *world)
 {
     (void)world;
@@ -77,7 +90,7 @@ static void a_member_returns_under_load(void)
     UNIT_TRUE(world_until(&w, is_close, 10 * ENV_S));
     printf("# %u snapshots installed\n", w.installs);
     UNIT_TRUE(w.installs >= 1 && w.installs <= 3);
-    world_free(&w);
+    end();
 }
 
 /* The member needs longer for an installation than even the longer log lasts. */
@@ -93,7 +106,7 @@ static void the_log_that_stays_for_it_is_bounded(void)
     world_run(&w, 4 * ENV_S);
     printf("# and %llu without that member\n", (unsigned long long)log_entries());
     UNIT_TRUE(log_entries() < 3 * KEEP_ENTRIES);
-    world_free(&w);
+    end();
 }
 
 UNIT_MAIN("catch_up", UNIT_TEST(a_member_returns_under_load),
