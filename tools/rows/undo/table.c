@@ -6,8 +6,6 @@
 
 #include "protocol/binlog/pattern.h"
 
-#include "protocol/binlog/pattern.h"
-
 #include <strings.h>
 
 struct table *table_find(const struct undo *u, const char *db, const char *name)
