@@ -5,6 +5,7 @@
 #include "node/accounts/accounts.h"
 #include "node/admin/forward.h"
 #include "node/binlog/log_checks.h"
+#include "node/child/job_health.h"
 #include "node/replicas/errant.h"
 #include "node/replicas/roster.h"
 #include "node/retention/holds.h"
@@ -16,6 +17,7 @@
 void services_open(struct control *control)
 {
     control->language = &SQL_LANGUAGE;
+    control->job_health = job_health_new(control->loop);
     control->forward = forward_new(control);
     control->roster = roster_new();
     control->retention = retention_new(control);
@@ -93,4 +95,5 @@ void services_free(struct control *control)
     mem_free(control->retention);
     mem_free(control->roster);
     mem_free(control->forward);
+    job_health_free(control->job_health);
 }

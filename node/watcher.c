@@ -4,8 +4,8 @@
  * Happy path: holdfast-watch is started once, and exits when the node does.
  *
  * Failure modes: if holdfast-watch exits earlier, the reason is in the node's log, because both
- * write to the same standard error. The node restarts it after at most RESTART_S seconds. The node
- * itself does not depend on it. */
+ * write to the same standard error. The node restarts it (node/child/job_health.h), and does not
+ * depend on it. */
 #include "node/watcher.h"
 
 #include "node/admin/members/members.h"
@@ -27,10 +27,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-enum {
-    LOOK_MS = 500, /* between two checks whether holdfast-watch runs as it should */
-    RESTART_S = 5  /* the least time between two starts, after a failure */
-};
+enum { LOOK_MS = 500 }; /* between two checks whether holdfast-watch runs as it should */
 
 extern char **environ;
 
@@ -41,7 +38,6 @@ static struct {
     struct env_timer timer;
     pid_t pid;           /* 0: the process does not run */
     enum node_http http; /* how it was started */
-    uint64_t start_at;   /* it is not started before this time, ns */
 } watcher;
 
 static void start_program(const struct env_addr *listen)
@@ -76,7 +72,9 @@ static void start_program(const struct env_addr *listen)
                  : ENOENT;
     if (rv) {
         watcher.pid = 0;
-        env_log(watcher.loop, ENV_ERROR, "watch: cannot start %s: %s", program, strerror(rv));
+        LOCAL_STR(error) = mem_printf("cannot start %s: %s", program, strerror(rv));
+        env_log(watcher.loop, ENV_ERROR, "watch: %s", error);
+        job_failed(watcher.control->job_health, JOB_KIND_HOLDFAST_WATCH, 0, error);
     }
 }
 
@@ -87,24 +85,36 @@ static void send_signal(int signum)
     }
 }
 
+/* The timer starts it again. Its end does not count as a failure. */
+static void watcher_replace(void)
+{
+    job_forget(watcher.control->job_health, JOB_KIND_HOLDFAST_WATCH, 0);
+    send_signal(SIGTERM);
+}
+
 static void watcher_timer_fired(struct env_timer *timer)
 {
+    struct job_health *health = watcher.control->job_health;
     int status;
     if (watcher.pid && waitpid(watcher.pid, &status, WNOHANG) == watcher.pid) {
-        env_log(watcher.loop, ENV_WARN, "watch: holdfast-watch exited status=%d",
-                WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
+        LOCAL_STR(error) = mem_printf("holdfast-watch exited status=%d",
+                                      WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
+        env_log(watcher.loop, ENV_WARN, "watch: %s", error);
         watcher.pid = 0;
+        if (job_is_running(health, JOB_KIND_HOLDFAST_WATCH, 0)) {
+            job_failed(health, JOB_KIND_HOLDFAST_WATCH, 0, error);
+        }
     }
     struct env_addr listen;
     enum node_http http = nodes_find_http(watcher.control, &listen);
     if (http != watcher.http) {
-        send_signal(SIGTERM);
-        watcher.start_at = 0;
+        watcher_replace();
     }
-    if (!watcher.pid && env_now(watcher.loop) >= watcher.start_at) {
+    if (!watcher.pid) {
         watcher.http = http;
-        if (http || watcher.config->alarm_command[0]) {
-            watcher.start_at = env_now(watcher.loop) + RESTART_S * ENV_S;
+        if (job_is_due(health, JOB_KIND_HOLDFAST_WATCH, 0,
+                       http || watcher.config->alarm_command[0])) {
+            job_began(health, JOB_KIND_HOLDFAST_WATCH, 0);
             start_program(&listen);
         }
     }
@@ -152,8 +162,7 @@ void watcher_begin(const struct control *control)
 void watcher_reload(void)
 {
     if (watcher.loop && watcher.http == NODE_HTTPS) {
-        /* the timer starts it again, and the new process reads the new certificate */
-        send_signal(SIGTERM);
+        watcher_replace(); /* the new process reads the new certificate */
     }
 }
 

@@ -49,6 +49,7 @@ struct control {
     struct failover *failover;     /* node/failover */
     struct log_checks *log_checks; /* node/binlog */
     struct problems *problems;     /* node/status */
+    struct job_health *job_health; /* node/child */
 
     /* The rest is the dispatcher's own state. */
 

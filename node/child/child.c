@@ -31,7 +31,7 @@ bool child_start(struct child *child, const char *const *argv, char **environmen
     int ends[CHILD_STREAMS][2], opened = 0;
     child->since = env_now(child->loop);
     child->result[0] = '\0';
-    child->is_broken = false;
+    child->is_dismissed = false;
     while (opened < CHILD_STREAMS && !pipe2(ends[opened], O_CLOEXEC)) {
         opened++;
     }
@@ -117,18 +117,18 @@ bool child_has_ended(struct child *child, bool *ok)
     }
     child->pid = 0;
     *ok = status == 0;
-    child->is_broken = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_INTERNAL_ERROR;
+    bool is_broken = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_INTERNAL_ERROR;
     if (WIFSIGNALED(status)) {
         snprintf(child->result, sizeof child->result, "the program was terminated by signal %d",
                  WTERMSIG(status));
     } else if (!*ok && !child->result[0]) {
-        snprintf(child->result, sizeof child->result,
-                 "the program exited with status %d; see the leader's log", WEXITSTATUS(status));
+        snprintf(child->result, sizeof child->result, "the program exited with status %d%s%.900s",
+                 WEXITSTATUS(status), child->last_error[0] ? ": " : "", child->last_error);
     }
     if (*ok && child->is_brief && child->result[0]) {
         env_log(child->loop, ENV_INFO, "%s: %s", child->topic, child->result);
     }
-    if (child->is_broken && child->quiet) {
+    if (is_broken && child->quiet) {
         env_log(child->loop, ENV_ERROR, "%s: %s", child->topic, child->result);
     }
     return true;
@@ -139,6 +139,32 @@ void child_signal(const struct child *child, int signal)
     if (child->pid) {
         (void)kill(-child->pid, signal);
     }
+}
+
+void child_dismiss(struct child *child, int signal)
+{
+    child->is_dismissed = child->pid;
+    child_signal(child, signal);
+}
+
+bool child_supervise(struct child *child, struct job_health *health, enum job_kind kind,
+                     bool is_wanted)
+{
+    bool ok;
+    if (child->pid && !child_has_ended(child, &ok)) {
+        return false;
+    }
+    if (child->is_dismissed) {
+        job_forget(health, kind, 0);
+    } else if (job_is_running(health, kind, 0)) { /* it has ended, or could not be started */
+        job_failed(health, kind, 0, child->result[0] ? child->result : "the program has ended");
+    }
+    child->is_dismissed = false;
+    if (!job_is_due(health, kind, 0, is_wanted)) {
+        return false;
+    }
+    job_began(health, kind, 0);
+    return true;
 }
 
 void command_line_begin(struct command_line *line, const char *socket)

@@ -4,6 +4,7 @@
 #ifndef HOLDFAST_NODE_CHILD_CHILD_H
 #define HOLDFAST_NODE_CHILD_CHILD_H
 
+#include "node/child/job_health.h"
 #include "protocol/base/env.h"
 
 #include <sys/types.h>
@@ -33,9 +34,9 @@ struct child {
     /* For people: what it wrote to CHILD_RESULT_FD, or how it has ended. Whether it has succeeded
      * depends on its exit status alone. */
     char result[1024];
-    bool is_broken; /* it has ended because a CHECK has failed */
 
     /* private */
+    bool is_dismissed; /* see child_dismiss */
     struct child_stream streams[CHILD_STREAMS];
     char last_error[1024];
 };
@@ -45,6 +46,13 @@ bool child_start(struct child *child, const char *const *argv, char **environmen
 /* Logs the child's new output. True: the child has ended; *ok is true if its exit status was 0. */
 bool child_has_ended(struct child *child, bool *ok);
 void child_signal(const struct child *child, int signal); /* does nothing unless it runs */
+
+/* For a program that runs for as long as it is wanted. Any other end counts as a failure of this
+ * job. True: the program has to be started now. */
+bool child_supervise(struct child *child, struct job_health *health, enum job_kind kind,
+                     bool is_wanted);
+/* Ends such a program, without counting that as a failure. */
+void child_dismiss(struct child *child, int signal);
 
 struct command_line {
     const char *words[32];

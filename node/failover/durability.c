@@ -127,7 +127,7 @@ static struct durability_facts durability_collect(const struct control *control)
     f.is_outside_profile = failover_find_profile_fault(state, &failed);
     f.standby = durability_best_standby(state);
     f.has_unknown_checks = durability_find_failed(state, CHECK_reachable, &failed) ||
-                           failover_job_error(control->failover, LANE_CHECK);
+                           failover_checks_fail(control->failover);
     f.is_rechecked = !w->disturbed_at || checked_at > w->disturbed_at;
     f.leading_s = durability_seconds_since(control, 0);
     f.unready_s = durability_seconds_since(control, w->ready_at);

@@ -162,9 +162,11 @@ static struct failover_obstacle failover_unproved(struct failover *f, struct bes
     if (obstacle.text) {
         return obstacle;
     }
-    if (failover_job_error(f, LANE_CHECK)) { /* the stored checks may be stale */
-        return (struct failover_obstacle){failover_job_error(f, LANE_CHECK), FAILOVER_JOB_ACTION,
-                                          NULL};
+    struct job_trouble check;
+    if (job_find_trouble(f->control->job_health, JOB_KIND_CHECK, &check)) {
+        snprintf(f->obstacle, sizeof f->obstacle, "the leader cannot %s: %s", check.purpose,
+                 check.error);
+        return (struct failover_obstacle){f->obstacle, check.action, NULL};
     }
     failover_get_voters(f, &voters);
     *best = reach_find_best(f, &voters);

@@ -128,8 +128,6 @@ bool failover_check_is_routine(const struct failover *f);
 bool failover_job_is_obsolete(struct failover *f, enum job_lane lane);
 /* `result`: the error or the final message of the job, which is only shown. */
 void failover_job_ended(struct failover *f, enum job_lane lane, bool ok, const char *result);
-/* The same for a job in which a CHECK has failed. */
-void failover_job_broke(struct failover *f, enum job_lane lane, const char *result);
 
 /* Finds a failed check that puts the source outside the server profile. */
 struct failed_check;
@@ -139,10 +137,8 @@ bool failover_find_profile_fault(const struct state *state, struct failed_check 
 uint64_t failover_checked_at(const struct failover *f);
 void failover_ask_check(struct failover *f); /* the next one starts without a pause */
 
-/* Why do the jobs of this lane keep failing? NULL: they do not. */
-const char *failover_job_error(const struct failover *f, enum job_lane lane);
-#define FAILOVER_JOB_ACTION \
-    "Remove the reported cause. The leader uses the failover account (holdfast source account), and retries automatically"
+/* Do the checks keep failing, or hang? Their stored results may be stale then. */
+bool failover_checks_fail(const struct failover *f);
 
 /* Call these when the runner of the unfinished source change gives a sign of life, or gives up. */
 void failover_runner_lives(struct failover *f);

@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_NODE_FAILOVER_FAILOVER_IMPL_H
 #define HOLDFAST_NODE_FAILOVER_FAILOVER_IMPL_H
 
+#include "node/child/job_health.h"
 #include "node/failover/failover.h"
 #include "node/replicas/verification.h"
 
@@ -27,9 +28,7 @@ struct verifier {
     uint64_t look_at;
     struct verifier_turn {
         uint32_t server_id;
-        unsigned failures;           /* in a row */
-        uint64_t ended_at, retry_at; /* ns */
-        char error[240];
+        uint64_t ended_at; /* ns */
     } turns[VERIFIER_REPLICAS_MAX], *running;
 };
 
@@ -139,8 +138,8 @@ struct failover {
         enum failover_job running;
         uint64_t began_at, next_at; /* no job starts before next_at */
         uint64_t began_change;      /* the newest source change at began_at */
-        unsigned failures;          /* in a row */
-        char error[500];            /* of the last one; "": it has a problem of its own */
+        uint32_t server_id;         /* of the last JOB_REJOIN; 0 in the other lanes */
+        uint64_t began_starts;      /* the starts of the job's server at began_at */
     } lanes[JOB_LANES];
     uint64_t
         runner_at; /* when the source change's runner last gave a sign of life; 0: it gave up */
@@ -154,8 +153,7 @@ struct failover {
     uint64_t checked_change;  /* the newest source change when JOB_CHECK was last started */
     uint64_t checked_at;      /* see failover_checked_at */
     bool wants_check;
-    uint32_t rejoined_last; /* the server of the last JOB_REJOIN */
-    uint64_t switch_at;     /* no requested switchover starts before this time */
+    uint64_t switch_at; /* no requested switchover starts before this time */
 
     /* switchovers.c */
     enum failover_job wanted_switch;

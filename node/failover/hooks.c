@@ -16,7 +16,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-enum { RETRY_S = 10 }; /* pause after a call has failed */
+enum { RECORD_S = 10 }; /* for the cluster to record a success, before the call is repeated */
 
 extern char **environ;
 
@@ -33,13 +33,23 @@ static const char *hook_program(const struct hooks *h, const struct hook *hook)
     return hook == &h->failover ? h->config->failover_command : h->config->switchover_command;
 }
 
+static enum job_kind hook_kind(const struct hooks *h, const struct hook *hook)
+{
+    return hook == &h->failover ? JOB_KIND_FAILOVER_HOOK : JOB_KIND_SWITCHOVER_HOOK;
+}
+
 static void hook_ended(struct hooks *h, struct hook *hook, bool ok)
 {
     struct control *control = h->control;
     LOCAL_BUF(entry, ENTRY_MAX);
     env_log(control->loop, ok ? ENV_INFO : ENV_ERROR, "failover: %s has %s change=%" PRIu64,
             hook_program(h, hook), ok ? CALLS[hook->call].success : "failed", hook->change);
-    hook->again_at = env_now(control->loop) + RETRY_S * ENV_S;
+    hook->again_at = ok ? env_now(control->loop) + RECORD_S * ENV_S : 0;
+    if (ok) {
+        job_forget(control->job_health, hook_kind(h, hook), 0);
+    } else {
+        job_failed(control->job_health, hook_kind(h, hook), 0, hook->child.result);
+    }
     if (hook->call == HOOK_HOLD) {
         failover_note_hold(control->failover, hook->change, ok);
         hook->again_at = UINT64_MAX;
@@ -79,7 +89,12 @@ static void hook_tend(struct hooks *h, struct hook *hook, enum hook_call call,
     /* A late `hold` could take effect after the failover hook has released the clients. */
     bool is_obsolete = hook->call == HOOK_HOLD && (!change || is_new);
     if (!hook->child.pid) {
-        if (change && hook_program(h, hook)[0] && cluster_leading(h->control->cluster) &&
+        struct job_health *health = h->control->job_health;
+        bool is_wanted = change && hook_program(h, hook)[0] && cluster_leading(h->control->cluster);
+        if (is_new) {
+            job_forget(health, hook_kind(h, hook), 0);
+        }
+        if (job_is_due(health, hook_kind(h, hook), 0, is_wanted) &&
             (is_new || now >= hook->again_at)) {
             hook_start(h, hook, call, change);
         }

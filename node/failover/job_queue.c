@@ -3,10 +3,10 @@
  * Nothing is queued for long: each job follows from the replicated state and from the link. So the
  * next leader finds the same work. Only a requested switchover is lost with its leader.
  *
- * Failure modes: a job that fails is retried, after an increasing delay. If writes are down,
- * another leader gets a try first. A job that is in the way of a failover is killed. */
+ * Failure modes: a job that fails is retried, after a pause (node/child/job_health.h). If writes
+ * are down, another leader gets a try first. A job that is in the way of a failover is killed. */
 #include "node/failover/failover_impl.h"
-#include "protocol/base/mem.h"
+#include "node/replicas/roster.h"
 #include "protocol/base/text.h"
 #include "protocol/dialect/dialect.h"
 
@@ -14,17 +14,26 @@
 #include <string.h>
 
 enum {
-    RUNNER_SILENT_S = 5,  /* a runner that gives no sign of life for this long is gone */
-    RETRY_FIRST_MS = 250, /* pause after a job that failed; it doubles with each failure in a row */
-    RETRY_DOUBLINGS = 4,
-    TURN_S = 10, /* for a job that has begun although a failover is due */
+    RUNNER_SILENT_S = 5, /* a runner that gives no sign of life for this long is gone */
+    TURN_S = 10,         /* for a job that has begun although a failover is due */
     REOPEN_HANGS_S = 3,
     CUT_OFF_S = 5,
     CHECK_EVERY_S = 5,
-    REJOIN_RETRY_S = 1, /* it doubles, too, if the rejoin had run for long: that loads the source */
-    REJOIN_DOUBLINGS = 10,
-    LONG_REJOIN_S = 15
+    REJOIN_EVERY_S = 1 /* while the server is down */
 };
+
+/* A requested switchover has no kind: its result goes to whoever has requested it. */
+static enum job_kind kind_of(enum failover_job job)
+{
+    switch (job) {
+    case JOB_FAILOVER: return JOB_KIND_FAILOVER;
+    case JOB_RESUME: return JOB_KIND_RESUME;
+    case JOB_REOPEN: return JOB_KIND_REOPEN;
+    case JOB_CHECK: return JOB_KIND_CHECK;
+    case JOB_REJOIN: return JOB_KIND_REJOIN;
+    default: return JOB_KINDS;
+    }
+}
 
 /* ---- the runner of a source change ---- */
 
@@ -62,10 +71,20 @@ static enum reopening choose_reopening(const struct failover *f, const struct so
 static enum failover_job choose_source_job(struct failover *f, const struct source_status *link)
 {
     bool is_unfinished = source_change_unfinished(failover_state(f));
+    struct job_health *health = f->control->job_health;
     enum reopening reopening = choose_reopening(f, link);
+    if (!job_is_due(health, JOB_KIND_REOPEN, 0, reopening)) {
+        reopening = REOPEN_NOTHING;
+    }
     bool yields = f->failover_has_failed && (is_unfinished || reopening) && !failover_is_silent(f);
     bool is_due = !yields && failover_is_due(f);
     f->failover_has_failed = false;
+    if (!is_unfinished) {
+        job_forget(health, JOB_KIND_RESUME, 0);
+    }
+    if (!is_due && !yields) {
+        job_forget(health, JOB_KIND_FAILOVER, 0);
+    }
     enum failover_job job = decide_job(&(struct job_facts){
         .has_account = failover_has_account(f),
         .has_unfinished_change = is_unfinished,
@@ -84,13 +103,22 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
     return job;
 }
 
-/* Takes the servers in turn, so that a dead one does not keep the others waiting. */
+/* Takes the servers in turn, so that a dead one does not keep the others waiting. The failures of a
+ * server that is down do not count: status shows that anyway, and it must rejoin as soon as it is
+ * back. */
 static enum failover_job choose_rejoin(struct failover *f, char address[MEMBER_ADDRESS_SIZE])
 {
+    struct job_health *health = f->control->job_health;
+    struct lane *lane = &f->lanes[LANE_REJOIN];
     const struct record_server *s, *next = NULL;
-    uint32_t after = f->rejoined_last + 1;
+    uint32_t after = lane->server_id + 1;
     for (size_t at = 0; (s = servers_next(failover_state(f), &at));) {
-        if (servers_rejoining(failover_state(f), s) == REJOIN_BY_LEADER &&
+        bool is_wanted = servers_rejoining(failover_state(f), s) == REJOIN_BY_LEADER;
+        if (is_wanted &&
+            roster_sighting(f->control, s->server_id)->state == REPLICATION_UNREACHABLE) {
+            job_forget(health, JOB_KIND_REJOIN, s->server_id);
+        }
+        if (job_is_due(health, JOB_KIND_REJOIN, s->server_id, is_wanted) &&
             (!next || s->server_id - after < next->server_id - after)) {
             next = s;
         }
@@ -98,9 +126,14 @@ static enum failover_job choose_rejoin(struct failover *f, char address[MEMBER_A
     if (!next) {
         return JOB_NONE;
     }
-    f->rejoined_last = next->server_id;
+    lane->server_id = next->server_id;
     memcpy(address, next->address, MEMBER_ADDRESS_SIZE);
     return JOB_REJOIN;
+}
+
+static struct record_server lane_server(const struct failover *f, const struct lane *lane)
+{
+    return lane->server_id ? servers_get(failover_state(f), lane->server_id) : failover_source(f);
 }
 
 static uint64_t newest_change(const struct failover *f)
@@ -117,7 +150,8 @@ static bool check_is_urgent(const struct failover *f)
 bool failover_check_is_routine(const struct failover *f)
 {
     const struct lane *lane = &f->lanes[LANE_CHECK];
-    return lane->next_at && !lane->failures && !check_is_urgent(f);
+    return lane->next_at && !job_has_failed(f->control->job_health, JOB_KIND_CHECK, 0) &&
+           !check_is_urgent(f);
 }
 
 enum failover_job failover_take_job(struct failover *f, enum job_lane which,
@@ -133,15 +167,18 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
         return JOB_NONE;
     }
     source_get_status(f->source, &link);
-    bool calm = failover_has_account(f) && link.registered && !source_change_unfinished(state) &&
-                failover_mode(f) != MODE_COPY;
+    bool has_account = failover_has_account(f) && failover_mode(f) != MODE_COPY;
+    bool calm = has_account && link.registered && !source_change_unfinished(state);
+    if (!has_account && which != LANE_SOURCE) {
+        job_forget_kind(f->control->job_health,
+                        which == LANE_CHECK ? JOB_KIND_CHECK : JOB_KIND_REJOIN);
+    }
     /* A check would only hang on such a source, and leave its statement behind. */
     bool is_stalled = stall_is_fault(f->watchdog.stall) && watchdog_down_ms(f);
     if (which == LANE_SOURCE) {
         lane->running = choose_source_job(f, &link);
     } else if (which == LANE_REJOIN && calm) {
         lane->running = choose_rejoin(f, address);
-        lane->failures = lane->running ? lane->failures : 0;
     } else if (calm && !is_stalled) {
         f->checked_change = newest_change(f);
         f->wants_check = false;
@@ -149,6 +186,10 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     }
     lane->began_at = env_now(f->loop);
     lane->began_change = newest_change(f);
+    if (kind_of(lane->running) != JOB_KINDS) {
+        lane->began_starts = lane_server(f, lane).starts;
+        job_began(f->control->job_health, kind_of(lane->running), lane->server_id);
+    }
     return lane->running;
 }
 
@@ -209,70 +250,58 @@ bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
            job_is_cut_off(f) || job_has_lost_new_source(f);
 }
 
-/* Returns the pause after this failure, if it doubles each time. */
-static uint64_t lane_failed(struct lane *lane, const char *what, const char *result, uint64_t first,
-                            unsigned doublings)
+/* Would a job that has reported success be chosen again at once, for the same reason? */
+static bool job_made_no_progress(const struct failover *f, const struct lane *lane)
 {
-    uint64_t pause = first << (lane->failures < doublings ? lane->failures : doublings);
-    lane->failures++;
-    lane->error[0] = 0;
-    if (what) {
-        LOCAL_STR(error) = mem_printf("the leader cannot %s: %s", what, result);
-        text_shorten(lane->error, sizeof lane->error, error);
-    }
-    return pause;
-}
-
-/* A resume or a short rejoin normally fails because a server is down, which status shows anyway. Of
- * a bug, status would show nothing. */
-static void job_ended(struct failover *f, enum job_lane which, bool ok, bool is_broken,
-                      const char *result)
-{
-    struct lane *lane = &f->lanes[which];
-    uint64_t now = env_now(f->loop);
-    enum failover_job job = lane->running;
-    lane->running = JOB_NONE;
-    lane->next_at = now + (job == JOB_CHECK    ? CHECK_EVERY_S
-                           : job == JOB_REJOIN ? REJOIN_RETRY_S
-                                               : 0) *
-                              ENV_S;
-    if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
-        bool repeats = switchovers_ended(f, ok, newest_change(f) != lane->began_change, result);
-        f->switch_at = now + (repeats ? ENV_S : 0);
-    } else if (ok) {
-        f->checked_at = job == JOB_CHECK ? lane->began_at : f->checked_at;
-        lane->failures = 0;
-    } else if (job == JOB_CHECK) {
-        (void)lane_failed(lane, "check the database servers", result, 0, 0);
-    } else if (job != JOB_REJOIN) {
-        text_shorten(f->refusal, sizeof f->refusal, job == JOB_FAILOVER ? result : "");
-        lane->next_at = now + lane_failed(lane,
-                                          job == JOB_REOPEN ? "open the source after its restart"
-                                          : job == JOB_RESUME && is_broken
-                                              ? "finish or undo the source change"
-                                              : NULL,
-                                          result, RETRY_FIRST_MS * ENV_MS, RETRY_DOUBLINGS);
-        f->link_seen = 0;
-        f->failover_has_failed = job == JOB_FAILOVER && newest_change(f) == lane->began_change;
-        f->wants_handover = job == JOB_FAILOVER && failover_is_due(f) &&
-                            !job_has_replaced_source(f);
-    } else if (is_broken || now - lane->began_at >= LONG_REJOIN_S * ENV_S) {
-        lane->next_at = now + lane_failed(lane, "make a server a replica again", result,
-                                          REJOIN_RETRY_S * ENV_S, REJOIN_DOUBLINGS);
-    }
-    if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
-        f->lanes[LANE_CHECK].next_at = 0;
-    }
+    struct record_server s = lane_server(f, lane);
+    return s.starts == lane->began_starts && newest_change(f) == lane->began_change &&
+           (lane->running == JOB_REJOIN
+                ? servers_rejoining(failover_state(f), &s) == REJOIN_BY_LEADER
+                : lane->running == JOB_REOPEN && failover_has_account(f) &&
+                      failover_source_has_started(f));
 }
 
 void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const char *result)
 {
-    job_ended(f, which, ok, false, result);
-}
-
-void failover_job_broke(struct failover *f, enum job_lane which, const char *result)
-{
-    job_ended(f, which, false, true, result);
+    struct job_health *health = f->control->job_health;
+    struct lane *lane = &f->lanes[which];
+    uint64_t now = env_now(f->loop);
+    enum failover_job job = lane->running;
+    bool is_futile = ok && job_made_no_progress(f, lane);
+    lane->running = JOB_NONE;
+    lane->next_at = now + (job == JOB_CHECK    ? CHECK_EVERY_S
+                           : job == JOB_REJOIN ? REJOIN_EVERY_S
+                                               : 0) *
+                              ENV_S;
+    if (kind_of(job) == JOB_KINDS) {
+        bool repeats = switchovers_ended(f, ok, newest_change(f) != lane->began_change, result);
+        f->switch_at = now + (repeats ? ENV_S : 0);
+    } else if (is_futile) {
+        job_failed(health, kind_of(job), lane->server_id,
+                   "the program ends without an error, but its work remains to be done");
+    } else if (ok) {
+        f->checked_at = job == JOB_CHECK ? lane->began_at : f->checked_at;
+        job_forget(health, kind_of(job), lane->server_id);
+    } else if (which != LANE_SOURCE) {
+        job_failed(health, kind_of(job), lane->server_id, result);
+    } else {
+        text_shorten(f->refusal, sizeof f->refusal, job == JOB_FAILOVER ? result : "");
+        lane->next_at = now + job_failed(health, kind_of(job), 0, result);
+        f->link_seen = 0;
+        f->failover_has_failed = job == JOB_FAILOVER && newest_change(f) == lane->began_change;
+        f->wants_handover = job == JOB_FAILOVER && failover_is_due(f) &&
+                            !job_has_replaced_source(f);
+    }
+    if (ok && which == LANE_SOURCE) { /* after this progress, the other jobs begin afresh */
+        for (enum job_kind kind = JOB_KIND_FAILOVER; kind <= JOB_KIND_REOPEN; kind++) {
+            if (kind != kind_of(job)) {
+                job_forget_kind(health, kind);
+            }
+        }
+    }
+    if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
+        f->lanes[LANE_CHECK].next_at = 0;
+    }
 }
 
 uint64_t failover_checked_at(const struct failover *f)
@@ -285,12 +314,10 @@ void failover_ask_check(struct failover *f)
     f->wants_check = true;
 }
 
-/* One failure is normal: a source change may begin during a check. */
-const char *failover_job_error(const struct failover *f, enum job_lane which)
+bool failover_checks_fail(const struct failover *f)
 {
-    const struct lane *lane = &f->lanes[which];
-    return lane->failures > 1 && lane->error[0] && failover_mode(f) != MODE_COPY ? lane->error
-                                                                                 : NULL;
+    struct job_trouble trouble;
+    return job_find_trouble(f->control->job_health, JOB_KIND_CHECK, &trouble);
 }
 
 void job_queue_leading(struct failover *f)
@@ -298,8 +325,8 @@ void job_queue_leading(struct failover *f)
     f->runner_at = env_now(f->loop);
     f->link_seen = 0;
     f->failover_has_failed = f->wants_handover = false;
-    for (size_t i = 0; i < JOB_LANES; i++) {
-        f->lanes[i].failures = 0;
+    for (enum job_kind kind = 0; job_is_of_leader(kind); kind++) {
+        job_forget_kind(f->control->job_health, kind);
     }
     switchovers_leading(f);
 }

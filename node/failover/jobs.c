@@ -9,7 +9,7 @@
  * Without that account the leader has one job only, with the account by which it follows the
  * source: it switches semi-sync on after a restart of MariaDB.
  *
- * Failure modes: a job that fails is retried. */
+ * Failure modes: a job that fails is retried; see node/child/job_health.h. */
 #include "node/failover/jobs.h"
 
 #include "node/failover/durability.h"
@@ -30,9 +30,8 @@
 #include <unistd.h>
 
 enum {
-    LOOK_MS = 100,        /* time between two checks for a new job or an ended child */
-    HURRIED_LOOK_MS = 10, /* the same, while clients may be waiting for a new source */
-    WATCH_RETRY_S = 2     /* least time between two starts of `replica watch` */
+    LOOK_MS = 100,       /* time between two checks for a new job or an ended child */
+    HURRIED_LOOK_MS = 10 /* the same, while clients may be waiting for a new source */
 };
 
 struct jobs {
@@ -132,11 +131,7 @@ static void tend_runner(struct jobs *j, struct failover *failover, enum job_lane
     char address[MEMBER_ADDRESS_SIZE];
     bool ok;
     if (runner->pid && child_has_ended(runner, &ok)) {
-        if (runner->is_broken) {
-            failover_job_broke(failover, lane, runner->result);
-        } else {
-            failover_job_ended(failover, lane, ok, runner->result);
-        }
+        failover_job_ended(failover, lane, ok, runner->result);
     }
     if (runner->pid && failover_job_is_obsolete(failover, lane)) {
         child_signal(runner, SIGKILL);
@@ -161,7 +156,7 @@ static void notice_new_account(struct jobs *j)
     if (strcmp(now->user, j->account.user) != 0 ||
         memcmp(now->password, j->account.password, sizeof now->password) != 0) {
         j->account = *now;
-        child_signal(&j->replica_watch, SIGTERM);
+        child_dismiss(&j->replica_watch, SIGTERM);
         child_signal(&j->runners[LANE_CHECK], SIGKILL);
     }
 }
@@ -169,11 +164,8 @@ static void notice_new_account(struct jobs *j)
 static void tend_replica_watch(struct jobs *j)
 {
     struct child *watch = &j->replica_watch;
-    bool ok;
-    if (watch->pid) {
-        (void)child_has_ended(watch, &ok);
-    } else if (j->account.user[0] && cluster_state(j->control->cluster)->has_source &&
-               (!watch->since || env_now(j->loop) - watch->since >= WATCH_RETRY_S * ENV_S)) {
+    bool is_wanted = j->account.user[0] && cluster_state(j->control->cluster)->has_source;
+    if (child_supervise(watch, j->control->job_health, JOB_KIND_REPLICA_WATCH, is_wanted)) {
         (void)start_runner(j, watch, JOB_WATCH_REPLICAS, NULL);
     }
 }
@@ -235,7 +227,7 @@ struct jobs *jobs_begin(struct env *loop, const struct config *config, struct co
         j->runners[i] = j->replica_watch;
     }
     hooks_begin(&j->hooks, config, control);
-    archive_children_begin(&j->archive, loop, config);
+    archive_children_begin(&j->archive, loop, config, control->job_health);
     env_timer_open(loop, &j->timer, jobs_timer_fired);
     env_timer_start(&j->timer, 0);
     return j;

@@ -14,9 +14,7 @@
 #include <stdio.h>
 
 enum {
-    SETTLE_S = 60,       /* a new source has a cold cache, so routine passes wait this long */
-    RETRY_DOUBLINGS = 8, /* of one second */
-    STALLED_FAILURES = 4,
+    SETTLE_S = 60, /* a new source has a cold cache, so routine passes wait this long */
     GAP_S = 86400
 };
 
@@ -68,6 +66,9 @@ bool verifier_take(struct control *control, char address[MEMBER_ADDRESS_SIZE])
     struct verifier *v = &control->failover->verifier;
     const struct record_server *s;
     uint64_t now = env_now(control->loop);
+    if (!verifier_is_on(control)) {
+        job_forget_kind(control->job_health, JOB_KIND_VERIFY);
+    }
     if (!verifier_may_run(control)) {
         v->calm_since = 0;
         return false;
@@ -86,12 +87,9 @@ bool verifier_take(struct control *control, char address[MEMBER_ADDRESS_SIZE])
         struct verifier_turn *turn = &v->turns[verifier_slot(v, s->server_id)];
         enum verify_need need = verifier_need(control, s);
         turn->server_id = s->server_id;
-        if (!need) {
-            turn->failures = 0;
-            turn->retry_at = 0;
-        }
+        bool is_due = job_is_due(control->job_health, JOB_KIND_VERIFY, s->server_id, need);
         /* Routine passes alternate. Of first passes, one should finish as early as possible. */
-        if (need >= most && now >= turn->retry_at &&
+        if (need >= most && is_due &&
             (!v->running || need > most ||
              (need == VERIFY_AGAIN && turn->ended_at < v->running->ended_at))) {
             most = need;
@@ -124,11 +122,12 @@ void verifier_log_pass(const struct control *control)
 void verifier_ended(struct control *control, bool ok, const char *error)
 {
     struct verifier_turn *turn = control->failover->verifier.running;
-    unsigned doublings = turn->failures < RETRY_DOUBLINGS ? turn->failures : RETRY_DOUBLINGS;
     turn->ended_at = env_now(control->loop);
-    turn->retry_at = ok ? 0 : turn->ended_at + (ENV_S << doublings);
-    turn->failures = ok ? 0 : turn->failures + 1;
-    snprintf(turn->error, sizeof turn->error, "%s", error);
+    if (ok) {
+        job_forget(control->job_health, JOB_KIND_VERIFY, turn->server_id);
+    } else {
+        job_failed(control->job_health, JOB_KIND_VERIFY, turn->server_id, error);
+    }
     control->failover->verifier.running = NULL;
 }
 
@@ -137,14 +136,11 @@ void verifier_ended(struct control *control, bool ok, const char *error)
 static void verifier_find_stall(const struct control *control, const struct record_server *s,
                                 const struct verification *v, struct problem_list *list)
 {
-    const struct verifier_turn *turn =
-        &control->failover->verifier
-             .turns[verifier_slot(&control->failover->verifier, s->server_id)];
     /* One gap may be due to DDL, and another one to a difference, which has its own problem. */
     bool gap_matters =
         !v->objects.n && env_wall(control->loop) / 1000000 > v->covered_at + GAP_S &&
         !state_policy(cluster_state(control->cluster)).waived.has[CHECK_large_non_innodb];
-    const char *why = turn->failures >= STALLED_FAILURES ? turn->error : gap_matters ? v->gap : "";
+    const char *why = gap_matters ? v->gap : "";
     if (why[0] && verifier_is_on(control)) {
         problem_advise(problem_add(list, PROBLEM_verification_stalled, s->address,
                                    "%s cannot be fully verified: %s", s->address, why),

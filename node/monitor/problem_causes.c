@@ -19,6 +19,7 @@ struct selector {
     const struct check_row *check;
     unsigned dangers; /* the check delays or blocks because of one of these */
     enum problem_detail detail;
+    const char *subject;
 };
 
 enum relation { SAME_SERVER, SAME_SUBJECT, MENTIONS_CAUSE, MENTIONED_BY_CAUSE, ANY_SUBJECT };
@@ -38,6 +39,7 @@ enum inheritance {
 #define RISKY(name) {.kind = PROBLEM_risky_setting, .check = &CHECK_ROWS[CHECK_##name]}
 #define STOPPED(why) {.kind = PROBLEM_replica_stopped, .detail = DETAIL_##why}
 #define RISKS(name, danger) {.kind = PROBLEM_##name, .dangers = DANGER_##danger}
+#define JOB(name) {.kind = PROBLEM_job_fails, .subject = name}
 #define NO_FAILOVER KIND(failover_not_possible)
 
 static const struct rule {
@@ -58,7 +60,7 @@ static const struct rule {
     /* the source is down or not followed */
     {FAILED(reachable),         KIND(source_unreachable),  SAME_SERVER,        NOTHING},
     {FAILED(reachable),         KIND(source_disconnected), SAME_SERVER,        NOTHING},
-    {KIND(procedure_fails),     KIND(source_unreachable),  MENTIONS_CAUSE,     TEXT},
+    {KIND(job_fails),           KIND(source_unreachable),  MENTIONS_CAUSE,     TEXT},
     {NO_FAILOVER,               KIND(source_unreachable),  ANY_SUBJECT,        TEXT},
     {NO_FAILOVER,               KIND(source_stopped),      ANY_SUBJECT,        TEXT},
 
@@ -75,6 +77,12 @@ static const struct rule {
     {NO_FAILOVER,               KIND(commits_return_early), ANY_SUBJECT,       HEADLINE},
     {NO_FAILOVER,               KIND(semi_sync_off),       ANY_SUBJECT,        HEADLINE},
     {NO_FAILOVER,      RISKS(unsafe_setting, TWO_SOURCES), ANY_SUBJECT,        HEADLINE},
+
+    /* a job fails, and its undone work is a problem of its own */
+    {JOB("failover"),           NO_FAILOVER,               ANY_SUBJECT,        NOTHING},
+    {JOB("resume"),             KIND(change_unfinished),   ANY_SUBJECT,        TEXT},
+    {JOB("failover-hook"),      KIND(failover_hook_failed), ANY_SUBJECT,       TEXT},
+    {NO_FAILOVER,               JOB("check"),              ANY_SUBJECT,        HEADLINE},
 
     /* a replica differs, or may */
     {KIND(verification_stalled), RISKS(server_condition, FAILOVER), SAME_SERVER, TEXT},
@@ -122,7 +130,8 @@ static size_t address_length(const struct problem *p)
 
 static bool selector_matches(const struct selector *s, const struct problem *p)
 {
-    if (p->kind != s->kind || (s->detail && p->detail != s->detail)) {
+    if (p->kind != s->kind || (s->detail && p->detail != s->detail) ||
+        (s->subject && strcmp(p->subject, s->subject) != 0)) {
         return false;
     }
     const char *blank = strchr(p->subject, ' ');

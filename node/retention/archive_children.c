@@ -19,7 +19,6 @@
 #include <sys/resource.h>
 
 enum {
-    RESTART_S = 2,      /* least time between two starts of a program */
     NICENESS = 10,      /* the node and the database server get the processor first */
     VARIABLES_MAX = 256 /* of a child's environment */
 };
@@ -38,19 +37,6 @@ static bool is_passed_on(const char *variable)
         }
     }
     return false;
-}
-
-/* Looks after a running child. True: it has to be started now. */
-static bool is_to_be_started(struct child *child, bool is_wanted)
-{
-    bool ok;
-    if (child->pid && !child_has_ended(child, &ok)) {
-        if (!is_wanted) {
-            child_signal(child, SIGKILL);
-        }
-        return false;
-    }
-    return is_wanted && (!child->since || env_now(child->loop) - child->since >= RESTART_S * ENV_S);
 }
 
 static void start_child(struct child *child, const struct command_line *line)
@@ -75,7 +61,10 @@ static bool archive_is_wanted(const struct state *state)
 static void tend_push(struct archive_children *c, const struct state *state)
 {
     struct command_line line;
-    if (is_to_be_started(&c->push, archive_is_wanted(state))) {
+    if (!archive_is_wanted(state)) {
+        child_dismiss(&c->push, SIGKILL);
+    }
+    if (child_supervise(&c->push, c->health, JOB_KIND_ARCHIVE_PUSH, archive_is_wanted(state))) {
         command_line_begin(&line, c->config->socket);
         command_line_add(&line, "archive", "push");
         command_line_add(&line, "--data-dir", c->config->data_dir);
@@ -102,8 +91,11 @@ static void tend_pull(struct archive_children *c, const struct state *state)
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
         sum = crc32c_of(sum, words[i][1], strlen(words[i][1]) + 1);
     }
-    bool is_outdated = c->pull.pid && sum != c->pull_sum;
-    if (is_to_be_started(&c->pull, filelist_first_local(state->files) > 0 && !is_outdated)) {
+    bool is_wanted = filelist_first_local(state->files) > 0;
+    if (!is_wanted || sum != c->pull_sum) {
+        child_dismiss(&c->pull, SIGKILL);
+    }
+    if (child_supervise(&c->pull, c->health, JOB_KIND_ARCHIVE_PULL, is_wanted)) {
         command_line_begin(&line, c->config->socket);
         for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
             command_line_add(&line, words[i][0], words[i][1]);
@@ -114,10 +106,11 @@ static void tend_pull(struct archive_children *c, const struct state *state)
 }
 
 void archive_children_begin(struct archive_children *c, struct env *loop,
-                            const struct config *config)
+                            const struct config *config, struct job_health *health)
 {
     struct child child = {.loop = loop, .topic = "archive"};
-    *c = (struct archive_children){.config = config, .push = child, .pull = child};
+    *c =
+        (struct archive_children){.config = config, .health = health, .push = child, .pull = child};
 }
 
 void archive_children_tend(struct archive_children *c, const struct state *state)

@@ -11,12 +11,13 @@
 
 struct archive_children {
     const struct config *config;
+    struct job_health *health;
     struct child push, pull;
     uint32_t pull_sum; /* checksum of the command line with which `pull` was started */
 };
 
 void archive_children_begin(struct archive_children *c, struct env *loop,
-                            const struct config *config);
+                            const struct config *config, struct job_health *health);
 /* Starts and ends the programs, as the state demands. Call it several times a second. */
 void archive_children_tend(struct archive_children *c, const struct state *state);
 void archive_children_stop(struct archive_children *c);

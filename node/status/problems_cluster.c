@@ -369,15 +369,6 @@ static void find_failover_problems(const struct control *control, struct problem
 {
     struct failover_report r;
     failover_get_report(control->failover, &r);
-    for (int lane = 0; lane < JOB_LANES; lane++) {
-        static const char *const subjects[JOB_LANES] = {
-            [LANE_SOURCE] = "reopen", [LANE_CHECK] = "check", [LANE_REJOIN] = "rejoin"};
-        const char *error = failover_job_error(control->failover, (enum job_lane)lane);
-        if (error) {
-            problem_add(list, PROBLEM_procedure_fails, subjects[lane], "%s", error)->action =
-                FAILOVER_JOB_ACTION;
-        }
-    }
     if (r.state == FAILOVER_OFF || source_change_unfinished(cluster_state(control->cluster))) {
         return;
     }

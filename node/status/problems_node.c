@@ -1,9 +1,12 @@
-/* problems_node.c: finds the problems that only this node knows: of its disk, its certificates, its
- * secret and its clients. See problems.h. Each function looks at one topic. */
+/* problems_node.c: finds the problems that only this node knows: of its disk, its jobs, its
+ * certificates, its secret and its clients. See problems.h. Each function looks at one topic. */
 #include "node/status/problems.h"
 #include "node/retention/disk_budget.h"
 
 #include "node/admin/handler.h"
+#include "node/child/job_health.h"
+#include "raft/state/servers.h"
+#include "protocol/base/mem.h"
 #include "storage/store.h"
 
 #include <inttypes.h>
@@ -157,10 +160,33 @@ static void find_starved_replicas(const struct control *control, const char *nod
     }
 }
 
+static void find_failing_jobs(const struct control *control, const char *node,
+                              struct problem_list *list)
+{
+    struct job_trouble job;
+    for (size_t at = 0; job_next_trouble(control->job_health, &at, &job);) {
+        struct record_server server = servers_get(cluster_state(control->cluster), job.server_id);
+        const char *address = job.server_id ? server.address : "";
+        bool is_of_leader = job_is_of_leader(job.kind);
+        if ((is_of_leader && !cluster_leading(control->cluster)) ||
+            (job.server_id && !address[0])) {
+            continue;
+        }
+        const char *place = is_of_leader ? address : node;
+        LOCAL_STR(subject) = mem_printf("%s%s%s", place, place[0] ? " " : "", job.name);
+        struct problem *p = problem_add(list, PROBLEM_job_fails, subject, "%s cannot %s%s%s: %s",
+                                        is_of_leader ? "the leader" : node, job.purpose,
+                                        address[0] ? " " : "", address, job.error);
+        p->since = env_wall(control->loop) - job.lasted / 1000;
+        p->action = job.action;
+    }
+}
+
 void problems_find_of_node(const struct control *control, struct problem_list *list)
 {
     struct node_subject node = problem_node(cluster_id(control->cluster));
     find_damaged_files(control, node.text, list);
+    find_failing_jobs(control, node.text, list);
     find_full_disk(control, node.text, list);
     find_old_certificates(control, node.text, list);
     find_unreadable_passwords(control, node.text, list);

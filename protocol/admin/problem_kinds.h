@@ -93,11 +93,11 @@ enum problem_scope {
     K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \
     K(server_detached, OTHER, CLUSTER, 0, "a source change has left a server behind, and an operator has to make it a replica") \
     K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
-    K(procedure_fails, OTHER, CLUSTER, 15, "the leader keeps failing to check the database servers, to open the source, to resume a source change, or to rejoin a server") \
+    K(job_fails, OTHER, NODE, 15, "a background job of a node keeps failing or makes no progress: for example a check, a rejoin, a verification, a hook, or the upload to the archive") \
     K(server_condition, OTHER, CLUSTER, 90, "a database server fails a check for a safe failover") \
     K(source_differs, OTHER, CLUSTER, 0, "the source's data differs from a replica's, and the log or another replica agrees with that replica") \
     K(replica_differs, OTHER, CLUSTER, 0, "a replica's data differs from the source's, so it is not promoted automatically") \
-    K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica keeps failing, or has to omit a table") \
+    K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica has to omit a table") \
     K(replica_stopped, OTHER, CLUSTER, 90, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
     K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not moved to another one") \
     K(risky_setting, OTHER, SOURCE, 15, "a source setting is risky, although commits are protected") \

@@ -24,7 +24,7 @@ def test_the_leader_undoes_or_finishes_the_change_and_says_if_it_cannot(world):
     topology.load()
 
     break_switchover(world, topology, "final")
-    wait_until(lambda: any(row["Kind"] == "procedure_fails" and "broken_by_test" in str(row)
+    wait_until(lambda: any(row["Kind"] in ("job_fails", "change_unfinished") and "broken_by_test" in str(row)
                            for row in topology.cluster.leader().rows("SHOW PROBLEMS")))
     world.ledger.wait_commits()
     for node in topology.cluster:  # now without the variable

@@ -675,7 +675,7 @@ def test_a_proxy_that_does_not_know_the_source(world, outputs):
 
 
 @flavours(full=MARIADB)
-@raises("procedure_fails")
+@raises("job_fails")
 def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster = outputs.new_cluster()
     manage(world, cluster)
@@ -685,10 +685,10 @@ def test_a_leader_that_cannot_check_the_servers_is_not_ready(world, outputs):
     cluster.wait_variable("failover", "^ready$")
 
     ca.unlink()
-    outputs.expect("procedure_fails", "check")
+    outputs.expect("job_fails", "check")
     assert cluster.variable("failover") == "not possible"
     world.file("ca.pem", certificates)
-    outputs.expect_end("procedure_fails")
+    outputs.expect_end("job_fails")
 
 
 @flavours(full=MARIADB)

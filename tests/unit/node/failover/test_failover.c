@@ -7,7 +7,7 @@
 #include "tests/unit/unit.h"
 
 #include "node/daemon.h"
-#include "node/failover/failover.h"
+#include "node/failover/failover_impl.h"
 #include "node/source/source_impl.h"
 #include "protocol/binlog/tail.h"
 #include "raft/cluster_impl.h"
@@ -335,6 +335,38 @@ static void a_source_that_dies_during_a_switchover_is_replaced(void)
     world_free(&w);
 }
 
+/* Ends each rejoin after a second with this outcome. Returns how many there were. */
+static unsigned count_rejoins(unsigned seconds, bool ok, const char *sighting)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < seconds; i++) {
+        bool runs = take_job(LANE_REJOIN) == JOB_REJOIN;
+        ask(sighting, "OK");
+        world_run(&w, ENV_S);
+        if (runs) {
+            failover_job_ended(leaders_failover(), LANE_REJOIN, ok, "result too large");
+            n++;
+        }
+    }
+    return n;
+}
+
+static void a_rejoin_without_progress_backs_off_unless_its_server_is_down(void)
+{
+    static const char up[] = "REPORT REPLICA 2 'replicating' LAG 0",
+                      down[] = "REPORT REPLICA 2 'unreachable' ERROR 'refused'";
+    for (int ok = 0; ok < 2; ok++) {
+        begin();
+        ask("ALTER SERVER 2 STARTS AFTER CRASH", "OK");
+        UNIT_TRUE(count_rejoins(60, ok, up) <= 8);
+        struct job_trouble job;
+        UNIT_TRUE(job_find_trouble(leaders_failover()->control->job_health, JOB_KIND_REJOIN, &job));
+        UNIT_TRUE(count_rejoins(60, false, down) >= 25);
+        UNIT_TRUE(count_rejoins(3, false, up) >= 1);
+        world_free(&w);
+    }
+}
+
 /* ---- the record ---- */
 
 static void only_one_runner_takes_the_steps_in_their_order(void)
@@ -543,6 +575,7 @@ UNIT_MAIN("failover", UNIT_TEST(a_master_that_is_gone_is_replaced_after_four_sec
           UNIT_TEST(a_check_of_an_earlier_start_is_refused),
           UNIT_TEST(stored_conditions_decide_whether_a_failover_is_ready),
           UNIT_TEST(a_source_that_dies_during_a_switchover_is_replaced),
+          UNIT_TEST(a_rejoin_without_progress_backs_off_unless_its_server_is_down),
           UNIT_TEST(only_one_runner_takes_the_steps_in_their_order),
           UNIT_TEST(the_old_master_is_not_asked_for_a_dump),
           UNIT_TEST(a_stale_node_does_not_answer),
