@@ -9,6 +9,7 @@
 #ifndef HOLDFAST_RAFT_CLUSTER_H
 #define HOLDFAST_RAFT_CLUSTER_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/admin/site.h"
 #include "protocol/admin/states.h"
 #include "protocol/base/env.h"
@@ -20,7 +21,7 @@
 
 struct cluster;
 
-enum { CLUSTER_MEMBERS_MAX = 16, CLUSTER_SITE_SIZE = SITE_SIZE, CLUSTER_LOSS_SIZE = 400 };
+enum { CLUSTER_SITE_SIZE = SITE_SIZE, CLUSTER_LOSS_SIZE = 400 };
 
 enum cluster_role {
     CLUSTER_VOTER,

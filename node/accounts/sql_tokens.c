@@ -7,6 +7,7 @@
  * Failure modes: a token that is unknown, expired or used up is refused, and nothing changes. */
 #include "node/accounts/handlers.h"
 #include "node/accounts/tokens.h"
+#include "protocol/admin/limits.h"
 #include "raft/core/message.h"
 
 #include <openssl/crypto.h>
@@ -17,8 +18,6 @@
 #define MSG_TOKEN_WITHOUT_CERTIFICATES \
     "the members of this cluster use certificates, which a token cannot give to a new node; write its configuration manually, and run: holdfast member add ID ADDR"
 /* clang-format on */
-
-enum { TOKENS_MAX = 64 /* tokens that have not expired */ };
 
 static const struct record_token *tokens_next(const struct control *control, size_t *at)
 {

@@ -19,6 +19,7 @@
 #include "node/accounts/accounts.h"
 #include "node/accounts/handlers.h"
 #include "node/admin/control.h"
+#include "protocol/admin/limits.h"
 #include "raft/core/message.h"
 #include "raft/state/settings.h"
 
@@ -30,8 +31,7 @@
 #include <string.h>
 
 enum {
-    ITEMS_MAX = 16,    /* maximum number of accounts in one statement */
-    USERS_MAX = 10000, /* maximum number of accounts in the cluster */
+    ITEMS_MAX = 16, /* maximum number of accounts in one statement */
     /* Maximum number of rounds, in thousands, of a hash that a statement contains. More would block
      * a worker too long at each login. */
     ROUNDS_MAX = 50

@@ -15,6 +15,7 @@
 #include "node/admin/handler.h"
 #include "node/monitor/quorum.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
@@ -23,9 +24,6 @@ enum { BEHIND_S = 2 };
 
 /* A reply does not wait for that if a write to this node's log has hung for this many ms. */
 enum { HANGS_MS = 500 };
-
-/* maximum size of a statement or a reply that is sent to another node, bytes */
-enum { FORWARD_MAX = 4 << 20 };
 
 struct forwarded_request { /* a request of this node's clients that was sent to the leader */
     struct forwarded_request *next;

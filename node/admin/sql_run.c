@@ -15,15 +15,12 @@
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
 #include "protocol/base/mem.h"
 
 #include <string.h>
-
-/* Maximum length of a statement that the loop reads, bytes. A longer one would delay the ACKs,
- * because the loop sends them, too. */
-enum { LOOP_TEXT_MAX = 16 << 10 };
 
 /* time between two checks of things that no message reports, such as who leads */
 #define LOOK_EVERY (20 * ENV_MS)

@@ -15,6 +15,7 @@
 #include "node/failover/handlers.h"
 #include "node/monitor/monitor.h"
 #include "node/replicas/verification.h"
+#include "protocol/admin/limits.h"
 #include "protocol/base/fields.h"
 #include "protocol/binlog/tail.h"
 #include "raft/state/servers.h"
@@ -24,8 +25,6 @@
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdio.h>
-
-enum { SERVERS_MAX = 256 }; /* records; they are never removed */
 
 static const char *yes_no(bool value)
 {

@@ -15,6 +15,7 @@
 
 #include "node/monitor/monitor.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/mutation.h"
@@ -54,10 +55,7 @@ struct errant {
  * Failure modes: the source is not followed or does not answer, or this node does not lead any
  * more: the replica is not judged, and nothing is said against it. */
 
-enum {
-    GTIDS_MAX = 512 << 10,          /* maximum length of a GTID set as text, bytes */
-    QUESTION_MAX = GTIDS_MAX + 4096 /* maximum size of a question to the leader, bytes */
-};
+enum { QUESTION_MAX = JUDGED_GTIDS_MAX + 4096 }; /* bytes of a question to the leader */
 
 struct judge_verdict {
     const char *unknown;     /* why the replica could not be judged; NULL: it was judged */
@@ -343,7 +341,7 @@ void errant_renew(struct control *control)
 
 static void put_gtid_set(struct buf *b, const struct gtid_set *set)
 {
-    LOCAL_BUF(text, GTIDS_MAX);
+    LOCAL_BUF(text, JUDGED_GTIDS_MAX);
     gtid_set_print(set, &text);
     buf_u8(b, (uint8_t)gtid_set_flavour(set));
     buf_lenenc_str(b, buf_cstr(&text));

@@ -12,12 +12,11 @@
 #ifndef HOLDFAST_NODE_RETENTION_HOLDS_H
 #define HOLDFAST_NODE_RETENTION_HOLDS_H
 
+#include "protocol/admin/limits.h"
 #include "raft/state/state.h"
 
 struct control;
 struct problem_list;
-
-enum { HOLD_READERS_MAX = 64 /* places of one account */ };
 
 /* Gives one place of this account after the other. Begin with *at = 0. */
 const struct record_place *holds_next_place(const struct state *state,

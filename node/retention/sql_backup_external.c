@@ -8,12 +8,11 @@
 #include "node/retention/inventory.h"
 #include "node/retention/retention_impl.h"
 
+#include "protocol/admin/limits.h"
 #include "storage/reader.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-
-enum { BACKUPS_MAX = 400 };
 
 /* Finds the backup of that name; "" finds a free slot. Without one, *slot is a new slot. */
 static bool find_backup_slot(const struct state *state, const char *name, uint32_t *slot)
@@ -131,9 +130,10 @@ static bool build_keep(struct control *control, const void *what, struct reply *
                               "the base backup '%s' exists with other GTIDs; delete it first",
                               b->name);
         }
-    } else if (!find_backup_slot(state, "", &b->slot) && b->slot >= BACKUPS_MAX) {
+    } else if (!find_backup_slot(state, "", &b->slot) && b->slot >= EXTERNAL_BACKUPS_MAX) {
         return reply_fail(reply, ERROR_limit_exceeded,
-                          "there are already %d external backups; delete one first", BACKUPS_MAX);
+                          "there are already %d external backups; delete one first",
+                          EXTERNAL_BACKUPS_MAX);
     }
     if (!find_needed_file(state, asked->gtids, &file, reply)) {
         return false;

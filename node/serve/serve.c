@@ -12,6 +12,7 @@
  * behind. */
 #include "node/serve/worker.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
@@ -25,7 +26,6 @@
 
 enum {
     WORKERS_MAX = 64,
-    SESSIONS_MAX = 20000,
     /* Connections beyond max_connections, for logins and for the accounts that have a reserve
      * (budget.h). The local socket gets more, so that the jobs and an operator can always log in.
      */
@@ -42,7 +42,6 @@ enum {
     SILENT_MS = 300,
     SLOT_BUCKETS = 1024,     /* buckets of the hash table of sessions */
     DEPARTED_SHOWN_S = 3600, /* seconds for which a replica that has left is listed */
-    DEPARTED_MAX = 256,      /* number of replicas that have left and are remembered */
     /* If the list of replicas that have left is full, an account with this many entries loses its
      * own oldest entry. Otherwise the oldest entry of all accounts is dropped. */
     DEPARTED_EACH = 32,

@@ -10,6 +10,7 @@
 #include "node/sql/table.h"
 #include "node/sql/view.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/env.h"
 #include "protocol/binlog/pattern.h"
 
@@ -20,10 +21,7 @@ struct sql_row;
 struct sql_statement;
 struct store_sub;
 
-enum {
-    SQL_TEXT_MAX = 1 << 20, /* maximum length of one statement, bytes */
-    SQL_VARS_MAX = 64       /* maximum number of user variables of one session */
-};
+enum { SQL_VARS_MAX = 64 }; /* maximum number of user variables of one session */
 
 /* The user variables of one session (SET @x = ...). Names have no @, and their case is ignored.
  * sql_vars_get returns NULL for a variable that is not set. */

@@ -10,6 +10,7 @@
 
 #include "node/sql/sql_session.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
 #include "protocol/base/mem.h"
@@ -19,9 +20,8 @@
 #include <string.h>
 
 enum {
-    TABLE_BYTES_MAX = 48 << 20, /* maximum size of all cells of one table, bytes */
-    TABLE_FIRST = 16,           /* number of cells that are allocated at first */
-    COLUMNS_MAX = 4096          /* maximum number of columns of a table that another node sends */
+    TABLE_FIRST = 16,  /* number of cells that are allocated at first */
+    COLUMNS_MAX = 4096 /* maximum number of columns of a table that another node sends */
 };
 
 /* marks a cell with the SQL value NULL */
@@ -49,7 +49,7 @@ struct table {
 struct table *table_new(void)
 {
     struct table *table = mem_new(sizeof *table);
-    buf_init(&table->bytes, TABLE_BYTES_MAX);
+    buf_init(&table->bytes, ANSWER_BYTES_MAX);
     return table;
 }
 

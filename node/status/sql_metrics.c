@@ -5,6 +5,7 @@
 #include "node/replicas/roster.h"
 #include "node/status/handlers.h"
 #include "node/status/problems.h"
+#include "protocol/admin/limits.h"
 #include "protocol/admin/status_variables.h"
 #include "node/monitor/lag.h"
 #include "node/source/source.h"
@@ -15,10 +16,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-
-/* Maximum number of replicas that have metrics of their own, because monitoring systems store a
- * series for each. */
-enum { REPLICAS_MAX = 200 };
 
 struct metric_rows;
 
@@ -220,7 +217,7 @@ static void put_replica(void *arg, const struct serve_replica *replica)
     uint64_t bytes = replica->era ? lag_bytes(cluster_state(r->control->cluster), replica->era,
                                               replica->file, replica->position)
                                   : UINT64_MAX;
-    if (replica->registered && bytes != UINT64_MAX && r->n < REPLICAS_MAX) {
+    if (replica->registered && bytes != UINT64_MAX && r->n < REPLICA_METRICS_MAX) {
         bool seconds = !strcmp(r->metric->name, "holdfast_replica_unsent_seconds");
         begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)replica->server_id);
         table_number(r->table, seconds ? lag_seconds(r->control->lag, bytes) : bytes);

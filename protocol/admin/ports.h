@@ -3,11 +3,9 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_PORTS_H
 #define HOLDFAST_PROTOCOL_ADMIN_PORTS_H
 
+#include "protocol/admin/limits.h"
+
 enum { PORT_CLIENTS = 3307, PORT_MEMBERS = 4307, PORT_HTTP = 8307 };
 /* With the setting https, a node answers at its port for clients plus this. */
 enum { PORT_HTTPS_OFFSET = 6000 };
-/* The bytes of the list of servers and nodes that a proxy sends with its health checks. HAProxy's
- * default buffer has no room for more. */
-enum { PROXY_KNOWS_MAX = 8000 };
-
 #endif

@@ -13,6 +13,7 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
 #define HOLDFAST_PROTOCOL_ADMIN_TOKEN_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/cursor.h"
 #include "protocol/wire/tls.h"
 
@@ -25,7 +26,6 @@ enum {
     TOKEN_ID_SIZE = 13,     /* 12 hexadecimal digits and the NUL */
     TOKEN_CLAIM_BYTES = 16, /* see struct token_request */
     SERVER_LOCK_SIZE = 33,  /* 32 hexadecimal digits and the NUL */
-    TOKEN_USES_MAX = 64,    /* uses of one token */
     TOKEN_LIFETIME_MAX_S = 365 * 86400,
     TOKEN_SECRET_MAX = 1024,  /* bytes of the longest members' secret that an answer can carry */
     TOKEN_MESSAGE_MAX = 16384 /* bytes of a request or an answer */

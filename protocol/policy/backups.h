@@ -10,9 +10,8 @@
 #define HOLDFAST_PROTOCOL_POLICY_BACKUPS_H
 
 #include "protocol/admin/backups.h"
+#include "protocol/admin/limits.h"
 #include "protocol/policy/server_state.h"
-
-enum { BASE_BACKUPS_MAX = 1000 };
 
 enum backup_state {
     BACKUP_FREE, /* the slot is unused */

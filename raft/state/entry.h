@@ -9,6 +9,7 @@
 #ifndef HOLDFAST_RAFT_ENTRY_H
 #define HOLDFAST_RAFT_ENTRY_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 #include "protocol/binlog/gtid.h"
@@ -168,7 +169,7 @@ struct entry_user {
 
 struct entry_setting {
     char name[64];
-    char value[256];
+    char value[SETTING_VALUE_SIZE];
 };
 
 /* The oldest file that stays. The entry has no effect if this is the oldest file already. */

@@ -1,12 +1,11 @@
 /* pins.c: decides which key a server may present, and how a login affects that. */
 #include "raft/state/pins.h"
 
+#include "protocol/admin/limits.h"
 #include "raft/core/message.h"
 
 #include <stdio.h>
 #include <string.h>
-
-enum { PINS_MAX = 512 }; /* records are never removed; beyond this, only known servers get one */
 
 static struct record pins_get(const struct state *s, const char *address)
 {

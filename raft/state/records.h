@@ -13,6 +13,7 @@
 #define HOLDFAST_RAFT_STATE_RECORDS_H
 
 #include "protocol/admin/archiving.h"
+#include "protocol/admin/limits.h"
 #include "protocol/admin/states.h"
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
@@ -63,10 +64,10 @@ struct record_server {
     uint32_t version;            /* 80023 is 8.0.23; 0: unknown */
     struct stored_status status; /* servers_status completes it; only servers.c changes it */
     /* MariaDB: transactions that only it has, and that are harmless, such as the load of a dump */
-    char accepted[256];
+    char accepted[SERVER_GTIDS_SIZE];
     /* MariaDB: transactions with its own server_id that its binlog lacks, and whose rows a
      * comparison has found there (tools/common/mysqld/own_server_id.h) */
-    char compared[256];
+    char compared[SERVER_GTIDS_SIZE];
 
     /* When the server had started that a procedure last opened or checked, in seconds since 1970
      * by its own clock. 0: the present start has not been checked. */

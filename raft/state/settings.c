@@ -53,22 +53,21 @@ static size_t setting_find_choice(const struct setting *setting, const char *tex
 int setting_read(const struct setting *setting, const char *text,
                  char value[sizeof((struct entry_setting *)0)->value])
 {
-    enum { VALUE_SIZE = sizeof((struct entry_setting *)0)->value };
     uint64_t number;
     if (setting->kind == SETTING_TEXT) {
-        return snprintf(value, VALUE_SIZE, "%s", text) < VALUE_SIZE ? 0 : E_INVALID;
+        return snprintf(value, SETTING_VALUE_SIZE, "%s", text) < SETTING_VALUE_SIZE ? 0 : E_INVALID;
     }
     if (setting->kind == SETTING_CHOICE) {
         const char *choice = NULL;
         size_t n = setting_find_choice(setting, text, &choice);
-        snprintf(value, VALUE_SIZE, "%.*s", (int)n, choice ? choice : "");
+        snprintf(value, SETTING_VALUE_SIZE, "%.*s", (int)n, choice ? choice : "");
         return n ? 0 : E_INVALID;
     }
     if (!setting_parse_number(setting, text, &number) || number < setting->min ||
         number > setting->max) {
         return E_INVALID;
     }
-    snprintf(value, VALUE_SIZE, "%" PRIu64, number);
+    snprintf(value, SETTING_VALUE_SIZE, "%" PRIu64, number);
     return 0;
 }
 

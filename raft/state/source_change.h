@@ -12,12 +12,11 @@
 #ifndef HOLDFAST_RAFT_STATE_SOURCE_CHANGE_H
 #define HOLDFAST_RAFT_STATE_SOURCE_CHANGE_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/admin/states.h"
 #include "raft/state/entry.h"
 
 struct state;
-
-enum { SOURCE_CHANGES_MAX = 64 /* max source changes that the replicated state remembers */ };
 
 /* Where the old source's era ends, and whether its binlog may be cut there. */
 struct era_end {

@@ -7,14 +7,13 @@
 #ifndef HOLDFAST_RAFT_STATE_H
 #define HOLDFAST_RAFT_STATE_H
 
+#include "protocol/admin/limits.h"
 #include "raft/state/entry.h"
 #include "raft/state/records.h"
 #include "raft/state/source_change.h"
 #include "raft/state/state_members.h"
 #include "storage/filelist.h"
 #include "storage/salvage.h"
-
-enum { STATE_ALARMS_MAX = 64 };
 
 struct state_era {
     uint64_t id;

@@ -4,6 +4,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_MYSQLD_CLUSTER_ACCOUNT_H
 #define HOLDFAST_TOOLS_COMMON_MYSQLD_CLUSTER_ACCOUNT_H
 
+#include "protocol/admin/limits.h"
 #include "tools/common/procedure/server.h"
 
 struct cluster_account {
@@ -28,10 +29,7 @@ bool cluster_account_complete_grants(struct run *r, struct server *s,
 
 /* ---- also for the failover account ---- */
 
-enum {
-    ACCOUNT_HOSTS_MAX = 16, /* create an account for at most this many hosts */
-    ACCOUNT_HOST_SIZE = 256 /* max bytes of a host name */
-};
+enum { ACCOUNT_HOST_SIZE = 256 }; /* max bytes of a host name */
 
 struct account_hosts {
     char patterns[ACCOUNT_HOSTS_MAX][ACCOUNT_HOST_SIZE];

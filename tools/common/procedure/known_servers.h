@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_PROCEDURE_KNOWN_SERVERS_H
 #define HOLDFAST_TOOLS_COMMON_PROCEDURE_KNOWN_SERVERS_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/policy/durability.h"
 #include "tools/common/procedure/server.h"
 
@@ -20,7 +21,8 @@ struct known_server {
     struct channel_notes channel;
     bool demotion_pending;
     uint64_t starts, checked_start;
-    char refusal[400], accepted[256], compared[256], uuid[UUID_TEXT_SIZE];
+    char refusal[400], accepted[SERVER_GTIDS_SIZE], compared[SERVER_GTIDS_SIZE],
+        uuid[UUID_TEXT_SIZE];
     char differences[256];    /* the names of a few objects */
     bool differs_harmlessly;  /* such as by an account that only it has */
     bool has_conclusive_pass; /* see verification_has_conclusive_pass */

@@ -17,6 +17,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_PROCEDURE_RUN_H
 #define HOLDFAST_TOOLS_COMMON_PROCEDURE_RUN_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/admin/status_variables.h"
 #include "protocol/dialect/dialect.h"
 #include "protocol/policy/decisions.h"
@@ -26,8 +27,6 @@
 #include "tools/common/client/out.h"
 #include "tools/common/client/quote.h"
 #include "tools/common/procedure/history.h"
-
-enum { RUN_TEXT_MAX = 1 << 20 }; /* bytes of a statement or a list */
 
 /* The options that mean the same to every procedure. */
 struct run_options {

@@ -5,11 +5,12 @@
 #ifndef HOLDFAST_TOOLS_COMMON_PROCEDURE_SERVER_H
 #define HOLDFAST_TOOLS_COMMON_PROCEDURE_SERVER_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/dialect/catalog.h"
 #include "protocol/dialect/dialect.h"
 #include "tools/common/procedure/run.h"
 
-enum { SERVERS_MAX = 16, SERVER_PORT = 3306, SERVER_NAME_SIZE = 300 };
+enum { SERVER_PORT = 3306, SERVER_NAME_SIZE = 300 };
 enum { SERVER_IDLE_S = 86400 }; /* wait_timeout of a new session */
 
 #define GATE_LOCAL_USER "holdfast_gate" /* the account of a gate on its own server */

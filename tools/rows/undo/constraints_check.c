@@ -9,14 +9,13 @@
  *
  * One conflict can cause another: a child that cannot be deleted keeps its parent. So the checks
  * are repeated until a round finds nothing new. */
+#include "protocol/admin/limits.h"
 #include "tools/rows/undo/undo_impl.h"
 
 /* clang-format off */
 #define MSG_LONG_CHAIN \
     "a long chain of rows block each other through a unique key or a foreign key. Resolve the first conflict that is listed, and run the command again"
 /* clang-format on */
-
-enum { ROUNDS_MAX = 20 };
 
 /* A sorted set of hashes. */
 struct hashes {
@@ -321,7 +320,7 @@ bool constraints_check(struct undo *u, struct range range, bool lock)
     c->u = u;
     c->range = range;
     c->lock = lock;
-    for (unsigned round = 0; has_new && round < ROUNDS_MAX && run_ok(u->r); round++) {
+    for (unsigned round = 0; has_new && round < UNDO_CHAIN_MAX && run_ok(u->r); round++) {
         uint64_t before = u->n_conflicts;
         c->has_relied = false;
         for (c->t = u->tables; c->t; c->t = c->t->next) {
