@@ -19,7 +19,7 @@ enum {
 /* Iterates over the candidates, except the source. Begin with a zeroed struct. */
 struct candidate_walk {
     size_t at;
-    uint64_t bit; /* from the 64th on, all candidates share one */
+    uint64_t bit; /* version 0.3 allowed more than CANDIDATES_MAX; those share the last bit */
     const struct record_server *server;
 };
 

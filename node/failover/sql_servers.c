@@ -451,6 +451,16 @@ static bool has_room(const struct state *state, const struct record *record)
     return n < SERVERS_MAX || records_find(&state->records, record);
 }
 
+static size_t count_candidates(const struct state *state)
+{
+    const struct record_server *s;
+    size_t n = 0;
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        n += s->candidate;
+    }
+    return n;
+}
+
 static bool build_server(struct control *control, const void *what, struct reply *reply,
                          struct buf *entry)
 {
@@ -496,6 +506,10 @@ static bool build_server(struct control *control, const void *what, struct reply
                 memcpy((char *)s + settable[i].at, (const char *)&change->with + settable[i].at,
                        settable[i].size);
             }
+        }
+        if (s->candidate && !record.server.candidate && count_candidates(state) >= CANDIDATES_MAX) {
+            return reply_fail(reply, ERROR_limit_exceeded, "the cluster already has %d candidates",
+                              CANDIDATES_MAX);
         }
         break;
     case VERB_READS_FILTERED:

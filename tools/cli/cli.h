@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_TOOLS_CLI_CLI_H
 #define HOLDFAST_TOOLS_CLI_CLI_H
 
+#include "protocol/admin/limits.h"
 #include "tools/backup/archive/remote.h"
 #include "tools/backup/archive/upload.h"
 #include "tools/backup/create/create.h"
@@ -36,7 +37,7 @@
 #include "tools/setup/setup.h"
 #include "tools/tap/tap.h"
 
-enum { CLI_WORDS_MAX = 64, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
+enum { CLI_WORDS_MAX = SERVERS_MAX + 8, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
 
 /* The options of single commands; their declarations in commands/ say what each means. NULL, 0 and
  * false: not given. */

@@ -38,7 +38,7 @@ enum {
 
 /* The servers on which the account has to work. */
 struct account_servers {
-    struct server source, replicas[SERVERS_MAX];
+    struct server source, *replicas; /* with room for SERVERS_MAX */
     size_t n;
     struct buf unreachable; /* the errors of those that could not be opened */
 };
@@ -150,7 +150,10 @@ bool failover_account_put_faults(struct run *r, struct server *s, struct buf *fa
 static void servers_add(struct run *r, const char *address, void *arg)
 {
     struct account_servers *all = arg;
-    if (all->n == SERVERS_MAX || !run_ok(r)) {
+    if (all->n == SERVERS_MAX) {
+        run_fail(r, ERROR_limit_exceeded, "more than %d servers", SERVERS_MAX);
+    }
+    if (!run_ok(r)) {
         return;
     }
     struct server *s = &all->replicas[all->n];
@@ -194,11 +197,13 @@ static void servers_close(struct account_servers *all)
     for (size_t i = 0; i < all->n; i++) {
         server_close(&all->replicas[i]);
     }
+    mem_free(all->replicas);
     buf_free(&all->unreachable);
 }
 
 #define LOCAL_SERVERS(name) \
     __attribute__((cleanup(servers_close))) struct account_servers name = { \
+        .replicas = mem_array(SERVERS_MAX, sizeof(struct server)), \
         .unreachable.max = RUN_TEXT_MAX}
 
 /* Appends the first server on which the account lacks something, and what that is. */

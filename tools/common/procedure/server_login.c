@@ -156,7 +156,7 @@ static bool login_prepare(struct run *r, struct server_list named, bool with_nod
     struct errmsg em;
     const char *ca = r->options.tls.ca, *cert = r->options.cert, *key = r->options.key;
     if (named.n > SERVERS_MAX) {
-        return run_fail_usage(r, "more than %d servers", SERVERS_MAX);
+        return run_fail_usage(r, "too many servers: %zu (at most %d)", named.n, SERVERS_MAX);
     }
     server_allow_login(r, named);
     r->has_login_policy = with_node;

@@ -18,6 +18,7 @@
  *   of the member. */
 #include "tools/ha/replica/procedures.h"
 
+#include "protocol/base/mem.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/own_server_id.h"
@@ -106,7 +107,7 @@ static void compensate_print_ranking(struct buf *b, const struct difference *d, 
 static void compensate_rank(struct run *r, struct server *servers, size_t n)
 {
     LOCAL_BUF(text, RUN_TEXT_MAX);
-    struct difference d[SERVERS_MAX];
+    struct difference *d = mem_array(n, sizeof *d);
     for (size_t i = 0; i < n; i++) {
         d[i] = difference_of(r, &servers[i]);
         promotion_find_doubt(r, &servers[i], d[i].doubt, sizeof d[i].doubt);
@@ -122,6 +123,7 @@ static void compensate_rank(struct run *r, struct server *servers, size_t n)
         difference_free(&d[i]);
     }
     json_close(&r->json, ']');
+    mem_free(d);
 }
 
 /* ---- one server: before anything is changed ---- */
@@ -315,7 +317,7 @@ static void compensate_one(struct run *r, struct server *s)
 
 void compensate_servers(struct run *r, struct server_list named)
 {
-    struct server servers[SERVERS_MAX];
+    struct server *servers = mem_array(named.n + 1, sizeof *servers);
     size_t n = 0;
     server_prepare_login(r, named);
     for (; run_ok(r) && n < named.n; n++) {
@@ -337,4 +339,5 @@ void compensate_servers(struct run *r, struct server_list named)
     for (size_t i = 0; i < n; i++) {
         server_close(&servers[i]);
     }
+    mem_free(servers);
 }

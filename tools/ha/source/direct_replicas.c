@@ -29,7 +29,9 @@ static void direct_add(struct direct_replicas *list, const char *host, const cha
             return;
         }
     }
-    if (list->n < SERVERS_MAX && host[0] && host[0] != '-' && !host[strspn(host, allowed)]) {
+    if (list->n == SERVERS_MAX) {
+        report_warn("left out: %s, because at most %d replicas are listed", name, SERVERS_MAX);
+    } else if (host[0] && host[0] != '-' && !host[strspn(host, allowed)]) {
         memcpy(list->addresses[list->n++], name, sizeof name);
     }
 }
