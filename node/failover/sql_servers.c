@@ -26,6 +26,11 @@
 #include <stddef.h>
 #include <stdio.h>
 
+/* clang-format off */
+#define MSG_TOO_MANY_SERVERS \
+    "the cluster already knows %d servers. For those that are gone, run holdfast replica remove, and holdfast server clear if they have marks"
+/* clang-format on */
+
 static const char *yes_no(bool value)
 {
     return value ? "yes" : "no";
@@ -442,15 +447,6 @@ static bool build_durability(const struct control *control, const struct record_
     return true;
 }
 
-static bool has_room(const struct state *state, const struct record *record)
-{
-    size_t n = 0;
-    for (size_t at = 0; servers_next(state, &at);) {
-        n++;
-    }
-    return n < SERVERS_MAX || records_find(&state->records, record);
-}
-
 static size_t count_candidates(const struct state *state)
 {
     const struct record_server *s;
@@ -473,9 +469,8 @@ static bool build_server(struct control *control, const void *what, struct reply
     if (!cluster_leading(control->cluster)) {
         return reply_fail(reply, ERROR_no_leader, "this node is no longer the leader; try again");
     }
-    if (!has_room(state, &record)) {
-        return reply_fail(reply, ERROR_limit_exceeded, "the cluster already knows %d servers",
-                          SERVERS_MAX);
+    if (!servers_have_room(state, s->server_id)) {
+        return reply_fail(reply, ERROR_limit_exceeded, MSG_TOO_MANY_SERVERS, SERVERS_MAX);
     }
     switch (change->verb) {
     case VERB_STARTS:

@@ -327,7 +327,7 @@ static void renew_place(struct control *control, const struct user_account *a,
 
 /* ---- new places ---- */
 
-/* No record can be removed, so the slot of a hold that has ended is used again. */
+/* The slot of a hold that has ended is used again. */
 static uint32_t find_free_slot(const struct state *state)
 {
     struct record key = {.kind = RECORD_PLACE};

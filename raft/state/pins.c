@@ -3,6 +3,7 @@
 
 #include "protocol/admin/limits.h"
 #include "raft/core/message.h"
+#include "raft/state/servers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -35,15 +36,6 @@ const struct alarm *pins_alarm(const struct state *s, const char *address)
     return NULL;
 }
 
-static size_t pins_count(const struct state *s)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < s->records.n; i++) {
-        n += s->records.all[i].kind == RECORD_PIN;
-    }
-    return n;
-}
-
 bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, uint64_t now,
                        struct buf *entry)
 {
@@ -62,7 +54,8 @@ bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, u
         return true;
     }
     if (seen->may_pin && server_key_pin(&record.pin.key, &seen->key) &&
-        (seen->is_known || pins_count(s) < PINS_MAX)) {
+        (seen->is_known || state_level(s) > LEVEL_PREVIOUS ||
+         records_count(&s->records, RECORD_PIN) < PINS_MAX)) {
         record.pin.by_operator = false;
         entry_put_record(entry, &record);
         return true;
@@ -70,8 +63,45 @@ bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, u
     return false;
 }
 
-void pins_apply(struct state *s, const struct record_pin *pin)
+/* The list of the source's addresses may omit ports, so any mention of the host counts. */
+static bool pins_is_in_use(const struct state *s, const struct record_pin *pin)
 {
+    const struct record_server *server;
+    char host[MEMBER_ADDRESS_SIZE];
+    const char *name = pin->address + (pin->address[0] == '['), *port = strrchr(name, ':');
+    size_t n = port ? (size_t)(port - name) : strlen(name);
+    snprintf(host, sizeof host, "%.*s", (int)(n - (n && name[n - 1] == ']')), name);
+    for (size_t at = 0; (server = servers_next(s, &at));) {
+        if (!strcmp(server->address, pin->address)) {
+            return true;
+        }
+    }
+    return pin->by_operator || strstr(s->source.host, host);
+}
+
+static bool is_pin_of(const struct record *record, const void *address)
+{
+    return record->kind == RECORD_PIN && !strcmp(record->pin.address, address);
+}
+
+static void pins_drop_oldest(struct state *s, const struct record_pin *newest)
+{
+    for (size_t i = 0; i < s->records.n; i++) {
+        const struct record *r = &s->records.all[i];
+        if (r->kind == RECORD_PIN && !is_pin_of(r, newest->address) &&
+            !pins_is_in_use(s, &r->pin)) {
+            struct record_pin oldest = r->pin;
+            records_remove(&s->records, is_pin_of, oldest.address);
+            return;
+        }
+    }
+}
+
+void pins_apply(struct state *s, const struct record_pin *pin, uint32_t level)
+{
+    if (level > LEVEL_PREVIOUS && records_count(&s->records, RECORD_PIN) > PINS_MAX) {
+        pins_drop_oldest(s, pin);
+    }
     const struct alarm *alarm = pin->by_operator ? pins_alarm(s, pin->address) : NULL;
     if (alarm) {
         s->alarms[alarm - s->alarms].acknowledged = true;

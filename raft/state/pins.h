@@ -25,7 +25,8 @@ struct key_sighting {
 /* Builds the entry that pins a new key, or raises the alarm. False: there is nothing to store. */
 bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, uint64_t now,
                        struct buf *entry);
-/* For the state machine: an operator's pin answers the alarm. */
-void pins_apply(struct state *s, const struct record_pin *pin);
+/* For the state machine, after it has stored the pin. An operator's pin answers the alarm. Beyond
+ * PINS_MAX, the oldest pin that is not in use is dropped. */
+void pins_apply(struct state *s, const struct record_pin *pin, uint32_t level);
 
 #endif

@@ -150,6 +150,28 @@ void records_set(struct records *records, const struct record *record)
     records->all[at] = *record;
 }
 
+void records_remove(struct records *records,
+                    bool (*is_obsolete)(const struct record *record, const void *arg),
+                    const void *arg)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < records->n; i++) {
+        if (!is_obsolete(&records->all[i], arg) && kept++ != i) {
+            records->all[kept - 1] = records->all[i];
+        }
+    }
+    records->n = kept;
+}
+
+size_t records_count(const struct records *records, enum record_kind kind)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < records->n; i++) {
+        n += records->all[i].kind == kind;
+    }
+    return n;
+}
+
 struct records records_copy(const struct records *records)
 {
     return (struct records){.all = mem_dup(records->all, records->n * sizeof *records->all),

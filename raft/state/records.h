@@ -156,8 +156,8 @@ struct record_trial {
     char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
 };
 
-/* An external backup: see node/retention/inventory.h. No record can be removed, so the slot of
- * a forgotten one is used again. */
+/* An external backup: see node/retention/inventory.h. The slot of a forgotten one is used
+ * again. */
 struct record_backup {
     uint32_t slot;
     char name[128];   /* "": the slot is free */
@@ -283,6 +283,11 @@ const struct record *records_find(const struct records *records, const struct re
 /* The stored record of a kind without a key. If there is none, all fields of the result are 0. */
 const struct record *records_get(const struct records *records, enum record_kind kind);
 void records_set(struct records *records, const struct record *record);
+/* Removes the records for which is_obsolete() is true. The others keep their order. */
+void records_remove(struct records *records,
+                    bool (*is_obsolete)(const struct record *record, const void *arg),
+                    const void *arg);
+size_t records_count(const struct records *records, enum record_kind kind);
 struct records records_copy(const struct records *records);
 void records_free(struct records *records);
 

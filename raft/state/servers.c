@@ -2,6 +2,7 @@
 #include "raft/state/servers.h"
 
 #include "protocol/base/check.h"
+#include "raft/core/message.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
 
@@ -256,6 +257,64 @@ uint64_t servers_rank(const struct state *s, const struct record_server *server)
 
 /* ---- changes ---- */
 
+/* Marks have to outlast the removal of their server, which may come back. An old source would
+ * otherwise be allowed to start without a rewind. */
+static bool servers_may_forget(const struct state *s, const struct record_server *server)
+{
+    if (server->address[0] || server->candidate || server->unfinished || server->demotion_pending) {
+        return false;
+    }
+    struct server_status status = servers_status(s, server->server_id);
+    return status.state == STATE_REPLICA && status.data == DATA_TRUSTED && !status.replaced_by &&
+           !status.is_unsynced && status.match != MATCH_DIFFERS;
+}
+
+static const struct record_server *servers_find_forgettable(const struct state *s)
+{
+    const struct record_server *server;
+    for (size_t at = 0; (server = servers_next(s, &at));) {
+        if (servers_may_forget(s, server)) {
+            break;
+        }
+    }
+    return server;
+}
+
+static bool record_is_of_server(const struct record *r, const void *server_id)
+{
+    uint32_t id = *(const uint32_t *)server_id;
+    switch (r->kind) {
+    case RECORD_SERVER: return r->server.server_id == id;
+    case RECORD_CHECK: return r->check.server_id == id;
+    case RECORD_CUT_ROWS: return r->cut_rows.server_id == id;
+    case RECORD_VERIFICATION: return r->verification.server_id == id;
+    case RECORD_DURABILITY: return r->durability.server_id == id;
+    default: return false;
+    }
+}
+
+static bool servers_need_room(const struct state *s, uint32_t server_id)
+{
+    struct record key = {.kind = RECORD_SERVER, .server.server_id = server_id};
+    return !records_find(&s->records, &key) &&
+           records_count(&s->records, RECORD_SERVER) >= SERVERS_MAX;
+}
+
+bool servers_have_room(const struct state *s, uint32_t server_id)
+{
+    return !servers_need_room(s, server_id) ||
+           (state_level(s) > LEVEL_PREVIOUS && servers_find_forgettable(s));
+}
+
+static void servers_forget_oldest(struct state *s)
+{
+    const struct record_server *oldest = servers_find_forgettable(s);
+    if (oldest) {
+        uint32_t server_id = oldest->server_id;
+        records_remove(&s->records, record_is_of_server, &server_id);
+    }
+}
+
 void servers_set(struct state *s, const struct record_server *server, struct server_status status)
 {
     struct record r = {.kind = RECORD_SERVER, .server = *server};
@@ -297,6 +356,9 @@ int servers_apply(struct state *s, struct cur *body, uint32_t level, int *status
     struct server_status next;
     int rv = entry_read_server(body, level, &e);
     if (!rv && servers_status_after(s, &e, &next)) {
+        if (level > LEVEL_PREVIOUS && servers_need_room(s, e.server.server_id)) {
+            servers_forget_oldest(s);
+        }
         verifications_note_events(s, &e);
         servers_set(s, &e.server, next);
     } else {

@@ -74,6 +74,9 @@ uint64_t servers_rank(const struct state *s, const struct record_server *server)
 
 /* ---- changes ---- */
 
+/* May an entry for this server be proposed? If a new server makes the list too long, its entry
+ * drops the oldest removed server that has no marks. */
+bool servers_have_room(const struct state *s, uint32_t server_id);
 /* Writes the entry. False: one of its events is illegal. */
 bool servers_put_entry(const struct state *s, const struct entry_server *e, struct buf *entry);
 

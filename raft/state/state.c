@@ -862,7 +862,7 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
     }
     records_set(&s->records, &record);
     if (record.kind == RECORD_PIN) {
-        pins_apply(s, &record.pin);
+        pins_apply(s, &record.pin, effect->head.level);
     }
     effect->configures = record.kind == RECORD_SERVER || record.kind == RECORD_FAILOVER_ACCOUNT;
     /* files that have expired in the archive leave the list */
