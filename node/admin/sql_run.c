@@ -107,6 +107,15 @@ static bool run_handler(struct sql_call *call)
     return false;
 }
 
+/* The loop also sends the ACKs, so not everybody may make it read a long text. Administrators and
+ * backup hosts have to, because their statements carry GTID sets. */
+static bool may_be_long(const struct sql_statement *s, const struct sql_session *session)
+{
+    uint32_t roles = s->row->roles;
+    return (roles && !(roles & ~(uint32_t)(ROLE_ADMIN | ROLE_BACKUP))) ||
+           (session->by_socket && !(session->roles & ROLE_WATCH));
+}
+
 static bool start_statement(struct sql_statement *s, struct sql_session *session,
                             struct reply *reply)
 {
@@ -128,9 +137,9 @@ static bool start_statement(struct sql_statement *s, struct sql_session *session
         !run_handler(&call)) {
         return false;
     }
-    if (s->n > LOOP_TEXT_MAX && !s->asks && (!session->by_socket || session->roles & ROLE_WATCH)) {
-        return sql_fail(&call, ERROR_limit_exceeded, "the statement is longer than %d bytes",
-                        LOOP_TEXT_MAX);
+    if (s->n > LOOP_TEXT_MAX && !s->asks && !may_be_long(s, session)) {
+        return sql_fail(&call, ERROR_limit_exceeded,
+                        "the statement is longer than %d bytes: it has %zu", LOOP_TEXT_MAX, s->n);
     }
     return true;
 }
@@ -159,7 +168,9 @@ enum sql_outcome sql_dispatch(const struct sql_language *language, struct sql_se
     *statement = NULL;
     session->wait_until = 0;
     if (n > SQL_TEXT_MAX) {
-        reply_error(reply, 1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes");
+        reply_error(reply, 1153, "08S01",
+                    "Got a packet bigger than 'max_allowed_packet' bytes: %zu (at most %d)", n,
+                    SQL_TEXT_MAX);
         return SQL_DONE;
     }
     struct sql_statement *s = MEM_NEW(struct sql_statement, .language = language,

@@ -169,6 +169,11 @@ static void the_loop_reads_short_texts(void)
     UNIT_TRUE(strstr(answer(&rig, text), "is longer than") != NULL);
     memcpy(text, "SELECT @@gtid_executed", 22);
     UNIT_STR(answer(&rig, text), "LOOP");
+    memcpy(text, "CHECK ARCHIVED GTIDS ''", 23);
+    UNIT_STR(answer(&rig, text), "LOOP");
+    rig_close(&rig);
+    rig_open(&rig, FLAVOUR_MYSQL, ROLE_REPLICA | ROLE_MONITOR | ROLE_GATE);
+    UNIT_TRUE(strstr(answer(&rig, text), "Access denied") != NULL);
     rig_close(&rig);
     mem_free(text);
 }
