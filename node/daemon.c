@@ -287,6 +287,7 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
         d->settings_changed = d->settings_changed || effect->redirected;
         renew_view_later(d);
         break;
+    case ENTRY_SCHEDULE:
     case ENTRY_NOOP:
     case ENTRY_ALARM:
     case ENTRY_PURGE:

@@ -17,7 +17,9 @@
 #include "node/replicas/verification.h"
 #include "protocol/admin/limits.h"
 #include "protocol/base/fields.h"
+#include "protocol/base/mem.h"
 #include "protocol/binlog/tail.h"
+#include "raft/state/schedule.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
@@ -813,29 +815,43 @@ void sql_show_source_events(struct sql_call *call)
     }
     struct table *table = table_for(ANSWER_SCHEDULE);
     if (stored) {
-        TABLE_ROW(table, yes_no(stored->events.scheduler), stored->events.list);
+        LOCAL_BUF(list, SQL_TEXT_MAX);
+        schedule_put_list(cluster_state(call->control->cluster), &list);
+        TABLE_ROW(table, yes_no(stored->events.scheduler), buf_cstr(&list));
     }
     reply_rows(call->reply, table);
 }
+
+struct events_change {
+    bool scheduler;
+    char list[];
+};
 
 /* Example for the refusal: a check reads the events of db1. A switchover to db2 begins, and stops
  * the scheduler of db1. If the check stored what it sees then, no event would run on db2. */
 static bool build_events(struct control *control, const void *what, struct reply *reply,
                          struct buf *entry)
 {
-    if (source_change_unfinished(cluster_state(control->cluster))) {
+    const struct events_change *change = what;
+    const struct state *state = cluster_state(control->cluster);
+    if (source_change_unfinished(state)) {
         return reply_fail(reply, ERROR_step_refused, "a source change is not finished");
     }
-    entry_put_record(entry, what);
-    return true;
+    return schedule_put_entry(state, change->scheduler, change->list, entry) ||
+           reply_fail(reply, ERROR_limit_exceeded,
+                      "so many scheduled events cannot be stored until all members are upgraded");
 }
 
 void sql_alter_source_events(struct sql_call *call)
 {
-    struct record record = {.kind = RECORD_EVENTS};
-    sql_read_text(call, "EVENTS", record.events.list, sizeof record.events.list);
-    record.events.scheduler = sql_match(call, "WITH SCHEDULER");
+    const char *list = sql_take_string(call);
+    bool scheduler = sql_match(call, "WITH SCHEDULER");
     if (sql_expect_end(call)) {
-        sql_propose(call, build_events, &record, sizeof record);
+        size_t n = strlen(list) + 1;
+        struct events_change *change = mem_new(sizeof *change + n);
+        change->scheduler = scheduler;
+        memcpy(change->list, list, n);
+        sql_propose(call, build_events, change, sizeof *change + n);
+        mem_free(change);
     }
 }

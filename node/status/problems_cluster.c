@@ -39,6 +39,7 @@ enum {
     SLOW_CHANGE_S = 10, /* an ordinary failover has ended by then */
     /* seconds after which a source change is overdue, even if somebody works on it */
     CHANGE_S = 30,
+    TIDYING_S = 900, /* the same once clients can write; there may be many events to enable */
     HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
 };
 
@@ -534,10 +535,10 @@ static void find_change_problems(const struct control *control, struct problem_l
 {
     const struct state *state = cluster_state(control->cluster);
     const struct source_change *untold = source_change_untold(state);
-    if (source_change_unfinished(state) &&
-        (failover_runner_is_gone(control->failover) ||
-         env_wall(control->loop) >
-             source_change_newest(state)->since + CHANGE_S * UINT64_C(1000000))) {
+    const struct source_change *change = source_change_unfinished(state);
+    uint64_t limit_s = change && change->step == SOURCE_CHANGE_WRITABLE ? TIDYING_S : CHANGE_S;
+    if (change && (failover_runner_is_gone(control->failover) ||
+                   env_wall(control->loop) > change->since + limit_s * 1000000)) {
         problem_advise(
             problem_add(list, PROBLEM_change_unfinished, "cluster",
                         "a source change is not finished, so clients may not be able to write"),

@@ -139,7 +139,7 @@ enum {
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
     C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "a persisted value overrides read_only in its option file", "Run RESET PERSIST IF EXISTS super_read_only; RESET PERSIST IF EXISTS read_only there") \
     C(missing_events, ADMIN, OF_REPLICAS, DANGER_FAILOVER, WARNS, "as the source it would not run them, and as a replica it stops when a new source enables them", "Unless it only lags, run DROP EVENT IF EXISTS and CREATE EVENT for each on the source; all replicas then get them") \
-    C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, although no operator has disabled it", "Run ALTER EVENT ... ENABLE or DISABLE on the source")
+    C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, or would not run after a failover, although no operator has disabled it", "Run ALTER EVENT ... ENABLE or DISABLE on the source. If there are too many, finish the upgrade of the nodes, or drop some")
 
 /* clang-format on */
 

@@ -103,6 +103,7 @@
     F(persisted_read_only, "its persisted variables make it read-only at each start") \
     F(persisted_writable, "its persisted variables make it writable at each start, even if you fence it with read_only = ON") \
     F(missing_events, "it is missing $1 of the source's scheduled events, as after a dump without --events") \
+    F(too_many_events, "it has $1 scheduled events, but a failover would enable only the first $2") \
     F(idle_event, "the event $1 has not run since this server became the source") \
     F(wrong_value, "its $C is $1, not $2") \
     F(unknown_value, "its $C is unknown: $1") \

@@ -143,7 +143,7 @@ int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *
     if (!cur_ok(&c) || cur_left(&c) >= 8 || n % 8) {
         return E_MALFORMED;
     }
-    if (!version || version > FEATURE_LEVEL || kind < ENTRY_NOOP || kind > ENTRY_SERVER) {
+    if (!version || version > FEATURE_LEVEL || kind < ENTRY_NOOP || kind > ENTRY_SCHEDULE) {
         return E_VERSION;
     }
     head->level = version;

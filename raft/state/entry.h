@@ -41,6 +41,7 @@ enum entry_kind {
     ENTRY_RECORD,        /* a fact that the cluster stores for itself: see records.h */
     ENTRY_IMPORTED, /* GTIDs that a MySQL source has executed, but that are in none of its files */
     ENTRY_SERVER,   /* events that change the state of a database server: see servers.h */
+    ENTRY_SCHEDULE, /* the list of the source's scheduled events: see schedule.h */
 };
 
 struct entry_head {

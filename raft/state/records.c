@@ -52,6 +52,9 @@ static const struct field record_cut_rows_fields[] = {F(u32, server_id), F(u32, 
 #define F(type, name) FIELD(type, struct record_events, name)
 static const struct field record_events_fields[] = {F(flag, scheduler), F(text, list)};
 #undef F
+#define F(type, name) FIELD(type, struct record_events_part, name)
+static const struct field record_events_part_fields[] = {F(u32, offset), F(text, list)};
+#undef F
 #define F(type, name) FIELD(type, struct record_variable, name)
 static const struct field record_variable_fields[] = {F(text, name), F(flag, exists), F(text, value)};
 #undef F

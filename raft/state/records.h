@@ -100,10 +100,17 @@ struct record_cut_rows {
     uint8_t bytes[CUT_PART_BYTES];
 };
 
-/* Which scheduled events run on the source. A replica cannot tell: it has them all disabled. */
+enum { EVENTS_PART_SIZE = 4096 };
+
+/* Which scheduled events run on the source: see raft/state/schedule.h. */
 struct record_events {
-    bool scheduler;  /* event_scheduler is ON */
-    char list[4096]; /* only tools/common/mysqld/scheduled_events.c understands it */
+    bool scheduler; /* event_scheduler is ON */
+    char list[EVENTS_PART_SIZE];
+};
+
+struct record_events_part {
+    uint32_t offset; /* in the whole list */
+    char list[EVENTS_PART_SIZE];
 };
 
 /* A variable that says how the source writes its binlog: see node/monitor/source_variables.h. */
@@ -253,7 +260,8 @@ struct record_durability {
     X(PROOF, proof, record_proof, 0) \
     X(VERIFICATION, verification, verification, 1) \
     X(BASE_BACKUP, base_backup, base_backup, 1) \
-    X(DURABILITY, durability, record_durability, 1)
+    X(DURABILITY, durability, record_durability, 1) \
+    X(EVENTS_PART, events_part, record_events_part, 1)
 
 /* clang-format off */
 enum record_kind {

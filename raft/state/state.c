@@ -14,6 +14,7 @@
 #include "raft/state/mode.h"
 #include "raft/state/pins.h"
 #include "raft/state/previous.h"
+#include "raft/state/schedule.h"
 #include "raft/state/servers.h"
 #include "raft/state/verifications.h"
 #include "storage/store.h"
@@ -992,6 +993,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);
     case ENTRY_SOURCE_CHANGE: return state_apply_source_change(s, &body, effect);
     case ENTRY_SERVER: return servers_apply(s, &body, effect->head.level, &effect->status);
+    case ENTRY_SCHEDULE: return schedule_apply(s, &body);
     case ENTRY_MEMBER: return state_members_apply(&s->members, &body, &effect->status);
     }
     return E_VERSION;

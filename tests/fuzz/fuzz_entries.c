@@ -281,6 +281,7 @@ static void put_record_entry(struct cur *in, struct buf *b)
             fuzz_text(in, f->values[1], sizeof f->values[1]);
         }
         break;
+    case RECORD_EVENTS_PART: fuzz_text(in, r.events_part.list, sizeof r.events_part.list); break;
     case RECORD_EVENTS: fuzz_text(in, r.events.list, sizeof r.events.list); break;
     case RECORD_VARIABLE: fuzz_text(in, r.variable.name, sizeof r.variable.name); break;
     default: break;

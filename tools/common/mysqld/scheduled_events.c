@@ -1,42 +1,124 @@
 /* scheduled_events.c: carries the scheduled events over to a new source.
  *
  * The list has an item for each event: "+" for enabled or "-" for disabled, and a checksum of its
- * name. Only the servers read it, with FIND_IN_SET. The stored list begins with the source's time
- * at which it was made.
+ * name. The stored list begins with the source's time at which it was made.
+ *
+ * The events are enabled one by one, after the new source has begun to accept writes.
  *
  * Failure mode: the list cannot tell whether an event should run. That is so if the event was
  * created or altered after the list was made, if it is a one-time event whose time has passed, if
- * an event in the other state has the same checksum, or if the list was too long to store. Such an
- * event is not enabled, and the condition `events` reports it. */
+ * an event in the other state has the same checksum, or if there are more events than
+ * events_capacity. Such an event is not enabled, and the check `events` reports it. */
 #include "tools/common/mysqld/scheduled_events.h"
 
 #include "protocol/base/mem.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/common/procedure/previous.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum {
-    STORED_MAX = 4080, /* bytes of the list that the cluster stores: about 450 events */
-    RENEW_S = 60       /* the time of an unchanged list is stored this often */
+    ITEM_BYTES = 9,          /* at most: the sign, seven digits and a comma */
+    PREVIOUS_CAPACITY = 453, /* so many items always fit into the one record of version 0.3 */
+    RENEW_S = 60,            /* the time of an unchanged list is stored this often */
+    LIST_S = 60              /* additional seconds for a query that reads all events */
 };
+_Static_assert(SCHEDULED_EVENTS_MAX *ITEM_BYTES + 1024 < SQL_TEXT_MAX, "the list is one statement");
 
 #define EVENT_SUM "CONV(CRC32(CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)), 10, 36)"
 
 #define IS_DUE \
     "EXECUTE_AT IS NOT NULL AND IFNULL(CONVERT_TZ(EXECUTE_AT, TIME_ZONE, @@SESSION.time_zone) <= NOW(), TRUE)"
 
-/* Lists the events that meet the SQL condition `which`. */
-static char *events_list(struct run *r, struct server *s, const char *which)
+/* ---- the list ---- */
+
+unsigned events_capacity(struct run *r)
 {
-    server_ask(r, s, "SET SESSION group_concat_max_len = %d", RUN_TEXT_MAX / 4);
-    return mem_str(server_value(
-        r, s,
-        "SELECT GROUP_CONCAT(IF(STATUS = 'ENABLED', '+', '-'), " EVENT_SUM
-        " ORDER BY EVENT_SCHEMA, EVENT_NAME) "
-        "FROM information_schema.EVENTS WHERE STATUS IN ('ENABLED', 'DISABLED') AND %s",
-        which));
+    (void)run_status(r, STATUS_feature_level); /* reads the status, if that has not been done */
+    return previous_may_run(r) ? PREVIOUS_CAPACITY : SCHEDULED_EVENTS_MAX;
+}
+
+static bool events_query(struct run *r, struct server *s, const char *sql, struct result *answer)
+{
+    s->extra_time += LIST_S;
+    server_query(r, s, sql, answer);
+    s->extra_time -= LIST_S;
+    return run_ok(r);
+}
+
+/* The items of a list, sorted for a search. */
+struct event_items {
+    uint64_t *all;
+    size_t n;
+};
+
+static uint64_t item_of(const char *sum, bool is_enabled)
+{
+    return strtoull(sum, NULL, 36) << 1 | is_enabled;
+}
+
+static int item_compare(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static struct event_items items_parse(const char *list)
+{
+    struct event_items items = {.all = mem_array(strlen(list) + 1, sizeof *items.all)};
+    for (const char *at = list; (at = strpbrk(at, "+-")); at++) {
+        items.all[items.n++] = item_of(at + 1, *at == '+');
+    }
+    qsort(items.all, items.n, sizeof *items.all, item_compare);
+    return items;
+}
+
+static bool items_have(const struct event_items *items, uint64_t item)
+{
+    return bsearch(&item, items->all, items->n, sizeof item, item_compare);
+}
+
+static void items_free(struct event_items *items)
+{
+    mem_free(items->all);
+}
+
+#define LOCAL_ITEMS(name) __attribute__((cleanup(items_free))) struct event_items name
+
+/* Returns the checksums in the column Sum of a query, as items that are enabled. */
+static struct event_items items_read(struct run *r, struct server *s, const char *sql)
+{
+    LOCAL_RESULT(sums);
+    size_t n = events_query(r, s, sql, &sums) ? sums.nrows : 0;
+    struct event_items items = {mem_array(n + 1, sizeof *items.all), n};
+    for (size_t i = 0; i < n; i++) {
+        items.all[i] = item_of(run_cell_in(r, &sums, i, "Sum"), true);
+    }
+    qsort(items.all, items.n, sizeof *items.all, item_compare);
+    return items;
+}
+
+/* Lists the first `most` events. If `databases` is not NULL, only those in these databases count.
+ */
+static char *events_list(struct run *r, struct server *s, size_t most,
+                         const struct event_items *databases)
+{
+    LOCAL_RESULT(events);
+    LOCAL_BUF(list, SIZE_MAX);
+    events_query(r, s,
+                 "SELECT CONCAT(IF(STATUS = 'ENABLED', '+', '-'), " EVENT_SUM
+                 ") AS Item, CONV(CRC32(EVENT_SCHEMA), 10, 36) AS Db "
+                 "FROM information_schema.EVENTS WHERE STATUS IN ('ENABLED', 'DISABLED') "
+                 "ORDER BY EVENT_SCHEMA, EVENT_NAME",
+                 &events);
+    for (size_t i = 0; run_ok(r) && i < events.nrows && i < most; i++) {
+        if (!databases || items_have(databases, item_of(run_cell_in(r, &events, i, "Db"), true))) {
+            buf_printf(&list, "%s%s", list.len ? "," : "", run_cell_in(r, &events, i, "Item"));
+        }
+    }
+    return mem_str(buf_cstr(&list));
 }
 
 static uint64_t events_number(struct run *r, struct server *s, const char *sql)
@@ -53,12 +135,8 @@ bool events_remember(struct run *r, struct server *source)
         clock_sleep(1000);
     }
     uint64_t now = altered ? events_number(r, source, "UNIX_TIMESTAMP()") : 0;
-    LOCAL_STR(list) = events_list(r, source, "TRUE");
+    LOCAL_STR(list) = events_list(r, source, events_capacity(r), NULL);
     bool scheduler = value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"));
-    while (strlen(list) > STORED_MAX) {
-        char *comma = strrchr(list, ',');
-        *(comma ? comma : list) = 0;
-    }
     if (!run_sql(r, "SHOW SOURCE EVENTS") || r->options.dry_run) {
         return run_ok(r);
     }
@@ -82,9 +160,39 @@ static char *events_stored_list(struct run *r)
     return mem_str(rows_text(&r->rows, 0, SCHEDULE_List));
 }
 
+/* ---- ALTER EVENT ---- */
+
+/* The statements that have last set the session's database and character set; NULL: unknown. */
+struct event_context {
+    char *use, *set;
+};
+
+static void events_change_once(struct run *r, struct server *s, char **last, const char *sql)
+{
+    if (!*last || strcmp(*last, sql) != 0) {
+        mem_free(*last);
+        *last = server_change(r, s, "%s", sql) ? mem_str(sql) : NULL;
+    }
+}
+
+static void events_reset_charset(struct run *r, struct server *s, struct event_context *context)
+{
+    server_ask(r, s, "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci");
+    mem_free(context->set);
+    context->set = NULL;
+}
+
+static bool is_ascii(const char *text)
+{
+    while (*text && !(*text & 0x80)) {
+        text++;
+    }
+    return !*text;
+}
+
 /* Runs `sql` with the database and the character set of the event in this row. */
-static bool events_run_in_context(struct run *r, struct server *s, const struct result *events,
-                                  size_t row, const char *sql)
+static bool events_run_in_context(struct run *r, struct server *s, struct event_context *context,
+                                  const struct result *events, size_t row, const char *sql)
 {
     const char *charset = run_cell_in(r, events, row, "CHARACTER_SET_CLIENT");
     LOCAL_BUF(use, RUN_TEXT_MAX);
@@ -96,50 +204,76 @@ static bool events_run_in_context(struct run *r, struct server *s, const struct 
     sql_literal(&set, "SET character_set_client = ", charset);
     sql_literal(&set,
                 ", collation_connection = ", run_cell_in(r, events, row, "COLLATION_CONNECTION"));
+    if (!is_ascii(sql) || !is_ascii(buf_cstr(&use))) { /* these texts are in UTF-8 */
+        events_reset_charset(r, s, context);
+    }
     server_convert_sql(r, s, sql, charset, &converted);
-    server_change(r, s, "%s", buf_cstr(&use));
-    server_change(r, s, "%s", buf_cstr(&set));
+    events_change_once(r, s, &context->use, buf_cstr(&use));
+    events_change_once(r, s, &context->set, buf_cstr(&set));
     return server_change(r, s, "%s", buf_cstr(&converted));
 }
 
-/* Alters the events that meet the SQL condition `which`. `wanted_sql` is an SQL expression for the
- * end of ALTER EVENT, such as ENABLE; NULL there means that nobody knows. */
-static void events_alter(struct run *r, struct server *s, const char *which, const char *wanted_sql)
+/* Reads the events that meet the SQL condition `which`, for events_alter_one. `more` has further
+ * columns, each after a comma. */
+static bool events_select(struct run *r, struct server *s, const char *more, const char *which,
+                          struct result *events)
 {
-    LOCAL_RESULT(events);
     LOCAL_STR(select) = mem_printf(
         "SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
-        "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User, %s AS Wanted "
+        "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User%s "
         "FROM information_schema.EVENTS WHERE %s",
-        wanted_sql, which);
-    server_query(r, s, select, &events);
-    for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
-        const char *wanted = run_cell_in(r, &events, i, "Wanted");
-        LOCAL_BUF(alter, RUN_TEXT_MAX);
-        LOCAL_BUF(database, RUN_TEXT_MAX);
-        LOCAL_BUF(name, RUN_TEXT_MAX);
-        /* without DEFINER the event would run with our privileges from now on */
-        sql_literal(&alter, "ALTER DEFINER = ", run_cell_in(r, &events, i, "User"));
-        sql_literal(&alter, "@", run_cell_in(r, &events, i, "Host"));
-        sql_name(&database, "", run_cell_in(r, &events, i, "EVENT_SCHEMA"));
-        sql_name(&name, "", run_cell_in(r, &events, i, "EVENT_NAME"));
-        LOCAL_STR(advice) = mem_printf("%s EVENT %s.%s", buf_cstr(&alter), buf_cstr(&database),
-                                       buf_cstr(&name));
-        if (!wanted[0]) {
-            report_warn(
-                "it is unknown whether an event should run on %s. If it should, run there: %s ENABLE",
-                s->name, advice);
-            continue;
-        }
-        /* Without the database, whose name may not exist in the event's character set. */
-        buf_printf(&alter, " EVENT %s %s", buf_cstr(&name), wanted);
-        struct attempt attempt = run_attempt(r);
-        if (!events_run_in_context(r, s, &events, i, buf_cstr(&alter)) && s->conn) {
-            run_recover(r, attempt, "cannot change an event");
-            report_warn("run on %s: %s %s", s->name, advice, wanted);
-        }
-        server_ask(r, s, "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci");
+        more, which);
+    return events_query(r, s, select, events);
+}
+
+/* `wanted` is the end of ALTER EVENT, such as ENABLE. NULL: nobody knows, so an operator is asked.
+ */
+static void events_alter_one(struct run *r, struct server *s, struct event_context *context,
+                             const struct result *events, size_t row, const char *wanted)
+{
+    LOCAL_BUF(alter, RUN_TEXT_MAX);
+    LOCAL_BUF(database, RUN_TEXT_MAX);
+    LOCAL_BUF(name, RUN_TEXT_MAX);
+    /* without DEFINER the event would run with our privileges from now on */
+    sql_literal(&alter, "ALTER DEFINER = ", run_cell_in(r, events, row, "User"));
+    sql_literal(&alter, "@", run_cell_in(r, events, row, "Host"));
+    sql_name(&database, "", run_cell_in(r, events, row, "EVENT_SCHEMA"));
+    sql_name(&name, "", run_cell_in(r, events, row, "EVENT_NAME"));
+    LOCAL_STR(advice) = mem_printf("%s EVENT %s.%s", buf_cstr(&alter), buf_cstr(&database),
+                                   buf_cstr(&name));
+    if (!wanted) {
+        report_warn(
+            "it is unknown whether an event should run on %s. If it should, run there: %s ENABLE",
+            s->name, advice);
+        return;
     }
+    /* Without the database, whose name may not exist in the event's character set. */
+    buf_printf(&alter, " EVENT %s %s", buf_cstr(&name), wanted);
+    struct attempt attempt = run_attempt(r);
+    if (!events_run_in_context(r, s, context, events, row, buf_cstr(&alter)) && s->conn) {
+        run_recover(r, attempt, "cannot change an event");
+        report_warn("run on %s: %s %s", s->name, advice, wanted);
+    }
+}
+
+static void events_end_context(struct run *r, struct server *s, struct event_context *context)
+{
+    if (context->use || context->set) {
+        events_reset_charset(r, s, context);
+    }
+    mem_free(context->use);
+}
+
+/* Disables the events that meet the SQL condition `which`, as replication would. */
+static void events_disable(struct run *r, struct server *s, const char *which)
+{
+    LOCAL_RESULT(events);
+    struct event_context context = {NULL};
+    events_select(r, s, "", which, &events);
+    for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
+        events_alter_one(r, s, &context, &events, i, s->dialect.disable_on_replica);
+    }
+    events_end_context(r, s, &context);
 }
 
 /* A one-time event that has run is disabled only on the source, and would run again. On a server
@@ -150,7 +284,7 @@ static void events_disable_due(struct run *r, struct server *s)
             r, s,
             "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND " IS_DUE)[0]) {
         server_ask(r, s, "SET SESSION sql_log_bin = OFF");
-        events_alter(r, s, "STATUS = 'ENABLED' AND " IS_DUE, s->dialect.disable_on_replica);
+        events_disable(r, s, "STATUS = 'ENABLED' AND " IS_DUE);
         server_ask(r, s, "SET SESSION sql_log_bin = ON");
     }
 }
@@ -158,14 +292,15 @@ static void events_disable_due(struct run *r, struct server *s)
 /* Counts the events of a list that the server does not have, in whatever status. */
 static unsigned events_count_missing_of(struct run *r, struct server *s, const char *list)
 {
-    unsigned missing = 0;
-    if (!strpbrk(list, "+-") ||
-        !server_ask(r, s, "SELECT " EVENT_SUM ", 1 FROM information_schema.EVENTS")) {
+    if (!strpbrk(list, "+-")) {
         return 0;
     }
-    LOCAL_STR(items) = mem_str(list);
-    for (char *rest = strpbrk(items, "+-"), *item; (item = strsep(&rest, ","));) {
-        missing += item[0] && !rows_find(&r->rows, "", item + 1);
+    LOCAL_ITEMS(wanted) = items_parse(list);
+    LOCAL_ITEMS(present) = items_read(r, s,
+                                      "SELECT " EVENT_SUM " AS Sum FROM information_schema.EVENTS");
+    unsigned missing = 0;
+    for (size_t i = 0; run_ok(r) && i < wanted.n; i++) {
+        missing += !items_have(&present, wanted.all[i] | 1);
     }
     return missing;
 }
@@ -175,15 +310,11 @@ static unsigned events_count_missing_of(struct run *r, struct server *s, const c
 static char *events_list_for_replica(struct run *r, struct server *replica)
 {
     LOCAL_SERVER(source);
-    LOCAL_BUF(which, RUN_TEXT_MAX);
-    buf_str(&which, "EVENT_SCHEMA IN (''");
-    server_ask(r, replica, "SHOW DATABASES");
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        sql_literal(&which, ", ", run_cell(r, i, "Database"));
-    }
-    buf_str(&which, ")");
+    LOCAL_ITEMS(databases) = items_read(
+        r, replica,
+        "SELECT CONV(CRC32(SCHEMA_NAME), 10, 36) AS Sum FROM information_schema.SCHEMATA");
     server_connect(r, &source, run_status(r, STATUS_source));
-    return events_list(r, &source, buf_cstr(&which));
+    return events_list(r, &source, SIZE_MAX, &databases);
 }
 
 unsigned events_count_missing(struct run *r, struct server *s)
@@ -219,29 +350,59 @@ static void events_match_scheduler(struct run *r, struct server *s, const char *
     }
 }
 
+/* Returns the end of ALTER EVENT for this row; NULL: the list cannot tell. */
+static const char *events_decide(struct run *r, const struct event_items *items,
+                                 const struct result *events, size_t row)
+{
+    const char *sum = run_cell_in(r, events, row, "Sum");
+    bool has_run = items_have(items, item_of(sum, true));
+    if (value_is_yes(run_cell_in(r, events, row, "Is_newer")) ||
+        has_run == items_have(items, item_of(sum, false))) {
+        return NULL;
+    }
+    return !has_run                                              ? "DISABLE"
+           : value_is_yes(run_cell_in(r, events, row, "Is_due")) ? NULL
+                                                                 : "ENABLE";
+}
+
+/* Runs ALTER EVENT also for events that are enabled here already, as after the load of a dump. That
+ * statement is replicated, and disables the event on the old source and on the other replicas.
+ *
+ * A run that is resumed finds the events that it has enabled to be newer than the list. They need
+ * nothing, and no warning. */
+static void events_apply_list(struct run *r, struct server *s, const char *list, bool is_stored)
+{
+    LOCAL_RESULT(events);
+    LOCAL_ITEMS(items) = items_parse(list);
+    LOCAL_STR(more) = mem_printf(
+        ", " EVENT_SUM " AS Sum, STATUS, ORIGINATOR = @@server_id AS Is_own, "
+        "%d AND UNIX_TIMESTAMP(LAST_ALTERED) >= %llu AS Is_newer, %d AND " IS_DUE " AS Is_due",
+        is_stored, is_stored ? strtoull(list, NULL, 10) : 0, is_stored);
+    struct event_context context = {NULL};
+    events_select(r, s, more, "TRUE", &events);
+    for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
+        const char *wanted = events_decide(r, &items, &events, i);
+        const char *status = run_cell_in(r, &events, i, "STATUS");
+        bool was_enabled_here =
+            !strcmp(status, "ENABLED") && value_is_yes(run_cell_in(r, &events, i, "Is_own")) &&
+            items_have(&items, item_of(run_cell_in(r, &events, i, "Sum"), true));
+        bool is_settled = !strcmp(status, "DISABLED") ? !wanted || !strcmp(wanted, "DISABLE")
+                                                      : !wanted && was_enabled_here;
+        if (!is_settled) {
+            events_alter_one(r, s, &context, &events, i, wanted);
+        }
+    }
+    events_end_context(r, s, &context);
+}
+
 bool events_restore(struct run *r, struct server *source, struct server *old)
 {
-    LOCAL_STR(list) = old ? events_list(r, old, "TRUE") : events_stored_list(r);
-    LOCAL_BUF(literal, RUN_TEXT_MAX);
-    sql_literal(&literal, "", list);
-    LOCAL_STR(is_newer) = old ? mem_str("FALSE")
-                              : mem_printf("UNIX_TIMESTAMP(LAST_ALTERED) >= %llu",
-                                           strtoull(list, NULL, 10));
-    LOCAL_STR(wanted) = mem_printf(
-        "CASE WHEN %s THEN NULL WHEN FIND_IN_SET(CONCAT('-', " EVENT_SUM "), %s) "
-        "THEN IF(FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s), NULL, 'DISABLE') "
-        "WHEN FIND_IN_SET(CONCAT('+', " EVENT_SUM "), %s) AND NOT (%s) THEN 'ENABLE' END",
-        is_newer, buf_cstr(&literal), buf_cstr(&literal), buf_cstr(&literal),
-        old ? "FALSE" : IS_DUE);
-    /* Run ALTER EVENT also for events that are enabled here already, as after the load of a dump.
-     * That statement is replicated, and disables the event on the old source and on the other
-     * replicas. */
-    LOCAL_STR(which) = mem_printf("STATUS <> 'DISABLED' OR %s = 'ENABLE'", wanted);
+    LOCAL_STR(list) = old ? events_list(r, old, SIZE_MAX, NULL) : events_stored_list(r);
     events_match_scheduler(r, source, list);
     if (!old) {
         events_disable_due(r, source);
     }
-    events_alter(r, source, which, wanted);
+    events_apply_list(r, source, list, !old);
     if (events_count_missing_of(r, source, list)) {
         report_warn(
             "%s is missing scheduled events of the old source. Was it built from a dump without --events?",
@@ -263,7 +424,7 @@ void events_disable_on_old_source(struct run *r, struct server *s)
 
 bool events_disable_on_replica(struct run *r, struct server *s)
 {
-    events_alter(r, s, "STATUS = 'ENABLED'", s->dialect.disable_on_replica);
+    events_disable(r, s, "STATUS = 'ENABLED'");
     if (server_value(r, s, "SELECT 1 FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")[0]) {
         run_fail(r, ERROR_events_enabled, "%s still has scheduled events that are enabled",
                  s->name);

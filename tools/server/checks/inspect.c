@@ -1026,11 +1026,15 @@ static void ask_missing_events(struct question *q)
 
 static void ask_events(struct question *q)
 {
-    const char *event = server_value(
+    server_ask(
         q->r, q->s,
-        "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS LIKE '%%SIDE_DISABLED'");
-    if (event[0]) {
-        found(q, FOUND_idle_event, event);
+        "SELECT COUNT(*) AS Events, MIN(IF(STATUS LIKE '%%SIDE_DISABLED', CONCAT(EVENT_SCHEMA, '.', EVENT_NAME), NULL)) AS Idle FROM information_schema.EVENTS");
+    if (run_cell(q->r, 0, "Idle")[0]) {
+        found(q, FOUND_idle_event, run_cell(q->r, 0, "Idle"));
+    }
+    if (strtoul(run_cell(q->r, 0, "Events"), NULL, 10) > events_capacity(q->r)) {
+        LOCAL_STR(capacity) = mem_printf("%u", events_capacity(q->r));
+        found_two(q, FOUND_too_many_events, run_cell(q->r, 0, "Events"), capacity);
     }
 }
 
