@@ -488,6 +488,19 @@ int conn_await(struct conn *c, struct result *result, struct errmsg *em)
     return conn_read_rows(c, result, SIZE_MAX, em);
 }
 
+int conn_queue(struct conn *c, const char *sql, struct errmsg *em)
+{
+    int rv = command_put_query(c->wire, c->caps, sql, strlen(sql));
+    return rv ? err_set(em, rv, "cannot send the statement: %s", err_text(rv)) : 0;
+}
+
+int conn_await_queued(struct conn *c, struct result *result, struct errmsg *em)
+{
+    result_reset(result);
+    wire_seq_set(c->wire, 1);
+    return conn_await(c, result, em);
+}
+
 int conn_begin(struct conn *c, const char *sql, size_t n, struct result *result, struct errmsg *em)
 {
     wire_set_max_packet(c->wire, EVENT_SIZE_MAX); /* a row can be as large as an event */

@@ -65,6 +65,12 @@ int conn_send(struct conn *conn, const char *sql, struct result *result, struct 
 /* After E_TIMEOUT of conn_query or of this function: waits for the same answer once more. */
 int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 
+/* Queues a statement without waiting for the answers to earlier ones. conn_await_queued sends them,
+ * and reads one answer after the other. Queue only so many that their answers fit into the socket's
+ * buffer. */
+int conn_queue(struct conn *conn, const char *sql, struct errmsg *em);
+int conn_await_queued(struct conn *conn, struct result *result, struct errmsg *em);
+
 /* Queues a statement of n bytes. conn_await or conn_next_row sends it and reads the answer. */
 int conn_begin(struct conn *conn, const char *sql, size_t n, struct result *result,
                struct errmsg *em);

@@ -47,14 +47,14 @@ static bool drain_list(struct run *r, struct server *s, const char *condition, s
     return server_query(r, s, buf_cstr(&sql), ids);
 }
 
-static void drain_kill(struct run *r, struct server *s, const char *condition)
+/* Returns when the sessions were listed. */
+static double drain_kill(struct run *r, struct server *s, const char *condition)
 {
     LOCAL_RESULT(ids);
     drain_list(r, s, condition, &ids);
-    double end = clock_seconds() + KILLING_MS / 1000.0;
-    for (size_t i = 0; run_ok(r) && i < ids.nrows && clock_seconds() < end; i++) {
-        read_only_kill(r, s, run_cell_in(r, &ids, i, "ID"));
-    }
+    double listed_at = clock_seconds();
+    read_only_kill(r, s, &ids, KILLING_MS / 1000.0);
+    return listed_at;
 }
 
 /* Returns true if the cluster is connected, and either no commit waits or one has just got its ACK.
@@ -107,8 +107,8 @@ bool client_drain_await_idle(struct run *r, struct server *s)
             break;
         }
         if (ms >= kill_at_ms && drain_acks_flow(r, s)) {
-            drain_kill(r, s, ms < REQUEST_MS ? buf_cstr(&long_idle) : IS_IDLE);
-            kill_at_ms = (clock_seconds() - began) * 1000 + TRANSACTIONS_MS;
+            double listed_at = drain_kill(r, s, ms < REQUEST_MS ? buf_cstr(&long_idle) : IS_IDLE);
+            kill_at_ms = (listed_at - began) * 1000 + TRANSACTIONS_MS;
             if (kill_at_ms < REQUEST_MS && kill_at_ms > REQUEST_MS - TRANSACTIONS_MS) {
                 kill_at_ms = REQUEST_MS; /* one more round would delay the first full one */
             }

@@ -7,6 +7,7 @@
 #include "tools/common/procedure/known_servers.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +17,6 @@
     "the applier of %s is waiting for a lock, which a prepared XA transaction may hold. Run XA RECOVER there, and roll back any that did not come from the source"
 /* clang-format on */
 
-enum { SESSIONS_TEXT_MAX = 16 << 20 }; /* max bytes of the ids of all sessions */
 enum { ER_NO_SUCH_THREAD = 1094 };
 
 #define OTHER_ACCOUNTS \
@@ -66,19 +66,32 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-static bool kill_with(struct run *r, struct server *s, const char *statement, const char *id)
+/* With one round trip for each, thousands of sessions would take seconds. A batch is small, so that
+ * a caller's time limit still holds. */
+static bool kill_with(struct run *r, struct server *s, const char *statement,
+                      const struct result *ids, double until)
 {
-    struct attempt attempt = run_attempt(r);
-    if (!server_ask(r, s, "%s %s", statement, id) && s->conn) {
-        bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
-        run_recover(r, attempt, has_left ? NULL : "cannot end a session");
+    enum { BATCH = 100 };
+    for (size_t at = 0; at < ids->nrows && clock_seconds() < until && run_check_interrupt(r);) {
+        size_t queued = 0;
+        for (; queued < BATCH && at < ids->nrows; at++) {
+            LOCAL_STR(sql) = mem_printf("%s %s", statement, run_cell_in(r, ids, at, "ID"));
+            queued += server_queue(r, s, sql);
+        }
+        for (; queued && s->conn; queued--) {
+            struct attempt attempt = run_attempt(r);
+            if (!server_await_queued(r, s) && s->conn) {
+                bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
+                run_recover(r, attempt, has_left ? NULL : "cannot end a session");
+            }
+        }
     }
     return run_ok(r);
 }
 
-bool read_only_kill(struct run *r, struct server *s, const char *id)
+bool read_only_kill(struct run *r, struct server *s, const struct result *ids, double seconds)
 {
-    return kill_with(r, s, s->dialect.kill_session, id);
+    return kill_with(r, s, s->dialect.kill_session, ids, clock_seconds() + seconds);
 }
 
 bool read_only_release_commits(struct run *r, struct server *s)
@@ -86,27 +99,18 @@ bool read_only_release_commits(struct run *r, struct server *s)
     LOCAL_RESULT(ids);
     server_query(r, s, CLIENT_SESSIONS, &ids);
     run_show(r, s->name, "KILL ..., for each client");
-    for (size_t i = 0; !r->options.dry_run && run_ok(r) && i < ids.nrows; i++) {
-        kill_with(r, s, "KILL", run_cell_in(r, &ids, i, "ID"));
-    }
-    return run_ok(r);
+    return r->options.dry_run ? run_ok(r) : kill_with(r, s, "KILL", &ids, INFINITY);
 }
 
 /* Kills the sessions that the last query has listed. `which` describes them for the output. */
 static bool kill_listed(struct run *r, struct server *s, const char *which)
 {
-    LOCAL_BUF(list, SESSIONS_TEXT_MAX);
-    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        buf_printf(&list, "%s,", run_cell(r, i, "ID"));
-    }
-    LOCAL_STR(ids) = mem_str(buf_cstr(&list));
+    LOCAL_RESULT(ids);
+    struct result unused = ids;
+    ids = r->rows; /* a sign of life to the cluster may replace r->rows */
+    r->rows = unused;
     run_show(r, s->name, "KILL ..., for each %s", which);
-    for (char *rest = ids, *id; !r->options.dry_run && run_ok(r) && (id = strsep(&rest, ","));) {
-        if (id[0]) {
-            read_only_kill(r, s, id);
-        }
-    }
-    return run_ok(r);
+    return r->options.dry_run ? run_ok(r) : read_only_kill(r, s, &ids, INFINITY);
 }
 
 bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)

@@ -18,8 +18,9 @@ bool read_only_set(struct run *r, struct server *s);
 bool read_only_can_be_raised(struct run *r, struct server *s);
 bool read_only_raise(struct run *r, struct server *s);
 bool read_only_lower(struct run *r, struct server *s);
-/* Kills one session, unless it has ended already. The statement is not printed. */
-bool read_only_kill(struct run *r, struct server *s, const char *id);
+/* Kills the sessions in the column ID, unless they have ended already. After `seconds`, the rest is
+ * left alone. The statements are not printed. */
+bool read_only_kill(struct run *r, struct server *s, const struct result *ids, double seconds);
 /* Ends all client sessions of a MariaDB server in a way that also releases the commits that wait
  * for an ACK. The caller has made sure that only scheduled events are waiting. */
 bool read_only_release_commits(struct run *r, struct server *s);

@@ -107,6 +107,33 @@ bool server_poll(struct run *r, struct server *s, unsigned ms, struct result *an
     return rv != E_TIMEOUT;
 }
 
+bool server_queue(struct run *r, struct server *s, const char *sql)
+{
+    struct errmsg em;
+    if (!run_ok(r) || !s->conn) {
+        return server_is_usable(r, s);
+    }
+    int rv = conn_queue(s->conn, sql, &em);
+    return !rv || server_failed(r, s, rv, &r->rows, &em);
+}
+
+bool server_await_queued(struct run *r, struct server *s)
+{
+    LOCAL_RESULT(answer);
+    struct errmsg em;
+    if (!s->conn) {
+        return server_is_usable(r, s);
+    }
+    conn_set_timeout(s->conn, 1000);
+    int rv = conn_await_queued(s->conn, &answer, &em);
+    for (unsigned waited = 1;
+         rv == E_TIMEOUT && waited < r->node->timeout && run_check_interrupt(r); waited++) {
+        rv = conn_await(s->conn, &answer, &em);
+    }
+    conn_set_timeout(s->conn, r->node->timeout * 1000);
+    return !rv || server_failed(r, s, rv, &answer, &em);
+}
+
 bool server_ask(struct run *r, struct server *s, const char *fmt, ...)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);

@@ -144,6 +144,10 @@ bool server_query(struct run *r, struct server *s, const char *sql, struct resul
  * which means that the statement has ended or failed. */
 bool server_begin(struct run *r, struct server *s, const char *sql, struct result *answer);
 bool server_poll(struct run *r, struct server *s, unsigned ms, struct result *answer);
+/* The same for several short statements that return no rows, in one round trip: after server_queue
+ * for each, call server_await_queued for each. A refusal of one does not affect the others. */
+bool server_queue(struct run *r, struct server *s, const char *sql);
+bool server_await_queued(struct run *r, struct server *s);
 /* Prints a statement, and runs it unless this is a dry run. `shown` is the statement without its
  * secret. A statement with a secret stays out of MariaDB's general log and slow log. */
 bool server_change(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
