@@ -51,6 +51,7 @@ class Cable:
         self.address = f"{self.host}:{self.port}"
         self.statements = []
         self.delay = 0  # seconds, for all that passes in either direction
+        self.seconds_per_mb = 0  # a further delay, by size
         self.passes_refusals = False  # while the server's port is closed, close ours too
         self.drops_acks = False
         self.closed = False
@@ -184,7 +185,7 @@ class Connection:
                 end.close()
 
     def send(self, end, data):
-        time.sleep(self.cable.delay)
+        time.sleep(self.cable.delay + self.cable.seconds_per_mb * len(data) / 1e6)
         self.cable.whole.wait()
         end.sendall(data)
 

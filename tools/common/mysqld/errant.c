@@ -5,7 +5,8 @@
  * differs. But if db2 became the source, each replica would ask for that transaction, even after
  * db2 has purged it. An empty transaction with that GTID on the source resolves this.
  *
- * Happy path: ask the server for a dump. MySQL leaves out all other transactions. MariaDB cannot do
+ * Happy path: ask the server for a dump. MySQL leaves out all other transactions, but still
+ * reads them, so a new dump begins after each file in which one was found. MariaDB cannot do
  * that, but the GTID list at the head of each file tells which files have errant transactions.
  *
  * Failure modes: the files are purged, the account may not read them, or the timeout expires. The
@@ -23,7 +24,7 @@
 #include <unistd.h>
 
 enum {
-    READ_S = 10,
+    SILENT_S = 10,      /* a server that sends nothing for this long is taken to hang */
     SET_MAX = 64 << 20, /* max bytes of a GTID set, or of the statements that fill it in */
     /* our server_id in the dump; a part of the process id is added */
     SERVER_ID = 4000000000u >> 1
@@ -38,13 +39,14 @@ struct reading {
     struct gtid_set *seen;
     own_visit *visit;
     void *arg;
-    struct waiting time;
+    struct waiting time, silence;
     bool enough; /* `visit` wants no more */
 
     /* the present dump */
     char file[EVENT_NAME_SIZE];
     struct event_format format;
     struct txn txn;
+    bool has_found, is_past_found; /* a wanted transaction; the end of the file with it */
 };
 
 /* ---- one dump ---- */
@@ -63,6 +65,10 @@ static int own_check_time(struct reading *g, struct errmsg *em)
         return err_set(em, E_TIMEOUT, "its binlog could not be read within %.0f s",
                        g->time.timeout);
     }
+    if (clock_seconds() - g->silence.began >= g->silence.timeout) {
+        return err_set(em, E_TIMEOUT, "it has sent nothing of its binlog for %.0f s",
+                       g->silence.timeout);
+    }
     return 0;
 }
 
@@ -70,6 +76,7 @@ static int own_take_event(struct reading *g, const uint8_t *event, size_t n, str
 {
     struct event_header h;
     struct event_rotate rotate;
+    g->silence.began = clock_seconds();
     int rv = event_header_read(event, n, &h, em);
     rv = rv ? rv : event_crc_check(&g->format, event, n, em);
     if (rv || h.type == EVENT_HEARTBEAT || h.type == EVENT_HEARTBEAT_V2) {
@@ -79,6 +86,7 @@ static int own_take_event(struct reading *g, const uint8_t *event, size_t n, str
         return event_format_read(event, n, &g->format, em);
     }
     if (h.type == EVENT_ROTATE) {
+        g->is_past_found = g->has_found;
         txn_init(&g->txn); /* a crash may have torn the last transaction of a file */
         rv = event_rotate_read(&g->format, event, n, &rotate, em);
         snprintf(g->file, sizeof g->file, "%s", rv ? "" : rotate.name);
@@ -91,6 +99,7 @@ static int own_take_event(struct reading *g, const uint8_t *event, size_t n, str
         return place < 0 ? place : 0;
     }
     g->enough = !g->visit(g->arg, &(struct own_event){g->file, &g->format, &h, event, gtid});
+    g->has_found |= place == TXN_END;
     return place == TXN_END ? gtid_set_add(g->seen, gtid) : 0;
 }
 
@@ -101,7 +110,8 @@ static int own_ask_dump(struct reading *g, struct conn *conn, const char *file, 
     LOCAL_BUF(encoded, SET_MAX);
     int rv = conn_query(
         conn,
-        "SET @master_binlog_checksum = @@GLOBAL.binlog_checksum, @source_binlog_checksum = @@GLOBAL.binlog_checksum, @mariadb_slave_capability = 4",
+        "SET @master_binlog_checksum = @@GLOBAL.binlog_checksum, @source_binlog_checksum = @@GLOBAL.binlog_checksum, @mariadb_slave_capability = 4, "
+        "@master_heartbeat_period = 1000000000, @source_heartbeat_period = 1000000000",
         &answer, em);
     rv = rv ? rv : conn_query(conn, "SELECT @master_binlog_checksum", &answer, em);
     const char *checksum = rv ? NULL : result_value(&answer, 0, 0, NULL);
@@ -110,6 +120,7 @@ static int own_ask_dump(struct reading *g, struct conn *conn, const char *file, 
     if (!file[0]) {
         LOCAL_GTIDS(without) = gtid_set_copy(g->s->has);
         (void)gtid_set_subtract(without, g->wanted);
+        (void)gtid_set_union(without, g->seen);
         gtid_set_encode(without, &encoded);
     }
     return rv ? rv
@@ -117,8 +128,8 @@ static int own_ask_dump(struct reading *g, struct conn *conn, const char *file, 
                           encoded.len, em);
 }
 
-/* Reads one file; with "", all files. A connection that has asked for a dump is of no use
- * afterwards, so this is a second one. */
+/* Reads one file; with "", up to the end of the next file with a wanted transaction. A connection
+ * that has asked for a dump is of no use afterwards, so this is a second one. */
 static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
 {
     LOCAL_SERVER(second);
@@ -132,9 +143,11 @@ static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
     }
     rv = rv ? rv : own_ask_dump(g, second.conn, file, em);
     snprintf(g->file, sizeof g->file, "%s", file);
-    for (unsigned count = 1; !rv && !own_is_done(g) && (!file[0] || !strcmp(file, g->file));
+    g->has_found = g->is_past_found = false;
+    for (unsigned count = 1;
+         !rv && !own_is_done(g) && (file[0] ? !strcmp(file, g->file) : !g->is_past_found);
          count++) {
-        conn_set_timeout(second.conn, 500); /* MySQL is silent while it skips transactions */
+        conn_set_timeout(second.conn, 500); /* while MySQL skips, it sends only heartbeats */
         int next = conn_dump_next(second.conn, &event, &n, em);
         if (next == 0) {
             break;
@@ -144,6 +157,15 @@ static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
             rv = own_check_time(g, em);
         }
     }
+    return rv;
+}
+
+static int own_read_dumps(struct reading *g, struct errmsg *em)
+{
+    int rv;
+    do {
+        rv = own_read_dump(g, "", em);
+    } while (!rv && !own_is_done(g) && g->is_past_found);
     return rv;
 }
 
@@ -162,6 +184,7 @@ static int own_ask(struct reading *g, const char *sql, struct result *answer, st
         struct result unused = *answer;
         *answer = g->r->rows;
         g->r->rows = unused;
+        g->silence.began = clock_seconds();
     }
     return rv;
 }
@@ -210,7 +233,8 @@ static int own_read_files(struct reading *g, struct errmsg *em)
 }
 
 int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
-                const struct gtid_set *known, own_visit *visit, void *arg, struct errmsg *em)
+                const struct gtid_set *known, unsigned seconds, own_visit *visit, void *arg,
+                struct errmsg *em)
 {
     if (!run_ok(r)) {
         return err_set(em, E_IO, "%s", r->failure.text);
@@ -224,13 +248,14 @@ int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
                         .seen = seen,
                         .visit = visit,
                         .arg = arg,
-                        .time = run_begin_wait(r, READ_S)};
+                        .time = run_begin_wait(r, seconds),
+                        .silence = run_begin_wait(r, SILENT_S)};
     int rv = gtid_set_subtract(wanted, known);
     if (rv) {
         return err_set(em, rv, "its GTIDs cannot be compared: %s", err_text(rv));
     }
     if (!own_is_done(&g)) {
-        rv = s->dialect.has_gtid_sets ? own_read_dump(&g, "", em) : own_read_files(&g, em);
+        rv = s->dialect.has_gtid_sets ? own_read_dumps(&g, em) : own_read_files(&g, em);
     }
     return rv || own_is_done(&g) ? rv
                                  : err_set(em, E_NOTFOUND, "its binlog is missing some of them");
@@ -300,7 +325,7 @@ enum errant_kind errant_classify(struct run *r, struct server *s, const struct g
     LOCAL_GTIDS(known) = run_ok(r) ? gtid_set_copy(r->held) : NULL;
     int rv = known && accepted ? gtid_set_union(known, accepted) : 0;
     rv = rv ? err_set(&em, rv, "its GTIDs cannot be compared: %s", err_text(rv))
-            : errant_read(r, s, own, known, own_judge_event, &j, &em);
+            : errant_read(r, s, own, known, ERRANT_READ_S, own_judge_event, &j, &em);
     if (j.changes_data) {
         return ERRANT_CHANGES_DATA;
     }

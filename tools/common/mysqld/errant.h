@@ -43,9 +43,12 @@ struct own_event {
 /* Returns false if it wants no more events. */
 typedef bool own_visit(void *arg, const struct own_event *event);
 
+enum { ERRANT_GLANCE_S = 10 }; /* for callers that must not be held up; see also ERRANT_READ_S */
+
 /* Calls `visit` for the events of the transactions that are in `own` and not in `known`, in their
  * order. An error means that some of them could not be read. */
 int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
-                const struct gtid_set *known, own_visit *visit, void *arg, struct errmsg *em);
+                const struct gtid_set *known, unsigned seconds, own_visit *visit, void *arg,
+                struct errmsg *em);
 
 #endif

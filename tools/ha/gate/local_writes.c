@@ -181,7 +181,7 @@ void local_writes_ask(struct run *r, const struct local_server *s, struct gtid_s
         return;
     }
     LOCAL_GTIDS(own) = errant_local_gtids(&session);
-    if (*seen && errant_read(r, &session, own, *seen, writes_visit, found, &em)) {
+    if (*seen && errant_read(r, &session, own, *seen, ERRANT_GLANCE_S, writes_visit, found, &em)) {
         report_warn("cannot read the server's local transactions: %s", em.text);
     }
     gtid_set_free(*seen);

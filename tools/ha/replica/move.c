@@ -259,7 +259,8 @@ static void moving_check_position(struct moving *m)
     if (gtid_set_is_empty(lacking)) {
         return;
     }
-    (void)errant_read(r, m->source, lacking, s->has, moving_note_place, &first, &em);
+    (void)errant_read(r, m->source, lacking, s->has, ERRANT_GLANCE_S, moving_note_place, &first,
+                      &em);
     int order = strverscmp(first.file, file);
     if (!first.file[0]) {
         run_fail(r, ERROR_would_apply_twice, MSG_MISSING_GTIDS_UNREADABLE, s->name, em.text);

@@ -155,7 +155,8 @@ static void examine_list_errant(struct listing *l)
     struct errmsg em = {""};
     run_say(l->r, "%s", "");
     run_say(l->r, "Their events:");
-    if (errant_read(l->r, l->d->server, l->d->errant, l->r->held, examine_take_event, l, &em) &&
+    if (errant_read(l->r, l->d->server, l->d->errant, l->r->held, ERRANT_READ_S, examine_take_event,
+                    l, &em) &&
         l->left == EVENTS_LISTED) {
         run_say(l->r,
                 "  (they cannot be read one by one: %s; these are the last events in its files:)",
