@@ -1,6 +1,8 @@
 /* loss.c: determines from the source's counters when it commits without our ACK. */
 #include "node/monitor/loss.h"
 
+#include "protocol/base/mem.h"
+#include "protocol/base/text.h"
 #include "protocol/binlog/gtid.h"
 
 #include <inttypes.h>
@@ -41,11 +43,38 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
     return !more && n->on && s->streaming && s->caught_up ? LOSS_END : LOSS_NONE;
 }
 
+#define OTHERS_OMITTED "...,"
+
+void loss_print_held(char *text, size_t size, const struct gtid_set *held, const char *source_uuid)
+{
+    LOCAL_BUF(b, SIZE_MAX);
+    gtid_set_print(held, &b);
+    if (b.len >= size && gtid_set_flavour(held) == FLAVOUR_MYSQL) {
+        LOCAL_STR(first) = mem_printf("%s:1", source_uuid);
+        LOCAL_GTIDS(source) = gtid_set_new(FLAVOUR_MYSQL);
+        LOCAL_GTIDS(own) = gtid_set_copy(held);
+        if (!gtid_set_parse(source, first, strlen(first), NULL) &&
+            !gtid_set_keep_related(own, source) && !gtid_set_is_empty(own)) {
+            buf_reset(&b);
+            buf_str(&b, OTHERS_OMITTED);
+            gtid_set_print(own, &b);
+        }
+    }
+    text_shorten(text, size, buf_cstr(&b));
+}
+
+static bool omits_others(const char *from)
+{
+    return !strncmp(from, OTHERS_OMITTED, strlen(OTHERS_OMITTED));
+}
+
 /* The GTIDs that are in `to` and not in `from`. *before gets the set that `from` names. NULL:
  * unknown. */
 static struct gtid_set *gtids_between(const char *from, const struct gtid_set *to,
                                       struct gtid_set **before)
 {
+    bool is_partial = omits_others(from);
+    from += is_partial ? strlen(OTHERS_OMITTED) : 0;
     size_t n = strlen(from);
     *before = NULL;
     if (!to || (n >= 3 && !strcmp(from + n - 3, "..."))) {
@@ -53,7 +82,9 @@ static struct gtid_set *gtids_between(const char *from, const struct gtid_set *t
     }
     struct gtid_set *between = gtid_set_copy(to);
     *before = gtid_set_new(gtid_set_flavour(to));
-    if (gtid_set_parse(*before, from, n, NULL) || gtid_set_subtract(between, *before)) {
+    if (gtid_set_parse(*before, from, n, NULL) ||
+        (is_partial && gtid_set_keep_related(between, *before)) ||
+        gtid_set_subtract(between, *before)) {
         gtid_set_free(between);
         return NULL;
     }
@@ -75,6 +106,9 @@ void loss_text(char *text, size_t size, const char *from, const struct gtid_set 
     struct gtid_set *before, *between = gtids_between(from, to, &before);
     uint64_t n = between ? gtid_lacking_count(between, before) : 0;
     LOCAL_BUF(gtids, 2 * NAMED_MAX);
+    if (omits_others(from) && n < lost) { /* some of them have other UUIDs */
+        n = 0;
+    }
     if (n) {
         gtid_lacking_print(between, before, NAMED_MAX, &gtids);
     }
@@ -87,8 +121,9 @@ void loss_text(char *text, size_t size, const char *from, const struct gtid_set 
     } else {
         snprintf(
             text, size,
-            between ? "semi-sync was off; no transaction committed meanwhile"
-                    : "semi-sync was off; transactions that committed meanwhile had no protection");
+            between && !omits_others(from)
+                ? "semi-sync was off; no transaction committed meanwhile"
+                : "semi-sync was off; transactions that committed meanwhile had no protection");
     }
     gtid_set_free(before);
     gtid_set_free(between);

@@ -46,6 +46,9 @@ enum loss_step { LOSS_NONE, LOSS_BEGIN, LOSS_END }; /* what happens to the loss 
 
 enum loss_step loss_take(struct loss *loss, const struct loss_sample *s);
 
+/* Writes a GTID set for the beginning or the end of a window. Of a set that does not fit, only the
+ * GTIDs with the source's UUID are written, after "...,". */
+void loss_print_held(char *text, size_t size, const struct gtid_set *held, const char *source_uuid);
 /* The text of an alarm about transactions that committed without protection.
  *   from     the GTIDs that the cluster held when the protection ended
  *   to       the GTIDs that the source had when it began again; NULL: not known

@@ -40,11 +40,7 @@ static void print_held(const struct monitor *m, const struct gtid_set *set, char
     const struct state *state = cluster_state(m->cluster);
     const struct state_file *file = state_file(state);
     if (set && !gtid_set_is_empty(set)) {
-        LOCAL_BUF(b, SET_TEXT_MAX);
-        gtid_set_print(set, &b);
-        bool fits = b.len < size;
-        snprintf(text, size, "%.*s%s", (int)(fits ? b.len : size - 4), buf_cstr(&b),
-                 fits ? "" : "...");
+        loss_print_held(text, size, set, state_era(state) ? state_era(state)->origin.uuid : "");
     } else if (file) {
         snprintf(text, size, "%s:%llu", file->name, (unsigned long long)state->boundary);
     }

@@ -529,6 +529,24 @@ static void an_alarm_names_what_was_not_protected(void)
     UNIT_STR(text, "2 transactions committed without protection");
 }
 
+static void an_alarm_names_them_although_there_are_500_uuids(void)
+{
+    char from[512];
+    LOCAL_BUF(all, 1 << 20);
+    LOCAL_GTIDS(held) = gtid_set_new(FLAVOUR_MYSQL);
+    for (unsigned i = 1; i < 500; i++) {
+        buf_printf(&all, "%08x-1111-1111-1111-111111111111:1-9,", i);
+    }
+    buf_str(&all, UUID ":1-7");
+    UNIT_INT(gtid_set_parse(held, buf_cstr(&all), all.len, NULL), 0);
+    loss_print_held(from, sizeof from, held, UUID);
+    buf_str(&all, ":8-10");
+    expect_loss_text(from, buf_cstr(&all), FLAVOUR_MYSQL, 3,
+                     "3 transactions committed without protection: " UUID ":8-10");
+    expect_loss_text(from, buf_cstr(&all), FLAVOUR_MYSQL, 4,
+                     "4 transactions committed without protection");
+}
+
 static void a_restarted_source_counts_from_zero(void)
 {
     struct loss l = {0};
@@ -1103,6 +1121,7 @@ UNIT_MAIN("monitor", UNIT_TEST(a_denied_privilege_is_not_granted),
           UNIT_TEST(a_source_that_should_be_protected_is_watched_at_once),
           UNIT_TEST(what_came_while_semi_sync_was_off_is_a_window),
           UNIT_TEST(an_alarm_names_what_was_not_protected),
+          UNIT_TEST(an_alarm_names_them_although_there_are_500_uuids),
           UNIT_TEST(a_restarted_source_counts_from_zero), UNIT_TEST(the_next_leader_goes_on),
           UNIT_TEST(the_verdict_says_why), UNIT_TEST(the_client_asks),
           UNIT_TEST(what_goes_wrong_is_said_once), UNIT_TEST(a_query_is_sent_to_each_address_once),
