@@ -696,7 +696,7 @@ static void ask_next_query(struct source *s)
         source_request_dump(s);
         return;
     }
-    LOCAL_BUF(sql, 4096);
+    LOCAL_BUF(sql, SQL_TEXT_MAX); /* MariaDB's position has a GTID for each domain */
     if (source_queries[s->step].text) {
         buf_str(&sql, source_queries[s->step].text);
     } else {
@@ -704,7 +704,7 @@ static void ask_next_query(struct source *s)
     }
     env_timer_start(&s->timer, (query_is_optional(s) ? 1 : SOURCE_ANSWER_S) * ENV_S);
     result_reset(&s->result);
-    if (command_put_query(s->link.wire, s->caps, buf_cstr(&sql), sql.len)) {
+    if (sql.err || command_put_query(s->link.wire, s->caps, buf_cstr(&sql), sql.len)) {
         source_failed(s, 0, "cannot build a query");
         return;
     }
