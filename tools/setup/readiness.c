@@ -6,6 +6,7 @@
 #include "tools/setup/readiness.h"
 
 #include "protocol/admin/states.h"
+#include "protocol/base/text.h"
 #include "tools/common/client/status.h"
 
 #include <stdio.h>
@@ -110,15 +111,15 @@ static void readiness_judge(struct readiness *r, const struct tally *t, bool cha
 
 static void readiness_list_replicas(struct readiness *r, const struct result *replicas)
 {
-    r->replicas[0] = 0;
+    LOCAL_BUF(list, SIZE_MAX);
     for (size_t row = 0; row < replicas->nrows; row++) {
-        size_t n = strlen(r->replicas);
         if (replica_status_is_connected(rows_text(replicas, row, LOCAL_REPLICA_State))) {
-            snprintf(r->replicas + n, sizeof r->replicas - n, "%s%s (server_id %s)", n ? ", " : "",
-                     rows_text(replicas, row, LOCAL_REPLICA_Address),
-                     rows_text(replicas, row, LOCAL_REPLICA_Server_id));
+            buf_printf(&list, "%s%s (server_id %s)", list.len ? ", " : "",
+                       rows_text(replicas, row, LOCAL_REPLICA_Address),
+                       rows_text(replicas, row, LOCAL_REPLICA_Server_id));
         }
     }
+    text_shorten(r->replicas, sizeof r->replicas, buf_cstr(&list));
 }
 
 void readiness_note_failure(const struct node *node, struct readiness *r)

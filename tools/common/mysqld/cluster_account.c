@@ -58,7 +58,14 @@ bool cluster_account_choose(struct run *r, struct server *s, const char *used,
 
 /* Adds the host of a node, as a pattern for the account. For an IPv4 address this is the network
  * (10.1.2.%), so that a node that is added later can use the account too. */
-void cluster_account_add_host(struct account_hosts *hosts, const char *host)
+bool cluster_account_check_hosts(struct run *r, size_t n)
+{
+    return n <= ACCOUNT_HOSTS_MAX ||
+           run_fail(r, ERROR_limit_exceeded,
+                    "an account has %zu hosts, but at most %d are supported", n, ACCOUNT_HOSTS_MAX);
+}
+
+void cluster_account_add_host(struct run *r, struct account_hosts *hosts, const char *host)
 {
     unsigned char ip[4];
     char pattern[ACCOUNT_HOST_SIZE];
@@ -72,7 +79,7 @@ void cluster_account_add_host(struct account_hosts *hosts, const char *host)
             return;
         }
     }
-    if (hosts->n < ACCOUNT_HOSTS_MAX) {
+    if (cluster_account_check_hosts(r, hosts->n + 1)) {
         snprintf(hosts->patterns[hosts->n++], ACCOUNT_HOST_SIZE, "%s", pattern);
     }
 }
@@ -97,7 +104,7 @@ void cluster_account_find_hosts(struct run *r, struct server *s, struct account_
     bool has_local_node = false;
     const char *pattern = getenv("HOLDFAST_ACCOUNT_HOST"); /* for nodes whose addresses change */
     if (pattern && pattern[0]) {
-        cluster_account_add_host(hosts, pattern);
+        cluster_account_add_host(r, hosts, pattern);
         return;
     }
     account_resolve(s->addr.host, server);
@@ -110,14 +117,14 @@ void cluster_account_find_hosts(struct run *r, struct server *s, struct account_
         if (env_host_is_loopback(ip) && !env_host_is_loopback(server)) {
             has_local_node = true;
         } else {
-            cluster_account_add_host(hosts, ip);
+            cluster_account_add_host(r, hosts, ip);
         }
     }
     /* A node that is known only by a loopback address is on this machine. So it connects from the
      * same host as this program. */
     if (has_local_node) {
         const char *at = strrchr(server_value(r, s, "SELECT USER()"), '@');
-        cluster_account_add_host(hosts, at ? at + 1 : "%");
+        cluster_account_add_host(r, hosts, at ? at + 1 : "%");
     }
 }
 
@@ -275,7 +282,7 @@ bool cluster_account_create(struct run *r, struct server *s, struct cluster_acco
     struct account_hosts hosts = {.n = 0};
     struct env_addr via;
     if (r->options.via && !env_addr_parse(r->options.via, PORT_CLIENTS, &via, NULL)) {
-        cluster_account_add_host(&hosts, via.host);
+        cluster_account_add_host(r, &hosts, via.host);
     } else {
         cluster_account_find_hosts(r, s, &hosts);
     }
@@ -354,7 +361,7 @@ static void account_find_expiring(struct run *r, struct server *s, struct accoun
     server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'default\\_password\\_lifetime'");
     unsigned long lifetime = strtoul(run_cell(r, 0, "Value"), NULL, 10);
     server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = '" OWN_USER "'");
-    for (; all.n < r->rows.nrows && all.n < ACCOUNT_HOSTS_MAX; all.n++) {
+    for (; all.n < r->rows.nrows && cluster_account_check_hosts(r, r->rows.nrows); all.n++) {
         snprintf(all.patterns[all.n], ACCOUNT_HOST_SIZE, "%s", run_cell(r, all.n, "Host"));
     }
     for (size_t i = 0; i < all.n; i++) {

@@ -36,7 +36,9 @@ struct account_hosts {
     size_t n;
 };
 
-void cluster_account_add_host(struct account_hosts *hosts, const char *host);
+/* Fails if there are more than ACCOUNT_HOSTS_MAX. */
+bool cluster_account_check_hosts(struct run *r, size_t n);
+void cluster_account_add_host(struct run *r, struct account_hosts *hosts, const char *host);
 /* Adds the networks from which the members connect to the server; "%" for an unknown name.
  * $HOLDFAST_ACCOUNT_HOST replaces them. */
 void cluster_account_find_hosts(struct run *r, struct server *s, struct account_hosts *hosts);

@@ -87,16 +87,16 @@ static void account_find_hosts(struct run *r, struct server *s, struct account_h
     cluster_account_find_hosts(r, s, &of_members);
     for (size_t i = 0; i < of_members.n; i++) {
         if (strcmp(of_members.patterns[i], "%") != 0) {
-            cluster_account_add_host(hosts, of_members.patterns[i]);
+            cluster_account_add_host(r, hosts, of_members.patterns[i]);
         }
     }
     LOCAL_STR(user) = cluster_user_literal(r);
     server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND Host <> '%%'", user);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        cluster_account_add_host(hosts, run_cell(r, i, "Host"));
+        cluster_account_add_host(r, hosts, run_cell(r, i, "Host"));
     }
     if (!hosts->n) {
-        cluster_account_add_host(hosts, "%");
+        cluster_account_add_host(r, hosts, "%");
     }
 }
 

@@ -57,7 +57,8 @@ void probe_account_provide(struct run *r, struct server *s, const char *failover
         r, s,
         "SELECT Host FROM mysql.user WHERE User = %s AND (%d OR Host NOT IN (SELECT Host FROM mysql.tables_priv WHERE User = '%s'))",
         buf_cstr(&original), renew, user);
-    for (; run_ok(r) && hosts.n < r->rows.nrows && hosts.n < ACCOUNT_HOSTS_MAX; hosts.n++) {
+    for (; run_ok(r) && hosts.n < r->rows.nrows && cluster_account_check_hosts(r, r->rows.nrows);
+         hosts.n++) {
         snprintf(hosts.patterns[hosts.n], ACCOUNT_HOST_SIZE, "%s", run_cell(r, hosts.n, "Host"));
     }
     if (hosts.n && cluster_account_check_commits_return(r, s)) {

@@ -257,8 +257,16 @@ void run_done(struct run *r, const char *fmt, ...)
 
 /* ---- statements ---- */
 
+bool run_check_statement(struct run *r, const char *sql)
+{
+    return sql[0] ||
+           run_fail(r, ERROR_limit_exceeded,
+                    "a statement would be too long; most have a limit of %d bytes", RUN_TEXT_MAX);
+}
+
 static bool run_query(struct run *r, const char *sql, struct result *result)
 {
+    run_check_statement(r, sql);
     const struct node *node = r->node;
     double end = clock_seconds() + r->leader_timeout;
     bool unanswered = false; /* an attempt may have taken effect */

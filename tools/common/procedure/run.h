@@ -211,6 +211,8 @@ bool run_wait(struct run *r, struct waiting *w, const char *what, ...) PRINTF_LI
 
 /* ---- statements on the cluster ---- */
 
+/* Fails if `sql` is empty, which is what buf_cstr returns for a buffer that has overflowed. */
+bool run_check_statement(struct run *r, const char *sql);
 bool run_connect(struct run *r);
 /* Runs a statement, and sends it again while there is no leader. The answer is in r->rows. */
 bool run_sql(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);

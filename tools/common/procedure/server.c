@@ -60,6 +60,9 @@ static bool server_send(struct run *r, struct server *s, const char *sql, struct
 {
     unsigned timeout = server_timeout(r, s, sql);
     struct errmsg em;
+    if (!run_check_statement(r, sql)) {
+        return false;
+    }
     conn_set_timeout(s->conn, 1000);
     int rv = conn_query(s->conn, sql, answer, &em);
     for (unsigned waited = 1; rv == E_TIMEOUT && waited < timeout; waited++) {

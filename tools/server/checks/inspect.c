@@ -10,6 +10,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/text.h"
 #include "protocol/policy/durability.h"
 #include "protocol/policy/setting_checks.h"
 #include "tools/common/mysqld/channel_repair.h"
@@ -925,7 +926,8 @@ static void ask_administrators(struct question *q)
         allowed);
     const char *accounts = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
     if (accounts[0]) {
-        LOCAL_STR(some) = mem_printf("%.*s", NAMED_MAX, accounts);
+        LOCAL_STR(some) = mem_printf("%.*s%s", NAMED_MAX, accounts,
+                                     strlen(accounts) > NAMED_MAX ? "..." : "");
         found_two(q, FOUND_administrators, some, q->s->dialect.read_only_privilege);
     }
 }
@@ -946,7 +948,9 @@ static void ask_definers(struct question *q)
         "(SELECT BINARY CONCAT_WS('@', User, NULLIF(Host, '')) FROM (%s) a)",
         buf_cstr(&accounts));
     if (routines[0]) {
-        found(q, FOUND_definers, routines);
+        char some[NAMED_MAX];
+        text_shorten(some, sizeof some, routines);
+        found(q, FOUND_definers, some);
     }
 }
 
