@@ -16,8 +16,7 @@ enum {
     /* Number of equal samples after which an alarm about other semi-sync clients begins or ends.
      * One is not enough: the source also counts connections that died a moment ago. */
     SUSTAINED = 5,
-    KEPT_INTERVALS = 4096,  /* a GTID set with more intervals is not copied every second */
-    SET_TEXT_MAX = 64 << 20 /* bytes of a GTID set as text */
+    KEPT_INTERVALS = 4096 /* a GTID set with more intervals is not copied every second */
 };
 
 /* Stores the source's semi-sync counters in the replicated state, for the next leader. Does so when

@@ -10,6 +10,8 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
 #include "raft/core/message.h"
+#include "raft/state/pins.h"
+#include "raft/state/schedule.h"
 #include "raft/state/servers.h"
 #include "tests/sim/rng.h"
 
@@ -1232,6 +1234,96 @@ static void transitions_are_enforced(void)
     state_free(s);
 }
 
+static void apply_record(struct state *s, const struct record *record)
+{
+    struct buf b = {.max = ENTRY_MAX};
+    struct state_effect effect;
+    entry_put_record(&b, record);
+    UNIT_INT(apply(s, &b, &effect), 0);
+}
+
+static void add_server(struct state *s, uint32_t server_id, const char *address, uint32_t events)
+{
+    struct buf b = {.max = ENTRY_MAX};
+    struct state_effect effect;
+    struct entry_server e = {.events = events, .server.server_id = server_id};
+    snprintf(e.server.address, sizeof e.server.address, "%s", address);
+    entry_put_server(&b, &e);
+    UNIT_INT(apply(s, &b, &effect) | effect.status, 0);
+}
+
+static bool has_server(const struct state *s, uint32_t server_id)
+{
+    return records_find(&s->records,
+                        &(struct record){.kind = RECORD_SERVER, .server.server_id = server_id});
+}
+
+static void removed_servers_make_room_unless_they_have_marks(void)
+{
+    struct state *s = state_new();
+    s->members.level = FEATURE_LEVEL;
+    add_server(s, 1, "db1:3306", 0);
+    add_server(s, 2, "", 1u << ON_SUSPECTED);
+    for (uint32_t id = 3; id <= 1000; id++) {
+        UNIT_TRUE(servers_have_room(s, id));
+        add_server(s, id, "", 1u << ON_GATE_INSTALLED);
+        apply_record(s, &(struct record){.kind = RECORD_CHECK, .check = {id, "lag"}});
+    }
+    UNIT_TRUE(has_server(s, 1) && has_server(s, 2) && !has_server(s, 3) && has_server(s, 1000));
+    UNIT_UINT(s->records.n, 2 * SERVERS_MAX - 2);
+    for (uint32_t id = 1001; servers_have_room(s, id); id++) {
+        add_server(s, id, "", 1u << ON_SUSPECTED);
+    }
+    UNIT_TRUE(has_server(s, 2) && servers_have_room(s, 2));
+    UNIT_UINT(s->records.n, SERVERS_MAX);
+    state_free(s);
+}
+
+static void old_pins_make_room_unless_they_are_in_use(void)
+{
+    struct state *s = state_new();
+    add_server(s, 1, "db1:3306", 0);
+    snprintf(s->source.host, sizeof s->source.host, "a,db2");
+    for (unsigned i = 1; i <= 2 * PINS_MAX; i++) {
+        struct record r = {.kind = RECORD_PIN, .pin = {.key.tls = "k", .by_operator = i == 3}};
+        snprintf(r.pin.address, sizeof r.pin.address, "db%u:3306", i);
+        apply_record(s, &r);
+    }
+    UNIT_UINT(records_count(&s->records, RECORD_PIN), PINS_MAX);
+    UNIT_STR(pins_trust(s, "db1:3306").pin.tls, "k");
+    UNIT_STR(pins_trust(s, "db2:3306").pin.tls, "k");
+    UNIT_STR(pins_trust(s, "db3:3306").pin.tls, "k");
+    UNIT_STR(pins_trust(s, "db4:3306").pin.tls, "");
+    UNIT_STR(pins_trust(s, "db1024:3306").pin.tls, "k");
+    state_free(s);
+}
+
+static void a_list_of_events_of_any_length_replaces_the_old_one(void)
+{
+    static const size_t lengths[] = {900000, 4095, 4096, 8190, 8190, 20, 0};
+    struct state *s = state_new();
+    s->members.level = FEATURE_LEVEL;
+    for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
+        struct buf b = {.max = ENTRY_MAX};
+        struct state_effect effect;
+        LOCAL_BUF(stored, ENTRY_MAX);
+        LOCAL_STR(list) = mem_new(lengths[i] + 1);
+        for (size_t at = 0; at < lengths[i]; at++) {
+            list[at] = (char)('a' + (at ? at : i) % 23);
+        }
+        UNIT_TRUE(schedule_put_entry(s, true, list, &b));
+        UNIT_TRUE(i != 4 || b.len < 5000); /* only the beginning has changed */
+        UNIT_INT(apply(s, &b, &effect), 0);
+        schedule_put_list(s, &stored);
+        UNIT_TRUE(!strcmp(buf_cstr(&stored), list));
+    }
+    LOCAL_BUF(refused, ENTRY_MAX);
+    LOCAL_STR(list) = mem_printf("%5000s", "");
+    s->members.level = LEVEL_PREVIOUS;
+    UNIT_TRUE(!schedule_put_entry(s, true, list, &refused));
+    state_free(s);
+}
+
 UNIT_MAIN("state", UNIT_TEST(frequent_alarms_do_not_displace_graver_ones),
           UNIT_TEST(a_rotation_does_not_hide_different_transactions),
           UNIT_TEST(an_entry_is_applied_once), UNIT_TEST(txns_read_back),
@@ -1251,4 +1343,7 @@ UNIT_MAIN("state", UNIT_TEST(frequent_alarms_do_not_displace_graver_ones),
           UNIT_TEST(gtids_that_no_file_shows_are_held), UNIT_TEST(a_history_is_put_away),
           UNIT_TEST(users_can_be_dropped), UNIT_TEST(alarms_begin_end_and_are_read),
           UNIT_TEST(alarms_are_bounded), UNIT_TEST(hostile_entries),
-          UNIT_TEST(transitions_are_enforced))
+          UNIT_TEST(transitions_are_enforced),
+          UNIT_TEST(removed_servers_make_room_unless_they_have_marks),
+          UNIT_TEST(old_pins_make_room_unless_they_are_in_use),
+          UNIT_TEST(a_list_of_events_of_any_length_replaces_the_old_one))
