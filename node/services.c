@@ -8,6 +8,7 @@
 #include "node/child/job_health.h"
 #include "node/replicas/errant.h"
 #include "node/replicas/roster.h"
+#include "node/retention/capacity.h"
 #include "node/retention/holds.h"
 #include "node/retention/retention.h"
 #include "node/statements.h"
@@ -50,6 +51,7 @@ int services_serve(struct control *control, struct store *store, struct view *vi
 void services_renew(struct control *control)
 {
     roster_store_addresses(control);
+    capacity_renew(control);
     holds_renew(control);
     roster_renew(control);
     errant_renew(control);

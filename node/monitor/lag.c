@@ -94,6 +94,11 @@ static void lag_timer_fired(struct env_timer *timer)
     lag->notes[lag->n - 1].at = env_now(lag->loop);
 }
 
+uint64_t lag_total(const struct lag *lag)
+{
+    return lag->total;
+}
+
 uint64_t lag_seconds(const struct lag *lag, uint64_t bytes)
 {
     uint64_t now = env_now(lag->loop), at = now;

@@ -11,6 +11,9 @@ struct lag;
 struct lag *lag_new(struct env *loop, const struct cluster *cluster);
 void lag_free(struct lag *lag); /* call it before the cluster is closed; NULL is fine */
 
+/* The bytes that were committed since this node was started. They are counted once a second. */
+uint64_t lag_total(const struct lag *lag);
+
 /* Bytes from this position to the committed end. UINT64_MAX: this node does not have the file. */
 uint64_t lag_bytes(const struct state *state, uint64_t era, const char *file, uint64_t position);
 

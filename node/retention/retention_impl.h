@@ -21,6 +21,11 @@ struct retention {
     unsigned storing_places;            /* holds.c: its proposals that are under way */
     struct purge_find *purges;          /* sql_purge.c: PURGE statements that wait */
 
+    /* capacity.c */
+    uint64_t counted_bytes; /* the part of lag_total that needs no record any more */
+    uint64_t store_history_at;
+    bool is_storing_history;
+
     /* retention.c */
     struct env_timer timer, disk_timer;
     uint64_t keep; /* of struct disk_need, at the beginning of the present check */

@@ -55,6 +55,13 @@ static const struct field record_events_fields[] = {F(flag, scheduler), F(text, 
 #define F(type, name) FIELD(type, struct record_events_part, name)
 static const struct field record_events_part_fields[] = {F(u32, offset), F(text, list)};
 #undef F
+#define F(type, name) FIELD(type, struct binlog_history, name)
+#define HOURS(i) F(u64, bytes[i]), F(u64, bytes[i + 1]), F(u64, bytes[i + 2]), F(u64, bytes[i + 3])
+static const struct field binlog_history_fields[] = {
+    F(u64, hour), HOURS(0), HOURS(4), HOURS(8), HOURS(12), HOURS(16), HOURS(20), F(u64, peak.hour), F(u64, peak.day)};
+_Static_assert(RATE_HOURS == 24, "each hour is listed");
+#undef HOURS
+#undef F
 #define F(type, name) FIELD(type, struct record_variable, name)
 static const struct field record_variable_fields[] = {F(text, name), F(flag, exists), F(text, value)};
 #undef F

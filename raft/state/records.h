@@ -18,6 +18,7 @@
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/policy/backups.h"
+#include "protocol/policy/binlog_rate.h"
 #include "protocol/policy/durability.h"
 #include "protocol/policy/findings.h"
 #include "protocol/policy/server_state.h"
@@ -261,7 +262,8 @@ struct record_durability {
     X(VERIFICATION, verification, verification, 1) \
     X(BASE_BACKUP, base_backup, base_backup, 1) \
     X(DURABILITY, durability, record_durability, 1) \
-    X(EVENTS_PART, events_part, record_events_part, 1)
+    X(EVENTS_PART, events_part, record_events_part, 1) \
+    X(HISTORY, history, binlog_history, 0)
 
 /* clang-format off */
 enum record_kind {

@@ -282,6 +282,7 @@ static void put_record_entry(struct cur *in, struct buf *b)
         }
         break;
     case RECORD_EVENTS_PART: fuzz_text(in, r.events_part.list, sizeof r.events_part.list); break;
+    case RECORD_HISTORY: r.history.hour = cur_u64(in); break;
     case RECORD_EVENTS: fuzz_text(in, r.events.list, sizeof r.events.list); break;
     case RECORD_VARIABLE: fuzz_text(in, r.variable.name, sizeof r.variable.name); break;
     default: break;
