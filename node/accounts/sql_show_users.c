@@ -55,7 +55,7 @@ void sql_show_users(struct sql_call *call)
                   a->filter.tables[0] && !a->filter.omits_rows ? a->filter.tables : "all",
                   a->filter.unpack ? "yes" : "no");
         table_number_if(table, a->hold.id, a->hold.seconds);
-        table_number_if(table, a->hold.id, holds_max_bytes(a));
+        table_number_if(table, a->hold.id, holds_max_bytes(call->control, a));
     }
     reply_rows(call->reply, table);
 }
@@ -231,8 +231,10 @@ void sql_show_create_user(struct sql_call *call)
     }
     buf_str(&text, a->filter.unpack ? " UNPACK" : "");
     if (a->hold.id) {
-        buf_printf(&text, " HOLD %llu HOLD MAX %llu", (unsigned long long)a->hold.seconds,
-                   (unsigned long long)holds_max_bytes(a));
+        buf_printf(&text, " HOLD %llu", (unsigned long long)a->hold.seconds);
+    }
+    if (a->hold.id && a->hold.max_bytes) {
+        buf_printf(&text, " HOLD MAX %llu", (unsigned long long)a->hold.max_bytes);
     }
     if (a->limit.era) {
         buf_printf(&text, " UNTIL '%llu/%s' %llu", (unsigned long long)a->limit.era, a->limit.file,

@@ -65,6 +65,19 @@ struct disk_need disk_judge(struct disk_use disk, uint64_t own)
     return need;
 }
 
+uint64_t disk_spare_bytes(struct disk_use disk)
+{
+    return less_by(disk.left, room_wanted(disk));
+}
+
+/* Files that are well beyond their limit are kept for a reader, and will continue to grow. */
+bool disk_fills_soon(struct disk_use disk, uint64_t own, uint64_t most, uint64_t hourly)
+{
+    bool is_bounded = most && own <= most + most / 10 &&
+                      less_by(most, own) <= disk_spare_bytes(disk);
+    return disk.size && !is_bounded && disk_spare_bytes(disk) < 2 * hourly;
+}
+
 /* On a shared disk and within its budget, a node fetches step by step, because its neighbours make
  * room meanwhile. Otherwise it goes on only if the whole rest fits: a part would be of no use. */
 bool disk_allows_fetch(struct disk_use disk, uint64_t own, uint64_t missing, uint64_t next)

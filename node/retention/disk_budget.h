@@ -23,6 +23,11 @@ struct disk_use {
 struct disk_use disk_use(const struct control *control);
 /* The rules, for a node whose binlog files have `own` bytes. */
 struct disk_need disk_judge(struct disk_use disk, uint64_t own);
+/* The bytes that the binlog files can grow by before the disk is almost full. */
+uint64_t disk_spare_bytes(struct disk_use disk);
+/* Will the disk be almost full within two hours, if `hourly` bytes come each hour? `most` is
+ * max_binlog_total_size. This only causes a warning. */
+bool disk_fills_soon(struct disk_use disk, uint64_t own, uint64_t most, uint64_t hourly);
 /* May a node with `own` bytes fetch the `next` of the `missing` bytes from the other members? */
 bool disk_allows_fetch(struct disk_use disk, uint64_t own, uint64_t missing, uint64_t next);
 struct disk_need disk_own_need(const struct control *control);

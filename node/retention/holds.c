@@ -11,6 +11,7 @@
 
 #include "node/admin/handler.h"
 #include "node/replicas/roster.h"
+#include "node/retention/capacity.h"
 #include "node/retention/disk_budget.h"
 #include "node/retention/retention.h"
 #include "node/monitor/problem_list.h"
@@ -20,7 +21,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define DEFAULT_MAX_BYTES (UINT64_C(50) << 30)
+#define LEAST_DEFAULT_BYTES (UINT64_C(50) << 30)
 #define NO_FILE SIZE_MAX
 
 enum {
@@ -57,9 +58,21 @@ bool holds_exist(const struct state *state)
     return i < state->n_users;
 }
 
-uint64_t holds_max_bytes(const struct user_account *account)
+/* The default leaves room for twice what the hold's time should need, because the files of a
+ * connected reader may use half of the limit. It stays within the budget, so that a hold takes no
+ * room from other clusters. */
+uint64_t holds_max_bytes(const struct control *control, const struct user_account *account)
 {
-    return account->hold.max_bytes ? account->hold.max_bytes : DEFAULT_MAX_BYTES;
+    if (account->hold.max_bytes) {
+        return account->hold.max_bytes;
+    }
+    uint64_t grace = setting_number(state_of(control), SETTING_ID_replica_grace);
+    uint64_t bytes = 2 * capacity_peak_bytes(control, account->hold.seconds + grace);
+    if (bytes > LEAST_DEFAULT_BYTES) {
+        uint64_t budget = disk_use(control).budget;
+        bytes = bytes < budget ? bytes : budget;
+    }
+    return bytes > LEAST_DEFAULT_BYTES ? bytes : LEAST_DEFAULT_BYTES;
 }
 
 /* NO_FILE: a reader cannot get from this file to the newest one any more. */
@@ -265,7 +278,7 @@ static bool follow_reader(const struct control *control, const struct user_accou
     /* The files that a connected reader has passed must not cost it its hold. If it keeps up, they
      * leave half of the limit for the time in which it will be away. */
     if (seen.is_connected) {
-        uint64_t max = holds_max_bytes(a);
+        uint64_t max = holds_max_bytes(control, a);
         size_t within = first_within(
             state, held, filelist_bytes_from(state->files, seen.needs) <= max / 4 ? max / 2 : max);
         held = within < seen.needs ? within : seen.needs;
@@ -288,7 +301,7 @@ static const char *reason_to_give_up(const struct control *control, const struct
     if (held_file(state_of(control), p) == NO_FILE) {
         return "they were purged by force or to free disk space, or the source was reset";
     }
-    if (holds_bytes(state_of(control), p) > holds_max_bytes(a)) {
+    if (holds_bytes(state_of(control), p) > holds_max_bytes(control, a)) {
         return "they are larger than the account's --hold-max";
     }
     /* After all nodes were down, the readers need time to come back. */
@@ -307,7 +320,7 @@ static void renew_place(struct control *control, const struct user_account *a,
     if (p.state != PLACE_HELD) {
         /* With less room than this, the place would soon be given up again. */
         if (seen.needs != NO_FILE &&
-            filelist_bytes_from(state->files, seen.needs) <= holds_max_bytes(a) / 2 &&
+            filelist_bytes_from(state->files, seen.needs) <= holds_max_bytes(control, a) / 2 &&
             !disk_cluster_need(control).wanted) {
             p.seen_at = p.next_at = env_wall(control->loop);
             set_files(state, &p, seen.needs, seen.needs);
@@ -352,7 +365,8 @@ static void add_first_place(struct control *control, const struct user_account *
     uint64_t now = env_wall(control->loop);
     struct record_place p = {
         .slot = find_free_slot(state), .hold = a->hold.id, .next_at = now, .seen_at = now};
-    size_t at = first_within(state, filelist_after_gap(state->files), holds_max_bytes(a) / 2);
+    size_t at = first_within(state, filelist_after_gap(state->files),
+                             holds_max_bytes(control, a) / 2);
     set_files(state, &p, at, at);
     store_place(control, &p);
 }
@@ -439,11 +453,11 @@ static void find_place_problem(const struct control *control, const struct user_
     struct problem *found = NULL;
     bool archive_keeps_it = state_archive(state)->url[0] &&
                             held_file(state, p) >= state_archive_first(state);
-    if (bytes > holds_max_bytes(a) / 4 * 3) {
+    if (bytes > holds_max_bytes(control, a) / 4 * 3) {
         found = problem_add(list, PROBLEM_hold_at_risk, name.text,
                             "the files that are held for this reader take %" PRIu64
                             " MiB; above %" PRIu64 " MiB they are released",
-                            bytes >> 20, holds_max_bytes(a) >> 20);
+                            bytes >> 20, holds_max_bytes(control, a) >> 20);
     } else if (away > a->hold.seconds / 2 + seen_step(a)) {
         char until[SQL_TIME_SIZE];
         sql_time_text(p->seen_at + a->hold.seconds * SECOND_US, until);

@@ -22,7 +22,8 @@ struct problem_list;
 const struct record_place *holds_next_place(const struct state *state,
                                             const struct user_account *account, size_t *at);
 bool holds_exist(const struct state *state);
-uint64_t holds_max_bytes(const struct user_account *account);
+/* The account's --hold-max, or else a default that follows the rate of the binlog. */
+uint64_t holds_max_bytes(const struct control *control, const struct user_account *account);
 /* The size of the closed files from the place on. */
 uint64_t holds_bytes(const struct state *state, const struct record_place *place);
 bool holds_is_connected(const struct control *control, const struct user_account *account,

@@ -15,6 +15,7 @@
 #include "node/retention/retention.h"
 
 #include "node/replicas/needs.h"
+#include "node/retention/capacity.h"
 #include "node/retention/disk_budget.h"
 #include "node/retention/holds.h"
 #include "node/retention/retention_impl.h"
@@ -238,12 +239,22 @@ void purge_plan(const struct control *control, size_t wanted, enum purge_mode mo
     }
 }
 
+static uint64_t replica_holds_most(const struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
+    uint64_t hour = capacity_peak_bytes(control, RATE_HOUR_S), least = UINT64_C(10) << 30;
+    return setting_text(state, SETTING_ID_replica_holds_most)[0]
+               ? setting_number(state, SETTING_ID_replica_holds_most)
+           : hour > least ? hour
+                          : least;
+}
+
 bool purge_alarm(const struct control *control, const struct purge_plan *plan,
                  struct entry_alarm *e)
 {
     const struct state *state = cluster_state(control->cluster);
     const struct alarm *open = state_alarm_open(state, ALARM_FILES_HELD);
-    uint64_t most = setting_number(state, SETTING_ID_replica_holds_most);
+    uint64_t most = replica_holds_most(control);
     uint64_t held = filelist_bytes_from(state->files, plan->n) -
                     filelist_bytes_from(state->files, plan->wanted);
     struct filelist_file stays;

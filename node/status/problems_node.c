@@ -1,12 +1,15 @@
 /* problems_node.c: finds the problems that only this node knows: of its disk, its jobs, its
  * certificates, its secret and its clients. See problems.h. Each function looks at one topic. */
 #include "node/status/problems.h"
+#include "node/retention/capacity.h"
 #include "node/retention/disk_budget.h"
 
 #include "node/admin/handler.h"
 #include "node/child/job_health.h"
+#include "protocol/base/units.h"
 #include "raft/state/servers.h"
 #include "protocol/base/mem.h"
+#include "raft/state/settings.h"
 #include "storage/store.h"
 
 #include <inttypes.h>
@@ -40,18 +43,26 @@ static void find_damaged_files(const struct control *control, const char *node,
 static void find_full_disk(const struct control *control, const char *node,
                            struct problem_list *list)
 {
-    if (disk_own_need(control).wanted) {
-        struct disk_use disk = disk_use(control);
-        problem_advise(problem_add(list, PROBLEM_disk_almost_full, node,
-                                   "the disk of %s is almost full: %" PRIu64
-                                   " MiB are left; this cluster's binlog files take %" PRIu64
-                                   " MiB, and its disk_budget is %" PRIu64 " MiB",
-                                   node, disk.left >> 20,
-                                   disk_binlog_bytes(cluster_state(control->cluster)) >> 20,
-                                   disk.budget >> 20),
-                       "Enlarge the disk, or purge old binlog files on all nodes",
-                       "holdfast log purge --before 7d");
+    const struct state *state = cluster_state(control->cluster);
+    struct disk_use disk = disk_use(control);
+    struct binlog_rate rate = capacity_rate(control, 2); /* the present hour may have just begun */
+    uint64_t own = disk_binlog_bytes(state);
+    uint64_t most = setting_number(state, SETTING_ID_max_binlog_total_size);
+    if (!disk_own_need(control).wanted && !disk_fills_soon(disk, own, most, rate.hour)) {
+        return;
     }
+    char lasts[80] = "";
+    if (rate.hour) {
+        snprintf(lasts, sizeof lasts, ", which is about %s of binlog",
+                 units_duration_text(disk.left / (rate.hour / RATE_HOUR_S + 1)).text);
+    }
+    problem_advise(problem_add(list, PROBLEM_disk_almost_full, node,
+                               "the disk of %s is almost full: %" PRIu64
+                               " MiB are left%s; this cluster's binlog files take %" PRIu64
+                               " MiB, and its disk_budget is %" PRIu64 " MiB",
+                               node, disk.left >> 20, lasts, own >> 20, disk.budget >> 20),
+                   "Enlarge the disk, or purge old binlog files on all nodes",
+                   "holdfast log purge --before 7d");
 }
 
 /* `expires`: seconds since 1970; 0: there is no such certificate. NULL: it does not expire soon. */

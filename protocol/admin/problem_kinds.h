@@ -106,7 +106,7 @@ enum problem_scope {
     K(loss_accepted, OTHER, CLUSTER, 0, "an operator has overridden a refusal with --accept-data-loss; remains until acknowledged") \
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; remains until acknowledged") \
     K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; remains until acknowledged") \
-    K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than 10 GB of binlog files beyond their retention; remains until acknowledged") \
+    K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than replica_holds_most of binlog files beyond their retention; remains until acknowledged") \
     K(hold_at_risk, OTHER, CLUSTER, 0, "the files that an account holds for a reader will soon be released: half of the time has elapsed, three quarters of the size are used, or a disk is almost full") \
     K(hold_given_up, OTHER, CLUSTER, 0, "an account no longer holds files for one of its readers; remains until acknowledged") \
     K(archive_behind, OTHER, CLUSTER, 15, "the archive is missing transactions that are older than twice archive_interval and ten seconds") \
@@ -118,7 +118,7 @@ enum problem_scope {
     K(member_fetching, OTHER, CLUSTER, 15, "a member was down for a long time, and is copying binlog files from the others") \
     K(member_awaited, OTHER, CLUSTER, 60, "a member was added or is being replaced, and its node has not joined") \
     K(member_drained, OTHER, CLUSTER, 15, "a member's machine is drained for maintenance, so no other machine may go down") \
-    K(disk_almost_full, OTHER, NODE, 0, "less than a tenth of a node's disk is free, and less than 20 GB") \
+    K(disk_almost_full, OTHER, NODE, 0, "a node's disk has room for less than two hours of binlog, or less than a tenth of it and less than 20 GB are free") \
     K(certificate_expiring, OTHER, NODE, 0, "a node's certificate expires within two weeks") \
     K(password_unreadable, OTHER, NODE, 0, "a stored password was encrypted with a secret that differs from this node's") \
     K(replica_refused, OTHER, NODE, 0, "a node refuses the login of a replica's account")

@@ -36,8 +36,8 @@ enum setting_kind {
       "seconds to keep the binlog files that a replica was reading when it disconnected") \
     X(replica_margin, SETTING_BYTES, 0, 1ull << 40, NULL, "16M", \
       "bytes before a replica's position that are not purged for a minute, because they may not have arrived") \
-    X(replica_holds_most, SETTING_BYTES, 0, 1ull << 50, NULL, "10G", \
-      "raise an alarm when one replica prevents the purge of more than this; 0: never") \
+    X(replica_holds_most, SETTING_BYTES, 0, 1ull << 50, NULL, "", \
+      "raise an alarm when one replica prevents the purge of more than this; unless set, the binlog of a busy hour, and at least 10G; 0: never") \
     X(binlog_expire_logs_seconds, SETTING_SECONDS, 0, UINT32_MAX, NULL, "0", \
       "purge binlog files whose last event is older than this, unless a replica needs them; 0: never") \
     X(max_binlog_total_size, SETTING_BYTES, 0, 1ull << 50, NULL, "0", \

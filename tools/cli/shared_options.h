@@ -14,9 +14,10 @@
         OPTION("hold", "DURATION", \
                "keep files for a disconnected reader for this long: 36h, 7d, or off", \
                TEXT(options.user.hold)), \
-        OPTION("hold-max", "SIZE", \
-               "release the hold when its files exceed this size: 500M, 2T (50G)", \
-               TEXT(options.user.hold_max))
+        OPTION( \
+            "hold-max", "SIZE", \
+            "release the hold when its files exceed this size: 500M, 2T (by the binlog's rate, at least 50G)", \
+            TEXT(options.user.hold_max))
 
 #define MEMBER_WAIT \
     OPTION("wait", "DURATION", \

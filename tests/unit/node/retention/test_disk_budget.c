@@ -41,6 +41,17 @@ static void a_cluster_stops_only_for_neighbours(void)
     UNIT_UINT(judge(false, 2, 1).urgent, 3 * GB);
 }
 
+static void a_disk_with_room_for_two_hours_is_reported_unless_the_files_cannot_grow(void)
+{
+    struct disk_use disk = {.size = 5000 * GB, .left = 700 * GB, .budget = 2500 * GB};
+    UNIT_TRUE(disk_fills_soon(disk, 4300 * GB, 0, 360 * GB));
+    UNIT_TRUE(!disk_judge(disk, 4300 * GB).wanted);
+    UNIT_TRUE(!disk_fills_soon(disk, 4300 * GB, 0, 300 * GB) && !disk_fills_soon(disk, 0, 0, 0));
+    UNIT_TRUE(!disk_fills_soon(disk, 4300 * GB, 4300 * GB, 360 * GB));
+    UNIT_TRUE(disk_fills_soon(disk, 4300 * GB, 3000 * GB, 360 * GB));
+    UNIT_TRUE(disk_fills_soon(disk, 4300 * GB, 6000 * GB, 360 * GB));
+}
+
 static void a_fetch_leaves_the_last_room_to_the_neighbours(void)
 {
     struct disk_use disk = {.size = 1000, .left = 100, .budget = 200, .is_shared = true};
@@ -53,7 +64,9 @@ static void a_fetch_leaves_the_last_room_to_the_neighbours(void)
               !disk_allows_fetch(disk, 0, 769 << 20, 1));
 }
 
-UNIT_MAIN("disk_budget", UNIT_TEST(a_fetch_leaves_the_last_room_to_the_neighbours),
+UNIT_MAIN("disk_budget",
+          UNIT_TEST(a_disk_with_room_for_two_hours_is_reported_unless_the_files_cannot_grow),
+          UNIT_TEST(a_fetch_leaves_the_last_room_to_the_neighbours),
           UNIT_TEST(a_cluster_may_exceed_its_budget_while_there_is_room),
           UNIT_TEST(only_as_much_goes_as_the_disk_lacks),
           UNIT_TEST(a_cluster_within_its_budget_gives_nothing_up),
