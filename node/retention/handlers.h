@@ -27,6 +27,9 @@ void sql_show_base_backups(struct sql_call *call);
 void sql_show_backup_id(struct sql_call *call);
 void sql_check_archived(struct sql_call *call);
 
+/* sql_capacity.c */
+void sql_check_capacity(struct sql_call *call);
+
 /* sql_holds.c */
 void sql_show_holds(struct sql_call *call);
 void sql_release_hold(struct sql_call *call);

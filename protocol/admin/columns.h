@@ -15,6 +15,7 @@
     A(ARCHIVED, "CHECK ARCHIVED GTIDS") \
     A(ARCHIVE_FILE, "SHOW ARCHIVE FILES") \
     A(BACKUP, "SHOW BACKUPS") \
+    A(CAPACITY, "CHECK CAPACITY") \
     A(CERTIFICATE, "SHOW CLUSTER CERTIFICATES") \
     A(CHANGE, "SHOW SOURCE CHANGES") \
     A(CONDITION, "SHOW SERVER CONDITIONS") \
@@ -84,6 +85,8 @@
     C(a, Reaches_present, TEXT) C(a, In_use, TEXT) C(a, Kept_for, TEXT) C(a, Error, TEXT) \
     C(a, Size, NUMBER) C(a, Stored, NUMBER) C(a, Started, TEXT) C(a, Finished, TEXT) \
     C(a, Verified, TEXT) C(a, Rehearsed, TEXT) O(a, Needs_from, TEXT) O(a, Gtids, TEXT)
+#define COLUMNS_OF_CAPACITY(C, O, a) \
+    C(a, Name, TEXT) C(a, State, TEXT) C(a, Text, TEXT)
 #define COLUMNS_OF_CERTIFICATE(C, O, a) \
     C(a, Node, NUMBER) C(a, Certificate, TEXT) C(a, Note, TEXT) C(a, Address, TEXT) \
     O(a, Https, TEXT) O(a, Key, TEXT)

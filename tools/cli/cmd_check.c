@@ -134,10 +134,30 @@ static bool check_summarize_source(struct run *r)
     return check_settings_block(&settings);
 }
 
+/* This is only advice, so a failure is no error: version 0.3 does not have the statement. */
+static void check_say_capacity(struct run *r)
+{
+    LOCAL_RESULT(rows);
+    if (run_ok(r)) {
+        (void)node_try(r->node, "CHECK CAPACITY", &rows);
+    }
+    json_rows(&r->json, "capacity", &rows);
+    for (size_t i = 0; i < rows.nrows; i++) {
+        const char *state = rows_text(&rows, i, CAPACITY_State);
+        if (!strcmp(state, check_grade_text(GRADE_OK))) {
+            run_say(r, "Capacity: %s", rows_text(&rows, i, CAPACITY_Text));
+        } else {
+            run_say(r, "%s  %s (%s): %s", i ? "" : "Capacity:\n",
+                    rows_text(&rows, i, CAPACITY_Name), state, rows_text(&rows, i, CAPACITY_Text));
+        }
+    }
+}
+
 /* Returns true if something blocks. A cluster in copy mode may know no server. */
 static bool check_everything(struct run *r)
 {
     bool blocked = run_connect(r) && check_summarize_source(r);
+    check_say_capacity(r);
     known_servers_read(r);
     for (size_t i = 0; i < known_servers_count(r); i++) {
         if (r->servers[i].address[0]) {
