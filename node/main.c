@@ -196,6 +196,9 @@ static int run_node(struct program *p)
         return report_refusal(em.text);
     }
     p->config.watch_uid = watcher_find_uid();
+    if (!p->config.has_workers) {
+        p->config.workers = neighbours_default_workers(p->config_path);
+    }
     raise_descriptor_limit();
     return_large_blocks();
     if ((p->is_seeded && seed_data_dir(p->env, &p->config, &em)) || start_daemon(p, &em)) {

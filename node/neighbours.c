@@ -13,6 +13,7 @@
 #include <dirent.h>
 #include <fnmatch.h>
 #include <libgen.h>
+#include <sched.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -29,6 +30,7 @@ static struct {
     size_t found; /* the thread's result */
 } neighbours;
 
+/* `own` NULL: any node counts, also this one. */
 static bool is_neighbour(const char *name, const struct stat *own)
 {
     struct config config;
@@ -37,22 +39,27 @@ static bool is_neighbour(const char *name, const struct stat *own)
     config_defaults(&config);
     return fnmatch("*.conf", name, FNM_PERIOD) == 0 && !stat(path, &theirs) &&
            S_ISREG(theirs.st_mode) && !config_read(path, &config, NULL) &&
-           !stat(config.data_dir, &theirs) && theirs.st_dev == own->st_dev &&
-           theirs.st_ino != own->st_ino;
+           !stat(config.data_dir, &theirs) &&
+           (!own || (theirs.st_dev == own->st_dev && theirs.st_ino != own->st_ino));
+}
+
+static size_t count_nodes(const struct stat *own)
+{
+    size_t n = 0;
+    DIR *dir = opendir(neighbours.dir);
+    if (dir) {
+        for (const struct dirent *entry; (entry = readdir(dir));) {
+            n += is_neighbour(entry->d_name, own);
+        }
+        closedir(dir);
+    }
+    return n;
 }
 
 static size_t count_neighbours(void)
 {
     struct stat own;
-    size_t n = 0;
-    DIR *dir = stat(neighbours.control->config->data_dir, &own) ? NULL : opendir(neighbours.dir);
-    if (dir) {
-        for (const struct dirent *entry; (entry = readdir(dir));) {
-            n += is_neighbour(entry->d_name, &own);
-        }
-        closedir(dir);
-    }
-    return n;
+    return stat(neighbours.control->config->data_dir, &own) ? 0 : count_nodes(&own);
 }
 
 static void end_counting(void)
@@ -92,10 +99,25 @@ static void count_if_due(struct env_timer *timer)
     env_timer_start(timer, LOOK_S * ENV_S);
 }
 
-void neighbours_begin(struct control *control, const char *config_path)
+static void set_directory(const char *config_path)
 {
     LOCAL_STR(path) = mem_str(config_path);
     snprintf(neighbours.dir, sizeof neighbours.dir, "%s", dirname(path));
+}
+
+unsigned neighbours_default_workers(const char *config_path)
+{
+    cpu_set_t cores;
+    set_directory(config_path);
+    size_t nodes = count_nodes(NULL);
+    return config_default_workers(
+        sched_getaffinity(0, sizeof cores, &cores) ? 0 : (unsigned)CPU_COUNT(&cores),
+        nodes ? (unsigned)nodes : 1);
+}
+
+void neighbours_begin(struct control *control, const char *config_path)
+{
+    set_directory(config_path);
     neighbours.control = control;
     neighbours.counted_at = env_now(control->loop);
     control->disk_neighbours = count_neighbours();

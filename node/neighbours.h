@@ -6,6 +6,10 @@
 
 #include "node/admin/control.h"
 
+/* The number of workers for this machine's cores and nodes. It reads files, so call it at startup.
+ */
+unsigned neighbours_default_workers(const char *config_path);
+
 /* Keeps control->disk_neighbours up to date. Both are called on the loop. */
 void neighbours_begin(struct control *control, const char *config_path);
 void neighbours_stop(void);

@@ -55,7 +55,15 @@ static int set_workers(struct config *c, const char *v, struct errmsg *em)
     uint64_t n = 0;
     int rv = config_put_number(v, 1, WORKERS_MAX, &n, em);
     c->workers = (unsigned)n;
+    c->has_workers = true;
     return rv;
+}
+
+unsigned config_default_workers(unsigned cores, unsigned nodes)
+{
+    enum { LEAST = 2, MOST = 16 }; /* one worker sends about 1 GB/s with TLS */
+    unsigned share = cores / 2 / nodes;
+    return share < LEAST ? LEAST : share > MOST ? MOST : share;
 }
 
 /* Reads one "ID@HOST:PORT". */

@@ -35,6 +35,7 @@ struct config {
     char switchover_command[1024]; /* path of the program that holds clients meanwhile; "": none */
     enum env_level level;
     unsigned workers; /* threads that serve clients */
+    bool has_workers; /* the file sets them; otherwise holdfastd uses config_default_workers */
     /* Log bytes between two snapshots, and log bytes that are kept for a slow member. 0: the
      * default. Only tests set them. */
     uint64_t snapshot_bytes, keep_bytes;
@@ -53,5 +54,8 @@ int config_read(const char *path, struct config *config, struct errmsg *em);
 /* Like config_read, but parses a text; used by tests and the simulator. `name` is the file name for
  * errors. */
 int config_parse(const char *name, const char *text, struct config *config, struct errmsg *em);
+
+/* The nodes of a machine share half of its cores among their workers. */
+unsigned config_default_workers(unsigned cores, unsigned nodes);
 
 #endif

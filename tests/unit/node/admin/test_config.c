@@ -39,5 +39,15 @@ static void a_line_is_read_completely_or_refused(void)
     }
 }
 
-UNIT_MAIN("config", UNIT_TEST(commas_blanks_and_lines_separate_members),
+static void the_nodes_of_a_machine_share_half_of_its_cores(void)
+{
+    UNIT_UINT(config_default_workers(1, 1), 2);
+    UNIT_UINT(config_default_workers(16, 1), 8);
+    UNIT_UINT(config_default_workers(16, 2), 4);
+    UNIT_UINT(config_default_workers(128, 1), 16);
+    UNIT_UINT(config_default_workers(128, 50), 2);
+}
+
+UNIT_MAIN("config", UNIT_TEST(the_nodes_of_a_machine_share_half_of_its_cores),
+          UNIT_TEST(commas_blanks_and_lines_separate_members),
           UNIT_TEST(a_line_is_read_completely_or_refused))
