@@ -8,6 +8,16 @@
 #define MARK(kind, id) "CONCAT('holdfast_" kind "_', " id ")"
 #define HAS_MARK(kind, id) "IS_USED_LOCK(" MARK(kind, id) ") = " id
 
+/* The marked sessions, and the later ones of a backup's account. A dependent subquery would take
+ * seconds with thousands of local clients. */
+/* clang-format off */
+#define BACKUP_SESSIONS \
+    "SELECT ID FROM information_schema.PROCESSLIST p LEFT JOIN " \
+    "(SELECT USER AS Owner, MIN(ID) AS Oldest FROM information_schema.PROCESSLIST " \
+    "WHERE ID <> CONNECTION_ID() AND " HAS_MARK("backup", "ID") " GROUP BY USER) m ON Owner = USER " \
+    "WHERE HOST = 'localhost' AND ID <> CONNECTION_ID() AND (" HAS_MARK("staging", "ID") " OR Oldest <= ID) ORDER BY ID"
+/* clang-format on */
+
 static bool backup_sessions_take(struct run *r, struct server *s, const char *mark)
 {
     return value_is_yes(server_value(r, s, "SELECT GET_LOCK(%s, 0)", mark)) ||
@@ -34,15 +44,7 @@ bool backup_sessions_end(struct run *r, struct server *s)
 {
     LOCAL_RESULT(sessions);
     struct attempt attempt = run_attempt(r);
-    server_query(
-        r, s,
-        "SELECT ID FROM information_schema.PROCESSLIST p WHERE HOST = 'localhost' AND ID <> CONNECTION_ID() "
-        "AND (" HAS_MARK(
-            "staging",
-            "ID") " OR EXISTS (SELECT 1 FROM information_schema.PROCESSLIST m "
-                  "WHERE m.ID <> CONNECTION_ID() AND m.ID <= p.ID AND m.USER = p.USER AND " HAS_MARK(
-                      "backup", "m.ID") ")) ORDER BY ID",
-        &sessions);
+    server_query(r, s, BACKUP_SESSIONS, &sessions);
     run_recover(r, attempt, "a backup may still be running");
     if (sessions.nrows) {
         run_say(r, "Cancel the backup of %s:", s->name);
