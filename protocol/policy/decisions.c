@@ -62,8 +62,9 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
 
 uint64_t promotion_rank(struct promotion p, uint32_t priority)
 {
-    uint64_t merits = 4u * (p.fitness == FIT_NOW) + 2u * !p.is_newer + p.is_verified;
-    return merits << 32 | priority;
+    uint64_t merits = 2u * (p.fitness == FIT_NOW) + !p.is_newer;
+    /* A first verification can take days, and must not hand the role to a remote site meanwhile. */
+    return (merits << 32 | priority) << 1 | p.is_verified;
 }
 
 enum fitness promotion_needs(enum source_change_kind kind)

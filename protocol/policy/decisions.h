@@ -21,7 +21,7 @@ struct promotion {
     enum fitness fitness; /* the least of the following */
     enum fitness by_state, by_check[CHECK_COUNT];
     bool may_differ;  /* its data is in doubt, even if that is waived: any other server is better */
-    bool is_verified; /* it is preferred to a server that has not been compared yet */
+    bool is_verified; /* it is preferred to an unverified server of the same priority */
     bool is_newer;    /* than another server, which may be unable to replicate from it */
 };
 

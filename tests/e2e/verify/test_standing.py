@@ -165,9 +165,18 @@ def test_the_guide_and_the_limits_of_a_waiver(topology):
 @flavours(default=MARIADB, soak=MYSQL)
 def test_a_verified_candidate_is_preferred(protected):
     source, heir, third = protected.servers
-    protected.ops("set", heir, "--priority", "10")
     result = protected.cluster.json("verify", "127.0.0.1:1", third.address, "--db-user", "ops", check=False)
     assert [server["complete"] for server in result["servers"]] == [False, True] and not result["equal"]
+    source.kill()
+    protected.promote()
+    assert protected.source is third
+
+
+@flavours(full=MARIADB)
+def test_a_priority_counts_for_more_than_a_verification(protected):
+    source, heir, third = protected.servers
+    protected.ops("set", third, "--priority", "1")
+    assert verify(protected, heir).status == 0
     source.kill()
     protected.promote()
     assert protected.source is third

@@ -138,6 +138,16 @@ static void only_an_unexcused_difference_prevents_a_promotion(void)
     }
 }
 
+static void a_priority_outranks_a_verification(void)
+{
+    struct promotion unverified = {.fitness = FIT_NOW},
+                     verified = {.fitness = FIT_NOW, .is_verified = true},
+                     newer = {.fitness = FIT_NOW, .is_verified = true, .is_newer = true};
+    UNIT_TRUE(promotion_rank(unverified, 1) > promotion_rank(verified, 0));
+    UNIT_TRUE(promotion_rank(verified, 1) > promotion_rank(unverified, 1));
+    UNIT_TRUE(promotion_rank(unverified, 0) > promotion_rank(newer, UINT32_MAX));
+}
+
 static void the_leader_rests_between_passes(void)
 {
     struct verification v = {0};
@@ -164,4 +174,5 @@ UNIT_MAIN("verification", UNIT_TEST(a_partial_pass_completes_a_full_one),
           UNIT_TEST(many_differences_fit_into_the_record),
           UNIT_TEST(a_source_change_turns_a_difference_around),
           UNIT_TEST(only_an_unexcused_difference_prevents_a_promotion),
+          UNIT_TEST(a_priority_outranks_a_verification),
           UNIT_TEST(the_leader_rests_between_passes))
