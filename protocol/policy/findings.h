@@ -107,6 +107,7 @@
     F(idle_event, "the event $1 has not run since this server became the source") \
     F(wrong_value, "its $C is $1, not $2") \
     F(unknown_value, "its $C is unknown: $1") \
+    F(out_of_time, "it is unknown whether it passes the check $C, because information_schema did not list its tables within $1 (holdfast check --timeout 10m waits longer)") \
     F(unreachable, "$1$2") \
     F(too_many, "more was found than can be listed") \
     F(text, "$1$2") /* a sentence that was stored without a code, as version 0.3 does */

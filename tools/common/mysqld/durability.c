@@ -71,7 +71,7 @@ void durability_put_other_engine(struct run *r, struct server *s, struct buf *fa
 {
     buf_str(
         faults,
-        server_value(
+        server_scan_catalog(
             r, s,
             "SELECT CONCAT('its table ', TABLE_SCHEMA, '.', TABLE_NAME, ' uses ', ENGINE, ' instead of InnoDB') "
             "FROM information_schema.TABLES WHERE ENGINE <> 'InnoDB' AND (" IS_USER_TABLE

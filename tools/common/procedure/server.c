@@ -16,7 +16,12 @@
 #include <string.h>
 #include <strings.h>
 
+#define MSG_NO_ANSWER \
+    "no answer within %u s to %.*s%s (if the server is only slow, raise --timeout)"
+
 enum {
+    SHOWN_SQL = 120,     /* bytes of a statement in an error */
+    CATALOG_S = 600,     /* extra time for reading the definitions of all tables */
     LOCK_MS = 200,       /* timeout of one attempt to get a lock; clients wait meanwhile */
     LOCK_TRIES = 3,      /* attempts to get such a lock */
     LOCK_PAUSE_MS = 500, /* pause between two attempts */
@@ -75,7 +80,10 @@ static bool server_send(struct run *r, struct server *s, const char *sql, struct
         rv = conn_await(s->conn, answer, &em);
     }
     if (rv == E_TIMEOUT) {
-        (void)err_set(&em, rv, "no answer within %u s", timeout);
+        /* A quoted text may be a password. */
+        size_t shown = strcspn(sql, "'\"\n");
+        shown = shown < SHOWN_SQL ? shown : SHOWN_SQL;
+        (void)err_set(&em, rv, MSG_NO_ANSWER, timeout, (int)shown, sql, sql[shown] ? "..." : "");
     }
     conn_set_timeout(s->conn, r->node->timeout * 1000);
     return !rv || server_failed(r, s, rv, answer, &em);
@@ -151,6 +159,22 @@ const char *server_value(struct run *r, struct server *s, const char *fmt, ...)
     bool answered = server_query(r, s, buf_cstr(&sql), &r->rows);
     const char *value = answered ? result_value(&r->rows, 0, 0, NULL) : NULL;
     return value ? value : "";
+}
+
+const char *server_scan_catalog(struct run *r, struct server *s, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    BUF_FORMAT(&sql, fmt);
+    s->extra_time += CATALOG_S;
+    const char *value = server_value(r, s, "%s", buf_cstr(&sql));
+    s->extra_time -= CATALOG_S;
+    return value;
+}
+
+bool server_limit_selects(struct run *r, struct server *s, unsigned seconds)
+{
+    return server_ask(r, s, "SET SESSION %s = %" PRIu64, s->dialect.statement_timeout,
+                      (uint64_t)seconds * s->dialect.statement_timeout_scale);
 }
 
 /* Switches the slow log and the general log of this session off, or back to the global setting.

@@ -138,6 +138,15 @@ bool server_limit_lock_waits(struct run *r, struct server *s, unsigned seconds);
  * answer, or "". */
 bool server_ask(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
 const char *server_value(struct run *r, struct server *s, const char *fmt, ...) PRINTF_LIKE(3);
+/* Like server_value, for a statement that reads the definition of every table. With 50,000 tables
+ * and a cold cache that takes much longer than --timeout, so it gets ten minutes more. A deadline
+ * of the run still applies. */
+const char *server_scan_catalog(struct run *r, struct server *s, const char *fmt, ...)
+    PRINTF_LIKE(3);
+/* Makes the server end each later SELECT of this session after so long, with one of the following
+ * errors. Unlike --timeout, that keeps the connection. 0: no limit. */
+bool server_limit_selects(struct run *r, struct server *s, unsigned seconds);
+enum { MARIADB_SELECT_TIMED_OUT = 1969, MYSQL_SELECT_TIMED_OUT = 3024 };
 /* For a statement of any length. It is not printed, and its answer goes to `answer`. */
 bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer);
 /* The same in two steps. After a successful server_begin, call server_poll until it returns true,

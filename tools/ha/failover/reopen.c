@@ -151,13 +151,16 @@ static bool reopen_restarted(struct run *r, struct server *s)
         known_server_checked(r, s);
     }
     if (run_ok(r) && k.status.data == DATA_CRASHED && may_open) {
+        enum { ADVICE_S = 2 }; /* no failover can begin while this job runs */
         struct attempt attempt = run_attempt(r);
-        if (compare_has_unsafe_tables(r, s)) {
+        if (server_limit_selects(r, s, ADVICE_S) && compare_has_unsafe_tables(r, s)) {
             report_warn(
                 "%s has crashed, and has tables that are not InnoDB. Check them: they may be corrupt, or differ from those of the replicas",
                 s->name);
         }
-        run_recover(r, attempt, "cannot list the source's tables");
+        run_recover(r, attempt, "it is unknown whether the source has tables that are not InnoDB");
+        server_limit_selects(r, s, 0);
+        run_recover(r, attempt, NULL);
     }
     return reopening == REOPEN_WRITES;
 }

@@ -34,7 +34,7 @@ enum compare_scope compare_scope_after(const struct change *replaced)
 bool compare_has_unsafe_tables(struct run *r, struct server *s)
 {
     return privileges_need_to_see(r, s, false) &&
-           server_value(r, s, "SELECT 1 " USER_TABLES " AND " IS_UNSAFE " LIMIT 1")[0];
+           server_scan_catalog(r, s, "SELECT 1 " USER_TABLES " AND " IS_UNSAFE " LIMIT 1")[0];
 }
 
 bool compare_check_privileges(struct run *r, struct server *s, enum compare_scope scope)
@@ -43,16 +43,34 @@ bool compare_check_privileges(struct run *r, struct server *s, enum compare_scop
                                     : privileges_need_to_see(r, s, scope >= COMPARE_OLD_SOURCE);
 }
 
-const char *compare_find_blocking_tables(struct run *r, struct server *s)
+/* A condition on the size would make MariaDB open every table. */
+static bool compare_list_unsafe_tables(struct run *r, struct server *s, struct result *list)
 {
-    return server_value(
-        r, s,
-        "SELECT GROUP_CONCAT(TABLE_SCHEMA, '.', TABLE_NAME SEPARATOR ', ') " USER_TABLES
-        " AND " IS_UNSAFE
-        " AND (TABLE_ROWS > %d OR DATA_LENGTH > %d) AND (TABLE_SCHEMA, TABLE_NAME) NOT IN "
-        "(SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMNS WHERE COLUMN_KEY = 'PRI' AND TABLE_SCHEMA" IS_USER_SCHEMA
-        ")",
-        SMALL_ROWS, SMALL_BYTES);
+    server_scan_catalog(r, s, "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND " IS_UNSAFE);
+    result_free(list);
+    *list = r->rows;
+    r->rows = rows_new();
+    return run_ok(r);
+}
+
+void compare_put_blocking_tables(struct run *r, struct server *s, struct buf *names)
+{
+    LOCAL_RESULT(list);
+    compare_list_unsafe_tables(r, s, &list);
+    for (size_t i = 0; i < list.nrows && run_ok(r); i++) {
+        const char *database = run_cell_in(r, &list, i, "TABLE_SCHEMA"),
+                   *table = run_cell_in(r, &list, i, "TABLE_NAME");
+        LOCAL_BUF(where, RUN_TEXT_MAX);
+        sql_literal(&where, "WHERE TABLE_SCHEMA = ", database);
+        sql_literal(&where, " AND TABLE_NAME = ", table);
+        if (server_value(
+                r, s,
+                "SELECT 1 FROM information_schema.TABLES %s AND (TABLE_ROWS > %d OR DATA_LENGTH > %d) AND NOT EXISTS "
+                "(SELECT 1 FROM information_schema.COLUMNS %s AND COLUMN_KEY = 'PRI')",
+                buf_cstr(&where), SMALL_ROWS, SMALL_BYTES, buf_cstr(&where))[0]) {
+            buf_printf(names, "%s%s.%s", names->len ? ", " : "", database, table);
+        }
+    }
 }
 
 /* ---- results ---- */

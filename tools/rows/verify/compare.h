@@ -49,8 +49,8 @@ bool compare_check_privileges(struct run *r, struct server *s, enum compare_scop
 /* The scope for a server that comes back. `replaced`: see changes_that_replaced; may be NULL. */
 enum compare_scope compare_scope_after(const struct change *replaced);
 
-/* Names the tables whose comparison would block writes for so long that an operator has to allow
- * it. The text is valid until the next statement. */
-const char *compare_find_blocking_tables(struct run *r, struct server *s);
+/* Appends the names of the tables whose comparison would block writes for so long that an operator
+ * has to allow it. */
+void compare_put_blocking_tables(struct run *r, struct server *s, struct buf *names);
 
 #endif

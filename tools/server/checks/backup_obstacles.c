@@ -38,7 +38,7 @@ static char *obstacles_find(struct run *r, struct server *s, const char *query,
                             const char *condition)
 {
     struct named names = {.text.max = RUN_TEXT_MAX};
-    server_ask(r, s, "SELECT Name FROM (%s) t WHERE %s ORDER BY 1", query, condition);
+    server_scan_catalog(r, s, "SELECT Name FROM (%s) t WHERE %s ORDER BY 1", query, condition);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
         named_add(&names, run_cell(r, i, "Name"));
     }
@@ -67,7 +67,7 @@ char *obstacles_find_tables(struct run *r, struct server *s, enum backup_method 
 {
     struct named names = {.text.max = RUN_TEXT_MAX};
     const char *patterns = obstacles_read_exclusions(r);
-    server_ask(
+    server_scan_catalog(
         r, s,
         "SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE FROM information_schema.TABLES WHERE " IS_USER_TABLE
         " AND UPPER(ENGINE) NOT IN ('INNODB', 'BLACKHOLE'%s) ORDER BY 1, 2",

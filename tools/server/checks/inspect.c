@@ -9,6 +9,7 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
+#include "protocol/base/units.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/text.h"
 #include "protocol/policy/durability.h"
@@ -50,6 +51,7 @@ struct question {
     struct known_server known;
     enum missing_rows missed;
     enum check_id check;
+    bool has_sought_unsafe_tables;
 };
 
 static void found_two(struct question *q, enum finding_code code, const char *first,
@@ -66,6 +68,23 @@ static void found(struct question *q, enum finding_code code, const char *value)
 static bool has_failed(const struct question *q, enum check_id check)
 {
     return q->in->found.failed.has[check];
+}
+
+/* For advice that depends on all tables. It must not make a command fail or wait for long. */
+static void ask_within_timeout(struct question *q, void (*ask)(struct question *q))
+{
+    struct run *r = q->r;
+    struct attempt attempt = run_attempt(r);
+    server_limit_selects(r, q->s, r->node->timeout);
+    ask(q);
+    if ((r->failure.number == MARIADB_SELECT_TIMED_OUT ||
+         r->failure.number == MYSQL_SELECT_TIMED_OUT) &&
+        run_recover(r, attempt, NULL)) {
+        found(q, FOUND_out_of_time, units_duration_text(r->node->timeout).text);
+    }
+    struct cleanup cleanup = run_cleanup_begin(r);
+    server_limit_selects(r, q->s, 0);
+    run_cleanup_end(r, &cleanup);
 }
 
 /* ---- its state as a replica ---- */
@@ -307,16 +326,19 @@ static void ask_restart(struct question *q)
     } else if (q->in->urgent && is_unwatched && q->s->dialect.gtids_can_outlive_rows &&
                known_server_skips_syncs(q->r, q->s)) {
         found(q, FOUND_relaxed_unwatched, "");
-    } else if (q->known.status.data == DATA_CRASHED && compare_has_unsafe_tables(q->r, q->s)) {
-        found(q, FOUND_unsafe_restart, "");
+    } else if (q->known.status.data == DATA_CRASHED) {
+        q->has_sought_unsafe_tables = true;
+        if (compare_has_unsafe_tables(q->r, q->s)) {
+            found(q, FOUND_unsafe_restart, "");
+        }
     }
 }
 
 /* Most restarts are orderly, so this must not prevent a failover. */
 static void ask_non_innodb_restart(struct question *q)
 {
-    if (!has_failed(q, CHECK_restart) && missing_rows_may_have_crashed(q->r, q->s) &&
-        compare_has_unsafe_tables(q->r, q->s)) {
+    if (!has_failed(q, CHECK_restart) && !q->has_sought_unsafe_tables &&
+        missing_rows_may_have_crashed(q->r, q->s) && compare_has_unsafe_tables(q->r, q->s)) {
         found(q, FOUND_unsafe_restart, "");
     }
 }
@@ -618,7 +640,7 @@ static void ask_untested(struct question *q)
 }
 
 /* What depends on a host, such as its programs and its free space, is left to `backup install`. */
-static void ask_backups(struct question *q)
+static void find_backup_obstacles(struct question *q)
 {
     struct run *r = q->r;
     struct server *s = q->s;
@@ -626,9 +648,6 @@ static void ask_backups(struct question *q)
     enum backup_method method = s->dialect.has_mariadb_backup ? BACKUP_MARIADB
                                 : s->dialect.has_clone        ? BACKUP_CLONE
                                                               : BACKUP_XTRABACKUP;
-    if (!run_status(r, STATUS_archive)[0]) {
-        return;
-    }
     LOCAL_STR(tables) = obstacles_find_tables(r, s, method, &excluded);
     if (tables) {
         found_two(q, FOUND_not_copied, tables, backup_method_name(method));
@@ -640,6 +659,13 @@ static void ask_backups(struct question *q)
     LOCAL_STR(encrypted) = method == BACKUP_CLONE ? obstacles_find_encrypted(r, s) : NULL;
     if (encrypted) {
         found(q, FOUND_encrypted, encrypted);
+    }
+}
+
+static void ask_backups(struct question *q)
+{
+    if (run_status(q->r, STATUS_archive)[0]) {
+        ask_within_timeout(q, find_backup_obstacles);
     }
 }
 
@@ -840,12 +866,18 @@ static void ask_upstream(struct question *q)
     }
 }
 
+static void find_large_non_innodb(struct question *q)
+{
+    LOCAL_BUF(tables, RUN_TEXT_MAX);
+    compare_put_blocking_tables(q->r, q->s, &tables);
+    if (tables.len) {
+        found(q, FOUND_large_non_innodb, buf_cstr(&tables));
+    }
+}
+
 static void ask_large_non_innodb(struct question *q)
 {
-    const char *tables = compare_find_blocking_tables(q->r, q->s);
-    if (tables[0]) {
-        found(q, FOUND_large_non_innodb, tables);
-    }
+    ask_within_timeout(q, find_large_non_innodb);
 }
 
 /* ---- could there be two sources? ---- */
