@@ -55,7 +55,7 @@ bool child_supervise(struct child *child, struct job_health *health, enum job_ki
 void child_dismiss(struct child *child, int signal);
 
 struct command_line {
-    const char *words[32];
+    const char *words[320]; /* `holdfast verify` may get the addresses of 256 replicas */
     size_t n;
     char program[1024];
 };

@@ -26,10 +26,11 @@ struct durability_watch {
 struct verifier {
     uint64_t calm_since; /* ns; 0: nothing may be verified now */
     uint64_t look_at;
-    struct verifier_turn {
+    struct verifier_replica {
         uint32_t server_id;
-        uint64_t ended_at; /* ns */
-    } turns[VERIFIER_REPLICAS_MAX], *running;
+        bool has_failed; /* the job has reported that, and goes on with the others */
+    } turn[VERIFIER_REPLICAS_MAX];
+    size_t n; /* 0: no turn is under way */
 };
 
 struct watchdog {

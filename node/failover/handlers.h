@@ -39,4 +39,7 @@ void sql_check_login(struct sql_call *call);
 void sql_start_drill(struct sql_call *call);
 void sql_start_switchover(struct sql_call *call);
 
+/* verifier.c */
+void sql_report_verification(struct sql_call *call);
+
 #endif

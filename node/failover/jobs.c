@@ -34,6 +34,9 @@ enum {
     HURRIED_LOOK_MS = 10 /* the same, while clients may be waiting for a new source */
 };
 
+_Static_assert(sizeof(struct command_line){0}.words / sizeof(char *) >= VERIFIER_REPLICAS_MAX + 32,
+               "a command line must hold its options and all replicas");
+
 struct jobs {
     struct env *loop;
     const struct config *config;
@@ -86,7 +89,7 @@ static void add_switchover_options(struct command_line *line,
 }
 
 static bool start_runner(struct jobs *j, struct child *runner, enum failover_job job,
-                         const char *address)
+                         const char *const *addresses, size_t n_addresses)
 {
     const char *const words[][4] = {[JOB_FAILOVER] = {"failover"},
                                     [JOB_RESUME] = {"source", "resume"},
@@ -94,8 +97,8 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
                                     [JOB_SWITCHOVER] = {"switchover"},
                                     [JOB_DRY_SWITCHOVER] = {"switchover", "--dry-run"},
                                     [JOB_CHECK] = {"check", "--servers"},
-                                    [JOB_REJOIN] = {"replica", "rejoin", address},
-                                    [JOB_VERIFY] = {"verify", address},
+                                    [JOB_REJOIN] = {"replica", "rejoin"},
+                                    [JOB_VERIFY] = {"verify"},
                                     [JOB_WATCH_REPLICAS] = {"replica", "watch"}};
     const struct state *state = cluster_state(j->control->cluster);
     const struct record_failover_account *account = servers_account(state);
@@ -110,6 +113,9 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
     }
     for (const char *const *word = words[job]; *word; word++) {
         line.words[line.n++] = *word;
+    }
+    for (size_t i = 0; i < n_addresses; i++) {
+        line.words[line.n++] = addresses[i];
     }
     char wait[16];
     if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
@@ -141,7 +147,7 @@ static void tend_runner(struct jobs *j, struct failover *failover, enum job_lane
         return;
     }
     enum failover_job job = failover_take_job(failover, lane, address);
-    if (job && !start_runner(j, runner, job, address)) {
+    if (job && !start_runner(j, runner, job, &(const char *){address}, job == JOB_REJOIN)) {
         failover_job_ended(failover, lane, false, runner->result);
     }
 }
@@ -166,7 +172,7 @@ static void tend_replica_watch(struct jobs *j)
     struct child *watch = &j->replica_watch;
     bool is_wanted = j->account.user[0] && cluster_state(j->control->cluster)->has_source;
     if (child_supervise(watch, j->control->job_health, JOB_KIND_REPLICA_WATCH, is_wanted)) {
-        (void)start_runner(j, watch, JOB_WATCH_REPLICAS, NULL);
+        (void)start_runner(j, watch, JOB_WATCH_REPLICAS, NULL, 0);
     }
 }
 
@@ -175,16 +181,16 @@ static void tend_verification(struct jobs *j)
 {
     struct control *control = j->control;
     struct child *verify = &j->verify;
-    char address[MEMBER_ADDRESS_SIZE];
+    const char *addresses[VERIFIER_REPLICAS_MAX];
     bool ok, is_busy = j->runners[LANE_SOURCE].pid;
     if (!verify->pid) {
-        if (!is_busy && verifier_take(control, address) &&
-            !start_runner(j, verify, JOB_VERIFY, address)) {
+        size_t n = is_busy ? 0 : verifier_take(control, addresses);
+        if (n && !start_runner(j, verify, JOB_VERIFY, addresses, n)) {
             verifier_ended(control, false, verify->result);
         }
     } else if (child_has_ended(verify, &ok)) {
         if (ok && !j->verify_stopped_at) {
-            verifier_log_pass(control);
+            verifier_log_passes(control);
         }
         verifier_ended(control, ok || j->verify_stopped_at, verify->result);
         j->verify_stopped_at = 0;

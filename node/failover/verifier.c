@@ -1,17 +1,20 @@
-/* verifier.c: chooses the replica that the leader verifies next, and finds the problems that follow
- * from the results. */
+/* verifier.c: chooses the replicas that the leader verifies next, and finds the problems that
+ * follow from the results. */
 #include "node/failover/verifier.h"
 
 #include "node/admin/handler.h"
 #include "node/failover/failover.h"
 #include "node/failover/failover_impl.h"
+#include "node/failover/handlers.h"
 #include "node/replicas/roster.h"
 #include "node/source/source.h"
+#include "protocol/base/units.h"
 #include "raft/core/message.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
 
 #include <stdio.h>
+#include <string.h>
 
 enum {
     SETTLE_S = 60, /* a new source has a cold cache, so routine passes wait this long */
@@ -36,99 +39,133 @@ static bool verifier_may_run(const struct control *control)
 }
 
 /* A stopped replica has a problem of its own, and a delayed one cannot be compared. */
-static enum verify_need verifier_need(const struct control *control, const struct record_server *s)
+static enum verify_need verifier_need(const struct control *control, const struct record_server *s,
+                                      uint64_t interval)
 {
     const struct state *state = cluster_state(control->cluster);
     const struct sighting *seen = roster_sighting(control, s->server_id);
     if (seen->state != REPLICATION_RUNS || seen->delay || s->unfinished & UNFINISHED_BUILD) {
         return VERIFY_NOTHING;
     }
-    return decide_verification(
-        verifications_get(state, s->server_id),
-        &(struct verify_facts){.status = servers_status(state, s->server_id),
-                               .is_candidate = s->candidate,
-                               .now = env_wall(control->loop) / 1000000,
-                               .interval = setting_number(state, SETTING_ID_verify_interval)});
+    return decide_verification(verifications_get(state, s->server_id),
+                               &(struct verify_facts){.status = servers_status(state, s->server_id),
+                                                      .is_candidate = s->candidate,
+                                                      .now = env_wall(control->loop) / 1000000,
+                                                      .interval = interval});
 }
 
-static size_t verifier_slot(const struct verifier *v, uint32_t server_id)
-{
-    size_t i = 0;
-    while (i + 1 < VERIFIER_REPLICAS_MAX && v->turns[i].server_id &&
-           v->turns[i].server_id != server_id) {
-        i++;
-    }
-    return i;
-}
-
-bool verifier_take(struct control *control, char address[MEMBER_ADDRESS_SIZE])
+/* Returns whether the turn has a replica that begins a full pass. */
+static bool verifier_fill_turn(struct control *control, enum verify_need least, uint64_t interval,
+                               const char *addresses[VERIFIER_REPLICAS_MAX])
 {
     struct verifier *v = &control->failover->verifier;
+    const struct state *state = cluster_state(control->cluster);
     const struct record_server *s;
+    bool begins_pass = false;
+    v->n = 0;
+    for (size_t at = 0; v->n < VERIFIER_REPLICAS_MAX && (s = roster_next_replica(control, &at));) {
+        enum verify_need need = verifier_need(control, s, interval);
+        if (job_is_due(control->job_health, JOB_KIND_VERIFY, s->server_id, need) && need >= least) {
+            begins_pass |= need != VERIFY_DIFFERENCES &&
+                           !job_has_failed(control->job_health, JOB_KIND_VERIFY, s->server_id) &&
+                           !verifications_get(state, s->server_id)->passes[LEADER_FULL].number;
+            addresses[v->n] = s->address;
+            v->turn[v->n++] = (struct verifier_replica){.server_id = s->server_id};
+        }
+    }
+    return begins_pass;
+}
+
+size_t verifier_take(struct control *control, const char *addresses[VERIFIER_REPLICAS_MAX])
+{
+    struct verifier *v = &control->failover->verifier;
     uint64_t now = env_now(control->loop);
     if (!verifier_is_on(control)) {
         job_forget_kind(control->job_health, JOB_KIND_VERIFY);
     }
     if (!verifier_may_run(control)) {
         v->calm_since = 0;
-        return false;
+        return 0;
     }
     v->calm_since = v->calm_since ? v->calm_since : now;
     if (now < v->look_at) {
-        return false;
+        return 0;
     }
     v->look_at = now + ENV_S;
-    uint64_t calm_s = (now - v->calm_since) / ENV_S;
-    bool is_settled = calm_s >= SETTLE_S ||
-                      calm_s >= setting_number(cluster_state(control->cluster),
-                                               SETTING_ID_verify_interval);
-    enum verify_need most = is_settled ? VERIFY_AGAIN : VERIFY_DIFFERENCES;
-    for (size_t at = 0; (s = roster_next_replica(control, &at));) {
-        struct verifier_turn *turn = &v->turns[verifier_slot(v, s->server_id)];
-        enum verify_need need = verifier_need(control, s);
-        turn->server_id = s->server_id;
-        bool is_due = job_is_due(control->job_health, JOB_KIND_VERIFY, s->server_id, need);
-        /* Routine passes alternate. Of first passes, one should finish as early as possible. */
-        if (need >= most && is_due &&
-            (!v->running || need > most ||
-             (need == VERIFY_AGAIN && turn->ended_at < v->running->ended_at))) {
-            most = need;
-            v->running = turn;
-            memcpy(address, s->address, MEMBER_ADDRESS_SIZE);
-        }
+    uint64_t calm_s = (now - v->calm_since) / ENV_S,
+             interval = setting_number(cluster_state(control->cluster), SETTING_ID_verify_interval);
+    enum verify_need least = calm_s >= SETTLE_S || calm_s >= interval ? VERIFY_AGAIN
+                                                                      : VERIFY_DIFFERENCES;
+    /* Replicas that will soon be due begin with this one, so that the source is read once. That
+     * costs even a new source nothing. */
+    if (verifier_fill_turn(control, least, interval, addresses)) {
+        (void)verifier_fill_turn(control, VERIFY_AGAIN, interval / 2, addresses);
     }
-    return v->running;
+    return v->n;
 }
 
 bool verifier_must_stop(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
-    uint32_t server_id = control->failover->verifier.running->server_id;
-    return !verifier_may_run(control) || !servers_get(state, server_id).address[0] ||
-           servers_status(state, server_id).state != STATE_REPLICA;
+    const struct verifier *v = &control->failover->verifier;
+    for (const struct verifier_replica *r = v->turn; r < v->turn + v->n; r++) {
+        if (!r->has_failed && (!servers_get(state, r->server_id).address[0] ||
+                               servers_status(state, r->server_id).state != STATE_REPLICA)) {
+            return true;
+        }
+    }
+    return !verifier_may_run(control);
 }
 
-void verifier_log_pass(const struct control *control)
+void verifier_log_passes(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
-    uint32_t server_id = control->failover->verifier.running->server_id;
-    enum server_match match = servers_status(state, server_id).match;
-    env_log(control->loop,
-            match == MATCH_DIFFERS || match == MATCH_SOURCE_ODD ? ENV_WARN : ENV_INFO,
-            "verify: a pass has ended server=%s result=%s", servers_get(state, server_id).address,
-            SERVER_MATCH_NAMES[match]);
+    const struct verifier *v = &control->failover->verifier;
+    for (const struct verifier_replica *r = v->turn; r < v->turn + v->n; r++) {
+        enum server_match match = servers_status(state, r->server_id).match;
+        if (!r->has_failed && !verifications_get(state, r->server_id)->passes[LEADER_FULL].number) {
+            env_log(control->loop,
+                    match == MATCH_DIFFERS || match == MATCH_SOURCE_ODD ? ENV_WARN : ENV_INFO,
+                    "verify: a pass has ended server=%s result=%s",
+                    servers_get(state, r->server_id).address, SERVER_MATCH_NAMES[match]);
+        }
+    }
+}
+
+void sql_report_verification(struct sql_call *call)
+{
+    struct control *control = call->control;
+    struct verifier *v = &control->failover->verifier;
+    const char *address = sql_take_string(call);
+    const char *error = address && sql_take_word(call, "FAILED") ? sql_take_string(call) : NULL;
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (!error) {
+        sql_fail(call, ERROR_invalid_argument, "expected an address, FAILED and an error");
+        return;
+    }
+    for (struct verifier_replica *r = v->turn; r < v->turn + v->n; r++) {
+        if (!r->has_failed &&
+            !strcmp(servers_get(cluster_state(control->cluster), r->server_id).address, address)) {
+            r->has_failed = true;
+            job_failed(control->job_health, JOB_KIND_VERIFY, r->server_id, error);
+        }
+    }
+    reply_ok(call->reply);
 }
 
 void verifier_ended(struct control *control, bool ok, const char *error)
 {
-    struct verifier_turn *turn = control->failover->verifier.running;
-    turn->ended_at = env_now(control->loop);
-    if (ok) {
-        job_forget(control->job_health, JOB_KIND_VERIFY, turn->server_id);
-    } else {
-        job_failed(control->job_health, JOB_KIND_VERIFY, turn->server_id, error);
+    struct verifier *v = &control->failover->verifier;
+    for (const struct verifier_replica *r = v->turn; r < v->turn + v->n; r++) {
+        if (!r->has_failed && ok) {
+            job_forget(control->job_health, JOB_KIND_VERIFY, r->server_id);
+        } else if (!r->has_failed) {
+            job_failed(control->job_health, JOB_KIND_VERIFY, r->server_id, error);
+        }
     }
-    control->failover->verifier.running = NULL;
+    v->n = 0;
 }
 
 /* ---- problems ---- */

@@ -138,6 +138,8 @@ void result_free(struct result *r);
  * result_load returns false, and leaves `r` unchanged, if the bytes are invalid. */
 void result_save(const struct result *r, struct buf *out);
 bool result_load(struct result *r, const void *data, size_t n);
+void result_copy(struct result *to, const struct result *from); /* replaces `to` */
+size_t result_size(const struct result *r); /* bytes of its values and their index */
 
 /* Takes the next packet. Returns RESULT_MORE or RESULT_DONE. E_PEER, E_DENIED: an error of the
  * server; the connection can be used again. E_MALFORMED, E_TOOBIG: close the connection. */

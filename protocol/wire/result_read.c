@@ -75,6 +75,21 @@ bool result_load(struct result *r, const void *data, size_t n)
     return !r->text.err && !r->index.err;
 }
 
+void result_copy(struct result *to, const struct result *from)
+{
+    result_free(to);
+    *to = *from;
+    buf_init(&to->text, from->text.max);
+    buf_init(&to->index, from->index.max);
+    buf_bytes(&to->text, from->text.data, from->text.len);
+    buf_bytes(&to->index, from->index.data, from->index.len);
+}
+
+size_t result_size(const struct result *r)
+{
+    return r->text.len + r->index.len;
+}
+
 /* ---- packets ---- */
 
 static int result_malformed(struct errmsg *em, const char *what)

@@ -78,7 +78,7 @@ static void dump_check_definitions(struct run *r, struct server *d)
             "a dump leaves out the schema sys, and so the table sys.%s of %s. Move that table to another database",
             table, d->name);
     }
-    column_definitions_list(r, d, &columns);
+    column_definitions_list(r, d, NULL, &columns);
     for (size_t i = 0; i < columns.nrows && run_ok(r); i++) {
         LOCAL_BUF(values, RUN_TEXT_MAX);
         const char *what = run_cell_in(r, &columns, i, "what"),
@@ -102,7 +102,7 @@ static void dump_check_time_zone(struct copy *c)
     struct run *r = c->r;
     LOCAL_BUF(names, RUN_TEXT_MAX);
     LOCAL_SERVER(source);
-    time_zone_put_names(r, c->donor, true, &names);
+    time_zone_put_names(r, c->donor, NULL, true, &names);
     if (!names.len || !server_open(r, &source, run_status(r, STATUS_source))) {
         return;
     }

@@ -186,8 +186,8 @@ static bool tables_check_columns(struct table_restore *x)
     struct run *r = x->r;
     LOCAL_RESULT(columns);
     LOCAL_BUF(zoned, DUMP_SCRIPT_MAX);
-    column_definitions_list(r, x->restored, &columns);
-    time_zone_put_names(r, x->restored, true, &zoned);
+    column_definitions_list(r, x->restored, NULL, &columns);
+    time_zone_put_names(r, x->restored, NULL, true, &zoned);
     for (struct recovered_table *t = x->tables; t < x->tables + x->n && run_ok(r); t++) {
         for (size_t i = 0; i < columns.nrows; i++) {
             LOCAL_BUF(values, RUN_TEXT_MAX);

@@ -63,7 +63,7 @@ void json_text(struct json *j, const char *key, const char *value, size_t n); /*
 void json_str(struct json *j, const char *key, const char *value);            /* NULL: null */
 void json_bool(struct json *j, const char *key, bool value);
 void json_u64(struct json *j, const char *key, uint64_t value);
-/* for a text that is known to be a JSON number, of any length or with an exponent */
+/* for a text that is known to be a JSON value, such as a number with an exponent */
 void json_raw(struct json *j, const char *key, const char *number);
 /* Writes a number if the text is a decimal number; otherwise a string. NULL and "" become null. */
 void json_number(struct json *j, const char *key, const char *digits);

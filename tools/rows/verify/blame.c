@@ -8,6 +8,7 @@
 
 #include "protocol/base/crc.h"
 #include "protocol/binlog/value.h"
+#include "tools/rows/verify/results.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -24,14 +25,16 @@ static void blame_open_witnesses(struct comparison *c)
     struct run *r = c->r;
     bool was_quick = r->connect_quickly;
     r->connect_quickly = c->has_opened_witnesses = true;
-    for (size_t i = 0; i < c->pass->witnesses.n && i < SERVERS_MAX; i++) {
+    for (size_t i = 0; i < c->pass->witnesses.n && i < PASS_WITNESSES_MAX; i++) {
         struct server *s = &c->witnesses[i];
         struct attempt attempt = run_attempt(r);
         server_open(r, s, c->pass->witnesses.addresses[i]);
         server_ask(r, s, "SET SESSION sql_log_bin = OFF");
         pair_set_up_session(r, s);
-        /* A server that replicates from this replica has inherited its differences. */
         uint32_t replica_id = c->servers[REPLICA]->server_id;
+        c->is_independent[i] = results_was_equal(r, replica_id) ||
+                               results_was_equal(r, s->server_id);
+        /* A server that replicates from this replica has inherited its differences. */
         if (run_recover(r, attempt, NULL) || s->delay || s->filters || s->server_id == replica_id ||
             s->server_id == c->source.server_id || s->source_id == replica_id ||
             c->servers[REPLICA]->source_id == s->server_id) {
@@ -46,7 +49,7 @@ struct server *blame_next_witness(struct comparison *c, size_t *at)
     if (!c->has_opened_witnesses) {
         blame_open_witnesses(c);
     }
-    while (*at < SERVERS_MAX && run_ok(c->r)) {
+    while (*at < PASS_WITNESSES_MAX && run_ok(c->r)) {
         struct server *s = &c->witnesses[(*at)++];
         struct attempt attempt = run_attempt(c->r);
         if (s->conn && pair_await_within(c, s, WITNESS_CATCH_UP_S)) {
@@ -61,7 +64,7 @@ struct server *blame_next_witness(struct comparison *c, size_t *at)
 enum odd_server blame_weigh(const struct comparison *c, const struct server *witness,
                             bool agrees_with_source, bool agrees_with_replica)
 {
-    bool is_independent = c->pass->independent >> (witness - c->witnesses) & 1;
+    bool is_independent = c->is_independent[witness - c->witnesses];
     return agrees_with_source                      ? ODD_REPLICA
            : agrees_with_replica && is_independent ? ODD_SOURCE
                                                    : ODD_UNKNOWN;

@@ -14,7 +14,8 @@
 
 enum { LIST_S = 3600 /* timeout for the list */, SET_MEMBERS_MAX = 64 };
 
-bool column_definitions_list(struct run *r, struct server *s, struct result *columns)
+bool column_definitions_list(struct run *r, struct server *s, const char *tables,
+                             struct result *columns)
 {
     /* A default that is an expression is printed exactly, and must not be run: it may advance a
      * sequence. */
@@ -25,8 +26,8 @@ bool column_definitions_list(struct run *r, struct server *s, struct result *col
         "FROM information_schema.COLUMNS WHERE (DATA_TYPE IN ('enum', 'set') AND COLUMN_TYPE LIKE '%%?%%' "
         "OR DATA_TYPE IN ('char', 'varchar') AND COLUMN_DEFAULT LIKE '%s%%?%%' AND EXTRA NOT LIKE '%%DEFAULT_GENERATED%%' "
         "OR DATA_TYPE = 'float' AND CONVERT(COLUMN_DEFAULT USING utf8mb4) REGEXP '^[-+.e0-9]*[1-9][-+.e0-9]*$') "
-        "AND " IS_COLUMN_OF_USER_TABLE " ORDER BY 1, 2, 3",
-        s->dialect.column_default_quote);
+        "AND %s ORDER BY 1, 2, 3",
+        s->dialect.column_default_quote, tables ? tables : IS_COLUMN_OF_USER_TABLE);
     s->extra_time += LIST_S;
     server_query(r, s, sql, columns);
     s->extra_time -= LIST_S;

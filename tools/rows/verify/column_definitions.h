@@ -9,8 +9,10 @@
 #include "tools/common/procedure/server.h"
 
 /* Lists the columns that may be printed wrongly. For messages, the field `what` is a text such as
- * "the default of shop.orders.icon". */
-bool column_definitions_list(struct run *r, struct server *s, struct result *columns);
+ * "the default of shop.orders.icon". `tables` is a condition on TABLE_SCHEMA and TABLE_NAME that
+ * leaves out views; NULL: all tables. */
+bool column_definitions_list(struct run *r, struct server *s, const char *tables,
+                             struct result *columns);
 /* Appends the true members, or the true default, of a column of that list. The list may be from
  * another server. Returns false if the server does not tell them; the run goes on then. May leave
  * sql_log_bin off in the session. */

@@ -206,6 +206,23 @@ static void proof_compare_first_rows(struct proof *p, struct table *t)
     pass_run_steps(&p->c, t, proof_first_rows_step, NULL);
 }
 
+static void proof_compare_definitions(struct proof *p)
+{
+    LOCAL_LINES(schemas);
+    definitions_compare_server(&p->c);
+    batch_list_schemas(&p->c, &schemas);
+    for (size_t i = 0; i < schemas.n && pair_continues(&p->c); i++) {
+        LOCAL_LINES(names);
+        struct batch b;
+        batch_list_names(&p->c, schemas.all[i], &names);
+        for (size_t first = 0;
+             (!first || first < names.n) && batch_read(&p->c, schemas.all[i], &names, first, &b);
+             first += BATCH_TABLES) {
+            definitions_compare_batch(&p->c, &b, false);
+        }
+    }
+}
+
 /* `tables`: see struct change. */
 static void proof_compare_old_source(struct proof *p, uint64_t change, char *tables)
 {
@@ -223,7 +240,7 @@ static void proof_compare_old_source(struct proof *p, uint64_t change, char *tab
         }
     }
     if (!p->replica->dialect.has_atomic_ddl) {
-        definitions_compare(&p->c, false);
+        proof_compare_definitions(p);
         proof_each_table(
             p,
             "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(SUBPARTITION_NAME, PARTITION_NAME) AS part FROM information_schema.PARTITIONS JOIN (SELECT DISTINCT TABLE_SCHEMA AS s, TABLE_NAME AS t " USER_TABLES
@@ -304,7 +321,9 @@ bool compare_with_source(struct run *r, struct server *s, const struct compare_r
                          bool *is_final)
 {
     struct proof *p = MEM_NEW(struct proof, .r = r, .replica = s, .request = request);
-    p->pass = (struct pass){.rate = 100,
+    struct scan *scan = scan_new(&(struct scan_options){.members = 1, .rate = 100},
+                                 clock_seconds());
+    p->pass = (struct pass){.member = scan_member(scan, 0),
                             .max_rows = VERIFY_COUNT_MAX,
                             .arg = p,
                             .on_mismatch = proof_take_mismatch,
@@ -323,6 +342,7 @@ bool compare_with_source(struct run *r, struct server *s, const struct compare_r
     }
     json_close(&r->json, ']');
     *is_final = proof_conclude(p);
+    scan_free(scan);
     lines_free(&p->omitted);
     mem_free(p->differing);
     mem_free(p->gap);

@@ -1,7 +1,7 @@
 /* compare_impl.h: what the files of a comparison share.
  *
- *     pass.c, compare.c -+-> definitions.c ----------------------+-> window.c
- *                        +-> ranges.c, keyless.c -> rows.c ------+-> blame.c
+ *     pass.c, compare.c -+-> batch.c, definitions.c -------------+-> window.c -+-> pair.c -> scan.c
+ *                        +-> ranges.c, keyless.c -> rows.c ------+-> blame.c --+
  *
  * Both servers keep changing, so unequal answers prove nothing at first. ranges.c and keyless.c
  * narrow them down to single rows, which are then in doubt. rows.c settles each doubt. */
@@ -16,18 +16,21 @@
 #include "tools/rows/verify/pass.h"
 
 enum {
-    COMPARE_SCAN_S = 86400,     /* timeout for reading a whole table, or the catalog */
+    COMPARE_SCAN_S = 86400,     /* timeout for reading a whole table */
     COMPARE_SQL_MAX = 16 << 20, /* bytes of a statement */
     FIRST_ROWS = 100,           /* that show a TRUNCATE, also after later inserts */
     SMALL_ROWS = 100000,        /* a table up to these sizes is read in about 100 ms */
     SMALL_BYTES = 16 << 20,
-    KEY_PARTS_MAX = 32
+    KEY_PARTS_MAX = 32,
+    BATCH_TABLES = 250 /* their columns fit into one answer, even if each table has a thousand */
 };
 
 /* These engines keep no rows of their own, or lose them at each start. */
 #define IS_COMPARED \
     "TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND IFNULL(ENGINE, '') NOT IN ('MEMORY', 'BLACKHOLE', 'FEDERATED', 'MRG_MyISAM', 'SPIDER', 'CONNECT', 'S3')"
 #define USER_TABLES "FROM information_schema.TABLES WHERE " IS_USER_TABLE " AND " IS_COMPARED
+
+#define PASS_TURN_IS_OVER "the turn is over"
 
 enum side { SOURCE, REPLICA, SIDES };
 enum { ON_SOURCE = 1 << SOURCE, ON_REPLICA = 1 << REPLICA, ON_BOTH = ON_SOURCE | ON_REPLICA };
@@ -49,12 +52,18 @@ struct comparison {
     struct server source, locker, watchers[SIDES];
     unsigned long sessions[SIDES], locker_session;
     bool in_snapshot, is_locked;
-    double worked_s; /* since the last rest */
+    double worked_s; /* by the source for this comparison alone, since its last rest */
+    double read_s;   /* by the source for the last answer */
     double lag_s;    /* the duration of the last pair_await */
     double checked_at, locked_at;
 
+    /* definitions.c */
+    bool has_compared_zones, has_one_zone;
+
     /* blame.c */
-    struct server witnesses[SERVERS_MAX];
+    struct server witnesses[PASS_WITNESSES_MAX];
+    /* Its agreement with the replica counts against the source; see struct verification. */
+    bool is_independent[PASS_WITNESSES_MAX];
     bool has_opened_witnesses;
     uint64_t searched_bytes;
 };
@@ -126,6 +135,12 @@ bool pair_check_source(struct comparison *c); /* fails if the source is being re
  * table have to wait for it. `t` may be NULL. */
 bool pair_read(struct comparison *c, const struct table *t, unsigned sides, const char *fmt, ...)
     PRINTF_LIKE(4);
+/* The same, but the source's answer may be the one that another replica's pass has got (scan.h), at
+ * any time since this pass began. So equal answers prove equality, and unequal ones nothing. `key`
+ * identifies the answer; NULL: the statement does. Call it without a lock or a snapshot, because
+ * it may rest first. */
+bool pair_share(struct comparison *c, const struct table *t, unsigned sides, const char *key,
+                const char *fmt, ...) PRINTF_LIKE(5);
 const char *pair_value(const struct comparison *c, enum side side, size_t row, size_t column);
 bool pair_sums_agree(const struct comparison *c); /* the first two values of both answers */
 /* The transactions that a read on the source may have seen so far. The caller frees them. */
@@ -134,7 +149,7 @@ struct gtid_set *pair_source_gtids(struct comparison *c);
 bool pair_await(struct comparison *c);
 /* The same for any replica. A timeout returns false without failing the run. */
 bool pair_await_within(struct comparison *c, struct server *s, double seconds);
-void pair_rest(struct comparison *c); /* sleeps for as long as the rate requires */
+void pair_rest(struct comparison *c); /* after pair_read: sleeps for as long as the rate requires */
 
 void pair_begin_snapshot(struct comparison *c, enum side side);
 /* Until pair_release, pair_read sees the row with this key on both servers after the same
@@ -234,31 +249,62 @@ struct server *blame_next_witness(struct comparison *c, size_t *at);
 
 /* ---- ranges.c, keyless.c ---- */
 
-/* How far the ranges of a table have been compared. */
-struct walk {
-    char *after; /* a key; NULL: the beginning */
-    uint32_t key_hash;
-    uint64_t rows;
-    uint64_t size; /* rows in the next range; 0: not measured yet */
-    bool is_done;
-};
-
 void ranges_compare_next(struct comparison *c, struct table *t, struct walk *walk);
 void ranges_compare_first_rows(struct comparison *c, struct table *t);
 uint64_t keyless_compare(struct comparison *c, struct table *t); /* returns the number of rows */
 bool keyless_first_rows_agree(struct comparison *c, struct table *t);
 
+/* ---- batch.c, sizes.c ---- */
+
+enum batch_kind {
+    BATCH_IGNORED = 1, /* it belongs to the server, or to a session */
+    BATCH_VIEW = 2,
+    BATCH_WITHOUT_ROWS = 4, /* see IS_COMPARED */
+    BATCH_INNODB = 8,
+    BATCH_OTHER_ENGINE = 16,
+    BATCH_WITH_ROWS = BATCH_INNODB | BATCH_OTHER_ENGINE,
+    BATCH_ANY_TABLE = BATCH_WITH_ROWS | BATCH_WITHOUT_ROWS
+};
+
+/* Some tables and views of a schema, in the order of their names. The batches of a schema cover all
+ * possible names, including those that only the replica has. */
+struct batch {
+    const char *schema;
+    const char *after, *up_to; /* names; NULL: no limit */
+    struct batch_table {
+        const char *name;
+        enum batch_kind kind;
+        char why[40]; /* for BATCH_WITHOUT_ROWS */
+    } tables[BATCH_TABLES];
+    size_t n;
+};
+
+/* These fill a sorted list, and open no table. */
+bool batch_list_schemas(struct comparison *c, struct lines *schemas);
+bool batch_list_names(struct comparison *c, const char *schema, struct lines *names);
+/* Reads the batch that begins with names->all[first]. It is empty if `first` is names->n. */
+bool batch_read(struct comparison *c, const char *schema, const struct lines *names, size_t first,
+                struct batch *b);
+/* Appends a condition for the tables of these kinds. False: the batch has none. */
+bool batch_put_condition(const struct batch *b, unsigned kinds, const char *schema_column,
+                         const char *table_column, struct buf *sql);
+/* Returns the estimated bytes before each of these tables of a schema, and then their sum. `schema`
+ * NULL: the names are those of schemas. The caller frees the array. */
+uint64_t *sizes_before_each(struct comparison *c, const char *schema, const struct lines *names);
+
 /* ---- definitions.c ---- */
 
 void definitions_compare_prepared_xa(struct comparison *c);
-/* `thoroughly`: also what the catalog does not show (column_definitions.h). That needs temporary
- * tables, which the failover account may not make. */
-void definitions_compare(struct comparison *c, bool thoroughly);
+void definitions_compare_server(struct comparison *c); /* the list of schemas, and the accounts */
+/* The last batch of a schema includes its routines and events. `thoroughly`: also what the catalog
+ * does not show (column_definitions.h). That needs temporary tables, which the failover account may
+ * not make. */
+void definitions_compare_batch(struct comparison *c, const struct batch *b, bool thoroughly);
 
 /* ---- cut.c ---- */
 
-/* Compares the rows that were cut after this source change. False: the cluster has no list of them.
- */
+/* Compares the rows that were cut after this source change. False: not all of them, because the
+ * cluster has no list of them, or because some are in a large table without a usable key. */
 bool cut_compare(struct comparison *c, uint64_t change);
 
 /* ---- pass.c ---- */

@@ -1,7 +1,8 @@
 /* definitions.c: compares the catalog, the accounts and the prepared XA transactions. Each is a
  * list of lines with a name and its facts.
  *
- * Happy path: both servers return the same list. Nothing is locked.
+ * Happy path: both servers return the same list. Nothing is locked. A list covers the accounts, one
+ * schema, or one batch of tables (batch.c).
  *
  * Otherwise a client may have changed the list between the two reads, so it is read in rounds. A
  * line differs if only the same server has it in each round, and either two rounds pass without any
@@ -16,9 +17,8 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-enum { ROUNDS = 12, QUIET_ROUNDS = 2, ROUND_PAUSE_US = 17000 /* times the number of the round */ };
+enum { ROUNDS = 12, QUIET_ROUNDS = 2, ROUND_PAUSE_MS = 17 /* times the number of the round */ };
 
 #define IS_REMOTE_GRANTEE \
     "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%' AND GRANTEE <> '''" CLONE_USER \
@@ -31,15 +31,30 @@ static const struct catalog_list SALTED_PASSWORDS = {
     "the password of", "User, Host", "''", "authentication_string",
     "mysql.user WHERE " IS_SALTED " AND " IS_REMOTE_ACCOUNT("User", "Host")};
 
-static const struct catalog_list CATALOG[] = {
-    {"the schema", "SCHEMA_NAME", "''", "DEFAULT_COLLATION_NAME",
-     "information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#mysql50#%' AND SCHEMA_NAME" IS_USER_SCHEMA},
-    {"the table", "TABLE_SCHEMA, TABLE_NAME", "TABLE_TYPE, ENGINE", "TABLE_COLLATION",
-     "information_schema.TABLES WHERE TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE},
+static const struct catalog_list SCHEMAS = {
+    "the schema", "SCHEMA_NAME", "''", "DEFAULT_COLLATION_NAME",
+    "information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#mysql50#%' AND SCHEMA_NAME" IS_USER_SCHEMA};
+static const struct catalog_list TABLES = {
+    "the table", "TABLE_SCHEMA, TABLE_NAME", "TABLE_TYPE, ENGINE", "TABLE_COLLATION",
+    "information_schema.TABLES WHERE TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE};
+static const struct catalog_list VIEWS = {
+    "the view", "TABLE_SCHEMA, TABLE_NAME", "SECURITY_TYPE, CHECK_OPTION",
+    "VIEW_DEFINITION, DEFINER", "information_schema.VIEWS WHERE TABLE_SCHEMA" IS_USER_SCHEMA};
+static const struct catalog_list TRIGGERS = {
+    "the trigger", "TRIGGER_SCHEMA, TRIGGER_NAME",
+    "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING",
+    "ACTION_ORDER, DEFINER, ACTION_STATEMENT",
+    "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA};
+/* definitions_compare_events has the times, and the events that end. */
+static const struct catalog_list EVENTS = {
+    "the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
+    "information_schema.EVENTS WHERE EVENT_TYPE = 'RECURRING' AND ENDS IS NULL"};
+
+static const struct catalog_list OF_TABLES[] = {
     {"the column", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
      "ORDINAL_POSITION, DATA_TYPE, IS_NULLABLE, CHARACTER_MAXIMUM_LENGTH, NUMERIC_SCALE, COLUMN_TYPE LIKE '%unsigned%'",
      "COLUMN_TYPE, COLUMN_DEFAULT, COLLATION_NAME, EXTRA, GENERATION_EXPRESSION",
-     "information_schema.COLUMNS WHERE " IS_COLUMN_OF_USER_TABLE},
+     "information_schema.COLUMNS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
     {"the index", "TABLE_SCHEMA, TABLE_NAME, INDEX_NAME", "SEQ_IN_INDEX, COLUMN_NAME, NON_UNIQUE",
      "SUB_PART", "information_schema.STATISTICS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
     {"the foreign key of", "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME",
@@ -53,21 +68,18 @@ static const struct catalog_list CATALOG[] = {
     {"the partition", "TABLE_SCHEMA, TABLE_NAME, PARTITION_NAME, SUBPARTITION_NAME",
      "PARTITION_METHOD", "PARTITION_EXPRESSION, PARTITION_DESCRIPTION",
      "information_schema.PARTITIONS WHERE PARTITION_NAME IS NOT NULL AND TABLE_SCHEMA" IS_USER_SCHEMA},
-    {"the view", "TABLE_SCHEMA, TABLE_NAME", "SECURITY_TYPE, CHECK_OPTION",
-     "VIEW_DEFINITION, DEFINER", "information_schema.VIEWS WHERE TABLE_SCHEMA" IS_USER_SCHEMA},
+};
+
+static const struct catalog_list OF_SCHEMAS[] = {
     {"the routine", "ROUTINE_SCHEMA, ROUTINE_NAME", "ROUTINE_TYPE, SECURITY_TYPE",
      "DEFINER, ROUTINE_DEFINITION",
      "information_schema.ROUTINES WHERE ROUTINE_SCHEMA" IS_USER_SCHEMA},
     {"a parameter of", "SPECIFIC_SCHEMA, SPECIFIC_NAME",
      "ORDINAL_POSITION, PARAMETER_MODE, DATA_TYPE", "PARAMETER_NAME, DTD_IDENTIFIER",
      "information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA" IS_USER_SCHEMA},
-    {"the trigger", "TRIGGER_SCHEMA, TRIGGER_NAME",
-     "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING",
-     "ACTION_ORDER, DEFINER, ACTION_STATEMENT",
-     "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA},
-    /* definitions_compare_schedules has the times, and the events that end. */
-    {"the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
-     "information_schema.EVENTS WHERE EVENT_TYPE = 'RECURRING' AND ENDS IS NULL"},
+};
+
+static const struct catalog_list OF_ACCOUNTS[] = {
     /* Each server has its own accounts for its own machine. MariaDB's installer may also grant to
      * PUBLIC, and make root and an anonymous account for the machine's own name and addresses. */
     {"the account", "User, Host", "Grant_priv, ssl_type",
@@ -101,7 +113,8 @@ struct listing {
     bool is_in_schema; /* a name begins with that of a schema */
     bool has_body;     /* the facts end with the text of a stored program */
     bool is_salted;
-    bool has_parts;         /* it lists schemas or tables */
+    bool has_parts;         /* it lists tables */
+    const char *schema;     /* of all its lines; NULL: it is a list of the whole server */
     struct lines *reported; /* the schemas and tables that one server lacks */
 
     struct lines only_on[SIDES];
@@ -306,11 +319,29 @@ static const struct server *definitions_ask_witness(struct listing *l, struct li
     return NULL;
 }
 
+/* The list of schemas has reported it then, perhaps in an earlier turn. */
+static bool definitions_schema_is_missing(struct listing *l)
+{
+    struct comparison *c = l->c;
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    if (!l->schema || c->pass->tables) {
+        return false;
+    }
+    sql_literal(&sql, "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = ",
+                l->schema);
+    return !server_value(c->r, c->servers[REPLICA], "%s", buf_cstr(&sql))[0];
+}
+
 static void definitions_report(struct listing *l, const struct lines lists[SIDES], bool is_certain)
 {
     struct comparison *c = l->c;
     LOCAL_LINES(names);
     LOCAL_LINES(witnessed);
+    if (definitions_schema_is_missing(l)) {
+        lines_add(l->reported, l->schema);
+        lines_sort(l->reported);
+        return;
+    }
     const struct server *witness = definitions_ask_witness(l, &witnessed);
     for (enum side side = SOURCE; side < SIDES; side++) {
         for (size_t i = 0; i < l->only_on[side].n; i++) {
@@ -361,16 +392,34 @@ static void definitions_report(struct listing *l, const struct lines lists[SIDES
 
 /* ---- the comparison ---- */
 
+/* The usual case, for which all replicas can use one answer of the source. A warning may mean that
+ * a table was left out, and only the session that has run the statement could tell. */
+static bool definitions_agree_at_once(struct listing *l)
+{
+    struct comparison *c = l->c;
+    LOCAL_LINES(on_source);
+    LOCAL_LINES(on_replica);
+    if (!pair_share(c, NULL, ON_BOTH, NULL, "%s", l->sql) || c->answers[SOURCE].warnings ||
+        c->answers[REPLICA].warnings) {
+        return false;
+    }
+    definitions_take_lines(l, &c->answers[SOURCE], &on_source);
+    definitions_take_lines(l, &c->answers[REPLICA], &on_replica);
+    size_t n = on_source.n;
+    lines_keep(&on_source, &on_replica, &(struct lines){.n = 0});
+    return on_source.n == n && on_replica.n == n;
+}
+
 static void definitions_compare_lines(struct listing *l)
 {
     struct comparison *c = l->c;
     struct lines lists[SIDES] = {{.n = 0}};
     unsigned quiet = 0, complete = 0;
-    bool disagree = true;
+    bool disagree = !definitions_agree_at_once(l);
     l->statements.max = COMPARE_SQL_MAX;
     for (unsigned round = 0;
          round < ROUNDS && quiet < QUIET_ROUNDS && disagree && pair_continues(c); round++) {
-        usleep(round * ROUND_PAUSE_US);
+        clock_sleep((int)round * ROUND_PAUSE_MS);
         lines_free(&lists[SOURCE]);
         lines_free(&lists[REPLICA]);
         struct log_place begin = round ? window_begin(c) : (struct log_place){.era = 0};
@@ -404,47 +453,125 @@ static void definitions_compare_lines(struct listing *l)
     pair_rest(c);
 }
 
-static void definitions_compare_list(struct comparison *c, const struct catalog_list *list,
-                                     struct lines *reported)
+static bool definitions_is_in_schema(const struct catalog_list *list)
 {
-    bool is_in_schema = memmem(list->name, strcspn(list->name, ","), "SCHEMA", strlen("SCHEMA"));
+    return memmem(list->name, strcspn(list->name, ","), "SCHEMA", strlen("SCHEMA"));
+}
+
+/* What the lists of one batch, or those of the whole server, have in common. */
+struct part {
+    struct comparison *c;
+    const struct batch *batch; /* NULL: the whole server */
+    struct lines *reported;
+};
+
+static void definitions_compare_list(const struct part *part, const struct catalog_list *list,
+                                     const char *condition)
+{
+    struct comparison *c = part->c;
+    bool is_in_schema = definitions_is_in_schema(list);
     /* The facts of an account include its password, which must not be printed. */
     LOCAL_STR(sql) = mem_printf(
-        "SELECT CONCAT_WS('.', %s), CONCAT(%s(CONCAT_WS(', ', CAST(NULL AS BINARY), %s, %s))) FROM %s",
+        "SELECT CONCAT_WS('.', %s), CONCAT(%s(CONCAT_WS(', ', CAST(NULL AS BINARY), %s, %s))) FROM %s AND %s",
         list->name, is_in_schema ? "" : "'checksum ', CRC32", list->facts,
-        definitions_have_one_version(c) ? list->version_facts : "''", list->from);
+        definitions_have_one_version(c) ? list->version_facts : "''", list->from, condition);
     struct listing l = {.c = c,
                         .what = list->what,
                         .sql = sql,
-                        .reported = reported,
+                        .schema = part->batch ? part->batch->schema : NULL,
+                        .reported = part->reported,
                         .is_in_schema = is_in_schema,
                         .has_body = strstr(list->version_facts, "_DEFINITION") ||
                                     strstr(list->version_facts, "_STATEMENT"),
                         .is_salted = list == &SALTED_PASSWORDS,
-                        .has_parts = list == &CATALOG[0] || list == &CATALOG[1]};
-    if (l.is_in_schema || !c->pass->tables) {
-        definitions_compare_lines(&l);
+                        .has_parts = list == &TABLES};
+    definitions_compare_lines(&l);
+}
+
+/* In these two, the first part of a list's names is the column that has the schema. */
+static void definitions_compare_of_schema(const struct part *part, const struct catalog_list *list)
+{
+    LOCAL_BUF(condition, RUN_TEXT_MAX);
+    buf_bytes(&condition, list->name, strcspn(list->name, ","));
+    sql_literal(&condition, " = ", part->batch->schema);
+    definitions_compare_list(part, list, buf_cstr(&condition));
+}
+
+static void definitions_compare_of_tables(const struct part *part, const struct catalog_list *list)
+{
+    LOCAL_BUF(condition, RUN_TEXT_MAX);
+    LOCAL_STR(schema_column) = mem_printf("%.*s", (int)strcspn(list->name, ","), list->name);
+    if (batch_put_condition(part->batch, list == &VIEWS ? BATCH_VIEW : BATCH_ANY_TABLE,
+                            list == &TRIGGERS ? "EVENT_OBJECT_SCHEMA" : schema_column,
+                            list == &TRIGGERS ? "EVENT_OBJECT_TABLE" : "TABLE_NAME", &condition)) {
+        definitions_compare_list(part, list, buf_cstr(&condition));
     }
+}
+
+/* This list finds the tables that only the replica has, so it cannot go by the source's names. */
+static void definitions_compare_names(const struct part *part)
+{
+    const struct batch *b = part->batch;
+    LOCAL_BUF(condition, RUN_TEXT_MAX);
+    sql_literal(&condition, "TABLE_SCHEMA = ", b->schema);
+    if (b->after) {
+        sql_literal(&condition, " AND CAST(TABLE_NAME AS BINARY) > CAST(", b->after);
+        buf_str(&condition, " AS BINARY)");
+    }
+    if (b->up_to) {
+        sql_literal(&condition, " AND CAST(TABLE_NAME AS BINARY) <= CAST(", b->up_to);
+        buf_str(&condition, " AS BINARY)");
+    }
+    definitions_compare_list(part, &TABLES, buf_cstr(&condition));
+}
+
+/* A list is compared only if both servers have it. */
+static const struct catalog_list *definitions_dialect_list(const struct comparison *c, size_t i)
+{
+    const struct dialect *source = &c->source.dialect, *replica = &c->servers[REPLICA]->dialect;
+    return dialect_catalog_list(dialect_is_older(source, replica) ? source : replica, i);
+}
+
+static bool definitions_have_one_zone(struct comparison *c)
+{
+    if (!c->has_compared_zones) {
+        c->has_one_zone = time_zone_systems_agree(c->r, &c->source, c->servers[REPLICA]);
+        c->has_compared_zones = true;
+    }
+    return c->has_one_zone;
 }
 
 #define IN_UTC(column) "CONVERT_TZ(" column ", TIME_ZONE, '+00:00')"
 
 /* An event that is over may be dropped only by the server that has run it. So only those count that
- * end some time after this comparison, by the clock of the source. */
-static void definitions_compare_schedules(struct comparison *c, struct lines *reported)
+ * end some time after this comparison, by the clock of the source. That time is rounded to a
+ * minute, so that most passes send the same statement. */
+static void definitions_compare_events(const struct part *part)
 {
-    LOCAL_STR(from) =
-        mem_printf("information_schema.EVENTS WHERE IFNULL(" IN_UTC(
-                       "IFNULL(EXECUTE_AT, ENDS)") " > CAST(%llu AS DATETIME), 1)",
-                   strtoull(server_value(c->r, &c->source,
-                                         "SELECT (UTC_TIMESTAMP() + INTERVAL 10 MINUTE) + 0"),
-                            NULL, 10));
+    struct comparison *c = part->c;
+    LOCAL_BUF(any, RUN_TEXT_MAX);
+    sql_literal(
+        &any, "SELECT 1 FROM information_schema.EVENTS WHERE EVENT_SCHEMA = ", part->batch->schema);
+    if (!pair_share(c, NULL, ON_BOTH, NULL, "%s LIMIT 1", buf_cstr(&any)) ||
+        (!c->answers[SOURCE].nrows && !c->answers[REPLICA].nrows)) {
+        return;
+    }
+    definitions_compare_of_schema(part, &EVENTS);
+    if (!definitions_have_one_zone(c)) {
+        return;
+    }
+    unsigned long long soon = strtoull(
+        server_value(c->r, &c->source, "SELECT (UTC_TIMESTAMP() + INTERVAL 10 MINUTE) + 0"), NULL,
+        10);
+    LOCAL_STR(from) = mem_printf("information_schema.EVENTS WHERE IFNULL(" IN_UTC(
+                                     "IFNULL(EXECUTE_AT, ENDS)") " > CAST(%llu AS DATETIME), 1)",
+                                 soon - soon % 100);
     struct catalog_list list = {
         "the event", "EVENT_SCHEMA, EVENT_NAME",
         "EVENT_TYPE, INTERVAL_VALUE, INTERVAL_FIELD, TO_SECONDS(" IN_UTC(
             "IFNULL(EXECUTE_AT, STARTS)") "), TO_SECONDS(" IN_UTC("ENDS") ")",
         "EVENT_DEFINITION", from};
-    definitions_compare_list(c, &list, reported);
+    definitions_compare_of_schema(part, &list);
 }
 
 void definitions_compare_prepared_xa(struct comparison *c)
@@ -490,24 +617,71 @@ static void definitions_compare_unprinted(struct comparison *c, const struct res
                                                           .on_replica = buf_cstr(&found)});
 }
 
-void definitions_compare(struct comparison *c, bool thoroughly)
+static void definitions_compare_thoroughly(struct comparison *c, const struct batch *b)
 {
     LOCAL_RESULT(columns);
+    LOCAL_BUF(condition, RUN_TEXT_MAX);
+    double began = clock_seconds();
+    if (batch_put_condition(b, BATCH_ANY_TABLE, "TABLE_SCHEMA", "TABLE_NAME", &condition)) {
+        column_definitions_list(c->r, &c->source, buf_cstr(&condition), &columns);
+    }
+    c->worked_s += clock_seconds() - began;
+    for (size_t i = 0; i < columns.nrows && pair_continues(c); i++) {
+        definitions_compare_unprinted(c, &columns, i);
+    }
+}
+
+void definitions_compare_batch(struct comparison *c, const struct batch *b, bool thoroughly)
+{
     LOCAL_LINES(reported);
-    for (size_t i = 0; i < sizeof CATALOG / sizeof *CATALOG; i++) {
-        definitions_compare_list(c, &CATALOG[i], &reported);
-    }
-    definitions_compare_list(c, &SALTED_PASSWORDS, &reported);
-    /* A list is compared only if both servers have it. */
-    const struct dialect *source = &c->source.dialect, *replica = &c->servers[REPLICA]->dialect;
-    const struct dialect *older = dialect_is_older(source, replica) ? source : replica;
+    struct part part = {c, b, &reported};
     const struct catalog_list *list;
-    for (size_t i = 0; (list = dialect_catalog_list(older, i)); i++) {
-        definitions_compare_list(c, list, &reported);
+    definitions_compare_names(&part);
+    for (size_t i = 0; i < sizeof OF_TABLES / sizeof *OF_TABLES; i++) {
+        definitions_compare_of_tables(&part, &OF_TABLES[i]);
     }
-    if (time_zone_systems_agree(c->r, &c->source, c->servers[REPLICA])) {
-        definitions_compare_schedules(c, &reported);
-    } else if (server_value(c->r, &c->source, "SELECT 1 FROM information_schema.EVENTS")[0]) {
+    definitions_compare_of_tables(&part, &VIEWS);
+    definitions_compare_of_tables(&part, &TRIGGERS);
+    for (size_t i = 0; (list = definitions_dialect_list(c, i)); i++) {
+        if (definitions_is_in_schema(list)) {
+            definitions_compare_of_tables(&part, list);
+        }
+    }
+    if (!b->up_to) {
+        for (size_t i = 0; i < sizeof OF_SCHEMAS / sizeof *OF_SCHEMAS; i++) {
+            definitions_compare_of_schema(&part, &OF_SCHEMAS[i]);
+        }
+        definitions_compare_events(&part);
+    }
+    if (thoroughly && definitions_have_one_version(c)) {
+        definitions_compare_thoroughly(c, b);
+    }
+}
+
+static void definitions_compare_accounts(const struct part *part)
+{
+    const struct catalog_list *list;
+    for (size_t i = 0; i < sizeof OF_ACCOUNTS / sizeof *OF_ACCOUNTS; i++) {
+        definitions_compare_list(part, &OF_ACCOUNTS[i], "TRUE");
+    }
+    definitions_compare_list(part, &SALTED_PASSWORDS, "TRUE");
+    for (size_t i = 0; (list = definitions_dialect_list(part->c, i)); i++) {
+        if (!definitions_is_in_schema(list)) {
+            definitions_compare_list(part, list, "TRUE");
+        }
+    }
+}
+
+void definitions_compare_server(struct comparison *c)
+{
+    LOCAL_LINES(reported);
+    struct part part = {c, NULL, &reported};
+    if (!c->pass->tables) {
+        definitions_compare_list(&part, &SCHEMAS, "TRUE");
+        definitions_compare_accounts(&part);
+    }
+    if (!definitions_have_one_zone(c) &&
+        server_value(c->r, &c->source, "SELECT 1 FROM information_schema.EVENTS LIMIT 1")[0]) {
         pair_omit(c, "the times of events, and events that run only once",
                   "the machines have different time zones", false);
     }
@@ -516,13 +690,5 @@ void definitions_compare(struct comparison *c, bool thoroughly)
             c,
             "defaults, the bodies of views, routines and triggers, passwords and single privileges",
             "the servers have different versions", false);
-    } else if (thoroughly) {
-        column_definitions_list(c->r, &c->source, &columns);
-    }
-    for (size_t i = 0; i < columns.nrows && pair_continues(c); i++) {
-        if (pattern_matches(c->pass->tables, run_cell_in(c->r, &columns, i, "TABLE_SCHEMA"),
-                            run_cell_in(c->r, &columns, i, "TABLE_NAME"))) {
-            definitions_compare_unprinted(c, &columns, i);
-        }
     }
 }

@@ -112,8 +112,9 @@ static void keyless_settle(struct comparison *c, struct table *t, const struct b
 
 uint64_t keyless_compare(struct comparison *c, struct table *t)
 {
-    if (!keyless_may_scan(c, t) || !pair_read(c, t, ON_BOTH, "SELECT COUNT(*), SUM(%s) FROM %s",
-                                              buf_cstr(&t->row_sum), buf_cstr(&t->from))) {
+    if (!keyless_may_scan(c, t) ||
+        !pair_share(c, t, ON_BOTH, NULL, "SELECT COUNT(*), SUM(%s) FROM %s", buf_cstr(&t->row_sum),
+                    buf_cstr(&t->from))) {
         return 0;
     }
     t->estimated_rows = strtoull(pair_value(c, SOURCE, 0, 0), NULL, 10);

@@ -24,46 +24,63 @@ static void lossless_add(struct run *r, struct exact_table *t, const char *name,
         .kind = kind};
 }
 
-bool lossless_describe(struct run *r, struct server *s, const char *database, const char *table,
-                       struct exact_table *t)
+char *lossless_select_columns(const char *database, const char *table)
 {
     LOCAL_BUF(where, RUN_TEXT_MAX);
-    bool names_period = false;
     sql_literal(&where, "WHERE TABLE_SCHEMA = ", database);
     sql_literal(&where, " AND TABLE_NAME = ", table);
-    server_ask(
-        r, s,
+    return mem_printf(
         "SELECT COLUMN_NAME, DATA_TYPE, CHARACTER_SET_NAME, COLLATION_NAME, GENERATION_EXPRESSION, CASE "
         "WHEN DATA_TYPE IN ('enum', 'set', 'bit') THEN %d WHEN DATA_TYPE IN ('float', 'double') THEN %d "
         "WHEN DATA_TYPE = 'json' THEN %d "
         "WHEN DATA_TYPE REGEXP 'char|text|binary|blob|geom|point|linestring|polygon|vector' THEN %d ELSE %d END AS kind "
         "FROM information_schema.COLUMNS %s AND EXTRA NOT LIKE '%%VIRTUAL%%' ORDER BY ORDINAL_POSITION",
         EXACT_NUMBER, EXACT_REAL, EXACT_JSON, EXACT_BYTES, EXACT_TEXT, buf_cstr(&where));
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *name = run_cell(r, i, "COLUMN_NAME"),
-                   *expression = run_cell(r, i, "GENERATION_EXPRESSION");
+}
+
+void lossless_take_columns(struct run *r, const struct result *columns, bool is_versioned,
+                           struct exact_table *t)
+{
+    bool names_period = false;
+    for (size_t i = 0; i < columns->nrows; i++) {
+        const char *name = run_cell_in(r, columns, i, "COLUMN_NAME"),
+                   *expression = run_cell_in(r, columns, i, "GENERATION_EXPRESSION");
         bool is_end = !strcmp(expression, "ROW END");
         if (!is_end && strcmp(expression, "ROW START") != 0) {
-            lossless_add(r, t, name, (enum exact_kind)strtoul(run_cell(r, i, "kind"), NULL, 10),
-                         &r->rows, i);
+            lossless_add(r, t, name,
+                         (enum exact_kind)strtoul(run_cell_in(r, columns, i, "kind"), NULL, 10),
+                         columns, i);
             t->columns[t->n - 1].is_computed = expression[0];
             continue;
         }
         names_period = true;
-        t->has_history = !strcmp(run_cell(r, i, "DATA_TYPE"), "timestamp");
+        t->has_history = !strcmp(run_cell_in(r, columns, i, "DATA_TYPE"), "timestamp");
         if (t->has_history) {
-            lossless_add(r, t, name, is_end ? EXACT_ROW_END : EXACT_TEXT, &r->rows, i);
+            lossless_add(r, t, name, is_end ? EXACT_ROW_END : EXACT_TEXT, columns, i);
         }
     }
     /* Unless the table's definition names these two columns, the catalog does not list them. */
-    if (s->dialect.has_system_versioning && !names_period &&
+    if (is_versioned && !names_period) {
+        t->has_history = true;
+        lossless_add(r, t, "row_start", EXACT_TEXT, columns, columns->nrows);
+        lossless_add(r, t, "row_end", EXACT_ROW_END, columns, columns->nrows);
+    }
+}
+
+bool lossless_describe(struct run *r, struct server *s, const char *database, const char *table,
+                       struct exact_table *t)
+{
+    LOCAL_BUF(where, RUN_TEXT_MAX);
+    LOCAL_STR(sql) = lossless_select_columns(database, table);
+    sql_literal(&where, "WHERE TABLE_SCHEMA = ", database);
+    sql_literal(&where, " AND TABLE_NAME = ", table);
+    bool is_versioned =
+        s->dialect.has_system_versioning &&
         server_value(
             r, s, "SELECT 1 FROM information_schema.TABLES %s AND TABLE_TYPE = 'SYSTEM VERSIONED'",
-            buf_cstr(&where))[0]) {
-        t->has_history = true;
-        lossless_add(r, t, "row_start", EXACT_TEXT, &r->rows, r->rows.nrows);
-        lossless_add(r, t, "row_end", EXACT_ROW_END, &r->rows, r->rows.nrows);
-    }
+            buf_cstr(&where))[0];
+    server_query(r, s, sql, &r->rows);
+    lossless_take_columns(r, &r->rows, is_versioned, t);
     return run_ok(r);
 }
 

@@ -36,6 +36,10 @@ struct exact_table {
 /* A table that does not exist has no columns. */
 bool lossless_describe(struct run *r, struct server *s, const char *database, const char *table,
                        struct exact_table *t);
+/* The same in two steps, for a caller that runs the statement itself, and then frees it. */
+char *lossless_select_columns(const char *database, const char *table);
+void lossless_take_columns(struct run *r, const struct result *columns, bool is_versioned,
+                           struct exact_table *t);
 void lossless_table_free(struct exact_table *t);
 /* Appends an expression that is 0 if the text of this JSON column, read again, is another document.
  * For NULL it is 1. */

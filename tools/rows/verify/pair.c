@@ -6,13 +6,13 @@
  * snapshots end with their session, and the server ends a session that holds one and stays idle. */
 #include "tools/rows/verify/compare_impl.h"
 
+#include "protocol/base/check.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/replication.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 enum {
     CATCH_UP_S = 3600,
@@ -21,9 +21,9 @@ enum {
     HOLD_MS = 500,        /* for the replica to catch up while a lock is held */
     LOCK_IDLE_S = 2,      /* wait_timeout of a session with a lock */
     SNAPSHOT_IDLE_S = 10, /* and of one with a snapshot */
-    FREE_WORK_S = 1,      /* an operator's command does this much work before it keeps the rate */
-    POLL_US = 2000,
-    REST_US = 100000
+    LAG_S = 1,            /* a pass that waits longer for its replica lets the others read */
+    POLL_MS = 2,
+    REST_MS = 100
 };
 
 static unsigned long pair_session_id(struct run *r, struct server *s)
@@ -47,7 +47,6 @@ bool pair_open(struct comparison *c, struct run *r, struct server *replica, stru
                              .pass = pass,
                              .servers = {&c->source, replica},
                              .answers = {rows_new(), rows_new()},
-                             .worked_s = r->options.unattended ? 0 : -FREE_WORK_S,
                              .checked_at = clock_seconds()};
     if (replica->delay) {
         return run_fail(r, ERROR_replica_delayed,
@@ -80,7 +79,7 @@ void pair_close(struct comparison *c)
         server_close(&c->watchers[side]);
         result_free(&c->answers[side]);
     }
-    for (size_t i = 0; i < SERVERS_MAX; i++) {
+    for (size_t i = 0; i < PASS_WITNESSES_MAX; i++) {
         server_close(&c->witnesses[i]);
     }
 }
@@ -103,7 +102,13 @@ bool pair_check_source(struct comparison *c)
 /* Called while waiting. `busy` has the sides whose session is running a statement. */
 static bool pair_tick(struct comparison *c, unsigned busy)
 {
-    if (!c->is_locked && clock_seconds() - c->checked_at >= 1 && pair_check_source(c)) {
+    double now = clock_seconds();
+    if (!c->is_locked && now - c->checked_at >= 1) {
+        c->checked_at = now;
+        if (run_ok(c->r) && scan_check_is_due(c->pass->member, c->source.server_id, now) &&
+            !pair_check_source(c)) {
+            scan_doubt_source(c->pass->member);
+        }
         for (enum side side = SOURCE; c->in_snapshot && side < SIDES; side++) {
             if (!(busy & 1u << side)) {
                 server_ask(c->r, c->servers[side], "DO 1");
@@ -111,6 +116,23 @@ static bool pair_tick(struct comparison *c, unsigned busy)
         }
     }
     return run_check_interrupt(c->r);
+}
+
+/* Sleeps for about `seconds`, or for a moment if that is not known, and then calls pair_tick. */
+static bool pair_pause(struct comparison *c, double seconds, double waiting_since)
+{
+    double ms = seconds > 0 ? seconds * 1000 + 1 : (clock_seconds() - waiting_since) * 1000 / 4;
+    clock_sleep(ms < 1 ? 1 : ms < REST_MS ? (int)ms : REST_MS);
+    return pair_tick(c, 0);
+}
+
+/* Waits until the rate allows a long read, and no other replica's pass is running one. */
+static void pair_take_source(struct comparison *c)
+{
+    double began = clock_seconds(), pause_s;
+    while (!scan_take_source(c->pass->member, clock_seconds(), &pause_s) &&
+           pair_pause(c, pause_s, began)) {
+    }
 }
 
 /* ---- reading ---- */
@@ -176,26 +198,46 @@ static bool pair_is_damage(unsigned code)
     return false;
 }
 
-bool pair_read(struct comparison *c, const struct table *t, unsigned sides, const char *fmt, ...)
+/* Other passes need the answer and the source at once, however slow our replica is. */
+static void pair_end_source_read(struct comparison *c, bool is_shared, double began)
+{
+    struct scan_member *member = c->pass->member;
+    double now = clock_seconds();
+    c->read_s = now - began;
+    if (is_shared && run_ok(c->r)) {
+        scan_give_answer(member, &c->answers[SOURCE], c->read_s);
+    }
+    if (is_shared) {
+        scan_add_work(member, c->read_s, now);
+    } else if (!c->is_locked) { /* see pair_unlock */
+        c->worked_s += c->read_s;
+    }
+    if (!c->is_locked) {
+        scan_release_source(member);
+    }
+}
+
+static bool pair_run(struct comparison *c, const struct table *t, unsigned sides, const char *sql,
+                     bool is_shared)
 {
     struct run *r = c->r;
-    LOCAL_BUF(sql, COMPARE_SQL_MAX);
-    buf_str(&sql, YIELDING_STATEMENT);
-    BUF_FORMAT(&sql, fmt);
     double began = clock_seconds();
     unsigned busy = 0;
+    bool reads_source = sides & ON_SOURCE;
     for (enum side side = SOURCE; side < SIDES; side++) {
-        if (sides & 1u << side &&
-            server_begin(r, c->servers[side], buf_cstr(&sql), &c->answers[side])) {
+        if (sides & 1u << side && server_begin(r, c->servers[side], sql, &c->answers[side])) {
             busy |= 1u << side;
         }
     }
     while (busy && run_ok(r)) {
-        for (enum side side = SOURCE; side < SIDES; side++) {
-            if (busy & 1u << side &&
-                server_poll(r, c->servers[side], WATCH_MS, &c->answers[side])) {
-                busy &= ~(1u << side);
-            }
+        if (busy & ON_SOURCE && server_poll(r, c->servers[SOURCE], WATCH_MS, &c->answers[SOURCE])) {
+            busy &= ~(unsigned)ON_SOURCE;
+            reads_source = false;
+            pair_end_source_read(c, is_shared, began);
+        }
+        if (busy & ON_REPLICA && server_poll(r, c->servers[REPLICA], reads_source ? 1 : WATCH_MS,
+                                             &c->answers[REPLICA])) {
+            busy &= ~(unsigned)ON_REPLICA;
         }
         if (busy && pair_tick(c, busy)) {
             pair_check_others(c, t, c->in_snapshot ? ON_BOTH : busy);
@@ -205,6 +247,10 @@ bool pair_read(struct comparison *c, const struct table *t, unsigned sides, cons
         if (busy & 1u << side) {
             pair_cancel(c, side, c->servers[side]);
         }
+        if (reads_source) {
+            reads_source = false;
+            pair_end_source_read(c, is_shared, began);
+        }
         if (sides & 1u << side && pair_is_damage(c->answers[side].code)) {
             c->damaged_sides |= 1u << side;
         }
@@ -213,8 +259,50 @@ bool pair_read(struct comparison *c, const struct table *t, unsigned sides, cons
             result_reset(&c->answers[side]);
         }
     }
-    c->worked_s += clock_seconds() - began;
     return run_ok(r);
+}
+
+bool pair_read(struct comparison *c, const struct table *t, unsigned sides, const char *fmt, ...)
+{
+    LOCAL_BUF(sql, COMPARE_SQL_MAX);
+    buf_str(&sql, YIELDING_STATEMENT);
+    BUF_FORMAT(&sql, fmt);
+    if (sides & ON_SOURCE && t && !t->n_key && !t->is_small && !c->is_locked && !c->in_snapshot) {
+        pair_take_source(c);
+    }
+    return pair_run(c, t, sides, buf_cstr(&sql), false);
+}
+
+bool pair_share(struct comparison *c, const struct table *t, unsigned sides, const char *key,
+                const char *fmt, ...)
+{
+    struct scan_member *member = c->pass->member;
+    LOCAL_BUF(sql, COMPARE_SQL_MAX);
+    buf_str(&sql, YIELDING_STATEMENT);
+    BUF_FORMAT(&sql, fmt);
+    struct scan_question q = {c->source.server_id, key ? key : buf_cstr(&sql)};
+    CHECK(sides & ON_SOURCE && !c->is_locked && !c->in_snapshot);
+    for (double began = clock_seconds(), pause_s = 0; run_ok(c->r); pause_s = 0) {
+        enum scan_answer answer = scan_find_answer(member, q);
+        double now = clock_seconds();
+        if (answer != SHARED_MISSING && sides & ON_REPLICA) {
+            sides = ON_SOURCE;
+            pair_run(c, t, ON_REPLICA, buf_cstr(&sql), false);
+        } else if (answer == SHARED_READY) {
+            c->read_s = scan_take_answer(member, q, &c->answers[SOURCE]);
+            return true;
+        } else if (answer == SHARED_MISSING && scan_is_over(member, true, now)) {
+            run_fail(c->r, ERROR_interrupted, PASS_TURN_IS_OVER);
+        } else if (answer == SHARED_MISSING && scan_take_source(member, now, &pause_s)) {
+            scan_promise_answer(member, q, now);
+            return pair_run(c, t, sides, buf_cstr(&sql), true);
+        } else {
+            pair_pause(c, pause_s, began);
+        }
+    }
+    result_reset(&c->answers[SOURCE]);
+    result_reset(&c->answers[REPLICA]);
+    return false;
 }
 
 const char *pair_value(const struct comparison *c, enum side side, size_t row, size_t column)
@@ -231,10 +319,15 @@ bool pair_sums_agree(const struct comparison *c)
 
 void pair_rest(struct comparison *c)
 {
-    double until = clock_seconds() + c->worked_s * (100.0 / c->pass->rate - 1);
-    c->worked_s = c->worked_s < 0 ? c->worked_s : 0;
-    for (double left; pair_tick(c, 0) && (left = (until - clock_seconds()) * 1e6) > 0;) {
-        usleep(left < REST_US ? (useconds_t)left : REST_US);
+    struct scan_member *member = c->pass->member;
+    double now = clock_seconds(), until = now;
+    if (c->worked_s > 0) {
+        scan_add_work(member, c->worked_s, now);
+        c->worked_s = 0;
+        until += scan_rest_left(member, now);
+    }
+    pair_tick(c, 0);
+    while (clock_seconds() < until && pair_pause(c, until - clock_seconds(), now)) {
     }
 }
 
@@ -286,7 +379,7 @@ bool pair_await_within(struct comparison *c, struct server *s, double seconds)
         if (clock_seconds() > until) {
             return false;
         }
-        usleep(POLL_US);
+        clock_sleep(POLL_MS);
     }
     return run_ok(c->r);
 }
@@ -298,6 +391,9 @@ bool pair_await(struct comparison *c)
     struct waiting w = run_begin_wait(c->r, CATCH_UP_S);
     LOCAL_GTIDS(target) = pair_source_gtids(c);
     while (target && !pair_has_applied(c->r, s, target, &state) && pair_tick(c, 0)) {
+        if (clock_seconds() > w.began + LAG_S) {
+            scan_release_source(c->pass->member);
+        }
         run_wait(c->r, &w, "%s is missing %" PRIu64 " transactions%s%s", s->name, state.lacks,
                  s->io_error[0] ? "; " : "", s->io_error);
     }
@@ -309,6 +405,9 @@ bool pair_await(struct comparison *c)
 
 void pair_begin_snapshot(struct comparison *c, enum side side)
 {
+    if (!c->is_locked) { /* the snapshot must not stay open during a rest */
+        pair_take_source(c);
+    }
     c->in_snapshot = true;
     server_ask(c->r, c->servers[side], "SET SESSION wait_timeout = %d", SNAPSHOT_IDLE_S);
     server_ask(c->r, c->servers[side], "START TRANSACTION WITH CONSISTENT SNAPSHOT");
@@ -336,6 +435,7 @@ static bool pair_lock(struct comparison *c, struct table *t, const char *key)
         c->locker_session = pair_session_id(r, locker);
     }
     pair_watcher(c, SOURCE);
+    pair_take_source(c); /* or the locks of many passes would follow each other without a pause */
     c->is_locked = true;
     c->locked_at = clock_seconds();
     server_ask(r, locker, "SET SESSION wait_timeout = %d",
@@ -353,7 +453,7 @@ static void pair_unlock(struct comparison *c)
 {
     c->is_locked = false;
     c->servers[SOURCE] = &c->source;
-    c->worked_s += clock_seconds() - c->locked_at;
+    scan_add_work(c->pass->member, clock_seconds() - c->locked_at, clock_seconds());
     server_ask(c->r, &c->locker, "ROLLBACK");
     server_ask(c->r, &c->locker, "UNLOCK TABLES");
     if (!server_ask(c->r, &c->locker, "SET SESSION wait_timeout = %d", SERVER_IDLE_S)) {
@@ -387,6 +487,7 @@ void pair_release(struct comparison *c)
         pair_unlock(c);
     }
     pair_end_snapshot(c, SOURCE);
+    scan_release_source(c->pass->member);
     pair_end_snapshot(c, REPLICA);
     c->in_snapshot = false;
 }

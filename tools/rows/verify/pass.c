@@ -1,8 +1,16 @@
-/* pass.c: compares the definitions, and then each table in the order of the names.
+/* pass.c: compares the accounts, and then each schema in the order of the names: first its
+ * definitions in batches, and then the rows of each table.
  *
- * The place of a pass is "TABLE", after that table, or "TABLE HASH ROWS KEY" inside it. TABLE is
- * its database and name in hexadecimal. HASH identifies the key's definition; if that has changed,
- * the table is compared from its beginning.
+ * A place has names in hexadecimal, so that later places sort later:
+ *
+ *     -                              after the accounts
+ *     SCHEMA.D.TABLE.                after the definitions up to that table
+ *     SCHEMA.R.                      after all definitions of the schema
+ *     SCHEMA.R.TABLE ROWS HASH KEY   inside the table
+ *     SCHEMA.R.TABLE.                after its rows
+ *
+ * HASH identifies the key's definition; if that has changed, the table is compared from its
+ * beginning.
  *
  * Failure mode: DDL makes a statement fail. The table is described again, and the step is retried.
  * A table whose statements keep failing is reported as a gap. */
@@ -17,16 +25,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 enum {
     TRIES = 12,
     LOCK_WAIT_COST = 4, /* tries; other sessions may have waited for our statement */
-    RETRY_US = 7000,    /* times the number of the try */
+    RETRY_MS = 7,       /* times the number of the try */
     DESCRIPTION_S = 10  /* DDL such as ADD COLUMN makes no statement fail */
 };
 
-static const char AFTER_DEFINITIONS[] = "-"; /* a place that sorts before every table */
+static const char AFTER_ACCOUNTS[] = "-";
 
 static bool pass_is_local_by_design(const struct table *t)
 {
@@ -81,7 +88,7 @@ void pass_run_steps(struct comparison *c, struct table *t, table_step *step, voi
         if (failures) {
             LOCAL_STR(error) = mem_str(r->failure.text);
             run_recover(r, attempt, NULL);
-            usleep(failures * RETRY_US);
+            clock_sleep((int)failures * RETRY_MS);
             if (pair_await(c) && failures >= TRIES) {
                 pass_give_up(c, t, error);
                 return;
@@ -94,20 +101,25 @@ void pass_run_steps(struct comparison *c, struct table *t, table_step *step, voi
 
 struct table_progress {
     struct walk walk;
-    const char *id; /* for the place; NULL: the table is not part of a pass */
+    const char *id;   /* for the place; NULL: the table is not part of a pass */
+    bool is_at_place; /* the pass could continue with the next range in another turn */
     uint64_t bytes_before, bytes;
 };
 
-/* A place with a very long key does not fit. The previous place stays valid then. */
-static void pass_advance(struct comparison *c, const char *place)
+/* A place with a very long key does not fit. The previous place stays valid then, so the step goes
+ * on. Returns whether the place has advanced. */
+static bool pass_advance(struct comparison *c, const char *place)
 {
     struct pass *pass = c->pass;
-    if (pair_continues(c) && strlen(place) < sizeof pass->place) {
+    bool advances = pair_continues(c) && strlen(place) < sizeof pass->place;
+    if (advances) {
         snprintf(pass->place, sizeof pass->place, "%s", place);
+        scan_end_step(pass->member);
         c->is_stopped = pass->on_progress && !pass->on_progress(pass->arg, pass);
         c->r->failure.number = 0; /* not an error about a table */
     }
     pair_rest(c);
+    return advances;
 }
 
 static bool pass_step(struct comparison *c, struct table *t, void *arg)
@@ -122,22 +134,28 @@ static bool pass_step(struct comparison *c, struct table *t, void *arg)
         mem_free(walk->after);
         *walk = (struct walk){.key_hash = t->key_hash};
     }
+    if (p->is_at_place) {
+        scan_begin_step(c->pass->member, clock_seconds());
+    }
+    p->is_at_place = false;
     ranges_compare_next(c, t, walk);
     if (!walk->is_done && p->id && rows_are_wanted(c, t)) {
-        LOCAL_STR(place) = mem_printf("%s %" PRIu32 " %" PRIu64 " %s", p->id, walk->key_hash,
-                                      walk->rows, walk->after);
+        LOCAL_STR(place) = mem_printf("%s %020" PRIu64 " %" PRIu32 " %s", p->id, walk->rows,
+                                      walk->key_hash, walk->after);
         double share = walk->rows < t->estimated_rows
                            ? (double)walk->rows / (double)t->estimated_rows
                            : 1;
         c->pass->bytes_done = p->bytes_before + (uint64_t)(share * (double)p->bytes);
-        pass_advance(c, place);
+        p->is_at_place = pass_advance(c, place);
     }
     return walk->is_done;
 }
 
 static void pass_walk_table(struct comparison *c, struct table *t, struct table_progress *p)
 {
+    scan_show_walk(c->pass->member, t->label, &p->walk);
     pass_run_steps(c, t, pass_step, p);
+    scan_show_walk(c->pass->member, NULL, NULL);
     mem_free(p->walk.after);
     if (pair_continues(c) && t->exact.n) {
         c->pass->n_tables++;
@@ -152,41 +170,59 @@ void pass_compare_table(struct comparison *c, struct table *t)
     pass_walk_table(c, t, &(struct table_progress){.id = NULL});
 }
 
-/* ---- all tables ---- */
+/* ---- one schema ---- */
 
-/* False: the pass has finished this table. */
-static bool pass_resume(const char *place, struct table_progress *p)
+struct schema_progress {
+    const char *name;
+    struct lines tables;          /* and views, as far as the pass wants them */
+    uint64_t bytes_before, bytes; /* of the schema */
+    struct batch batch;
+};
+
+/* Returns "SCHEMA.D." or "SCHEMA.R.", and the table unless that is NULL. */
+static char *pass_place_of(const char *schema, char phase, const char *table, const char *ending)
 {
-    LOCAL_STR(copy) = mem_str(place);
-    char *key = copy;
-    const char *id = strsep(&key, " "), *hash = strsep(&key, " "), *rows = strsep(&key, " ");
-    int order = strcmp(p->id, id);
-    if (!order && key) {
-        p->walk = (struct walk){.after = mem_str(key),
-                                .key_hash = (uint32_t)strtoul(hash, NULL, 10),
-                                .rows = strtoull(rows, NULL, 10)};
-    }
-    return order > 0 || p->walk.after;
+    table = table ? table : "";
+    LOCAL_STR(first) = mem_new(2 * strlen(schema) + 1);
+    LOCAL_STR(second) = mem_new(2 * strlen(table) + 1);
+    hex_write(first, (const uint8_t *)schema, strlen(schema));
+    hex_write(second, (const uint8_t *)table, strlen(table));
+    return mem_printf("%s.%c.%s%s", first, phase, second, ending);
 }
 
-static void pass_list_omissions(struct comparison *c)
+static bool pass_has_passed(const struct pass *pass, const char *schema, char phase,
+                            const char *table)
 {
+    LOCAL_STR(place) = pass_place_of(schema, phase, table, table ? "." : "");
+    return strcmp(pass->place, place) >= 0;
+}
+
+/* Returns the index of the first table that this phase has not finished. */
+static size_t pass_first_due(const struct pass *pass, const struct schema_progress *s, char phase)
+{
+    size_t i = 0;
+    while (i < s->tables.n && pass_has_passed(pass, s->name, phase, s->tables.all[i])) {
+        i++;
+    }
+    return i;
+}
+
+/* Only an operator reads these, and none of them is a gap. */
+static void pass_list_omissions(struct comparison *c, const struct batch *b)
+{
+    LOCAL_BUF(among, RUN_TEXT_MAX);
     LOCAL_BUF(names, RUN_TEXT_MAX);
-    pair_read(
-        c, NULL, ON_SOURCE,
-        "SELECT TABLE_SCHEMA, TABLE_NAME, CONCAT('the rows of ', TABLE_SCHEMA, '.', TABLE_NAME), IF(TABLE_TYPE = 'SEQUENCE', 'a sequence', CONCAT('ENGINE=', ENGINE)) "
-        "FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE
-        " AND NOT (" IS_COMPARED ")");
-    for (size_t i = 0; i < c->answers[SOURCE].nrows; i++) {
-        if (pattern_matches(c->pass->tables, pair_value(c, SOURCE, i, 0),
-                            pair_value(c, SOURCE, i, 1))) {
-            pair_omit(c, pair_value(c, SOURCE, i, 2), pair_value(c, SOURCE, i, 3), false);
+    for (const struct batch_table *t = b->tables; t < b->tables + b->n; t++) {
+        if (t->kind == BATCH_WITHOUT_ROWS) {
+            LOCAL_STR(what) = mem_printf("the rows of %s.%s", b->schema, t->name);
+            pair_omit(c, what, t->why, false);
         }
     }
-    if (!c->pass->tables) {
-        c->source.extra_time = COMPARE_SCAN_S;
-        time_zone_put_names(c->r, &c->source, false, &names);
-        c->source.extra_time = 0;
+    if (!c->pass->tables &&
+        batch_put_condition(b, BATCH_ANY_TABLE, "TABLE_SCHEMA", "TABLE_NAME", &among)) {
+        double began = clock_seconds();
+        time_zone_put_names(c->r, &c->source, buf_cstr(&among), false, &names);
+        c->worked_s += clock_seconds() - began;
     }
     for (size_t at = 0; !names.err && at < names.len; at += strlen((char *)names.data + at) + 1) {
         pair_omit(c, (char *)names.data + at,
@@ -194,74 +230,157 @@ static void pass_list_omissions(struct comparison *c)
     }
 }
 
-static void pass_compare_tables(struct comparison *c)
+static void pass_compare_definitions(struct comparison *c, struct schema_progress *s)
 {
-    struct pass *pass = c->pass;
-    LOCAL_RESULT(list);
-    pair_read(
-        c, NULL, ON_SOURCE,
-        "SELECT TABLE_SCHEMA, TABLE_NAME, DATA_LENGTH, CAST(CONCAT(HEX(TABLE_SCHEMA), '.', HEX(TABLE_NAME)) AS BINARY) AS id " USER_TABLES
-        " ORDER BY id");
-    list = c->answers[SOURCE];
-    c->answers[SOURCE] = rows_new();
-    pass->bytes_done = pass->bytes_total = 0;
-    for (size_t i = 0; i < list.nrows; i++) {
-        if (pattern_matches(pass->tables, run_cell_in(c->r, &list, i, "TABLE_SCHEMA"),
-                            run_cell_in(c->r, &list, i, "TABLE_NAME"))) {
-            pass->bytes_total += strtoull(run_cell_in(c->r, &list, i, "DATA_LENGTH"), NULL, 10);
+    bool for_operator = !c->r->options.unattended;
+    struct batch *b = &s->batch;
+    size_t first = pass_first_due(c->pass, s, 'D');
+    c->pass->table = s->name;
+    while (pair_continues(c) && !pass_has_passed(c->pass, s->name, 'R', NULL) &&
+           batch_read(c, s->name, &s->tables, first, b)) {
+        scan_begin_step(c->pass->member, clock_seconds());
+        definitions_compare_batch(c, b, for_operator);
+        if (for_operator) {
+            pass_list_omissions(c, b);
         }
+        LOCAL_STR(place) = pass_place_of(s->name, b->up_to ? 'D' : 'R', b->up_to,
+                                         b->up_to ? "." : "");
+        pass_advance(c, place);
+        first += b->n;
     }
-    for (size_t i = 0; i < list.nrows && pair_continues(c); i++) {
-        LOCAL_TABLE(t);
-        table_init(&t, run_cell_in(c->r, &list, i, "TABLE_SCHEMA"),
-                   run_cell_in(c->r, &list, i, "TABLE_NAME"), NULL);
-        struct table_progress p = {
-            .id = run_cell_in(c->r, &list, i, "id"),
-            .bytes_before = pass->bytes_done,
-            .bytes = strtoull(run_cell_in(c->r, &list, i, "DATA_LENGTH"), NULL, 10)};
-        if (!pattern_matches(pass->tables, t.database, t.name)) {
-            continue;
-        }
-        bool is_due = pass_resume(pass->place, &p);
-        pass->table = t.quoted;
-        if (is_due) {
-            pass_walk_table(c, &t, &p);
-        }
-        if (pair_continues(c)) {
-            pass->bytes_done = p.bytes_before + p.bytes;
-        }
-        if (is_due) {
-            pass_advance(c, p.id);
-        }
-        pass->table = "";
+    c->pass->table = "";
+}
+
+/* If the place is inside this table, the walk continues there. */
+static void pass_resume_walk(const char *place, struct table_progress *p)
+{
+    LOCAL_STR(copy) = mem_str(place);
+    char *key = copy;
+    const char *id = strsep(&key, " "), *rows = strsep(&key, " "), *hash = strsep(&key, " ");
+    if (key && !strcmp(p->id, id)) {
+        p->walk = (struct walk){.after = mem_str(key),
+                                .key_hash = (uint32_t)strtoul(hash, NULL, 10),
+                                .rows = strtoull(rows, NULL, 10)};
+        p->is_at_place = true;
     }
 }
 
+static void pass_compare_rows_of(struct comparison *c, const char *schema, const char *name,
+                                 uint64_t bytes_before, uint64_t bytes_after)
+{
+    struct pass *pass = c->pass;
+    LOCAL_TABLE(t);
+    LOCAL_STR(id) = pass_place_of(schema, 'R', name, "");
+    LOCAL_STR(end) = pass_place_of(schema, 'R', name, ".");
+    struct table_progress p = {
+        .id = id, .bytes_before = bytes_before, .bytes = bytes_after - bytes_before};
+    table_init(&t, schema, name, NULL);
+    pass_resume_walk(pass->place, &p);
+    pass->table = t.quoted;
+    scan_begin_step(pass->member, clock_seconds());
+    pass_walk_table(c, &t, &p);
+    pass->bytes_done = pair_continues(c) ? bytes_after : pass->bytes_done;
+    pass_advance(c, end);
+    pass->table = "";
+}
+
+static void pass_compare_rows(struct comparison *c, struct schema_progress *s)
+{
+    struct batch *b = &s->batch;
+    size_t i = pass_first_due(c->pass, s, 'R'), n = s->tables.n;
+    if (i == n || !pair_continues(c)) {
+        return;
+    }
+    uint64_t *before = sizes_before_each(c, s->name, &s->tables);
+    double scale = (double)s->bytes / (double)before[n];
+    /* A small schema is one batch, which may be there from its definitions. */
+    bool is_read = b->n == n;
+    for (; i < n && pair_continues(c); i++) {
+        /* All passes use the same batches, wherever they have begun. */
+        size_t at = i % BATCH_TABLES;
+        if ((!is_read || (i && !at)) && !batch_read(c, s->name, &s->tables, i - at, b)) {
+            break;
+        }
+        is_read = true;
+        if (b->tables[at].kind & BATCH_WITH_ROWS) {
+            pass_compare_rows_of(c, s->name, b->tables[at].name,
+                                 s->bytes_before + (uint64_t)(scale * (double)before[i]),
+                                 s->bytes_before + (uint64_t)(scale * (double)before[i + 1]));
+        }
+    }
+    mem_free(before);
+}
+
+static void pass_compare_schema(struct comparison *c, const char *name, uint64_t bytes_before,
+                                uint64_t bytes)
+{
+    LOCAL_LINES(all);
+    struct schema_progress s = {.name = name, .bytes_before = bytes_before, .bytes = bytes};
+    batch_list_names(c, name, &all);
+    for (size_t i = 0; i < all.n; i++) {
+        if (pattern_matches(c->pass->tables, name, all.all[i])) {
+            lines_add(&s.tables, all.all[i]);
+        }
+    }
+    c->pass->bytes_done = bytes_before;
+    pass_compare_definitions(c, &s);
+    if (!c->pass->skips_rows) {
+        pass_compare_rows(c, &s);
+    }
+    lines_free(&s.tables);
+}
+
+/* ---- all schemas ---- */
+
 void pass_compare_all(struct comparison *c)
 {
-    c->pass->table = "";
-    if (!c->pass->place[0]) {
-        definitions_compare(c, !c->r->options.unattended);
-        pass_list_omissions(c);
-        pass_advance(c, AFTER_DEFINITIONS);
+    struct pass *pass = c->pass;
+    LOCAL_LINES(all);
+    LOCAL_LINES(schemas);
+    pass->table = "";
+    if (!pass->place[0]) {
+        definitions_compare_server(c);
+        pass_advance(c, AFTER_ACCOUNTS);
     }
-    if (pair_continues(c)) {
-        pass_compare_tables(c);
+    batch_list_schemas(c, &all);
+    for (size_t i = 0; i < all.n; i++) {
+        if (pattern_may_match_in(pass->tables, all.all[i])) {
+            lines_add(&schemas, all.all[i]);
+        }
     }
-    c->pass->is_complete = pair_continues(c) && pair_check_source(c);
+    uint64_t *before = sizes_before_each(c, NULL, &schemas);
+    pass->bytes_total = before[schemas.n];
+    for (size_t i = 0; i < schemas.n && pair_continues(c); i++) {
+        if (!pass_has_passed(pass, schemas.all[i], 'S', NULL)) { /* after both phases */
+            pass_compare_schema(c, schemas.all[i], before[i], before[i + 1] - before[i]);
+        }
+    }
+    mem_free(before);
+    pass->is_complete = pair_continues(c) && pair_check_source(c);
+}
+
+static void pass_end_with_turn(struct run *r, void *arg)
+{
+    if (scan_is_over(arg, false, clock_seconds())) {
+        run_fail(r, ERROR_interrupted, PASS_TURN_IS_OVER);
+    }
 }
 
 bool pass_run(struct run *r, struct server *replica, struct pass *pass)
 {
-    CHECK(pass->rate >= 1 && pass->rate <= 100 && pass->max_rows);
+    CHECK(pass->max_rows && !r->tick);
     struct comparison *c = mem_new(sizeof *c);
     pass->is_complete = false;
     pass->n_tables = pass->n_rows = 0;
+    r->tick = pass_end_with_turn;
+    r->tick_arg = pass->member;
     if (pair_open(c, r, replica, pass) && privileges_need_to_see(r, replica, true) &&
         privileges_need_to_see(r, &c->source, true) && pair_await(c)) {
         pass_compare_all(c);
     }
+    r->tick = NULL;
     pair_close(c);
+    scan_add_work(pass->member, c->worked_s, clock_seconds());
     mem_free(c);
     return run_ok(r);
 }

@@ -6,10 +6,12 @@
 
 #include "protocol/policy/verification.h"
 #include "tools/common/procedure/server.h"
+#include "tools/rows/verify/scan.h"
 
 enum {
-    PASS_PLACE_SIZE = 1024, /* bytes, with the NUL */
-    PASS_DEFAULT_RATE = 5   /* percent */
+    PASS_PLACE_SIZE = 1020, /* bytes, with the NUL */
+    PASS_WITNESSES_MAX = 16,
+    PASS_DEFAULT_RATE = 5 /* percent */
 };
 
 /* The server that disagrees with the log or with another replica. */
@@ -39,28 +41,26 @@ struct omission {
 
 struct pass {
     const char *tables; /* see protocol/binlog/pattern.h; NULL: everything, also the accounts */
-    unsigned rate;      /* 1 to 100: the percentage of the time in which the source works for us */
-    unsigned max_rows;  /* the rest of a table is omitted after this many differing rows */
+    bool skips_rows;    /* it compares only definitions */
+    struct scan_member *member;
+    unsigned max_rows; /* the rest of a table is omitted after this many differing rows */
     struct server_list
         witnesses; /* other replicas, asked only about mismatches; they may be down */
-
-    /* A bit for each witness whose agreement with the replica counts against the source. */
-    uint32_t independent;
 
     void *arg;
     void (*on_mismatch)(void *arg, const struct mismatch *mismatch);
     void (*on_omission)(void *arg, const struct omission *omission);
     /* Called whenever `place` has advanced, which may be many times a second. Everything before
-     * `place` has been reported. The first place is after the definitions and before any rows.
-     * False ends the pass there. */
+     * `place` has been reported. False ends the pass there. */
     bool (*on_progress)(void *arg, const struct pass *pass);
 
     /* Where the pass continues, also with another source; "": at the beginning. Printable ASCII
-     * without quotes. It encodes a key of a row, so only administrators may read it. */
+     * without quotes; later places sort later. It encodes a key of a row, so only administrators
+     * may read it. */
     char place[PASS_PLACE_SIZE];
     bool is_complete;
     /* for on_progress */
-    const char *table;
+    const char *table;                /* or the schema whose definitions are being compared */
     uint64_t bytes_done, bytes_total; /* estimates, for the whole pass */
     uint64_t n_tables, n_rows;        /* compared by this call */
 };
@@ -68,6 +68,7 @@ struct pass {
 /* Runs a pass on an open replica (server_open). Needs run_read_cluster. A mismatch does not fail
  * the run. A failure means that the pass cannot continue now: a server is lost, the source changes,
  * the replica is stopped or delayed or does not catch up within --wait, or a signal has arrived.
+ * The end of the scan's turn is ERROR_interrupted, like a signal.
  * `place` stays valid then. Leaves sql_log_bin off in the replica's session. */
 bool pass_run(struct run *r, struct server *replica, struct pass *pass);
 

@@ -41,14 +41,46 @@ static char *ranges_condition(const struct table *t, struct range range)
     return mem_str(buf_cstr(&sql));
 }
 
+static char *ranges_select_nth(struct table *t, struct range range, uint64_t n)
+{
+    LOCAL_STR(condition) = ranges_condition(t, range);
+    return mem_printf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %" PRIu64 ", 1",
+                      buf_cstr(&t->row_key), buf_cstr(&t->from), condition, buf_cstr(&t->order),
+                      n - 1);
+}
+
 /* Returns the key of the n-th row of a range, which the caller frees. NULL: it has fewer rows. */
 static char *ranges_find_nth(struct comparison *c, struct table *t, enum side side,
                              struct range range, uint64_t n)
 {
-    LOCAL_STR(condition) = ranges_condition(t, range);
-    pair_read(c, t, 1u << side, "SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %" PRIu64 ", 1",
-              buf_cstr(&t->row_key), buf_cstr(&t->from), condition, buf_cstr(&t->order), n - 1);
+    LOCAL_STR(sql) = ranges_select_nth(t, range, n);
+    if (side == SOURCE) {
+        pair_share(c, t, ON_SOURCE, NULL, "%s", sql);
+    } else {
+        pair_read(c, t, ON_REPLICA, "%s", sql);
+    }
     return mem_str(result_value(&c->answers[side], 0, 0, NULL));
+}
+
+/* Returns the end of the next range, which the caller frees. NULL: it is the last one. All passes
+ * that are at the same key get the same end, and a range ends where another pass is waiting. */
+static char *ranges_find_end(struct comparison *c, struct table *t, struct walk *walk,
+                             uint64_t size)
+{
+    const struct walk *ahead = scan_walk_ahead(c->pass->member, walk);
+    LOCAL_STR(meeting) = mem_str(ahead ? ahead->after : NULL);
+    LOCAL_STR(nth) = ranges_select_nth(t, (struct range){walk->after, meeting}, size);
+    LOCAL_STR(key) = mem_printf("the end of the range of %s %" PRIu32 " %s%s", t->label,
+                                t->key_hash, walk->after ? "after " : "",
+                                walk->after ? walk->after : "");
+    if (meeting) {
+        LOCAL_BUF(literal, COMPARE_SQL_MAX);
+        sql_literal(&literal, "", meeting);
+        pair_share(c, t, ON_SOURCE, key, "SELECT IFNULL((%s), %s)", nth, buf_cstr(&literal));
+    } else {
+        pair_share(c, t, ON_SOURCE, key, "%s", nth);
+    }
+    return mem_str(result_value(&c->answers[SOURCE], 0, 0, NULL));
 }
 
 static bool ranges_list(struct comparison *c, struct table *t, struct range range, unsigned limit)
@@ -56,16 +88,16 @@ static bool ranges_list(struct comparison *c, struct table *t, struct range rang
     LOCAL_STR(condition) = ranges_condition(t, range);
     LOCAL_BUF(sql, COMPARE_SQL_MAX);
     rows_put_select(t, "", condition, &sql);
-    return pair_read(c, t, ON_BOTH, "%s ORDER BY %s LIMIT %u", buf_cstr(&sql), buf_cstr(&t->order),
-                     limit);
+    return pair_share(c, t, ON_BOTH, NULL, "%s ORDER BY %s LIMIT %u", buf_cstr(&sql),
+                      buf_cstr(&t->order), limit);
 }
 
 static bool ranges_sums_agree(struct comparison *c, struct table *t, struct range range,
                               uint64_t counts[SIDES])
 {
     LOCAL_STR(condition) = ranges_condition(t, range);
-    pair_read(c, t, ON_BOTH, "SELECT COUNT(*), SUM(%s) FROM %s WHERE %s", buf_cstr(&t->row_sum),
-              buf_cstr(&t->from), condition);
+    pair_share(c, t, ON_BOTH, NULL, "SELECT COUNT(*), SUM(%s) FROM %s WHERE %s",
+               buf_cstr(&t->row_sum), buf_cstr(&t->from), condition);
     for (enum side side = SOURCE; side < SIDES; side++) {
         counts[side] = strtoull(pair_value(c, side, 0, 0), NULL, 10);
     }
@@ -77,7 +109,8 @@ static void ranges_narrow(struct comparison *c, struct table *t, struct range ra
                           const uint64_t counts[SIDES], unsigned depth, struct lines *keys)
 {
     enum { LIMIT = 2 * LISTED_ROWS }; /* rows may have been inserted since they were counted */
-    enum side fuller = counts[REPLICA] > counts[SOURCE] ? REPLICA : SOURCE;
+    /* All replicas that merely lag should get the same parts, which the source then reads once. */
+    enum side fuller = counts[REPLICA] > counts[SOURCE] + LISTED_ROWS / 2 ? REPLICA : SOURCE;
     if (counts[fuller] <= LISTED_ROWS && ranges_list(c, t, range, LIMIT) &&
         c->answers[SOURCE].nrows < LIMIT && c->answers[REPLICA].nrows < LIMIT) {
         rows_add_doubts(c, keys);
@@ -120,11 +153,12 @@ void ranges_compare_next(struct comparison *c, struct table *t, struct walk *wal
 {
     LOCAL_LINES(keys);
     uint64_t counts[SIDES], size = walk->size ? walk->size : START_ROWS;
-    LOCAL_STR(end) = ranges_find_nth(c, t, SOURCE, (struct range){walk->after, NULL}, size);
+    LOCAL_STR(end) = ranges_find_end(c, t, walk, size);
     struct range range = {walk->after, end};
-    double began = clock_seconds();
     bool agreed = ranges_sums_agree(c, t, range, counts);
-    walk->size = ranges_next_size(t, size, clock_seconds() - began, agreed);
+    /* Another pass may have chosen the range. */
+    walk->size = ranges_next_size(t, counts[SOURCE] > MIN_ROWS ? counts[SOURCE] : MIN_ROWS,
+                                  c->read_s, agreed);
     if (!agreed) {
         ranges_narrow(c, t, range, counts, 0, &keys);
         rows_settle(c, t, &keys);

@@ -18,6 +18,9 @@
 #include <string.h>
 
 enum { WRITE_TRIES = 8 };
+/* A part of a pass's scope. So a program that has other places, as version 0.3 does, begins again
+ * instead of misreading one. */
+enum { PLACE_FORMAT = 1 };
 
 bool results_read(struct run *r, uint32_t server_id, struct verification *v, uint64_t *now)
 {
@@ -146,7 +149,8 @@ bool recording_begin(struct recording *rec, bool may_resume)
     server_look_at_replication(r, rec->replica);
     rec->pass = (struct stored_pass){
         .owner = strtoull(owner, NULL, 16) | 1,
-        .scope = rec->tables ? crc32_of(0, rec->tables, strlen(rec->tables)) : 0};
+        .scope = rec->tables ? crc32_of(PLACE_FORMAT, rec->tables, strlen(rec->tables))
+                             : PLACE_FORMAT};
     rec->pass.server_started_at = server_start_time(r, rec->replica);
     rec->pass.is_conclusive = !rec->tables && !missing_rows_may_recur(r, rec->replica);
     rec->is_active = results_update(rec, rec->replica->server_id,

@@ -14,9 +14,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-enum { ROUNDS_WITHOUT_LOCK = 3, ROUNDS = 12, RETRY_US = 300000 };
+enum { ROUNDS_WITHOUT_LOCK = 3, ROUNDS = 12, RETRY_MS = 300 };
 
 bool rows_are_wanted(const struct comparison *c, const struct table *t)
 {
@@ -221,7 +220,7 @@ static void rows_settle_batch(struct comparison *c, struct doubts *doubts)
         previous = begin;
         if (round >= ROUNDS_WITHOUT_LOCK && rows_have(doubts, DOUBT_OPEN) &&
             !rows_run_aligned_round(c, doubts)) {
-            usleep(RETRY_US);
+            clock_sleep(RETRY_MS);
         }
     }
     if (rows_have(doubts, DOUBT_OPEN)) {

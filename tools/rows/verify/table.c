@@ -109,7 +109,7 @@ static bool table_ask(struct comparison *c, const struct table *t, const char *s
     LOCAL_BUF(where, RUN_TEXT_MAX);
     sql_literal(&where, "TABLE_SCHEMA = ", t->database);
     sql_literal(&where, " AND TABLE_NAME = ", t->name);
-    return server_ask(c->r, &c->source, "%s WHERE %s %s", select, buf_cstr(&where), rest);
+    return pair_share(c, NULL, ON_SOURCE, NULL, "%s WHERE %s %s", select, buf_cstr(&where), rest);
 }
 
 /* Adds a row of STATISTICS to the key. False: this index cannot serve as a key.
@@ -135,7 +135,7 @@ static bool table_add_key_part(struct run *r, struct table *t, const struct resu
 
 static void table_choose_key(struct comparison *c, struct table *t)
 {
-    const struct result *rows = &c->r->rows;
+    const struct result *rows = &c->answers[SOURCE];
     table_ask(
         c, t, "SELECT * FROM information_schema.STATISTICS",
         "AND NON_UNIQUE = 0 ORDER BY INDEX_NAME <> 'PRIMARY', CAST(INDEX_NAME AS BINARY), SEQ_IN_INDEX");
@@ -183,26 +183,30 @@ static void table_make_expressions(const struct comparison *c, struct table *t)
 bool table_describe(struct comparison *c, struct table *t)
 {
     struct run *r = c->r;
-    double began = clock_seconds();
+    const struct result *rows = &c->answers[SOURCE];
     table_forget(t);
     /* The catalog omits a table that is locked or damaged. Opening it gives an error instead. */
     enum { NO_DATABASE = 1049, NO_TABLE = 1146, NO_PARTITION = 1735, NOT_PARTITIONED = 1747 };
     struct attempt attempt = run_attempt(r);
-    if (!server_ask(r, &c->source, "SELECT 1 FROM %s LIMIT 0", t->label)) {
+    if (!pair_share(c, NULL, ON_SOURCE, NULL, "SELECT 1 FROM %s LIMIT 0", t->label)) {
         unsigned n = r->failure.number;
         if (n == NO_DATABASE || n == NO_TABLE || n == NO_PARTITION || n == NOT_PARTITIONED) {
             run_recover(r, attempt, NULL);
         }
         return false;
     }
-    table_ask(c, t, "SELECT ENGINE, TABLE_ROWS, DATA_LENGTH FROM information_schema.TABLES",
+    table_ask(c, t,
+              "SELECT TABLE_TYPE, ENGINE, TABLE_ROWS, DATA_LENGTH FROM information_schema.TABLES",
               "AND " IS_COMPARED);
-    bool is_listed = r->rows.nrows;
-    t->is_innodb = !strcmp(run_cell(r, 0, "ENGINE"), "InnoDB");
-    t->estimated_rows = strtoull(run_cell(r, 0, "TABLE_ROWS"), NULL, 10);
+    bool is_listed = rows->nrows,
+         is_versioned = !strcmp(run_cell_in(r, rows, 0, "TABLE_TYPE"), "SYSTEM VERSIONED");
+    t->is_innodb = !strcmp(run_cell_in(r, rows, 0, "ENGINE"), "InnoDB");
+    t->estimated_rows = strtoull(run_cell_in(r, rows, 0, "TABLE_ROWS"), NULL, 10);
     t->is_small = t->estimated_rows <= SMALL_ROWS &&
-                  strtoull(run_cell(r, 0, "DATA_LENGTH"), NULL, 10) <= SMALL_BYTES;
-    lossless_describe(r, &c->source, t->database, t->name, &t->exact);
+                  strtoull(run_cell_in(r, rows, 0, "DATA_LENGTH"), NULL, 10) <= SMALL_BYTES;
+    LOCAL_STR(select_columns) = lossless_select_columns(t->database, t->name);
+    pair_share(c, NULL, ON_SOURCE, NULL, "%s", select_columns);
+    lossless_take_columns(r, rows, is_versioned, &t->exact);
     if (!is_listed || !t->exact.n) {
         return run_fail_numbered(r, ERROR_comparison_incomplete, NO_TABLE,
                                  "%s: the definition of %s has changed", c->source.name, t->quoted);
@@ -214,7 +218,6 @@ bool table_describe(struct comparison *c, struct table *t)
         buf_str(&t->from, " FOR SYSTEM_TIME ALL");
     }
     table_make_expressions(c, t);
-    c->worked_s += clock_seconds() - began;
     return run_ok(r);
 }
 

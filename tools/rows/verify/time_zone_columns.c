@@ -69,15 +69,18 @@ static void time_zone_put_of_table(struct run *r, struct server *s, const struct
     }
 }
 
-bool time_zone_put_names(struct run *r, struct server *s, bool with_stored, struct buf *names)
+bool time_zone_put_names(struct run *r, struct server *s, const char *among, bool with_stored,
+                         struct buf *names)
 {
     LOCAL_RESULT(tables);
+    LOCAL_STR(where) = mem_printf("WHERE %s AND TABLE_SCHEMA" IS_USER_SCHEMA,
+                                  among ? among : "TRUE");
+    LOCAL_STR(indexes) = mem_printf(
+        "UNION SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.STATISTICS %s AND EXPRESSION IS NOT NULL",
+        where);
     LOCAL_STR(sql) = mem_printf(
-        "SELECT DISTINCT TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMNS WHERE GENERATION_EXPRESSION <> '' AND TABLE_SCHEMA" IS_USER_SCHEMA
-        "%s ORDER BY 1, 2",
-        s->dialect.has_functional_indexes
-            ? " UNION SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.STATISTICS WHERE EXPRESSION IS NOT NULL"
-            : "");
+        "SELECT DISTINCT TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMNS %s AND GENERATION_EXPRESSION <> '' %s ORDER BY 1, 2",
+        where, s->dialect.has_functional_indexes ? indexes : "");
     s->extra_time += LIST_S;
     server_query(r, s, sql, &tables);
     s->extra_time -= LIST_S;

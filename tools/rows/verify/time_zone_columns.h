@@ -11,8 +11,9 @@
 
 /* Appends "the index on DATABASE.TABLE.COLUMN" for each such VIRTUAL column, and the like for an
  * index on an expression. `with_stored`: also each such STORED column. Each text ends with a NUL.
- */
-bool time_zone_put_names(struct run *r, struct server *s, bool with_stored, struct buf *names);
+ * `among` is a condition on TABLE_SCHEMA and TABLE_NAME; NULL: all tables. */
+bool time_zone_put_names(struct run *r, struct server *s, const char *among, bool with_stored,
+                         struct buf *names);
 /* Is UTC the default time zone of the server's sessions, in winter and in summer? */
 bool time_zone_is_utc(struct run *r, struct server *s);
 /* Do the operating systems of both servers have the same time zone, in winter and in summer? */

@@ -1,7 +1,8 @@
-/* verify.c: runs a pass on each replica, reports what it finds, and records that in the cluster.
+/* verify.c: runs the passes of all replicas at once, each in a task, reports what they find, and
+ * records that in the cluster. The passes share their reads on the source (scan.h).
  *
- * Failure modes: after a source change the pass resumes where it stopped. Any other failure ends
- * the pass of that replica only; the next run continues it. */
+ * Failure modes: after a source change a pass resumes where it stopped. Any other failure ends the
+ * pass of that replica only; the next run continues it. */
 #include "tools/rows/verify/verify.h"
 
 #include "protocol/base/mem.h"
@@ -9,6 +10,8 @@
 #include "tools/common/client/progress.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/procedure/known_servers.h"
+#include "tools/common/procedure/side_run.h"
+#include "tools/rows/verify/lines.h"
 #include "tools/rows/verify/pass.h"
 #include "tools/rows/verify/results.h"
 
@@ -18,28 +21,42 @@
 #include <string.h>
 
 enum {
-    TURN_S = 60,        /* of the leader's verification */
-    SAVE_S = 10,        /* between two writes of an operator's place */
-    CHANGE_S = 60,      /* timeout of a source change */
-    JSON_MAX = 16 << 20 /* bytes, after which differences are only counted */
+    TURN_S = 60,     /* of the leader's verification */
+    SAVE_S = 10,     /* between two writes of an operator's place */
+    CHANGE_S = 60,   /* timeout of a source change */
+    FREE_WORK_S = 1, /* an operator's command does this much work before it keeps the rate */
+    POLL_MS = 20,
+    JSON_MAX = 16 << 20 /* bytes for all replicas, after which differences are only counted */
 };
 
-_Static_assert((int)PASS_PLACE_SIZE <= (int)VERIFY_PLACE_SIZE, "the record must hold a place");
+/* A partial pass may end with a pass over all definitions, whose places begin with this. */
+static const char LAST_PART = '~';
+
+_Static_assert((int)PASS_PLACE_SIZE < (int)VERIFY_PLACE_SIZE, "the record must hold a place");
 
 struct verifying {
-    struct run *r;
     const struct verify_options *options;
+    char address[SERVER_NAME_SIZE];
+    size_t n_replicas; /* of the whole command */
+    struct side_run *side;
+    /* The task's results. `document` is its element of the JSON list. */
+    struct buf document;
+    struct json json;
+    bool has_ended, is_equal;
+    struct failure failure;
+
+    struct run *r; /* of the task */
     struct server replica;
     struct pass pass;
     struct recording rec;
-    char witness_names[SERVERS_MAX][SERVER_NAME_SIZE], *witnesses[SERVERS_MAX];
+    enum verify_need need;
+    char witness_names[PASS_WITNESSES_MAX][SERVER_NAME_SIZE], *witnesses[PASS_WITNESSES_MAX];
     bool is_quiet, is_complete;
-    bool skips_rows;       /* the pass ends at its first place, which is after the definitions */
     char last_object[600]; /* of the last row that differs, unless the source is to blame */
     struct buf tables,
         omissions; /* an omission is '0' or '1' for is_gap, and two texts with NULs */
     uint64_t n_tables, n_rows, n_mismatches, first_bytes;
-    double began, saved_at, first_progress_at;
+    double saved_at, first_progress_at;
 };
 
 /* ---- what a pass reports ---- */
@@ -48,7 +65,7 @@ static void verify_on_mismatch(void *arg, const struct mismatch *m)
 {
     struct verifying *v = arg;
     struct run *r = v->r;
-    if (m->is_row || v->skips_rows || !v->rec.has_all_definitions) { /* count each only once */
+    if (m->is_row || v->pass.skips_rows || !v->rec.has_all_definitions) { /* count each only once */
         mismatch_count(m, &v->rec.ahead);
     }
     if (m->is_row && m->odd != ODD_SOURCE) {
@@ -57,8 +74,8 @@ static void verify_on_mismatch(void *arg, const struct mismatch *m)
     if (!v->is_quiet) {
         v->n_mismatches++;
         mismatch_say(r, m, run_status(r, STATUS_source), v->replica.name);
-        if (r->options.json && r->document.len < JSON_MAX) {
-            mismatch_put_json(&r->json, m);
+        if (r->options.json && v->document.len < JSON_MAX / v->n_replicas) {
+            mismatch_put_json(&v->json, m);
         }
     }
 }
@@ -75,7 +92,8 @@ static void verify_on_omission(void *arg, const struct omission *o)
     if (v->is_quiet) {
         return;
     }
-    run_say(v->r, "  not compared: %s (%s)", o->what, o->why);
+    run_say(v->r, "  not compared%s%s: %s (%s)", v->n_replicas > 1 ? " on " : "",
+            v->n_replicas > 1 ? v->replica.name : "", o->what, o->why);
     if (v->omissions.len < v->omissions.max / 2) {
         buf_u8(&v->omissions, o->is_gap ? '1' : '0');
         buf_str_nul(&v->omissions, o->what);
@@ -98,7 +116,7 @@ static void verify_show_progress(struct verifying *v, const struct pass *pass, d
         snprintf(left, sizeof left, "%s left, ", units_duration_text((uint64_t)seconds).text);
     }
     progress_show(pass->bytes_done, pass->bytes_total, "%s%s", left,
-                  pass->table[0] ? pass->table : "definitions");
+                  pass->table[0] ? pass->table : "accounts");
 }
 
 static bool verify_on_progress(void *arg, const struct pass *pass)
@@ -107,15 +125,13 @@ static bool verify_on_progress(void *arg, const struct pass *pass)
     struct recording *rec = &v->rec;
     bool is_leader = v->r->options.unattended;
     double now = clock_seconds();
-    if (v->skips_rows || !strcmp(rec->pass.place, pass->place)) {
-        return !v->skips_rows;
-    }
     for (const struct differing_object *o = rec->ahead.all; o < rec->ahead.all + rec->ahead.n;
          o++) {
         differing_add(&rec->unsaved, o->name, o->is_table, o->known);
     }
     rec->ahead.n = 0;
-    memcpy(rec->pass.place, pass->place, sizeof pass->place);
+    snprintf(rec->pass.place, sizeof rec->pass.place, "%.*s%s", pass->skips_rows, &LAST_PART,
+             pass->place);
     rec->pass.percent = (uint8_t)(pass->bytes_done < pass->bytes_total
                                       ? 100 * pass->bytes_done / pass->bytes_total
                                   : pass->bytes_total ? 99
@@ -125,10 +141,10 @@ static bool verify_on_progress(void *arg, const struct pass *pass)
         recording_save(rec);
         v->saved_at = now;
     }
-    if (!is_leader) {
+    if (!is_leader && scan_is_first(pass->member)) {
         verify_show_progress(v, pass, now);
     }
-    return run_ok(v->r) && (!is_leader || now < v->began + TURN_S);
+    return run_ok(v->r);
 }
 
 /* ---- one replica ---- */
@@ -154,16 +170,11 @@ static bool verify_open(struct verifying *v, const char *address)
         return run_fail(r, ERROR_other_server, "another server answers at %s", s->name);
     }
     size_t n = 0;
-    bool was_equal = results_was_equal(r, s->server_id);
-    v->pass.independent = 0;
     for (const struct known_server *k = r->servers;
-         k < r->servers + known_servers_count(r) && n < SERVERS_MAX; k++) {
+         k < r->servers + known_servers_count(r) && n < PASS_WITNESSES_MAX; k++) {
         if (k->address[0] && k->server_id != s->server_id && !known_server_is_source(r, k) &&
             k->status.state == STATE_REPLICA && k->status.data == DATA_TRUSTED &&
             !(k->unfinished & UNFINISHED_BUILD)) {
-            if (was_equal || results_was_equal(r, k->server_id)) {
-                v->pass.independent |= 1u << n;
-            }
             v->witnesses[n] = memcpy(v->witness_names[n], k->address, sizeof k->address);
             n++;
         }
@@ -194,10 +205,8 @@ static void verify_choose_turn(struct verifying *v)
     struct known_server k = known_server_find(r, v->replica.server_id);
     results_read(r, k.server_id, &rec->stored, &rec->now);
     struct verify_facts facts = {.status = k.status, .is_candidate = k.candidate, .now = rec->now};
-    enum verify_need need = decide_verification(&rec->stored, &facts);
-    unsigned rate = (unsigned)strtoul(run_setting(r, "verify_rate"), NULL, 10);
-    v->pass.rate = rate ? rate : 1;
-    r->options.wait = TURN_S; /* a lagging replica must not keep the others waiting */
+    enum verify_need need = v->need = decide_verification(&rec->stored, &facts);
+    r->options.wait = TURN_S; /* a lagging replica must not keep the turn from ending */
     rec->kind = need == VERIFY_DIFFERENCES ? LEADER_PARTIAL : LEADER_FULL;
     if (need == VERIFY_DIFFERENCES) {
         results_put_tables(&rec->stored, &v->tables);
@@ -215,8 +224,8 @@ static bool verify_begin(struct verifying *v)
 {
     struct run *r = v->r;
     struct recording *rec = &v->rec;
-    if (r->options.unattended) {
-        verify_choose_turn(v);
+    if (!run_ok(r)) {
+        return false;
     }
     if (verify_may_record(r, &v->replica)) {
         recording_begin(rec, !v->options->restart);
@@ -236,11 +245,18 @@ static bool verify_begin(struct verifying *v)
         const struct differing_object *o = &rec->stored.objects.all[i];
         if (o->found[rec->kind].count) {
             v->n_mismatches += o->found[rec->kind].count;
-            run_say(r, "  %s differs, as found before the interruption", o->name);
+            run_say(r, "  %s differs on %s, as found before the interruption", o->name,
+                    v->replica.name);
         }
     }
     if (rec->pass.gap[0]) {
         verify_on_omission(v, &(struct omission){rec->pass.gap, "before the interruption", true});
+    }
+    struct scan_start start = {rec->pass.place, v->need,
+                               known_server_find(r, v->replica.server_id).candidate};
+    scan_join(v->pass.member, &start, clock_seconds());
+    while (run_check_interrupt(r) && !scan_has_begun(v->pass.member, clock_seconds())) {
+        clock_sleep(POLL_MS);
     }
     return run_ok(r);
 }
@@ -254,11 +270,13 @@ static void verify_continue(struct verifying *v)
     rec->ahead.n = 0;
     rec->pass.is_capped |= pass->max_rows < VERIFY_COUNT_MAX;
     v->is_quiet = r->options.unattended;
-    memcpy(pass->place, rec->pass.place, sizeof pass->place);
+    bool is_in_last_part = rec->pass.place[0] == LAST_PART;
+    snprintf(pass->place, sizeof pass->place, "%.*s", PASS_PLACE_SIZE - 1,
+             rec->pass.place + is_in_last_part);
     pass->tables = rec->tables;
-    v->skips_rows = false;
+    pass->skips_rows = false;
     pass->n_tables = pass->n_rows = 0;
-    pass->is_complete = rec->tables && !rec->tables[0];
+    pass->is_complete = is_in_last_part || (rec->tables && !rec->tables[0]);
     if (!pass->is_complete) {
         pass_run(r, &v->replica, pass);
     }
@@ -266,10 +284,10 @@ static void verify_continue(struct verifying *v)
     v->n_rows += pass->n_rows;
     /* No list of tables covers an account or a routine, so any partial pass rechecks those. */
     if (run_ok(r) && pass->is_complete && rec->has_all_definitions) {
-        v->is_quiet = v->skips_rows = true;
+        v->is_quiet = pass->skips_rows = true;
         pass->tables = NULL;
-        pass->place[0] = 0;
-        pass->is_complete = pass_run(r, &v->replica, pass);
+        pass->place[0] = is_in_last_part ? pass->place[0] : 0;
+        pass_run(r, &v->replica, pass);
     }
     v->is_complete = run_ok(r) && pass->is_complete && recording_finish(rec);
     if (!v->is_complete) {
@@ -308,22 +326,22 @@ static bool verify_report(struct verifying *v, const char *address)
 {
     struct run *r = v->r;
     bool has_gap = v->rec.pass.gap[0];
-    json_open(&r->json, "not_compared", '[');
+    json_open(&v->json, "not_compared", '[');
     for (size_t at = 0; !v->omissions.err && at < v->omissions.len;) {
         const char *what = (char *)v->omissions.data + at + 1, *why = what + strlen(what) + 1;
-        json_open(&r->json, NULL, '{');
-        json_str(&r->json, "what", what);
-        json_str(&r->json, "why", why);
-        json_bool(&r->json, "gap", what[-1] == '1');
-        json_close(&r->json, '}');
+        json_open(&v->json, NULL, '{');
+        json_str(&v->json, "what", what);
+        json_str(&v->json, "why", why);
+        json_bool(&v->json, "gap", what[-1] == '1');
+        json_close(&v->json, '}');
         at += strlen(what) + strlen(why) + 3;
     }
-    json_close(&r->json, ']');
-    json_bool(&r->json, "complete", v->is_complete);
-    json_u64(&r->json, "tables", v->n_tables);
-    json_u64(&r->json, "rows", v->n_rows);
-    json_u64(&r->json, "difference_count", v->n_mismatches);
-    json_str(&r->json, "error", run_ok(r) ? NULL : r->failure.text);
+    json_close(&v->json, ']');
+    json_bool(&v->json, "complete", v->is_complete);
+    json_u64(&v->json, "tables", v->n_tables);
+    json_u64(&v->json, "rows", v->n_rows);
+    json_u64(&v->json, "difference_count", v->n_mismatches);
+    json_str(&v->json, "error", run_ok(r) ? NULL : r->failure.text);
     run_say(r, "%s %s (tables: %" PRIu64 ", rows: %" PRIu64 ", differences: %" PRIu64 ").", address,
             v->n_mismatches ? "differs from the source"
             : has_gap       ? "was not fully compared"
@@ -337,85 +355,191 @@ static bool verify_report(struct verifying *v, const char *address)
     return v->is_complete && !v->n_mismatches && !has_gap;
 }
 
-static bool verify_replica(struct run *r, const struct verify_options *o, const char *address)
+/* A short recheck must not cost the replica its place among the others. */
+static void verify_return_to_full_pass(struct verifying *v)
 {
-    struct verifying v = {
-        .r = r,
-        .options = o,
-        .tables.max = RUN_TEXT_MAX,
-        .omissions.max = 4 * RUN_TEXT_MAX,
-        .began = clock_seconds(),
-        .saved_at = clock_seconds() - 1,
-        .rec = {.r = r,
-                .replica = &v.replica,
-                .kind = o->tables ? OPERATOR_PARTIAL : OPERATOR_FULL,
-                .tables = o->tables},
-        .pass = {.rate = o->rate ? (unsigned)o->rate : PASS_DEFAULT_RATE,
-                 .max_rows = o->max_rows ? (unsigned)o->max_rows : VERIFY_COUNT_MAX,
-                 .arg = &v,
-                 .on_mismatch = verify_on_mismatch,
-                 .on_omission = verify_on_omission,
-                 .on_progress = verify_on_progress}};
+    if (v->is_complete && v->rec.kind == LEADER_PARTIAL &&
+        v->rec.stored.passes[LEADER_FULL].number) {
+        v->rec = (struct recording){.r = v->r, .replica = &v->replica, .kind = LEADER_FULL};
+        v->need = VERIFY_AGAIN;
+        if (verify_begin(v)) {
+            verify_continue(v);
+        }
+    }
+}
+
+/* The leader retries each replica after a pause of its own. A node of version 0.3 does not know
+ * the statement, and goes by the exit status. */
+static void verify_tell_leader(struct verifying *v)
+{
+    struct run *r = v->r;
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    if (run_ok(r) || r->failure.name == ERROR_interrupted) {
+        return;
+    }
+    v->failure = r->failure;
+    LOCAL_STR(line) = mem_printf("%.*s", (int)strcspn(r->failure.text, "\n"), r->failure.text);
+    sql_literal(&sql, "REPORT VERIFICATION OF ", v->address);
+    sql_literal(&sql, " FAILED ", line);
+    struct cleanup cleanup = run_cleanup_begin(r);
+    (void)run_try(r, buf_cstr(&sql));
+    run_cleanup_end(r, &cleanup);
+}
+
+static void verify_replica(struct run *r, void *arg)
+{
+    struct verifying *v = arg;
+    const struct verify_options *o = v->options;
+    const char *address = v->address;
     struct attempt attempt = run_attempt(r);
-    bool continues = verify_open(&v, address) && verify_begin(&v);
-    bool is_resumed = v.rec.pass.place[0];
-    json_open(&r->json, NULL, '{');
-    json_str(&r->json, "server", v.replica.name[0] ? v.replica.name : address);
-    json_open(&r->json, "differences", '[');
+    v->r = v->rec.r = r;
+    if (verify_open(v, address) && r->options.unattended) {
+        verify_choose_turn(v);
+    }
+    bool continues = verify_begin(v), is_resumed = v->rec.pass.place[0];
+    json_open(&v->json, NULL, '{');
+    json_str(&v->json, "server", v->replica.name[0] ? v->replica.name : address);
+    json_open(&v->json, "differences", '[');
     while (continues) {
         uint64_t changes = verify_finished_changes(r);
-        verify_continue(&v);
+        verify_continue(v);
         continues = !run_ok(r) && !r->options.unattended &&
-                    verify_outlast_source(r, attempt, changes) && verify_open(&v, address);
+                    verify_outlast_source(r, attempt, changes) && verify_open(v, address);
     }
-    json_close(&r->json, ']');
-    if (o->tables && !is_resumed && !v.n_tables && !v.n_mismatches && !v.omissions.len) {
-        v.is_complete = run_fail(r, ERROR_no_table, "no table matches %s", o->tables);
+    verify_return_to_full_pass(v);
+    scan_leave(v->pass.member);
+    json_close(&v->json, ']');
+    if (o->tables && !is_resumed && !v->n_tables && !v->n_mismatches && !v->omissions.len) {
+        v->is_complete = run_fail(r, ERROR_no_table, "no table matches %s", o->tables);
     }
-    bool is_equal = verify_report(&v, address);
-    json_close(&r->json, '}');
-    if (!r->options.unattended) {
+    v->is_equal = verify_report(v, address);
+    json_close(&v->json, '}');
+    if (r->options.unattended) {
+        verify_tell_leader(v);
+    } else {
         LOCAL_STR(what) = mem_printf("%s was not verified", address);
         progress_clear();
-        if (v.rec.is_active && v.rec.pass.place[0]) {
+        if (v->rec.is_active && v->rec.pass.place[0]) {
             run_explain(r, "Run the command again for this replica to continue at %u%%.",
-                        v.rec.pass.percent);
+                        v->rec.pass.percent);
         }
         run_recover(r, attempt, what);
     }
-    server_close(&v.replica);
-    buf_free(&v.tables);
-    buf_free(&v.omissions);
-    return is_equal;
+    server_close(&v->replica);
+    v->has_ended = true;
+}
+
+/* ---- all replicas ---- */
+
+static void verify_start(struct run *r, struct verifying *v, const struct verify_options *o,
+                         struct scan_member *member)
+{
+    v->options = o;
+    v->tables.max = RUN_TEXT_MAX;
+    v->omissions.max = 4 * RUN_TEXT_MAX;
+    v->document.max = r->document.max;
+    v->json = (struct json){.b = &v->document, .depth = r->json.depth, .first = true};
+    v->saved_at = clock_seconds() - 1;
+    v->rec = (struct recording){.replica = &v->replica,
+                                .kind = o->tables ? OPERATOR_PARTIAL : OPERATOR_FULL,
+                                .tables = o->tables};
+    v->pass = (struct pass){.member = member,
+                            .max_rows = o->max_rows ? (unsigned)o->max_rows : VERIFY_COUNT_MAX,
+                            .arg = v,
+                            .on_mismatch = verify_on_mismatch,
+                            .on_omission = verify_on_omission,
+                            .on_progress = verify_on_progress};
+    v->side = side_run_start(r, verify_replica, v);
+    if (!v->side) {
+        scan_leave(member);
+    }
+}
+
+/* Waits for the task. A signal reaches it too, and it then stores its place. */
+static void verify_collect(struct run *r, struct verifying *v)
+{
+    while (v->side && !v->has_ended) {
+        clock_sleep(POLL_MS);
+    }
+    const char *element = buf_cstr(&v->document);
+    if (v->side) {
+        json_raw(&r->json, NULL, element + strspn(element, "\n "));
+    }
+    side_run_free(v->side);
+    buf_free(&v->document);
+    buf_free(&v->tables);
+    buf_free(&v->omissions);
+}
+
+static struct scan *verify_new_scan(struct run *r, const struct verify_options *o, size_t n)
+{
+    struct scan_options options = {n, o->rate ? (unsigned)o->rate : PASS_DEFAULT_RATE, FREE_WORK_S,
+                                   0};
+    if (r->options.unattended) {
+        unsigned rate = (unsigned)strtoul(run_setting(r, "verify_rate"), NULL, 10);
+        options = (struct scan_options){n, rate ? rate : 1, 0, TURN_S};
+    }
+    return scan_new(&options, clock_seconds());
+}
+
+/* A failure of one replica is not that of the turn. */
+static void verify_end_turn(struct run *r, const struct verifying *all, size_t n, struct scan *scan)
+{
+    size_t failed = 0;
+    while (failed < n && all[failed].failure.name) {
+        failed++;
+    }
+    /* The next turn would not know that the source is owed a rest. */
+    while (run_check_interrupt(r) && scan_rest_left(scan_member(scan, 0), clock_seconds()) > 0) {
+        clock_sleep(POLL_MS);
+    }
+    if (failed == n && run_ok(r)) {
+        r->failure = all[0].failure;
+    }
 }
 
 bool verify_replicas(struct run *r, const struct verify_options *o)
 {
-    LOCAL_BUF(addresses, RUN_TEXT_MAX); /* each with a NUL */
+    LOCAL_LINES(addresses);
     if (o->tables && !o->tables[0]) {
         return run_fail_usage(r, "verify: --table needs the name of a table");
     }
-    bool is_equal = server_prepare_login(r, o->named) && run_read_cluster(r);
+    /* The leader names only known servers, at which the login is allowed anyway. */
+    bool is_equal = server_prepare_login(r, r->options.unattended ? (struct server_list){.n = 0}
+                                                                  : o->named) &&
+                    run_read_cluster(r);
     for (size_t i = 0; i < o->named.n; i++) {
-        buf_str_nul(&addresses, o->named.addresses[i]);
+        lines_add(&addresses, o->named.addresses[i]);
     }
     for (size_t i = 0; !o->named.n && i < known_servers_count(r); i++) {
         if (r->servers[i].address[0] && !known_server_is_source(r, &r->servers[i])) {
-            buf_str_nul(&addresses, r->servers[i].address);
+            lines_add(&addresses, r->servers[i].address);
         }
     }
-    if (!addresses.len) {
+    if (!addresses.n || !run_ok(r)) {
         return run_fail(r, ERROR_no_replica,
                         "the cluster has no known replicas; name one: holdfast verify HOST");
     }
+    size_t n = addresses.n;
+    struct verifying *all = mem_array(n, sizeof *all);
+    struct scan *scan = verify_new_scan(r, o, n);
     run_hold_signals();
     json_open(&r->json, "servers", '[');
-    for (size_t at = 0; at < addresses.len && run_check_interrupt(r);) {
-        const char *address = (char *)addresses.data + at;
-        is_equal &= verify_replica(r, o, address);
-        at += strlen(address) + 1;
+    for (size_t i = 0; i < n; i++) {
+        snprintf(all[i].address, sizeof all[i].address, "%s", addresses.all[i]);
+        all[i].n_replicas = n;
+        verify_start(r, &all[i], o, scan_member(scan, i));
+    }
+    for (size_t i = 0; i < n; i++) {
+        verify_collect(r, &all[i]);
+        is_equal &= all[i].is_equal;
     }
     json_close(&r->json, ']');
     json_bool(&r->json, "equal", is_equal);
+    if (r->options.unattended) {
+        verify_end_turn(r, all, n, scan);
+    }
+    scan_free(scan);
+    mem_free(all);
     return is_equal || r->options.unattended;
 }

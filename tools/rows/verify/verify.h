@@ -12,7 +12,7 @@ struct verify_options {
 };
 
 /* True: every replica equals the source. A difference does not fail the run. For the leader
- * (--unattended) it does one turn of the background verification, and only a failure gives false.
+ * (--unattended) it does one turn of the background verification, and fails only if all passes do.
  */
 bool verify_replicas(struct run *r, const struct verify_options *options);
 
