@@ -1,6 +1,7 @@
 /* cut_rows.c: writes and reads the list of cut rows. Each row is two length-encoded strings: the
  * body of a TABLE_MAP event, which is empty if it is that of the previous row, and a bitmap of
- * columns followed by their image. */
+ * columns followed by their image. The rows of a table are kept together, because the body is
+ * usually much longer than a key. */
 #include "protocol/binlog/cut_rows.h"
 
 #include "protocol/base/mem.h"
@@ -88,12 +89,35 @@ static void cut_rows_put_row(const struct table_map *map, struct cell *image,
     rows_put_image(row, image, map->n);
 }
 
+/* Returns the offset after the first row of this table in the list. 0: it has none. */
+static size_t cut_rows_find_rows(const struct buf *list, struct span body)
+{
+    enum { ID_BYTES = 6 }; /* the server may give the same table another id */
+    struct cur c = cur_of(list->data, list->len);
+    for (struct span found = {0}, row; cut_rows_next(&c, &found, &row); found.len = 0) {
+        if (found.len == body.len &&
+            !memcmp(found.data + ID_BYTES, body.data + ID_BYTES, body.len - ID_BYTES)) {
+            return list->len - cur_left(&c);
+        }
+    }
+    return 0;
+}
+
 static void cut_rows_append(struct cut_rows *cut, struct cut_table *table, const struct buf *row)
 {
-    buf_lenenc_bytes(&cut->list, table->body.data, cut->current == table ? 0 : table->body.len);
-    buf_lenenc_bytes(&cut->list, row->data, row->len);
-    cut->list.err = cut->list.err ? cut->list.err : row->err;
+    struct buf *list = &cut->list;
+    LOCAL_BUF(entry, CUT_ROWS_BYTES);
+    size_t at = cut->current == table ? cut->current_at : cut_rows_find_rows(list, table->body);
+    buf_lenenc_bytes(&entry, table->body.data, at ? 0 : table->body.len);
+    buf_lenenc_bytes(&entry, row->data, row->len);
+    list->err = list->err ? list->err : row->err ? row->err : entry.err;
+    at = at ? at : list->len;
+    if (buf_extend(list, entry.len)) {
+        memmove(list->data + at + entry.len, list->data + at, list->len - entry.len - at);
+        memcpy(list->data + at, entry.data, entry.len);
+    }
     cut->current = table;
+    cut->current_at = at + entry.len;
     table->has_row = true;
 }
 

@@ -19,7 +19,8 @@ struct cut_rows {
     struct buf list;          /* `err` is set if a transaction is missing in it */
     struct cut_table *tables; /* of the present transaction */
     size_t n_tables;
-    const struct cut_table *current; /* the table of the last row in the list */
+    const struct cut_table *current; /* the table of the row that was added last */
+    size_t current_at;               /* the end of that row in the list */
 };
 
 void cut_rows_free(struct cut_rows *cut);
