@@ -18,7 +18,7 @@
 #define MISSING_ROWS_IMPORTED \
     "is missing GTIDs that the source has imported, and that are in no binlog"
 #define KNOWN_SERVER_FILTERED \
-    "it may be missing changes, because it has replicated only some tables or through another replica, was set to skip changes, may have skipped those with its own server_id, has crashed without durable commits, or has come from a backup"
+    "it may be missing changes, because it has replicated only some tables or through another replica, was set to skip changes, may have skipped those with its own server_id, has crashed without durable commits, has not been fully compared after a failover, or has come from a backup"
 #define OWN_ID_WOULD_SKIP_TEXT \
     "is missing transactions that have its own server_id, and as a replica it would skip them without an error"
 

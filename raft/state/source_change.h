@@ -54,7 +54,7 @@ struct source_change {
      * gtid_find_cut reads. "": nothing was cut. */
     char cut[512];
     /* The tables that the transactions in `cut` changed: a line "database<TAB>table" for each,
-     * or "*" if they are too many. A rejoin compares them on the old and the new source. */
+     * or "*" if they are too many. A rejoin needs their cut rows if there are any. */
     char tables[2048];
 
     /* These stay empty if the source change began at LEVEL_PREVIOUS. */

@@ -482,7 +482,7 @@ static void rewind_cut(struct rewind *w)
     LOCAL_BUF(sql, TEXT_MAX);
     tail_print_gtids(&w->tail, &gtids);
     sql_literal(&sql, "CUT ", buf_cstr(&gtids));
-    /* The rejoin needs the tables only if the rows cannot be stored. "*" means all tables. */
+    /* The tables tell the rejoin that rows were cut. "*" stands for too many, or unknown ones. */
     sql_literal(&sql, " TABLES ",
                 w->tail.tables_unknown || w->tail.tables.len > TABLES_MAX
                     ? "*"

@@ -3,7 +3,8 @@
  *
  * Happy path: the server has no transaction that the cluster is missing, or only harmless ones. It
  * replicates until it has caught up. Then its data is compared with the source's (compare.h): after
- * a crash, equal GTIDs do not prove equal tables. Only then may clients connect.
+ * a crash, equal GTIDs do not prove equal tables. Only then may clients connect. If that comparison
+ * would load the source too much, the server rejoins as a suspect, and a verification finishes it.
  *
  * With --allow-errant the server may also have local writes, which an operator has reverted. All
  * its data is compared then, and their GTIDs are accepted only afterwards.
@@ -43,6 +44,8 @@
 #define MSG_TABLES_DIFFER \
     "%s has transactions that %s (%s), so its tables differ from the source's.\n" \
     "holdfast check %s lists them. Rebuild it after you have saved what you need: holdfast replica add %s --replace"
+#define MSG_SUSPECT \
+    "%s is a replica of %s. It is suspect, because %s. It is neither a candidate nor a donor until %s has compared it with the source."
 /* clang-format on */
 
 enum {
@@ -168,9 +171,10 @@ struct rejoining {
     enum compare_scope scope;
     struct recording recording;
     const struct gtid_set *errant; /* to accept if the data is equal; NULL: none */
-    bool may_be_restored; /* from a backup; it then gets the mark `filtered` (missing_rows.h) */
-    bool is_filtered;     /* it has that mark, and this run is to remove it */
-    bool differs;         /* the run has failed, and trying again will not help */
+    bool may_be_restored;   /* from a backup; it then gets the mark `filtered` (missing_rows.h) */
+    bool is_filtered;       /* it has that mark, and this run is to remove it */
+    const char *unfinished; /* see struct compare_verdict */
+    bool differs;           /* the run has failed, and trying again will not help */
 };
 
 static void rejoin_check_cluster(struct run *r, const struct server *s)
@@ -352,9 +356,15 @@ static void rejoin_compare(struct rejoining *j, const struct change *change)
     } else if (j->scope != COMPARE_NOTHING) {
         results_read(r, j->s->server_id, &rec->stored, &rec->now);
     }
+    struct compare_verdict verdict;
     compare_with_source(
         r, j->s, &(struct compare_request){j->scope, change, &rec->stored.objects, &rec->ahead},
-        &j->differs);
+        &verdict);
+    j->differs = verdict.is_final;
+    j->unfinished = verdict.unfinished;
+    if (j->unfinished) {
+        known_server_suspect(r, j->s->server_id);
+    }
     /* The same accident on two replicas would outvote the source. */
     for (size_t i = 0; j->errant && i < rec->ahead.n; i++) {
         if (differing_match(&rec->ahead.all[i]) != MATCH_DIFFERS) {
@@ -375,7 +385,7 @@ static void rejoin_compare(struct rejoining *j, const struct change *change)
         if (j->scope != COMPARE_ALL) {
             rec->kind = OPERATOR_PARTIAL;
             rec->tables = "";
-            rec->is_rejoin = true;
+            rec->is_rejoin = !j->unfinished;
             recording_begin(rec, false);
         }
         recording_save(rec);
@@ -509,7 +519,11 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
             "remove the semi-sync lines from the configuration file of %s. Otherwise its replication waits for ACKs after its next start",
             s->name);
     }
-    if (keeps_source) {
+    if (j.unfinished) {
+        run_done(r, MSG_SUSPECT, s->name, s->source, j.unfinished,
+                 j.known.candidate && results_come_automatically(r) ? "the leader"
+                                                                    : "holdfast verify");
+    } else if (keeps_source) {
         run_done(r, "%s was checked after a restart or an interrupted source change.", s->name);
     } else if (s->delay) {
         run_done(

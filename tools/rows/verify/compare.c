@@ -10,6 +10,9 @@
  * Happy path: check the tables that are not crash-safe, and compare what the scope names, at full
  * speed. Everything else is left to holdfast verify.
  *
+ * The source has usually just been promoted, and its cache is cold. So what would take a scan of
+ * all its tables, or of a large one, is left to holdfast verify too, and the caller is told.
+ *
  * Failure modes: see compare_with_source. */
 #include "tools/rows/verify/compare.h"
 
@@ -18,10 +21,15 @@
 #include "tools/common/mysqld/replication.h"
 #include "tools/rows/verify/compare_impl.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-enum { SHOWN_MISMATCHES = 10 };
+enum {
+    SHOWN_MISMATCHES = 10,
+    SEARCHED_TABLES = 1000, /* a server with more is not searched for DDL that was never logged */
+    SEARCH_WORK_S = 5       /* of the source, after which that search ends */
+};
 
 #define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
 
@@ -82,7 +90,9 @@ struct proof {
     struct pass pass;
     struct comparison c;
     struct lines omitted;
-    char *differing, *gap; /* the first of each; NULL: none */
+    char *differing, *gap;  /* the first of each; NULL: none */
+    const char *unfinished; /* see struct compare_verdict */
+    double search_until;    /* in scan_work */
     unsigned n_mismatches;
     bool is_corrupt;
 };
@@ -148,16 +158,14 @@ static void proof_say_equal(struct comparison *c, const struct table *t, const c
 
 /* ---- the steps ---- */
 
-/* Calls `visit` for each row of a statement on the replica that lists tables or partitions. */
-static void proof_each_table(struct proof *p, const char *sql,
+/* Calls `visit` for each row of a list of tables or partitions. */
+static void proof_each_table(struct proof *p, const struct result *list,
                              void (*visit)(struct proof *p, struct table *t))
 {
-    LOCAL_RESULT(list);
-    server_query(p->r, p->replica, sql, &list);
-    for (size_t i = 0; i < list.nrows && run_ok(p->r) && !p->differing; i++) {
+    for (size_t i = 0; i < list->nrows && run_ok(p->r) && !p->differing; i++) {
         LOCAL_TABLE(t);
-        table_init(&t, run_cell_in(p->r, &list, i, "TABLE_SCHEMA"),
-                   run_cell_in(p->r, &list, i, "TABLE_NAME"), result_get(&list, i, "part"));
+        table_init(&t, run_cell_in(p->r, list, i, "TABLE_SCHEMA"),
+                   run_cell_in(p->r, list, i, "TABLE_NAME"), result_get(list, i, "part"));
         visit(p, &t);
     }
 }
@@ -190,81 +198,95 @@ static void proof_compare_table(struct proof *p, struct table *t)
     pass_compare_table(&p->c, t);
 }
 
+/* ---- the search for DDL that was never logged ---- */
+
+static bool proof_search_continues(struct proof *p)
+{
+    if (!p->unfinished && scan_work(p->pass.member) > p->search_until) {
+        p->unfinished = "the search for DDL that the crash may have left unlogged takes too long";
+    }
+    return pair_continues(&p->c) && !p->unfinished;
+}
+
 static bool proof_first_rows_step(struct comparison *c, struct table *t, void *arg)
 {
-    (void)arg;
+    struct proof *p = arg;
     if (t->n_key) {
         ranges_compare_first_rows(c, t);
-    } else if (!keyless_first_rows_agree(c, t)) {
+    } else if (keyless_first_rows_agree(c, t)) {
+        return true;
+    } else if (t->is_small) {
         keyless_compare(c, t);
+    } else {
+        p->unfinished = "a large table without a key would have to be scanned";
     }
     return true;
 }
 
 static void proof_compare_first_rows(struct proof *p, struct table *t)
 {
-    pass_run_steps(&p->c, t, proof_first_rows_step, NULL);
+    if (proof_search_continues(p)) {
+        pass_run_steps(&p->c, t, proof_first_rows_step, p);
+        pair_rest(&p->c);
+    }
 }
 
-static void proof_compare_definitions(struct proof *p)
+static void proof_search_batch(struct proof *p, const struct batch *b)
+{
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
+    LOCAL_RESULT(parts);
+    definitions_compare_batch(&p->c, b, false);
+    buf_str(
+        &sql,
+        "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(SUBPARTITION_NAME, PARTITION_NAME) AS part FROM information_schema.PARTITIONS WHERE ");
+    if (batch_put_condition(b, BATCH_INNODB, "TABLE_SCHEMA", "TABLE_NAME", &sql)) {
+        server_query(p->r, p->replica, buf_cstr(&sql), &parts);
+        proof_each_table(p, &parts, proof_compare_first_rows);
+    }
+}
+
+static void proof_search_unlogged_ddl(struct proof *p)
 {
     LOCAL_LINES(schemas);
+    const char *tables = server_value(
+        p->r, p->replica,
+        "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA" IS_USER_SCHEMA);
+    if (strtoull(tables, NULL, 10) > SEARCHED_TABLES) {
+        p->unfinished =
+            "it has too many tables to search them for DDL that the crash may have left unlogged";
+        return;
+    }
+    p->search_until = scan_work(p->pass.member) + SEARCH_WORK_S;
     definitions_compare_server(&p->c);
     batch_list_schemas(&p->c, &schemas);
-    for (size_t i = 0; i < schemas.n && pair_continues(&p->c); i++) {
+    for (size_t i = 0; i < schemas.n && proof_search_continues(p); i++) {
         LOCAL_LINES(names);
         struct batch b;
         batch_list_names(&p->c, schemas.all[i], &names);
-        for (size_t first = 0;
-             (!first || first < names.n) && batch_read(&p->c, schemas.all[i], &names, first, &b);
+        for (size_t first = 0; (!first || first < names.n) && proof_search_continues(p) &&
+                               batch_read(&p->c, schemas.all[i], &names, first, &b);
              first += BATCH_TABLES) {
-            definitions_compare_batch(&p->c, &b, false);
+            proof_search_batch(p, &b);
         }
     }
 }
 
-/* `tables`: see struct change. */
-static void proof_compare_old_source(struct proof *p, uint64_t change, char *tables)
-{
-    if (tables[0] && !cut_compare(&p->c, change)) {
-        if (!strcmp(tables, "*")) {
-            proof_each_table(p,
-                             "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND NOT " IS_UNSAFE,
-                             proof_compare_table);
-        }
-        for (char *line; (line = strsep(&tables, "\n")) && strchr(line, '\t');) {
-            LOCAL_TABLE(t);
-            const char *database = strsep(&line, "\t");
-            table_init(&t, database, line, NULL);
-            pass_compare_table(&p->c, &t);
-        }
-    }
-    if (!p->replica->dialect.has_atomic_ddl) {
-        proof_compare_definitions(p);
-        proof_each_table(
-            p,
-            "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(SUBPARTITION_NAME, PARTITION_NAME) AS part FROM information_schema.PARTITIONS JOIN (SELECT DISTINCT TABLE_SCHEMA AS s, TABLE_NAME AS t " USER_TABLES
-            " AND NOT " IS_UNSAFE
-            ") u ON s = TABLE_SCHEMA AND t = TABLE_NAME WHERE TABLE_SCHEMA" IS_USER_SCHEMA,
-            proof_compare_first_rows);
-    }
-}
+/* ---- the comparison ---- */
 
 static void proof_run(struct proof *p, enum compare_scope scope, const struct change *replaced)
 {
-    static const char list_unsafe[] = "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES
-                                      " AND " IS_UNSAFE;
     struct run *r = p->r;
     struct server *s = p->replica;
     uint64_t change = replaced ? replaced->number : 0;
-    LOCAL_STR(tables) = mem_str(replaced ? replaced->tables : "");
+    bool has_cut_rows = replaced && replaced->tables[0];
+    LOCAL_RESULT(unsafe);
 
     server_ask(r, s, "SET SESSION sql_log_bin = OFF"); /* see pair_open */
     compare_check_privileges(r, s, scope);
-    proof_each_table(p, list_unsafe, proof_check_table);
+    compare_list_unsafe_tables(r, s, &unsafe);
+    proof_each_table(p, &unsafe, proof_check_table);
     /* A replica with a delay or with filters is meant to differ from the source. */
-    if (!run_ok(r) || (scope == COMPARE_AFTER_CRASH &&
-                       (s->delay || s->filters || !compare_has_unsafe_tables(r, s)))) {
+    if (!run_ok(r) || (scope == COMPARE_AFTER_CRASH && (s->delay || s->filters || !unsafe.nrows))) {
         return;
     }
     run_say(r, "Compare %s with the source:", s->name);
@@ -277,13 +299,16 @@ static void proof_run(struct proof *p, enum compare_scope scope, const struct ch
     if (run_ok(r) && scope >= COMPARE_OLD_SOURCE) {
         definitions_compare_prepared_xa(&p->c);
     }
-    if (run_ok(r) && scope == COMPARE_OLD_SOURCE) {
-        proof_compare_old_source(p, change, tables);
+    if (run_ok(r) && scope == COMPARE_OLD_SOURCE && has_cut_rows) {
+        p->unfinished = cut_compare(&p->c, change);
+    }
+    if (run_ok(r) && scope == COMPARE_OLD_SOURCE && !p->unfinished && !s->dialect.has_atomic_ddl) {
+        proof_search_unlogged_ddl(p);
     }
     if (run_ok(r) && scope == COMPARE_ALL) {
         pass_compare_all(&p->c);
     } else {
-        proof_each_table(p, list_unsafe, proof_compare_table);
+        proof_each_table(p, &unsafe, proof_compare_table);
     }
     progress_clear();
     pair_close(&p->c);
@@ -318,7 +343,7 @@ static bool proof_conclude(struct proof *p)
 }
 
 bool compare_with_source(struct run *r, struct server *s, const struct compare_request *request,
-                         bool *is_final)
+                         struct compare_verdict *verdict)
 {
     struct proof *p = MEM_NEW(struct proof, .r = r, .replica = s, .request = request);
     struct scan *scan = scan_new(&(struct scan_options){.members = 1, .rate = 100},
@@ -341,7 +366,7 @@ bool compare_with_source(struct run *r, struct server *s, const struct compare_r
         json_str(&r->json, NULL, p->omitted.all[i]);
     }
     json_close(&r->json, ']');
-    *is_final = proof_conclude(p);
+    *verdict = (struct compare_verdict){proof_conclude(p), p->unfinished};
     scan_free(scan);
     lines_free(&p->omitted);
     mem_free(p->differing);

@@ -13,7 +13,8 @@ enum compare_scope {
      * full checksum. Without such a table, the source is not needed. */
     COMPARE_AFTER_CRASH,
     /* A source that a failover has replaced: also the rows of its cut tail, and the prepared XA
-     * transactions. On MariaDB and MySQL 5.7 also the catalog, and the first rows of each table. */
+     * transactions. On MariaDB and MySQL 5.7 also the catalog, and the first rows of each table.
+     * This is the only scope that may be left unfinished. */
     COMPARE_OLD_SOURCE,
     COMPARE_ALL /* also every row of every table, and the catalog */
 };
@@ -26,18 +27,25 @@ struct compare_request {
     struct differing_objects *found; /* gets the differences to record */
 };
 
+struct compare_verdict {
+    /* The run has failed, and trying again will not help. Either the server differs, and its
+     * replication is stopped, or an operator has to confirm that a large table is locked. After any
+     * other failure nothing is known, and a later try may succeed. */
+    bool is_final;
+    /* Why a part of the scope was left out to spare the source; NULL: none was. The caller must
+     * then mark the server as suspect. */
+    const char *unfinished;
+};
+
 /* Compares a server (server_open) that replicates and has caught up. Needs run_read_cluster.
  * The function reads r->changes again.
  *
- * True: the server equals the source, and replicates. Otherwise the run has failed:
- * - *is_final: trying again will not help. Either the server differs, and its replication is
- *   stopped, or an operator has to confirm that a large table is locked.
- * - not *is_final: nothing is known, and a later try may succeed.
+ * True: nothing was found against the server, and it replicates. Otherwise the run has failed.
  *
  * Adds the lists `equal_tables` and `not_compared` to r->json. Leaves sql_log_bin off in the
  * server's session. */
 bool compare_with_source(struct run *r, struct server *s, const struct compare_request *request,
-                         bool *is_final);
+                         struct compare_verdict *verdict);
 
 /* Does COMPARE_AFTER_CRASH have anything to do on this server? Opens no table. Fails if our
  * account does not see all tables. */

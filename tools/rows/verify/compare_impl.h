@@ -303,9 +303,9 @@ void definitions_compare_batch(struct comparison *c, const struct batch *b, bool
 
 /* ---- cut.c ---- */
 
-/* Compares the rows that were cut after this source change. False: not all of them, because the
- * cluster has no list of them, or because some are in a large table without a usable key. */
-bool cut_compare(struct comparison *c, uint64_t change);
+/* Compares the rows that were cut after this source change. Returns why it has left some of them
+ * out, or NULL. */
+const char *cut_compare(struct comparison *c, uint64_t change);
 
 /* ---- pass.c ---- */
 

@@ -11,6 +11,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#define MSG_SUSPECT "After its rejoin, this server will be suspect until it has been verified"
+
 enum { STORED_MAX = CUT_PARTS * CUT_PART_BYTES };
 
 static void cut_store_part(struct run *r, uint32_t server_id, size_t part, const char *hex)
@@ -23,6 +25,8 @@ void cut_store(struct run *r, const struct change *change, const struct buf *lis
     LOCAL_BUF(stored, STORED_MAX);
     char hex[2 * CUT_PART_BYTES + 1];
     if (list->err) {
+        report_warn("the cut rows do not fit into the cluster's list of %d bytes. " MSG_SUSPECT,
+                    CUT_ROWS_BYTES);
         return;
     }
     buf_u64(&stored, change->number);
@@ -34,7 +38,7 @@ void cut_store(struct run *r, const struct change *change, const struct buf *lis
                   stored.len - at < CUT_PART_BYTES ? stored.len - at : CUT_PART_BYTES);
         cut_store_part(r, change->server_id, at / CUT_PART_BYTES, hex);
     }
-    run_recover(r, attempt, "the rejoin will compare whole tables");
+    run_recover(r, attempt, "the cut rows were not stored. " MSG_SUSPECT);
 }
 
 void cut_erase(struct run *r, uint32_t server_id)
@@ -89,25 +93,38 @@ struct cut_table_work {
     bool has_keys; /* false: the table has no usable index, or was altered since */
 };
 
+/* Adds the keys of the rows that the list has for one TABLE_MAP event. `list` is after the first of
+ * them, which is `row`. False: a key is unknown. */
+static bool cut_add_keys(struct table *t, struct table_map *map, struct cur list, struct span row,
+                         struct lines *keys)
+{
+    LOCAL_BUF(key, RUN_TEXT_MAX);
+    struct cell *cells = mem_array(map->n + 1, sizeof *cells);
+    struct span next_body = {0};
+    bool is_known = !schema_describe(&t->schema, map, NULL);
+    do {
+        is_known = is_known && cut_rows_read(row, map, cells) &&
+                   table_logged_key(t, map, cells, cells, &key);
+        lines_add(keys, buf_cstr(&key));
+    } while (is_known && cut_rows_next(&list, &next_body, &row) && !next_body.len);
+    mem_free(cells);
+    return is_known;
+}
+
 static bool cut_step(struct comparison *c, struct table *t, void *arg)
 {
     struct cut_table_work *work = arg;
     struct cur list = cur_of(work->list.data, work->list.len);
-    struct table_map map;
     LOCAL_LINES(keys);
-    LOCAL_BUF(key, RUN_TEXT_MAX);
     work->has_keys = table_read_relations(c, t);
-    for (struct span body = {0}, row;
-         work->has_keys && cut_rows_next(&list, &body, &row) &&
-         !table_map_read_body(c->source.dialect.flavour, body, &map, NULL);
-         table_map_free(&map)) {
-        if (!strcmp(map.db, t->database) && !strcmp(map.table, t->name)) {
-            struct cell *cells = mem_array(map.n + 1, sizeof *cells);
-            work->has_keys = !schema_describe(&t->schema, &map, NULL) &&
-                             cut_rows_read(row, &map, cells) &&
-                             table_logged_key(t, &map, cells, cells, &key);
-            lines_add(&keys, buf_cstr(&key));
-            mem_free(cells);
+    for (struct span body = {0}, row; work->has_keys && cut_rows_next(&list, &body, &row);
+         body.len = 0) {
+        struct table_map map;
+        if (body.len && !table_map_read_body(c->source.dialect.flavour, body, &map, NULL)) {
+            if (!strcmp(map.db, t->database) && !strcmp(map.table, t->name)) {
+                work->has_keys = cut_add_keys(t, &map, list, row, &keys);
+            }
+            table_map_free(&map);
         }
     }
     if (work->has_keys) {
@@ -116,14 +133,15 @@ static bool cut_step(struct comparison *c, struct table *t, void *arg)
     return true;
 }
 
-bool cut_compare(struct comparison *c, uint64_t change)
+const char *cut_compare(struct comparison *c, uint64_t change)
 {
     LOCAL_BUF(stored, STORED_MAX);
     LOCAL_LINES(tables);
     struct span list;
+    const char *unfinished = NULL;
     if (!cut_load(c->r, c->servers[REPLICA]->server_id, change, &stored, &list) ||
         !cut_list_tables(c->source.dialect.flavour, list, &tables)) {
-        return false;
+        return "the cluster has no complete list of the rows that its rewind has cut";
     }
     for (size_t i = 0; i < tables.n; i++) {
         LOCAL_TABLE(t);
@@ -132,11 +150,13 @@ bool cut_compare(struct comparison *c, uint64_t change)
         const char *database = strsep(&name, "\t");
         table_init(&t, database, name, NULL);
         pass_run_steps(c, &t, cut_step, &work);
-        if (!work.has_keys) {
+        if (!work.has_keys && t.exact.n && !t.is_small) {
+            unfinished = "its rewind has cut rows of a large table, and their keys are unknown";
+        } else if (!work.has_keys) {
             pass_compare_table(c, &t);
         } else if (pair_continues(c) && !t.n_mismatches && !t.is_incomplete) {
             c->on_equal(c, &t, "the cut rows");
         }
     }
-    return true;
+    return unfinished;
 }

@@ -1,6 +1,6 @@
 /* cut.h: carries the list of cut rows (protocol/binlog/cut_rows.h) from the gate to the rejoin,
- * through the cluster. Without the list, the rejoin compares the
- * whole tables. So these functions never fail the run. */
+ * through the cluster. Without the list, the server is suspect after its rejoin. So
+ * these functions never fail the run. */
 #ifndef HOLDFAST_TOOLS_ROWS_VERIFY_CUT_H
 #define HOLDFAST_TOOLS_ROWS_VERIFY_CUT_H
 
