@@ -173,16 +173,27 @@ void verifier_ended(struct control *control, bool ok, const char *error)
 static void verifier_find_stall(const struct control *control, const struct record_server *s,
                                 const struct verification *v, struct problem_list *list)
 {
+    const struct stored_pass *pass = &v->passes[LEADER_FULL];
+    uint64_t now = env_wall(control->loop) / 1000000;
+    if (!verifier_is_on(control)) {
+        return;
+    }
     /* One gap may be due to DDL, and another one to a difference, which has its own problem. */
-    bool gap_matters =
-        !v->objects.n && env_wall(control->loop) / 1000000 > v->covered_at + GAP_S &&
-        !state_policy(cluster_state(control->cluster)).waived.has[CHECK_large_non_innodb];
-    const char *why = gap_matters ? v->gap : "";
-    if (why[0] && verifier_is_on(control)) {
+    if (v->gap[0] && !v->objects.n && now > v->covered_at + GAP_S &&
+        !state_policy(cluster_state(control->cluster)).waived.has[CHECK_large_non_innodb]) {
         problem_advise(problem_add(list, PROBLEM_verification_stalled, s->address,
-                                   "%s cannot be fully verified: %s", s->address, why),
+                                   "%s cannot be fully verified: %s", s->address, v->gap),
                        "Remove the cause. To see the details", "holdfast verify %s --db-user USER",
                        s->address);
+    } else if (verification_is_too_slow(v, now) && verifier_need(control, s, 0)) {
+        problem_advise(
+            problem_add(
+                list, PROBLEM_verification_stalled, s->address,
+                "the verification of %s has reached %u%% in %s, so it will take more than %d days",
+                s->address, pass->percent, units_duration_text(now - pass->began_at).text,
+                VERIFY_SLOWEST_DAYS),
+            "If the replica often lags or stops, correct that. Otherwise raise the rate",
+            "holdfast setting set verify_rate=PERCENT");
     }
 }
 

@@ -29,7 +29,7 @@ static const char *unless_empty(const char *text)
 static void end_row(struct table *table)
 {
     TABLE_10(table, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
-    TABLE_3(table, NULL, NULL, NULL);
+    TABLE_4(table, NULL, NULL, NULL, NULL);
 }
 
 static void put_source(const struct tree *t)
@@ -110,6 +110,7 @@ static void put_replica(const struct tree *t, const struct record_server *s, siz
                has_row ? table_cell(connections, row, AT_LOCAL_REPLICA_Unsent_bytes, NULL) : NULL);
     table_text(t->table, unless_empty(seen->error));
     sql_put_verification(t->table, t->control, s->server_id);
+    sql_put_verify_seconds(t->table, t->control, s->server_id);
 }
 
 /* Prefers a connection that is alive. */

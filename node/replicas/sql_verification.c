@@ -10,14 +10,21 @@ void sql_put_verification(struct table *table, const struct control *control, ui
 {
     const struct state *state = cluster_state(control->cluster);
     const struct verification *v = verifications_get(state, server_id);
-    const struct stored_pass *pass =
-        &v->passes[v->passes[LEADER_FULL].number ? LEADER_FULL : OPERATOR_FULL];
+    const struct stored_pass *pass = verification_full_pass(v);
     uint64_t now = env_wall(control->loop) / 1000000, at = verification_time(v);
     table_text(table, server_id == servers_source_id(state)
                           ? NULL
                           : SERVER_MATCH_NAMES[verification_match(v)]);
     table_number_if(table, at, now > at ? now - at : 0);
     table_number_if(table, pass->number, pass->percent);
+}
+
+void sql_put_verify_seconds(struct table *table, const struct control *control, uint32_t server_id)
+{
+    int64_t seconds =
+        verification_duration(verifications_get(cluster_state(control->cluster), server_id),
+                              env_wall(control->loop) / 1000000);
+    table_number_if(table, seconds >= 0, (uint64_t)seconds);
 }
 
 void sql_show_verification(struct sql_call *call)

@@ -8,5 +8,6 @@ enum { VERIFIER_REPLICAS_MAX = 256 };
 
 /* Appends the cells for MATCH_COLUMNS. */
 void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id);
+void sql_put_verify_seconds(struct table *table, const struct control *control, uint32_t server_id);
 
 #endif

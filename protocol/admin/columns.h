@@ -189,7 +189,8 @@
     C(a, Kind, TEXT) C(a, Id, NUMBER) C(a, Address, TEXT) C(a, Role, TEXT) C(a, State, TEXT) \
     C(a, Version, TEXT) C(a, Node, NUMBER) C(a, Upstream, TEXT) C(a, Known, TEXT) \
     C(a, Candidate, TEXT) C(a, Replication, TEXT) C(a, Lag_seconds, NUMBER) C(a, Lag_exact, TEXT) \
-    C(a, Delay_seconds, NUMBER) C(a, Unsent_bytes, NUMBER) C(a, Error, TEXT) MATCH_COLUMNS(C, a)
+    C(a, Delay_seconds, NUMBER) C(a, Unsent_bytes, NUMBER) C(a, Error, TEXT) MATCH_COLUMNS(C, a) \
+    O(a, Verify_seconds, NUMBER)
 #define COLUMNS_OF_UPLOADER(C, O, a) \
     C(a, Node, NUMBER) C(a, State, TEXT) C(a, Last_error, TEXT) C(a, Up, TEXT) \
     C(a, Trial, NUMBER) C(a, Trial_step, NUMBER) C(a, Trial_error, TEXT) C(a, Key_id, TEXT) \

@@ -97,7 +97,7 @@ enum problem_scope {
     K(server_condition, OTHER, CLUSTER, 90, "a database server fails a check for a safe failover") \
     K(source_differs, OTHER, CLUSTER, 0, "the source's data differs from a replica's, and the log or another replica agrees with that replica") \
     K(replica_differs, OTHER, CLUSTER, 0, "a replica's data differs from the source's, so it is not promoted automatically") \
-    K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica has to omit a table") \
+    K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica hardly advances, or has to omit a table") \
     K(replica_stopped, OTHER, CLUSTER, 90, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \
     K(replica_stranded, OTHER, CLUSTER, 10, "a node is gone, and its replicas have not moved to another one") \
     K(risky_setting, OTHER, SOURCE, 15, "a source setting is risky, although commits are protected") \

@@ -100,6 +100,30 @@ uint64_t verification_time(const struct verification *v)
     return verification_match(v) == MATCH_DIFFERS ? 0 : v->covered_at;
 }
 
+const struct stored_pass *verification_full_pass(const struct verification *v)
+{
+    return &v->passes[v->passes[LEADER_FULL].number ? LEADER_FULL : OPERATOR_FULL];
+}
+
+int64_t verification_duration(const struct verification *v, uint64_t now)
+{
+    const struct stored_pass *pass = verification_full_pass(v);
+    /* After a pass with a gap, the two times belong to different passes. */
+    if (v->covered_at && v->finished_at >= v->covered_at && !v->gap[0]) {
+        return (int64_t)(v->finished_at - v->covered_at);
+    }
+    return pass->number && pass->percent && now >= pass->began_at
+               ? (int64_t)((now - pass->began_at) * 100 / pass->percent)
+               : -1;
+}
+
+bool verification_is_too_slow(const struct verification *v, uint64_t now)
+{
+    const struct stored_pass *pass = &v->passes[LEADER_FULL];
+    return pass->number &&
+           now > pass->began_at + (pass->percent + 1ULL) * VERIFY_SLOWEST_DAYS * 86400 / 100;
+}
+
 bool verification_has_conclusive_pass(const struct verification *v)
 {
     return v->covered_at || v->passes[LEADER_FULL].is_conclusive ||

@@ -14,6 +14,7 @@
 enum {
     VERIFY_PLACE_SIZE = 1024,
     VERIFY_OBJECTS_MAX = 16,
+    VERIFY_SLOWEST_DAYS = 30,
     VERIFY_COUNT_MAX = 1000 /* differing rows that are counted for one table */
 };
 
@@ -96,6 +97,13 @@ enum server_match differing_match(const struct differing_object *o);
 bool verification_casts_doubt(const struct verification *v, uint64_t copied_at);
 /* When did the last pass begin that found the replica fit? 0: never, or it differs now. */
 uint64_t verification_time(const struct verification *v);
+/* The leader's full pass if one is under way, and otherwise the operator's. */
+const struct stored_pass *verification_full_pass(const struct verification *v);
+/* The seconds that the last full pass took. Before the first one has ended, an estimate from the
+ * pass under way. -1: unknown. */
+int64_t verification_duration(const struct verification *v, uint64_t now);
+/* Will the leader's pass take more than VERIFY_SLOWEST_DAYS at its pace so far? */
+bool verification_is_too_slow(const struct verification *v, uint64_t now);
 /* Is there a conclusive pass, finished or not, that a new doubt would have to invalidate? */
 bool verification_has_conclusive_pass(const struct verification *v);
 /* Appends the names of a few objects with this result; SERVER_MATCHES: with any. */

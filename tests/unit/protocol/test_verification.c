@@ -148,6 +148,24 @@ static void a_priority_outranks_a_verification(void)
     UNIT_TRUE(promotion_rank(unverified, 0) > promotion_rank(newer, UINT32_MAX));
 }
 
+static void the_duration_of_a_pass_is_measured_or_estimated(void)
+{
+    enum { HOUR = 3600 };
+    struct verification v = {.clock = 1};
+    UNIT_INT(verification_duration(&v, 1000), -1);
+    verification_begin(&v, LEADER_FULL,
+                       &(struct stored_pass){.began_at = 1000, .is_conclusive = true});
+    UNIT_INT(verification_duration(&v, 2000), -1);
+    UNIT_TRUE(!verification_is_too_slow(&v, 1000 + 7 * HOUR));
+    UNIT_TRUE(verification_is_too_slow(&v, 1000 + 8 * HOUR));
+    v.passes[LEADER_FULL].percent = 25;
+    UNIT_INT(verification_duration(&v, 1000 + 24 * HOUR), 96 * HOUR);
+    UNIT_TRUE(!verification_is_too_slow(&v, 1000 + 24 * HOUR));
+    verification_finish(&v, LEADER_FULL, 0, 1000 + 90 * HOUR);
+    UNIT_INT(verification_duration(&v, 1000 + 900 * HOUR), 90 * HOUR);
+    UNIT_TRUE(!verification_is_too_slow(&v, 1000 + 900 * HOUR));
+}
+
 static void the_leader_rests_between_passes(void)
 {
     struct verification v = {0};
@@ -175,4 +193,5 @@ UNIT_MAIN("verification", UNIT_TEST(a_partial_pass_completes_a_full_one),
           UNIT_TEST(a_source_change_turns_a_difference_around),
           UNIT_TEST(only_an_unexcused_difference_prevents_a_promotion),
           UNIT_TEST(a_priority_outranks_a_verification),
+          UNIT_TEST(the_duration_of_a_pass_is_measured_or_estimated),
           UNIT_TEST(the_leader_rests_between_passes))
