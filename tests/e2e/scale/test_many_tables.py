@@ -2,7 +2,6 @@
 
 bench_many_tables.py measures the same at full size.
 """
-import collections
 import os
 import re
 import signal
@@ -71,6 +70,9 @@ def test_the_catalog_is_read_in_batches_and_once_for_all_replicas(world):
     topology = Topology(world)
     source, wrong = topology.source, topology.third
     source.sql("CREATE DATABASE gone; CREATE TABLE gone.t (id INT) ENGINE=MEMORY; CREATE PROCEDURE tenant_0001.p() BEGIN END")
+    source.sql("".join(f"INSERT INTO tenant_0000.items_{n:05} (id) VALUES (1);" for n in range(200, 300)))
+    if source.is_mariadb:
+        source.sql("CREATE TABLE tenant_0001.past (id INT) WITH SYSTEM VERSIONING")
     wrong.catch_up(source)
     planted = {"CREATE TABLE a (id INT)": "the table tenant_0001.a",
                "CREATE TABLE items_00249_x (id INT)": "the table tenant_0001.items_00249_x",
@@ -79,6 +81,8 @@ def test_the_catalog_is_read_in_batches_and_once_for_all_replicas(world):
                "CREATE INDEX i ON items_00250 (id)": "the index tenant_0001.items_00250.i",
                "INSERT INTO items_00500 (id) VALUES (1)": "`tenant_0001`.`items_00500`",
                "DROP PROCEDURE p": "the routine tenant_0001.p", "DROP DATABASE gone": "the schema gone"}
+    if source.is_mariadb:
+        planted["INSERT INTO past VALUES (1); DO SLEEP(0.01); DELETE FROM past"] = "`tenant_0001`.`past`"
     wrong.locally("USE tenant_0001; " + "; ".join(planted))
     statements = Statements(source)
     equal, differing = verify_both(topology)
@@ -88,8 +92,8 @@ def test_the_catalog_is_read_in_batches_and_once_for_all_replicas(world):
     lists = statements.matching(r"information_schema\.(TABLES|COLUMNS|STATISTICS|KEY_COLUMN_USAGE|PARTITIONS|TRIGGERS|VIEWS)\b")
     assert [text for text in lists if not re.search("SCHEMA = '", text)] == []
     assert max(text.count("'items_") for text in lists) <= 500
-    sums = collections.Counter(statements.matching(r"SELECT COUNT\(\*\), SUM.*`items_"))
-    assert len(sums) == 1200 and sum(sums.values()) < 1220
+    assert 101 <= len(statements.matching(r"SELECT COUNT\(\*\), SUM.*`items_")) < 110
+    assert 1200 <= len(statements.matching(r"SELECT 1 FROM .*`items_.* LIMIT 1$")) < 1220
 
 
 @flavours(full=MARIADB)

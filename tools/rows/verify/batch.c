@@ -67,6 +67,7 @@ static void batch_describe(struct comparison *c, struct batch *b, size_t row)
               : !value_is_yes(pair_value(c, SOURCE, row, 4)) ? BATCH_WITHOUT_ROWS
               : !strcmp(engine, "InnoDB")                    ? BATCH_INNODB
                                                              : BATCH_OTHER_ENGINE;
+    t->is_plain = !strcmp(type, "BASE TABLE");
     bool is_sequence = !strcmp(type, "SEQUENCE");
     snprintf(t->why, sizeof t->why, "%s%s",
              is_sequence ? "a sequence" : "ENGINE=", is_sequence ? "" : engine);
@@ -82,7 +83,8 @@ bool batch_read(struct comparison *c, const char *schema, const struct lines *na
     b->up_to = first + b->n < names->n ? names->all[first + b->n - 1] : NULL;
     /* The catalog may leave out a table that is locked, so one without a row is compared. */
     for (size_t i = 0; i < b->n; i++) {
-        b->tables[i] = (struct batch_table){names->all[first + i], BATCH_OTHER_ENGINE, ""};
+        b->tables[i] = (struct batch_table){.name = names->all[first + i],
+                                            .kind = BATCH_OTHER_ENGINE};
     }
     if (batch_put_condition(b, ~0u, "TABLE_SCHEMA", "TABLE_NAME", &where) &&
         pair_share(

@@ -274,7 +274,8 @@ struct batch {
     struct batch_table {
         const char *name;
         enum batch_kind kind;
-        char why[40]; /* for BATCH_WITHOUT_ROWS */
+        bool is_plain; /* it is known to have no history, which a simple SELECT would not see */
+        char why[40];  /* for BATCH_WITHOUT_ROWS */
     } tables[BATCH_TABLES];
     size_t n;
 };

@@ -151,6 +151,14 @@ static bool pass_step(struct comparison *c, struct table *t, void *arg)
     return walk->is_done;
 }
 
+static void pass_count_table(struct comparison *c, const struct table *t)
+{
+    c->pass->n_tables++;
+    if (c->on_equal && !t->n_mismatches && !t->is_incomplete) {
+        c->on_equal(c, t, "all rows");
+    }
+}
+
 static void pass_walk_table(struct comparison *c, struct table *t, struct table_progress *p)
 {
     scan_show_walk(c->pass->member, t->label, &p->walk);
@@ -158,10 +166,7 @@ static void pass_walk_table(struct comparison *c, struct table *t, struct table_
     scan_show_walk(c->pass->member, NULL, NULL);
     mem_free(p->walk.after);
     if (pair_continues(c) && t->exact.n) {
-        c->pass->n_tables++;
-        if (c->on_equal && !t->n_mismatches && !t->is_incomplete) {
-            c->on_equal(c, t, "all rows");
-        }
+        pass_count_table(c, t);
     }
 }
 
@@ -265,10 +270,26 @@ static void pass_resume_walk(const char *place, struct table_progress *p)
     }
 }
 
-static void pass_compare_rows_of(struct comparison *c, const char *schema, const char *name,
-                                 uint64_t bytes_before, uint64_t bytes_after)
+/* Describing a table costs the source several times as much as this. If the statement fails, the
+ * ordinary comparison finds out why. */
+static bool pass_is_empty_on_both(struct comparison *c, const struct table *t)
+{
+    struct attempt attempt = run_attempt(c->r);
+    if (pair_share(c, t, ON_BOTH, NULL, "SELECT 1 FROM %s LIMIT 1", t->quoted)) {
+        return !c->answers[SOURCE].nrows && !c->answers[REPLICA].nrows;
+    }
+    if (c->r->failure.number) {
+        run_recover(c->r, attempt, NULL);
+    }
+    return false;
+}
+
+static void pass_compare_rows_of(struct comparison *c, const char *schema,
+                                 const struct batch_table *listed, uint64_t bytes_before,
+                                 uint64_t bytes_after)
 {
     struct pass *pass = c->pass;
+    const char *name = listed->name;
     LOCAL_TABLE(t);
     LOCAL_STR(id) = pass_place_of(schema, 'R', name, "");
     LOCAL_STR(end) = pass_place_of(schema, 'R', name, ".");
@@ -278,7 +299,11 @@ static void pass_compare_rows_of(struct comparison *c, const char *schema, const
     pass_resume_walk(pass->place, &p);
     pass->table = t.quoted;
     scan_begin_step(pass->member, clock_seconds());
-    pass_walk_table(c, &t, &p);
+    if (listed->is_plain && !p.walk.after && pass_is_empty_on_both(c, &t)) {
+        pass_count_table(c, &t);
+    } else {
+        pass_walk_table(c, &t, &p);
+    }
     pass->bytes_done = pair_continues(c) ? bytes_after : pass->bytes_done;
     pass_advance(c, end);
     pass->table = "";
@@ -303,7 +328,7 @@ static void pass_compare_rows(struct comparison *c, struct schema_progress *s)
         }
         is_read = true;
         if (b->tables[at].kind & BATCH_WITH_ROWS) {
-            pass_compare_rows_of(c, s->name, b->tables[at].name,
+            pass_compare_rows_of(c, s->name, &b->tables[at],
                                  s->bytes_before + (uint64_t)(scale * (double)before[i]),
                                  s->bytes_before + (uint64_t)(scale * (double)before[i + 1]));
         }
