@@ -15,8 +15,6 @@ struct table_list {
     bool ignores_case; /* of the letters A to Z */
 };
 
-enum { ACCOUNT_TABLES_SIZE = 2048 }; /* bytes of the list of an account, with its NUL */
-
 struct pattern_part {
     const char *begin, *end;
 };

@@ -14,6 +14,7 @@
  * Failure modes: in any doubt, all rows are replayed, and the operator is told why. */
 #include "tools/backup/restore/restore_impl.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/pattern.h"
 
