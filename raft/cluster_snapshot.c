@@ -34,7 +34,7 @@ enum { WAL_BLOCK = 4096 };
 #define KEEP_BYTES (64ull << 20)
 /* The leader keeps this many times as much for a member that is about to finish such a fetch, but
  * only in memory. At 100 MB/s, that gives the member five seconds to install its last snapshot. */
-enum { RETURNING_FACTOR = 8 };
+enum { RETURNING_FACTOR = RETURNING_LOG_MAX / KEEP_BYTES };
 #define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
 
 /* A sixteenth of SNAPSHOT_BYTES is not worth a snapshot: 1 MiB, or 256 small commits. The cluster

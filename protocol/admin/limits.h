@@ -31,6 +31,8 @@ enum limit_unit {
     L(STATE_ALARMS_MAX, 64, COUNT, "stored alarms", "the least important one is dropped; status counts those that were not dealt with") /* FORMAT */ \
     L(SOURCE_CHANGES_MAX, 64, COUNT, "source changes in the history", "an old one is dropped; a source that it has replaced then needs a full comparison to rejoin") /* FORMAT */ \
     L(SETTING_VALUE_SIZE, 256, TEXT, "the value of a setting, such as `administrators` or `waive`", "the value is refused") /* FORMAT */ \
+    L(SNAPSHOT_MAX, 256 << 20, BYTES, "the replicated state, which lists every binlog file on the nodes and in the archive", "the Raft log is no longer compacted, and the node logs an error; shorten `archive_expire`") \
+    L(RETURNING_LOG_MAX, 512 << 20, BYTES, "the Raft log that the leader keeps in memory for a member that is catching up", "the member fetches binlog files again; status says so if the source writes faster than it fetches") \
     /* accounts and clients of the nodes */ \
     L(USERS_MAX, 10000, COUNT, "accounts on the nodes", "another account is refused") \
     L(ACCOUNT_TABLES_SIZE, 2048, TEXT, "the table patterns of a limited account", "the list is refused") /* FORMAT */ \
@@ -50,6 +52,10 @@ enum limit_unit {
     L(SERVER_GTIDS_SIZE, 256, TEXT, "the errant GTIDs that are accepted for one MariaDB server", "the command that accepts them fails; rebuild the server") /* FORMAT */ \
     L(ERRANT_READ_S, 120, SECONDS, "reading the errant transactions of a server from its binlog", "they count as unknown, so the server is not promoted; `--wait` allows more") \
     L(TAIL_UPLOAD_MAX, 64 << 20, BYTES, "unacknowledged transactions that the gate uploads before a crashed source starts", "the server starts without the upload, and needs a rebuild if it is replaced before it has been opened") \
+    L(RESULT_MAX, 64 << 20, BYTES, "a database server's answer to one statement of a command", "the command fails and names the limit; rows and definitions are read in smaller parts") \
+    /* the rejoin of an old source */ \
+    L(CUT_ROWS_BYTES, 252000, BYTES, "the keys of the rows that a rewind has cut", "the server replicates, but is suspect until it has been verified") /* FORMAT */ \
+    L(SEARCHED_TABLES, 1000, COUNT, "tables that a rejoin searches for unlogged DDL, on MariaDB and MySQL 5.7", "the server replicates, but is suspect until it has been verified") \
     /* backups and recovery */ \
     L(BASE_BACKUPS_MAX, 1000, COUNT, "base backups", "another backup is refused; shorten `archive_expire`, or delete some") /* FORMAT */ \
     L(EXTERNAL_BACKUPS_MAX, 400, COUNT, "external backups", "`holdfast backup add` fails") \

@@ -9,10 +9,12 @@
 #ifndef HOLDFAST_PROTOCOL_BINLOG_CUT_ROWS_H
 #define HOLDFAST_PROTOCOL_BINLOG_CUT_ROWS_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/binlog/rows.h"
 
 /* The cluster stores the list in parts. */
-enum { CUT_PART_BYTES = 4000, CUT_PARTS = 64, CUT_ROWS_BYTES = (CUT_PARTS - 1) * CUT_PART_BYTES };
+enum { CUT_PART_BYTES = 4000, CUT_PARTS = 64 };
+_Static_assert(CUT_ROWS_BYTES == (CUT_PARTS - 1) * CUT_PART_BYTES, "the parts must hold the list");
 
 /* Begins zeroed. */
 struct cut_rows {

@@ -4,15 +4,14 @@
 #ifndef HOLDFAST_RAFT_SNAPSHOT_H
 #define HOLDFAST_RAFT_SNAPSHOT_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/env.h"
 
 #include <raft.h>
 
-enum {
-    SNAPSHOT_MAX = 256 << 20,                    /* maximum bytes of the file */
-    SNAPSHOT_DATA_MAX = SNAPSHOT_MAX - (1 << 20) /* maximum bytes of the manifest */
-};
+/* SNAPSHOT_MAX limits the whole file. */
+enum { SNAPSHOT_DATA_MAX = SNAPSHOT_MAX - (1 << 20) /* bytes of the manifest */ };
 
 struct snapshot {
     uint64_t index;

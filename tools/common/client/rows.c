@@ -2,13 +2,12 @@
 #include "tools/common/client/rows.h"
 
 #include "protocol/admin/states.h"
+#include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-
-enum { RESULT_MAX = 64 << 20 }; /* bytes */
 
 struct result rows_new(void)
 {

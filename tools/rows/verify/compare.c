@@ -27,8 +27,7 @@
 
 enum {
     SHOWN_MISMATCHES = 10,
-    SEARCHED_TABLES = 1000, /* a server with more is not searched for DDL that was never logged */
-    SEARCH_WORK_S = 5       /* of the source, after which that search ends */
+    SEARCH_WORK_S = 5 /* of the source, after which the search for unlogged DDL ends */
 };
 
 #define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
