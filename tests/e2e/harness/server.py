@@ -41,6 +41,10 @@ class Server(SqlEndpoint):
         self.socket, self.config, self.log = self.dir / "sock", self.dir / "my.cnf", self.dir / "error.log"
         self.config.write_text(
             f"[mysqld]\ndatadir = {self.dir}/data\nlog-bin = {self.dir}/binlog/mysql-bin\n{config}\n")
+        if world.data_template:
+            world.run("cp", "-r", "--sparse=always", world.data_template, self.dir / "data", timeout=1800, quiet=True)
+            for part in ("binlog", "relay", "tmp"):
+                (self.dir / part).mkdir()
         self.command = world.run(E2E / "servers/server", flavour, self.dir, self.port, quiet=True).out.splitlines()
         self.options = [f"--bind-address={self.host}", *options]
         self.wrapper = []  # a command that starts the server, such as env
@@ -76,7 +80,8 @@ class Server(SqlEndpoint):
         def has_ended():
             return not self.process.running and not (self.restarts_itself and self.process.wait() < 0)
 
-        wait_until(lambda: has_ended() or self.value("SELECT 1"), what=f"{self} answers")
+        seconds = 900 if self.world.data_template else 60  # InnoDB looks at the file of each table
+        wait_until(lambda: has_ended() or self.value("SELECT 1"), seconds, what=f"{self} answers")
         assert not has_ended(), f"{self} ended while starting"
 
     def stop(self):

@@ -58,6 +58,7 @@ class World:
         self.servers, self.nodes, self.processes, self.command_faults = [], [], [], []
         self.hosts = {}
         self.power = None  # see Power
+        self.data_template = None  # see use_many_tables
         self.cleanup = contextlib.ExitStack()
         self.closing, self.supervisors = threading.Event(), []
 
