@@ -277,17 +277,18 @@ def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
 def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
-    prepare = "XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'"
+    write = "XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'"
     with source.connect(user="app", password=PASSWORD) as client:
-        client.sql(prepare)
+        client.sql(f"{write}; XA PREPARE 'x'")
         topology.refused("prepared_xa", "switchover", topology.heir, "--yes")
         client.sql("XA ROLLBACK 'x'")
 
-        # This time it is prepared after the checks.
+        # This time it is prepared after the checks. The drain would close a session without a transaction.
+        client.sql(write)
         held = topology.cables[source].hold(matching="read_only = ON", user="ops")
         switch = world.background(topology.refused, "timeout: XA RECOVER", "switchover", topology.heir, "--yes")
         wait_until(lambda: held.statement)
-        client.sql(prepare)
+        client.sql("XA PREPARE 'x'")
         held.release()
         switch.result(60)
         client.sql("XA COMMIT 'x'")
