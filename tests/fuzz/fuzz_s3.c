@@ -132,7 +132,7 @@ static int check_get(struct remote *r, uint64_t from, size_t n, struct errmsg *e
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct remote r = {.kind = &REMOTE_S3};
+    struct remote r = {.kind = &REMOTE_S3, .meter = &r.own_meter};
     struct errmsg em;
     setenv("AWS_ACCESS_KEY_ID", "identity", 1);
     setenv("AWS_SECRET_ACCESS_KEY", SECRET, 1);
