@@ -91,7 +91,8 @@ def test_a_node_returns_under_load(world, away_s):
     """The node is killed in the middle of a file of 1 GiB. The source does not sync, because it shares the disk."""
     cluster, results = world.cluster(), Results()
     cluster.holdfast("setting", "set", "fastest_leader=off")
-    source = world.protected_source(cluster, options=["--sync-binlog=0"])
+    source = world.protected_source(cluster)
+    source.sql("SET GLOBAL sync_binlog = 0")
     leader, node = cluster.leader(), cluster.followers()[0]
     bulk = Bulk(world, source, RATE)
     began = now()
