@@ -15,7 +15,8 @@ class LargeShop(Topology):
         super().__init__(world, gates=True, before=self.give_history, settings=["fastest_leader=off"])
         self.prepare()
         for number in range(4, replicas + 2):
-            replica = world.server(f"db{number}", config="read_only = ON")
+            # Thirty servers would exceed the kernel's aio-max-nr.
+            replica = world.server(f"db{number}", config="read_only = ON\ninnodb_use_native_aio = OFF")
             self.give_history(replica)
             replica.replicate_from(self.source, tls=False)
             replica.catch_up(self.source)
