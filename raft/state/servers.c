@@ -11,9 +11,14 @@
 
 struct record_server servers_get(const struct state *s, uint32_t server_id)
 {
-    struct record key = {.kind = RECORD_SERVER, .server.server_id = server_id};
-    const struct record *found = records_find(&s->records, &key);
-    return found ? found->server : key.server;
+    /* A key for records_find would have to be zeroed, which takes longer than this search. */
+    for (size_t i = 0; i < s->records.n; i++) {
+        const struct record *r = &s->records.all[i];
+        if (r->kind == RECORD_SERVER && r->server.server_id == server_id) {
+            return r->server;
+        }
+    }
+    return (struct record_server){.server_id = server_id};
 }
 
 struct server_name servers_name(const struct state *s, uint32_t server_id)
@@ -111,9 +116,13 @@ enum server_role servers_role(const struct state *s, uint32_t server_id)
 
 struct record_durability servers_durability(const struct state *s, uint32_t server_id)
 {
-    struct record key = {.kind = RECORD_DURABILITY, .durability.server_id = server_id};
-    const struct record *found = records_find(&s->records, &key);
-    return found ? found->durability : key.durability;
+    for (size_t i = 0; i < s->records.n; i++) {
+        const struct record *r = &s->records.all[i];
+        if (r->kind == RECORD_DURABILITY && r->durability.server_id == server_id) {
+            return r->durability;
+        }
+    }
+    return (struct record_durability){.server_id = server_id};
 }
 
 bool servers_source_is_unrecovered(const struct state *s)
