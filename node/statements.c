@@ -330,7 +330,7 @@ static const struct sql_row rows[] = {
     {"SHOW SERVERS", "[server_id]", SQL_MONITOR | ROLE_GATE, ON_LEADER, sql_show_servers,
      "list the database servers that the cluster knows, with their roles; needs a majority",
      "SHOW SERVERS"},
-    {"SHOW LOCAL SERVERS", "", SQL_MONITOR, ON_LOOP, sql_show_servers,
+    {"SHOW LOCAL SERVERS", "[server_id]", SQL_MONITOR, ON_LOOP, sql_show_servers,
      "SHOW SERVERS as this node last knew it; needs no majority", "SHOW LOCAL SERVERS"},
     {"ALTER NODE SOURCE RELEASED", "", SQL_ADMIN, ON_LOOP, sql_note_release,
      "remember that the source is released without a majority; only for holdfast source release",

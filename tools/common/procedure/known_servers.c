@@ -83,10 +83,10 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     return in.bad ? run_fail_version(r, in.bad) : run_ok(r);
 }
 
-static bool known_servers_read_with(struct run *r, const char *sql)
+bool known_servers_take(struct run *r)
 {
     r->asked_servers = true;
-    if (!run_sql(r, "%s", sql)) {
+    if (!run_ok(r)) {
         return false;
     }
     mem_free(r->servers);
@@ -99,12 +99,14 @@ static bool known_servers_read_with(struct run *r, const char *sql)
 
 bool known_servers_read(struct run *r)
 {
-    return known_servers_read_with(r, "SHOW SERVERS");
+    run_sql(r, "SHOW SERVERS");
+    return known_servers_take(r);
 }
 
 bool known_servers_read_local(struct run *r)
 {
-    return known_servers_read_with(r, "SHOW LOCAL SERVERS");
+    run_sql(r, "SHOW LOCAL SERVERS");
+    return known_servers_take(r);
 }
 
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k)
@@ -114,13 +116,7 @@ bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k
 
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k)
 {
-    run_sql(r, "SHOW LOCAL SERVERS");
-    for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
-        if (strtoul(rows_text(&r->rows, row, SERVER_Server_id), NULL, 10) == server_id) {
-            return known_server_parse(r, row, k);
-        }
-    }
-    return run_ok(r);
+    return run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id) && known_server_parse(r, 0, k);
 }
 
 size_t known_servers_count(const struct run *r)

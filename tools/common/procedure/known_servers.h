@@ -35,6 +35,8 @@ static inline bool known_server_has_gate(const struct known_server *k)
 
 /* Reads all servers into r->servers. run_read_cluster does that, too. */
 bool known_servers_read(struct run *r);
+/* The same, if r->rows has the answer to SHOW SERVERS already. */
+bool known_servers_take(struct run *r);
 /* The same without a majority, so the list may be old. */
 bool known_servers_read_local(struct run *r);
 /* Asks for one server, which need not be known. An account with the role `gate` may do that. */

@@ -14,10 +14,9 @@
 
 enum { KEEP_UP_MS = 500 /* for a node to apply the newest entries */, POLL_MS = 10 };
 
-static bool nodes_ask(struct run *r, const struct server *s, const char *how, struct nodes *nodes)
+bool nodes_take(struct run *r, const struct server *s, struct nodes *nodes)
 {
     *nodes = (struct nodes){.n = 0};
-    run_sql(r, "SHOW CLUSTER NODES%s", how);
     for (struct row_reader in = {.rows = &r->rows};
          run_ok(r) && in.row < r->rows.nrows && nodes->n < NODES_MAX; in.row++) {
         struct node_place *node = &nodes->all[nodes->n];
@@ -40,6 +39,12 @@ static bool nodes_ask(struct run *r, const struct server *s, const char *how, st
         }
     }
     return run_ok(r);
+}
+
+static bool nodes_ask(struct run *r, const struct server *s, const char *how, struct nodes *nodes)
+{
+    run_sql(r, "SHOW CLUSTER NODES%s", how);
+    return nodes_take(r, s, nodes);
 }
 
 bool nodes_read(struct run *r, const struct server *s, struct nodes *nodes)

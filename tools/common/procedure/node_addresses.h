@@ -26,6 +26,8 @@ struct nodes {
 };
 
 bool nodes_read(struct run *r, const struct server *s, struct nodes *nodes);
+/* The same, if r->rows has the answer to SHOW CLUSTER NODES already. */
+bool nodes_take(struct run *r, const struct server *s, struct nodes *nodes);
 const struct node_place *nodes_find(const struct nodes *nodes, const char *host_and_port);
 
 /* Reads the nodes, and chooses one for this server. That node has applied all that this run has

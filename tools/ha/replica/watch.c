@@ -44,15 +44,27 @@ enum {
 
 /* The children inherit this. */
 static struct {
-    struct shared_answer status, readers;
+    struct shared_answer status, readers, nodes, servers;
     unsigned phase_ms; /* keeps the children of different nodes from waking at the same moment */
 } shared;
+
+static uint64_t shared_clock_ms(void)
+{
+    return (uint64_t)(clock_seconds() * 1000) + shared.phase_ms;
+}
 
 /* Returns the time until all children wake, which they do once in `period_ms`. */
 static unsigned ms_until_look(unsigned period_ms)
 {
-    uint64_t now_ms = (uint64_t)(clock_seconds() * 1000);
-    return period_ms - (unsigned)((now_ms + shared.phase_ms) % period_ms);
+    return period_ms - (unsigned)(shared_clock_ms() % period_ms);
+}
+
+/* The answer goes to r->rows. */
+static void ask_shared(struct run *r, struct shared_answer *answer, const char *sql)
+{
+    if (run_ok(r) && !shared_answer_take(answer, &r->rows)) {
+        shared_answer_give(answer, run_sql(r, "%s", sql) ? &r->rows : NULL);
+    }
 }
 
 static bool read_shared_status(struct run *r)
@@ -70,12 +82,13 @@ struct watched {
     const struct known_server *known;
     struct server server;
     struct applied_lag lag;
-    double connected_at;  /* when it was last seen connected (clock_seconds); 0: never */
-    double complete_at;   /* when the cluster last had all commits of the source */
-    bool had_threads;     /* both ran at the last look */
-    uint32_t upstream_id; /* server_id of its source at the last missed_check */
-    bool had_filters;     /* at that time */
-    double missed_checked_at, examine_at;
+    double connected_at;    /* when it was last seen connected (clock_seconds); 0: never */
+    double complete_at;     /* when the cluster last had all commits of the source */
+    bool had_threads;       /* both ran at the last look */
+    uint32_t upstream_id;   /* server_id of its source at the last missed_check */
+    bool had_filters;       /* at that time */
+    uint64_t missed_period; /* in which that check was made */
+    double examine_at;
     double source_lost_at; /* 0: the source answers */
     bool reports_progress; /* the node has asked for that, for flow control */
     struct auto_move move;
@@ -202,7 +215,8 @@ static void watched_move(struct watched *w)
     if (clock_seconds() < w->next_move_at) {
         return;
     }
-    if (nodes_read(r, &w->server, &nodes)) {
+    ask_shared(r, &shared.nodes, "SHOW CLUSTER NODES");
+    if (nodes_take(r, &w->server, &nodes)) {
         auto_move_if_needed(r, &w->server, &nodes, &w->move, &shared.readers);
     }
     if (!run_ok(r) && strncmp(r->failure.text, w->last_error, sizeof w->last_error - 1) != 0) {
@@ -215,16 +229,18 @@ static void watched_move(struct watched *w)
 /* It may miss changes. That has to be stored while the cause can still be seen. */
 static void watched_check_missed(struct watched *w)
 {
-    enum { CHECK_S = 10 };
+    enum { CHECK_MS = 10 * LOOK_MS };
     struct server *s = &w->server;
+    uint64_t period = shared_clock_ms() / CHECK_MS; /* all children check at the same look */
     if (s->source_id != w->upstream_id || s->filters != w->had_filters ||
-        clock_seconds() > w->missed_checked_at + CHECK_S) {
-        if (known_servers_read(w->r)) {
+        period != w->missed_period) {
+        ask_shared(w->r, &shared.servers, "SHOW SERVERS");
+        if (known_servers_take(w->r)) {
             (void)missing_rows_check(w->r, s);
         }
         w->upstream_id = s->source_id;
         w->had_filters = s->filters;
-        w->missed_checked_at = clock_seconds();
+        w->missed_period = period;
     }
 }
 
@@ -350,6 +366,8 @@ void watch_replicas(struct run *r)
     }
     shared_answer_open(&shared.status);
     shared_answer_open(&shared.readers);
+    shared_answer_open(&shared.nodes);
+    shared_answer_open(&shared.servers);
     shared.phase_ms = (unsigned)getpid() * 617 % LOOK_MS;
     r->node->timeout = ANSWER_S;
     while (run_connect(r)) {
