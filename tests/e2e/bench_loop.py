@@ -24,6 +24,7 @@ pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(360
 def test_the_loop_in_a_large_installation(world):
     shop, results = LargeShop(world, FILES, UUIDS, REPLICAS), Results()
     shop.enable_failover()
+    shop.spare_processors()
     leader = shop.cluster.leader()
     world.load(shop.source, clients=1, pause=0.017)
     time.sleep(5)

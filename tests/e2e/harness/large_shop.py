@@ -6,21 +6,30 @@ from .long_binlog import OWN_UUID, replace_binlog, sysbench_rows
 from .timing import now
 from .topology import Topology
 
+# Thirty replicas would exceed the kernel's aio-max-nr, and take the disk from the source.
+THRIFTY = ["--innodb-use-native-aio=OFF", "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0",
+           "--replica-parallel-workers=1"]
+
 
 class LargeShop(Topology):
     """Every binlog file has a few transactions. Two of the replicas are candidates."""
 
     def __init__(self, world, files, uuids, replicas=2):
-        self.files, self.uuids, self.transactions = files, uuids, None
+        self.files, self.uuids, self.transactions, self.others = files, uuids, None, []
         super().__init__(world, gates=True, before=self.give_history, settings=["fastest_leader=off"])
         self.prepare()
         for number in range(4, replicas + 2):
-            # Thirty servers would exceed the kernel's aio-max-nr.
-            replica = world.server(f"db{number}", config="read_only = ON\ninnodb_use_native_aio = OFF")
+            replica = world.server(f"db{number}", config="read_only = ON", options=THRIFTY)
             self.give_history(replica)
             replica.replicate_from(self.source, tls=False)
             replica.catch_up(self.source)
             self.ops("rejoin", replica)
+            self.others.append(replica)
+
+    def spare_processors(self):
+        """Lets the other replicas run only when a processor is free, as if they had machines of their own."""
+        for replica in self.others:
+            Path(f"/proc/{replica.process.pid}/autogroup").write_text("19")
 
     def give_history(self, server):
         """The first server gets the files, and the others only their GTIDs."""
