@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from harness import MYSQL, flavours, need_program, now, wait_until
+from harness import MYSQL, flavours, footprint, need_program, now, wait_until
 from harness.bench import ROUNDS, SECONDS, Results, room_for_load
 from harness.bulk import MB, Bulk, wait_back_on_log
 
@@ -99,6 +99,8 @@ def test_a_node_returns_under_load(world, away_s):
     bulk.wait_megabytes(600)
     title = f"away for {away_s} s"
     results.add(title, "MB/s before", bulk.megabytes() / (now() - began))
+    for name, member in [("leader", leader), ("follower", node)]:
+        results.add(title, f"{name}, CPU s/GB", 1000 * footprint.processor_seconds(member.process.pid) / bulk.megabytes())
     node.kill()
     killed = now()
     time.sleep(away_s)

@@ -39,4 +39,7 @@ def test_the_loop_in_a_large_installation(world):
         results.add(command, "loop, ms", 1000 * (loop_seconds(leader) - before))
         world.ledger.wait_commits(10)
         results.add(command, "longest pause, ms", 1000 * world.ledger.longest_pause(began))
+        # A pause may also be due to the servers, which share the processors.
+        turn = leader.sql("SHOW STATUS LIKE 'Holdfast_loop_turn_seconds'")[0][1]
+        results.add(command, "longest recent turn of the loop, ms", 1000 * float(turn))
     results.print()

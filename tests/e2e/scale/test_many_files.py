@@ -24,18 +24,19 @@ def test_the_leaders_loop_does_not_work_for_each_file_or_replica(world):
     shop.set("replica_grace=5")  # a node that has just started needs all files, without looking at its replicas
     leader = shop.cluster.leader()
     world.load(shop.source, clients=1, pause=0.02)
-    assert loop_share(leader, 10) < limit(0.1)
+    usual = loop_share(leader, 10)
+    assert usual < limit(0.1)
 
     for statement in ("SHOW ALL BINARY LOGS", "SHOW BINARY LOGS", "SHOW CLUSTER STATUS", "SHOW PROBLEMS"):
-        before = loop_seconds(leader)
+        began, before = now(), loop_seconds(leader)
         for _ in range(10):
             leader.sql(statement)
-        assert (loop_seconds(leader) - before) / 10 < limit(0.02), statement
+        assert (loop_seconds(leader) - before - usual * (now() - began)) / 10 < limit(0.02), statement
 
     def questions():
         return sum(int(node.sql("SHOW STATUS LIKE 'Questions'")[0][1]) for node in shop.cluster.followers())
 
     began, before = now(), questions()
     time.sleep(10)
-    # A follower gets two statements a second for each replica, and a few that they share.
-    assert (questions() - before) / (now() - began) / 2 < 2.9 * 5
+    # A follower gets one statement a second for each replica, and about seven that do not depend on the replicas.
+    assert (questions() - before) / (now() - began) / 2 < 5 + 10
