@@ -116,7 +116,16 @@ bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k
 
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k)
 {
-    return run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id) && known_server_parse(r, 0, k);
+    struct attempt attempt = run_attempt(r);
+    if (!run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id)) {
+        previous_list_local_servers(r, attempt);
+    }
+    for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
+        if (strtoul(rows_text(&r->rows, row, SERVER_Server_id), NULL, 10) == server_id) {
+            return known_server_parse(r, row, k);
+        }
+    }
+    return run_ok(r);
 }
 
 size_t known_servers_count(const struct run *r)

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { ER_PARSE_ERROR = 1064 };
+
 bool previous_check_level(struct run *r)
 {
     const char *level = rows_find(&r->status, "", STATUS_NAMES[STATUS_feature_level]);
@@ -31,12 +33,18 @@ bool previous_read_marks(const struct result *rows, size_t row, struct known_ser
 /* The node that has answered SHOW SERVERS need not be the leader, so only trying tells. */
 bool previous_store_marks(struct run *r, struct attempt attempt, const struct known_server *k)
 {
-    enum { ER_PARSE_ERROR = 1064 };
     if (r->failure.number == ER_PARSE_ERROR && run_recover(r, attempt, NULL)) {
         known_server_alter(r, k->server_id, "SET unfinished = %" PRIu32,
                            previous_pack(k->unfinished, k->channel, k->demotion_pending));
     }
     return run_ok(r);
+}
+
+void previous_list_local_servers(struct run *r, struct attempt attempt)
+{
+    if (r->failure.number == ER_PARSE_ERROR && run_recover(r, attempt, NULL)) {
+        run_sql(r, "SHOW LOCAL SERVERS");
+    }
 }
 
 bool previous_may_run(struct run *r)

@@ -14,6 +14,9 @@ bool previous_check_level(struct run *r);
 bool previous_read_marks(const struct result *rows, size_t row, struct known_server *k);
 /* Stores the same, if the statement since `attempt` has failed because the leader runs 0.3. */
 bool previous_store_marks(struct run *r, struct attempt attempt, const struct known_server *k);
+/* Lists all servers in r->rows, if the statement since `attempt` has failed because a node of
+ * version 0.3 takes no server_id in SHOW LOCAL SERVERS. */
+void previous_list_local_servers(struct run *r, struct attempt attempt);
 
 /* Returns true until the feature level has risen, and also if the level is unknown. Until then the
  * cluster stores one sentence for a failed check instead of its findings, and a node may not
