@@ -275,13 +275,13 @@ static void pass_resume_walk(const char *place, struct table_progress *p)
 static bool pass_is_empty_on_both(struct comparison *c, const struct table *t)
 {
     struct attempt attempt = run_attempt(c->r);
-    if (pair_share(c, t, ON_BOTH, NULL, "SELECT 1 FROM %s LIMIT 1", t->quoted)) {
-        return !c->answers[SOURCE].nrows && !c->answers[REPLICA].nrows;
-    }
-    if (c->r->failure.number) {
+    LOCAL_STR(sql) = mem_printf("SELECT 1 FROM %s LIMIT 1", t->quoted);
+    bool is_empty = pair_share(c, t, ON_SOURCE, NULL, "%s", sql) && !c->answers[SOURCE].nrows &&
+                    pair_read(c, t, ON_REPLICA, "%s", sql) && !c->answers[REPLICA].nrows;
+    if (!run_ok(c->r) && c->r->failure.number) {
         run_recover(c->r, attempt, NULL);
     }
-    return false;
+    return is_empty;
 }
 
 static void pass_compare_rows_of(struct comparison *c, const char *schema,
