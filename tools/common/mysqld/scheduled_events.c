@@ -3,7 +3,8 @@
  * The list has an item for each event: "+" for enabled or "-" for disabled, and a checksum of its
  * name. The stored list begins with the source's time at which it was made.
  *
- * The events are enabled one by one, after the new source has begun to accept writes.
+ * The events are enabled one by one, after the new source has begun to accept writes. Clients may
+ * therefore change an event meanwhile; see events_alter_among_clients.
  *
  * Failure mode: the list cannot tell whether an event should run. That is so if the event was
  * created or altered after the list was made, if it is a one-time event whose time has passed, if
@@ -31,6 +32,14 @@ _Static_assert(SCHEDULED_EVENTS_MAX *ITEM_BYTES + 1024 < SQL_TEXT_MAX, "the list
 
 #define IS_DUE \
     "EXECUTE_AT IS NOT NULL AND IFNULL(CONVERT_TZ(EXECUTE_AT, TIME_ZONE, @@SESSION.time_zone) <= NOW(), TRUE)"
+
+#define EVENT_CATALOG "information_schema.EVENTS"
+#define EVENT_TABLE \
+    "(SELECT db AS EVENT_SCHEMA, name AS EVENT_NAME, definer AS DEFINER, status AS STATUS, body AS EVENT_DEFINITION, " \
+    "character_set_client AS CHARACTER_SET_CLIENT, collation_connection AS COLLATION_CONNECTION FROM mysql.event) e"
+
+#define MSG_REDEFINED \
+    "a client has redefined the event %s.%s on %s during the source change, so it is disabled. Check its text and its definer before you enable it"
 
 /* ---- the list ---- */
 
@@ -162,9 +171,10 @@ static char *events_stored_list(struct run *r)
 
 /* ---- ALTER EVENT ---- */
 
-/* The statements that have last set the session's database and character set; NULL: unknown. */
 struct event_context {
+    /* The statements that have last set the session's database and character set; NULL: unknown. */
     char *use, *set;
+    const char *table; /* in which events_read_again looks; NULL: it has not chosen yet */
 };
 
 static void events_change_once(struct run *r, struct server *s, char **last, const char *sql)
@@ -215,14 +225,14 @@ static bool events_run_in_context(struct run *r, struct server *s, struct event_
 
 /* Reads the events that meet the SQL condition `which`, for events_alter_one. `more` has further
  * columns, each after a comma. */
-static bool events_select(struct run *r, struct server *s, const char *more, const char *which,
-                          struct result *events)
+static bool events_select(struct run *r, struct server *s, const char *more, const char *table,
+                          const char *which, struct result *events)
 {
     LOCAL_STR(select) = mem_printf(
         "SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, SUBSTRING_INDEX(DEFINER, '@', -1) AS Host, "
         "LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS User%s "
-        "FROM information_schema.EVENTS WHERE %s",
-        more, which);
+        "FROM %s WHERE %s",
+        more, table, which);
     return events_query(r, s, select, events);
 }
 
@@ -256,6 +266,65 @@ static void events_alter_one(struct run *r, struct server *s, struct event_conte
     }
 }
 
+/* Reads the present state of the event in this row. Returns false if the event is gone. */
+static bool events_read_again(struct run *r, struct server *s, struct event_context *context,
+                              const struct result *events, size_t row, struct result *event)
+{
+    LOCAL_BUF(which, RUN_TEXT_MAX);
+    if (!context->table) {
+        /* The catalog of MariaDB and MySQL 5.7 reads all events in order to find one. */
+        struct attempt attempt = run_attempt(r);
+        context->table = server_ask(r, s, "SELECT 1 FROM mysql.event LIMIT 0") ? EVENT_TABLE
+                                                                               : EVENT_CATALOG;
+        if (s->conn) {
+            run_recover(r, attempt, NULL);
+        }
+    }
+    sql_literal(&which, "EVENT_SCHEMA = ", run_cell_in(r, events, row, "EVENT_SCHEMA"));
+    sql_literal(&which, " AND CAST(EVENT_SCHEMA AS BINARY) = CAST(CONVERT(",
+                run_cell_in(r, events, row, "EVENT_SCHEMA"));
+    sql_literal(&which, " USING utf8mb4) AS BINARY) AND EVENT_NAME = ",
+                run_cell_in(r, events, row, "EVENT_NAME"));
+    if (!is_ascii(buf_cstr(&which))) {
+        events_reset_charset(r, s, context);
+    }
+    return events_select(r, s, ", STATUS, DEFINER, SHA2(EVENT_DEFINITION, 256) AS Body",
+                         context->table, buf_cstr(&which), event) &&
+           event->nrows;
+}
+
+static bool events_agree_in(struct run *r, const char *column, const struct result *event,
+                            const struct result *events, size_t row)
+{
+    return !strcmp(run_cell_in(r, event, 0, column), run_cell_in(r, events, row, column));
+}
+
+/* Like events_alter_one, but the row may be minutes old. An event that a client has enabled,
+ * disabled or dropped since then is left alone.
+ *
+ * ALTER EVENT always sets the definer, and an event cannot be locked. If a client replaces the text
+ * just before our statement, that text gets the privileges of the former definer. So the text is
+ * compared afterwards, while the scheduler is still off. */
+static void events_alter_among_clients(struct run *r, struct server *s,
+                                       struct event_context *context, const struct result *events,
+                                       size_t row, const char *wanted)
+{
+    LOCAL_RESULT(before);
+    LOCAL_RESULT(after);
+    if (!events_read_again(r, s, context, events, row, &before) ||
+        !events_agree_in(r, "STATUS", &before, events, row)) {
+        return;
+    }
+    events_alter_one(r, s, context, &before, 0, wanted);
+    if (wanted && events_read_again(r, s, context, events, row, &after) &&
+        events_agree_in(r, "DEFINER", &after, &before, 0) &&
+        !events_agree_in(r, "Body", &after, &before, 0)) {
+        events_alter_one(r, s, context, &after, 0, "DISABLE");
+        report_warn(MSG_REDEFINED, run_cell_in(r, &after, 0, "EVENT_SCHEMA"),
+                    run_cell_in(r, &after, 0, "EVENT_NAME"), s->name);
+    }
+}
+
 static void events_end_context(struct run *r, struct server *s, struct event_context *context)
 {
     if (context->use || context->set) {
@@ -269,7 +338,7 @@ static void events_disable(struct run *r, struct server *s, const char *which)
 {
     LOCAL_RESULT(events);
     struct event_context context = {NULL};
-    events_select(r, s, "", which, &events);
+    events_select(r, s, "", EVENT_CATALOG, which, &events);
     for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
         events_alter_one(r, s, &context, &events, i, s->dialect.disable_on_replica);
     }
@@ -333,16 +402,15 @@ unsigned events_count_missing(struct run *r, struct server *s)
     return run_recover(r, attempt, NULL) ? missing : events_count_missing_of(r, s, needed);
 }
 
-/* Before the events are enabled: they may have been paused on the old source with event_scheduler =
- * OFF, and MySQL's default is ON. */
-static void events_match_scheduler(struct run *r, struct server *s, const char *list)
+/* The scheduler is off while the events are enabled. It stays off if it was off on the old source.
+ */
+static void events_pause_scheduler(struct run *r, struct server *s, const char *list)
 {
     if (!strchr(list, '+') || !run_sql(r, "SHOW SOURCE EVENTS") || !r->rows.nrows) {
         return;
     }
     bool was_on = value_is_yes(rows_text(&r->rows, 0, SCHEDULE_Scheduler));
-    bool differs = was_on ? !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.event_scheduler"))
-                          : events_stop_scheduler(r, s);
+    bool differs = events_stop_scheduler(r, s) != was_on;
     if (differs && run_ok(r) && known_server_find(r, s->server_id).status.startup != STARTUP_GATE) {
         report_warn(
             "%s gets event_scheduler = %s, as the old source had. Put that into its configuration, too, for its next start",
@@ -379,7 +447,7 @@ static void events_apply_list(struct run *r, struct server *s, const char *list,
         "%d AND UNIX_TIMESTAMP(LAST_ALTERED) >= %llu AS Is_newer, %d AND " IS_DUE " AS Is_due",
         is_stored, is_stored ? strtoull(list, NULL, 10) : 0, is_stored);
     struct event_context context = {NULL};
-    events_select(r, s, more, "TRUE", &events);
+    events_select(r, s, more, EVENT_CATALOG, "TRUE", &events);
     for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
         const char *wanted = events_decide(r, &items, &events, i);
         const char *status = run_cell_in(r, &events, i, "STATUS");
@@ -389,7 +457,7 @@ static void events_apply_list(struct run *r, struct server *s, const char *list,
         bool is_settled = !strcmp(status, "DISABLED") ? !wanted || !strcmp(wanted, "DISABLE")
                                                       : !wanted && was_enabled_here;
         if (!is_settled) {
-            events_alter_one(r, s, &context, &events, i, wanted);
+            events_alter_among_clients(r, s, &context, &events, i, wanted);
         }
     }
     events_end_context(r, s, &context);
@@ -398,7 +466,7 @@ static void events_apply_list(struct run *r, struct server *s, const char *list,
 bool events_restore(struct run *r, struct server *source, struct server *old)
 {
     LOCAL_STR(list) = old ? events_list(r, old, SIZE_MAX, NULL) : events_stored_list(r);
-    events_match_scheduler(r, source, list);
+    events_pause_scheduler(r, source, list);
     if (!old) {
         events_disable_due(r, source);
     }
