@@ -679,6 +679,9 @@ void definitions_compare_server(struct comparison *c)
     if (!c->pass->tables) {
         definitions_compare_list(&part, &SCHEMAS, "TRUE");
         definitions_compare_accounts(&part);
+        /* A pass visits no table of this schema, but operators do put events there. */
+        definitions_compare_events(
+            &(struct part){c, &(struct batch){.schema = "mysql"}, &reported});
     }
     if (!definitions_have_one_zone(c) &&
         server_value(c->r, &c->source, "SELECT 1 FROM information_schema.EVENTS LIMIT 1")[0]) {
