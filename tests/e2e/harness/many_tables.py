@@ -46,4 +46,4 @@ def make_template(world, names, columns, kept):
     shutil.rmtree(unfinished, ignore_errors=True)
     world.run("cp", "-r", "--sparse=always", server.dir / "data", unfinished, timeout=1800, quiet=True)
     unfinished.rename(kept)
-    shutil.rmtree(server.dir)
+    shutil.rmtree(server.dir / "data")
