@@ -70,6 +70,7 @@ def test_the_catalog_is_read_in_batches_and_once_for_all_replicas(world):
     topology = Topology(world)
     source, wrong = topology.source, topology.third
     source.sql("CREATE DATABASE gone; CREATE TABLE gone.t (id INT) ENGINE=MEMORY; CREATE PROCEDURE tenant_0001.p() BEGIN END")
+    source.sql("CREATE EVENT mysql.rotate ON SCHEDULE AT NOW() + INTERVAL 1 DAY DO DO 1")
     source.sql("".join(f"INSERT INTO tenant_0000.items_{n:05} (id) VALUES (1);" for n in range(200, 300)))
     if source.is_mariadb:
         source.sql("CREATE TABLE tenant_0001.past (id INT) WITH SYSTEM VERSIONING")
@@ -80,6 +81,7 @@ def test_the_catalog_is_read_in_batches_and_once_for_all_replicas(world):
                "ALTER TABLE items_00249 ADD j INT": "the column tenant_0001.items_00249.j",
                "CREATE INDEX i ON items_00250 (id)": "the index tenant_0001.items_00250.i",
                "INSERT INTO items_00500 (id) VALUES (1)": "`tenant_0001`.`items_00500`",
+               "DROP EVENT mysql.rotate": "the event mysql.rotate",
                "DROP PROCEDURE p": "the routine tenant_0001.p", "DROP DATABASE gone": "the schema gone"}
     if source.is_mariadb:
         planted["INSERT INTO past VALUES (1); DO SLEEP(0.01); DELETE FROM past"] = "`tenant_0001`.`past`"
@@ -244,3 +246,26 @@ def test_a_large_table_without_a_key_is_not_scanned_for_a_cut_row(topology):
     statements = Statements(topology.source)
     topology.bring_back(old)
     assert listed(topology, old, "data") == "suspect" and not statements.matching("SUM.CRC32")
+
+
+@pytest.mark.parametrize("move", ["RENAME TABLE z TO b", "RENAME TABLE z TO x, a TO z, x TO a",
+                                  "ALTER TABLE cut EXCHANGE PARTITION p0 WITH TABLE z"], ids=["renamed", "swapped", "exchanged"])
+@flavours(full=MARIADB, soak=MYSQL)
+def test_no_rows_of_a_suspect_replica_escape_a_pass_under_another_name(world, move):
+    topology = Topology(world, gates=True, cables=True).prepare()
+    source, wrong = topology.source, topology.third
+    source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE m LIKE a; CREATE TABLE z LIKE a; "
+               "CREATE TABLE cut (id INT PRIMARY KEY) PARTITION BY HASH (id); INSERT INTO z VALUES (1)")
+    wrong.catch_up(source)
+    wrong.locally("TRUNCATE shop.z")
+    for replica in (topology.heir, wrong):
+        topology.cluster.leader().sql(f"ALTER SERVER {replica.port} SET filtered = 1")
+    held = topology.cables[source].hold(matching="SELECT 1 FROM `shop`.`m`")
+    topology.set("verify_rate=100")
+    wait_until(lambda: held.statement)
+    source.sql(f"USE shop; {move}")
+    wrong.catch_up(source)
+    held.release()
+    wait_until(lambda: listed(topology, wrong) != "unverified")
+    assert (listed(topology, wrong), listed(topology, wrong, "data")) == ("differs", "suspect")
+    wait_for(lambda: listed(topology, topology.heir, "data"), "trusted")

@@ -24,6 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 enum {
     SHOWN_MISMATCHES = 10,
@@ -305,6 +306,7 @@ static void proof_run(struct proof *p, enum compare_scope scope, const struct ch
         proof_search_unlogged_ddl(p);
     }
     if (run_ok(r) && scope == COMPARE_ALL) {
+        p->pass.renames_since = (uint64_t)time(NULL);
         pass_compare_all(&p->c);
     } else {
         proof_each_table(p, &unsafe, proof_compare_table);

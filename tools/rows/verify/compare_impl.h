@@ -48,6 +48,9 @@ struct comparison {
     /* Called for each table in which nothing differs or is omitted; may be NULL. */
     void (*on_equal)(struct comparison *c, const struct table *t, const char *which_rows);
 
+    /* pass.c */
+    const struct lines *renamed; /* only these tables are compared; NULL: no such limit */
+
     /* pair.c */
     struct server source, locker, watchers[SIDES];
     unsigned long sessions[SIDES], locker_session;
@@ -181,6 +184,18 @@ typedef void window_visit_row(void *arg, const char *key, const struct table_map
                               const struct cell *row);
 bool window_each_row(struct table *t, struct log_item *item, window_visit_row *visit, void *arg);
 bool window_is_of_table(const struct table *t, const struct log_item *item);
+
+/* ---- renames.c ---- */
+
+#define RENAMED_TABLES "the tables that were renamed during the pass"
+
+/* Opens the log at this time, in seconds since 1970. Returns NULL if the run has failed. */
+struct log_reader *renames_open(struct comparison *c, uint64_t since);
+/* Reads to the end of the log, and replaces `renamed` with the names in the statements that have
+ * moved rows to another table. Returns false if there are none. */
+bool renames_read(struct comparison *c, struct log_reader *reader, struct lines *renamed);
+/* If `table` is NULL, any table of the schema counts. */
+bool renames_have(const struct lines *renamed, const char *schema, const char *table);
 
 /* ---- rows.c ---- */
 

@@ -343,7 +343,8 @@ static void pass_compare_schema(struct comparison *c, const char *name, uint64_t
     struct schema_progress s = {.name = name, .bytes_before = bytes_before, .bytes = bytes};
     batch_list_names(c, name, &all);
     for (size_t i = 0; i < all.n; i++) {
-        if (pattern_matches(c->pass->tables, name, all.all[i])) {
+        if (c->renamed ? renames_have(c->renamed, name, all.all[i])
+                       : pattern_matches(c->pass->tables, name, all.all[i])) {
             lines_add(&s.tables, all.all[i]);
         }
     }
@@ -357,19 +358,15 @@ static void pass_compare_schema(struct comparison *c, const char *name, uint64_t
 
 /* ---- all schemas ---- */
 
-void pass_compare_all(struct comparison *c)
+static void pass_compare_schemas(struct comparison *c)
 {
     struct pass *pass = c->pass;
     LOCAL_LINES(all);
     LOCAL_LINES(schemas);
-    pass->table = "";
-    if (!pass->place[0]) {
-        definitions_compare_server(c);
-        pass_advance(c, AFTER_ACCOUNTS);
-    }
     batch_list_schemas(c, &all);
     for (size_t i = 0; i < all.n; i++) {
-        if (pattern_may_match_in(pass->tables, all.all[i])) {
+        if (c->renamed ? renames_have(c->renamed, all.all[i], NULL)
+                       : pattern_may_match_in(pass->tables, all.all[i])) {
             lines_add(&schemas, all.all[i]);
         }
     }
@@ -381,12 +378,55 @@ void pass_compare_all(struct comparison *c)
         }
     }
     mem_free(before);
+}
+
+/* This work has no stored place, so it runs in a scan of its own, which the end of a turn does not
+ * interrupt. */
+static void pass_compare_renamed(struct comparison *c)
+{
+    struct pass *pass = c->pass, extra = *pass;
+    struct scan *scan = scan_new(
+        &(struct scan_options){.members = 1, .rate = scan_rate(pass->member)}, clock_seconds());
+    LOCAL_LINES(renamed);
+    scan_leave(pass->member);
+    extra.member = scan_member(scan, 0);
+    extra.on_progress = NULL;
+    c->pass = &extra;
+    c->renamed = &renamed;
+    struct log_reader *reader = renames_open(c, pass->renames_since);
+    for (unsigned round = 0; pair_continues(c) && renames_read(c, reader, &renamed); round++) {
+        if (round == TRIES) {
+            pair_omit(c, RENAMED_TABLES, "clients keep renaming tables", true);
+            break;
+        }
+        extra.place[0] = 0;
+        pass_compare_schemas(c);
+    }
+    log_reader_close(reader);
+    c->pass = pass;
+    c->renamed = NULL;
+    scan_free(scan);
+}
+
+void pass_compare_all(struct comparison *c)
+{
+    struct pass *pass = c->pass;
+    pass->table = "";
+    if (!pass->place[0]) {
+        definitions_compare_server(c);
+        pass_advance(c, AFTER_ACCOUNTS);
+    }
+    pass_compare_schemas(c);
+    if (pass->renames_since && pair_continues(c)) {
+        pass_compare_renamed(c);
+    }
     pass->is_complete = pair_continues(c) && pair_check_source(c);
 }
 
 static void pass_end_with_turn(struct run *r, void *arg)
 {
-    if (scan_is_over(arg, false, clock_seconds())) {
+    const struct comparison *c = arg;
+    if (scan_is_over(c->pass->member, false, clock_seconds())) {
         run_fail(r, ERROR_interrupted, PASS_TURN_IS_OVER);
     }
 }
@@ -398,7 +438,7 @@ bool pass_run(struct run *r, struct server *replica, struct pass *pass)
     pass->is_complete = false;
     pass->n_tables = pass->n_rows = 0;
     r->tick = pass_end_with_turn;
-    r->tick_arg = pass->member;
+    r->tick_arg = c;
     if (pair_open(c, r, replica, pass) && privileges_need_to_see(r, replica, true) &&
         privileges_need_to_see(r, &c->source, true) && pair_await(c)) {
         pass_compare_all(c);

@@ -42,6 +42,9 @@ struct omission {
 struct pass {
     const char *tables; /* see protocol/binlog/pattern.h; NULL: everything, also the accounts */
     bool skips_rows;    /* it compares only definitions */
+    /* At its end, the pass compares the tables that were renamed since this time, in seconds since
+     * 1970. 0: they may have to wait for the next pass. */
+    uint64_t renames_since;
     struct scan_member *member;
     unsigned max_rows; /* the rest of a table is omitted after this many differing rows */
     struct server_list

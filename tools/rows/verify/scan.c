@@ -309,6 +309,11 @@ double scan_work(const struct scan_member *m)
     return m->scan->work_s;
 }
 
+unsigned scan_rate(const struct scan_member *m)
+{
+    return m->scan->options.rate;
+}
+
 bool scan_check_is_due(struct scan_member *m, uint32_t source_id, double now)
 {
     struct scan *s = m->scan;

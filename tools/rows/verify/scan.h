@@ -65,6 +65,7 @@ void scan_release_source(struct scan_member *m); /* also if the member does not 
 void scan_add_work(struct scan_member *m, double seconds, double now);
 double scan_rest_left(const struct scan_member *m, double now); /* seconds; may be negative */
 double scan_work(const struct scan_member *m);                  /* seconds, of all members */
+unsigned scan_rate(const struct scan_member *m);
 /* True for one member in each second, which then has to check that this is still the source. */
 bool scan_check_is_due(struct scan_member *m, uint32_t source_id, double now);
 void scan_doubt_source(struct scan_member *m); /* the next member checks it, too */

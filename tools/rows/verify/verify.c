@@ -274,6 +274,9 @@ static void verify_continue(struct verifying *v)
     snprintf(pass->place, sizeof pass->place, "%.*s", PASS_PLACE_SIZE - 1,
              rec->pass.place + is_in_last_part);
     pass->tables = rec->tables;
+    /* This pass would make a suspect replica a candidate again, so no table may escape it. */
+    bool is_suspect = known_server_find(r, v->replica.server_id).status.data == DATA_SUSPECT;
+    pass->renames_since = is_suspect && rec->pass.is_conclusive ? rec->pass.began_at : 0;
     pass->skips_rows = false;
     pass->n_tables = pass->n_rows = 0;
     pass->is_complete = is_in_last_part || (rec->tables && !rec->tables[0]);
