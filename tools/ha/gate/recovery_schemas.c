@@ -10,6 +10,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/channel_repair.h"
+#include "tools/rows/verify/lines.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -38,19 +39,33 @@ static bool schema_encode_first(const char *codes, char text[DIGITS + 2])
            (c >= 0xff20 && c <= 0xff5f);
 }
 
-static bool schema_may_own(const char *codes, const char *directory)
+/* A schema and its directory have the same key. It is the directory's name, with "?" for each
+ * character that may have the short form. */
+static char *schema_key(const char *codes)
 {
+    LOCAL_BUF(key, RUN_TEXT_MAX);
     for (char text[DIGITS + 2]; strlen(codes) >= DIGITS; codes += DIGITS) {
-        bool may_be_short = schema_encode_first(codes, text);
-        if (!strncmp(directory, text, strlen(text))) {
-            directory += strlen(text);
-        } else if (may_be_short && directory[0] == '@' && strlen(directory) >= 3) {
-            directory += 3;
+        buf_str(&key, schema_encode_first(codes, text) ? "?" : text);
+    }
+    return mem_str(buf_cstr(&key));
+}
+
+/* No short form consists of two hexadecimal digits. */
+static char *directory_key(const char *name)
+{
+    LOCAL_BUF(key, RUN_TEXT_MAX);
+    for (char text[DIGITS + 2]; name[0] && strcmp(name, RESERVED_SUFFIX) != 0;) {
+        if (name[0] == '@' && strspn(name + 1, "0123456789abcdef") >= DIGITS) {
+            buf_str(&key, schema_encode_first(name + 1, text) ? "?" : text);
+            name += 1 + DIGITS;
+        } else if (name[0] == '@' && strlen(name) >= 3) {
+            buf_str(&key, "?");
+            name += 3;
         } else {
-            return false;
+            buf_bytes(&key, name++, 1);
         }
     }
-    return !directory[0] || !strcmp(directory, RESERVED_SUFFIX);
+    return mem_str(buf_cstr(&key));
 }
 
 static void schema_make_directory(struct run *r, const struct local_server *s, const char *name,
@@ -121,16 +136,18 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
     if (!dir) {
         return run_fail(r, ERROR_file_error, "cannot read %s: %s", s->dir, strerror(errno));
     }
-    bool *has_directory = mem_array(schemas.nrows + 1, sizeof *has_directory);
+    LOCAL_LINES(known);
+    LOCAL_LINES(directories);
+    for (size_t i = 0; i < schemas.nrows; i++) {
+        LOCAL_STR(key) = schema_key(run_cell_in(r, &schemas, i, "codes"));
+        lines_add(&known, key);
+    }
+    lines_sort(&known);
     for (const struct dirent *entry; (entry = readdir(dir));) {
         const char *name = entry->d_name;
-        bool is_leftover = !name[strspn(name, PLAIN "@")];
-        for (size_t i = 0; i < schemas.nrows; i++) {
-            if (schema_may_own(run_cell_in(r, &schemas, i, "codes"), name)) {
-                has_directory[i] = true;
-                is_leftover = false;
-            }
-        }
+        LOCAL_STR(key) = directory_key(name);
+        bool is_leftover = !name[strspn(name, PLAIN "@")] && !lines_have(&known, key);
+        lines_add(&directories, key);
         if (is_leftover && (!started || schema_is_older(dir, name, started)) &&
             !schema_is_configured(r, s, &variables, name) &&
             !unlinkat(dirfd(dir), name, AT_REMOVEDIR)) {
@@ -139,13 +156,14 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
         }
     }
     closedir(dir);
-    for (size_t i = 0; i < schemas.nrows; i++) {
-        if (!has_directory[i] && !started) {
+    lines_sort(&directories);
+    for (size_t i = 0; !started && i < schemas.nrows; i++) {
+        LOCAL_STR(key) = schema_key(run_cell_in(r, &schemas, i, "codes"));
+        if (!lines_have(&directories, key)) {
             schema_make_directory(r, s, run_cell_in(r, &schemas, i, "name"),
                                   run_cell_in(r, &schemas, i, "codes"));
         }
     }
-    mem_free(has_directory);
     return has_removed;
 }
 
