@@ -10,12 +10,14 @@
 #ifndef HOLDFAST_STORAGE_INDEX_TABLES_H
 #define HOLDFAST_STORAGE_INDEX_TABLES_H
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 
 enum {
-    STRETCH_ALL_TABLES = 255, /* in place of the number of tables; also if there are that many */
-    STRETCH_HEAD = 1024       /* bytes at the beginning of an event that are looked at */
+    /* in place of the number of tables; also if there are that many */
+    STRETCH_ALL_TABLES = STRETCH_TABLES_MAX + 1,
+    STRETCH_HEAD = 1024 /* bytes at the beginning of an event that are looked at */
 };
 
 /* ---- collecting ---- */

@@ -54,11 +54,13 @@ enum limit_unit {
     L(TAIL_UPLOAD_MAX, 64 << 20, BYTES, "unacknowledged transactions that the gate uploads before a crashed source starts", "the server starts without the upload, and needs a rebuild if it is replaced before it has been opened") \
     L(RESULT_MAX, 64 << 20, BYTES, "a database server's answer to one statement of a command", "the command fails and names the limit; rows and definitions are read in smaller parts") \
     /* the rejoin of an old source */ \
+    L(REJOINS_MAX, 8, COUNT, "servers that the leader rejoins at the same time", "the others wait for their turn; `holdfast replica rejoin` does not wait") \
     L(CUT_ROWS_BYTES, 252000, BYTES, "the keys of the rows that a rewind has cut", "the server replicates, but is suspect until it has been verified") /* FORMAT */ \
     L(SEARCHED_TABLES, 1000, COUNT, "tables that a rejoin searches for unlogged DDL, on MariaDB and MySQL 5.7", "the server replicates, but is suspect until it has been verified") \
     /* backups and recovery */ \
     L(BASE_BACKUPS_MAX, 1000, COUNT, "base backups", "another backup is refused; shorten `archive_expire`, or delete some") /* FORMAT */ \
     L(EXTERNAL_BACKUPS_MAX, 400, COUNT, "external backups", "`holdfast backup add` fails") \
+    L(STRETCH_TABLES_MAX, 254, COUNT, "tables that the index lists for 64 KiB of binlog", "`log find` and `undo` cannot skip that part") /* FORMAT */ \
     L(UNDO_CHAIN_MAX, 20, COUNT, "conflicts in an undo that cause each other through constraints, in one chain", "the undo is refused")
 
 /* clang-format on */
