@@ -115,8 +115,8 @@ void failover_get_report(struct failover *f, struct failover_report *report);
 /* ---- job_queue.c ---- */
 
 /* Each lane runs one job at a time. So neither a check that hangs nor a long rejoin delays a
- * failover. */
-enum job_lane { LANE_SOURCE, LANE_CHECK, LANE_REJOIN, JOB_LANES };
+ * failover. All lanes from LANE_REJOIN on are for rejoins. */
+enum job_lane { LANE_SOURCE, LANE_CHECK, LANE_REJOIN, JOB_LANES = LANE_REJOIN + REJOINS_MAX };
 
 /* Returns the job to start now. The lane gets no other job until failover_job_ended. `address`
  * gets the server of a JOB_REJOIN. */

@@ -142,6 +142,7 @@ struct failover {
         uint32_t server_id;         /* of the last JOB_REJOIN; 0 in the other lanes */
         uint64_t began_starts;      /* the starts of the job's server at began_at */
     } lanes[JOB_LANES];
+    uint32_t last_rejoin_id; /* the server whose rejoin was started last, in any lane */
     uint64_t
         runner_at; /* when the source change's runner last gave a sign of life; 0: it gave up */
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the

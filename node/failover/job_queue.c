@@ -19,7 +19,8 @@ enum {
     REOPEN_HANGS_S = 3,
     CUT_OFF_S = 5,
     CHECK_EVERY_S = 5,
-    REJOIN_EVERY_S = 1 /* while the server is down */
+    REJOIN_EVERY_S = 1, /* while the server is down */
+    REJOIN_ALONE_S = 3  /* after this time, a rejoin no longer keeps the next one waiting */
 };
 
 /* A requested switchover has no kind: its result goes to whoever has requested it. */
@@ -103,16 +104,43 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
     return job;
 }
 
+/* Rejoins usually follow each other, which spares the source. But a server may need hours to apply
+ * its backlog, and the other crashed candidates cannot be promoted until they have rejoined. */
+static bool rejoin_lane_is_next(const struct failover *f, const struct lane *lane)
+{
+    uint64_t now = env_now(f->loop);
+    for (const struct lane *other = &f->lanes[LANE_REJOIN]; other < f->lanes + JOB_LANES; other++) {
+        if (other->running ? now - other->began_at < REJOIN_ALONE_S * ENV_S
+                           : other < lane || now < other->next_at) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool rejoin_is_running(const struct failover *f, uint32_t server_id)
+{
+    for (const struct lane *lane = &f->lanes[LANE_REJOIN]; lane < f->lanes + JOB_LANES; lane++) {
+        if (lane->running && lane->server_id == server_id) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Takes the servers in turn, so that a dead one does not keep the others waiting. The failures of a
  * server that is down do not count: status shows that anyway, and it must rejoin as soon as it is
  * back. */
-static enum failover_job choose_rejoin(struct failover *f, char address[MEMBER_ADDRESS_SIZE])
+static enum failover_job choose_rejoin(struct failover *f, struct lane *lane,
+                                       char address[MEMBER_ADDRESS_SIZE])
 {
     struct job_health *health = f->control->job_health;
-    struct lane *lane = &f->lanes[LANE_REJOIN];
     const struct record_server *s, *next = NULL;
-    uint32_t after = lane->server_id + 1;
+    uint32_t after = f->last_rejoin_id + 1;
     for (size_t at = 0; (s = servers_next(failover_state(f), &at));) {
+        if (rejoin_is_running(f, s->server_id)) {
+            continue;
+        }
         bool is_wanted = servers_rejoining(failover_state(f), s) == REJOIN_BY_LEADER;
         if (is_wanted &&
             roster_sighting(f->control, s->server_id)->state == REPLICATION_UNREACHABLE) {
@@ -126,7 +154,7 @@ static enum failover_job choose_rejoin(struct failover *f, char address[MEMBER_A
     if (!next) {
         return JOB_NONE;
     }
-    lane->server_id = next->server_id;
+    lane->server_id = f->last_rejoin_id = next->server_id;
     memcpy(address, next->address, MEMBER_ADDRESS_SIZE);
     return JOB_REJOIN;
 }
@@ -163,6 +191,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     bool is_urgent = which == LANE_CHECK && check_is_urgent(f);
     if (lane->running || !cluster_leading(f->cluster) ||
         (which == LANE_SOURCE && (f->wants_handover || cluster_transferring(f->cluster))) ||
+        (which >= LANE_REJOIN && !rejoin_lane_is_next(f, lane)) ||
         (env_now(f->loop) < lane->next_at && !is_urgent)) {
         return JOB_NONE;
     }
@@ -177,8 +206,8 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     bool is_stalled = stall_is_fault(f->watchdog.stall) && watchdog_down_ms(f);
     if (which == LANE_SOURCE) {
         lane->running = choose_source_job(f, &link);
-    } else if (which == LANE_REJOIN && calm) {
-        lane->running = choose_rejoin(f, address);
+    } else if (which >= LANE_REJOIN && calm) {
+        lane->running = choose_rejoin(f, lane, address);
     } else if (calm && !is_stalled) {
         f->checked_change = newest_change(f);
         f->wants_check = false;

@@ -1,7 +1,8 @@
 """A background job that keeps failing does not loop silently."""
 import signal
 
-from harness import MARIADB, Topology, Uploads, flavours, holds_for, wait_until
+from harness import MARIADB, Topology, Uploads, flavours, holds_for, wait_for, wait_until
+from verify.test_standing import listed
 
 
 def failing_job(cluster, subject):
@@ -45,3 +46,21 @@ def test_an_uploader_that_keeps_crashing_is_a_problem_of_its_node(world):
 
     assert "signal 9" in wait_until(crash_until_reported, 60)["text"]
     wait_until(lambda: not failing_job(cluster, subject), 60)
+
+
+@flavours(full=MARIADB)
+def test_a_crashed_candidate_with_a_long_backlog_does_not_keep_another_from_rejoining(world):
+    topology = Topology(world, gates=True, http=False).prepare()
+    source, slow, quick = topology.source, topology.third, topology.heir
+    topology.enable_failover()
+    source.sql("CREATE TABLE hf_load.unsafe (id INT PRIMARY KEY) ENGINE=MyISAM")  # so a rejoin has to catch up
+    for replica in (slow, quick):
+        replica.catch_up(source)
+    slow.kill()
+    source.sql(f"SET binlog_format = STATEMENT; INSERT INTO hf_load.commits VALUES (1, SLEEP(IF(@@port = {slow.port}, 600, 0)), '')")
+    slow.start()
+    holds_for(lambda: listed(topology, slow, "data") == "crashed", 5)
+    quick.kill()
+    quick.start()
+    wait_for(lambda: listed(topology, quick, "data"), "trusted")
+    assert listed(topology, slow, "data") == "crashed"
