@@ -12,6 +12,7 @@
 #include "node/neighbours.h"
 #include "node/notify.h"
 #include "node/offline/offline.h"
+#include "node/os/descriptors.h"
 #include "node/source/pem.h"
 #include "node/uv/env_uv.h"
 #include "node/watcher.h"
@@ -28,7 +29,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 /* clang-format off */
@@ -139,17 +139,6 @@ static void handle_hangup(void *arg, int signum)
 
 /* ---- running the node ---- */
 
-/* Raises the limit of file descriptors to the system's maximum. The descriptors for binlog files
- * must not be used up by clients' connections: node/serve/serve.c keeps a reserve for the files. */
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (!getrlimit(RLIMIT_NOFILE, &limit)) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
-}
-
 /* Large blocks go back to the system when they are freed. Otherwise glibc keeps some hundred
  * megabytes after a few clients with large requests. */
 static void return_large_blocks(void)
@@ -199,7 +188,7 @@ static int run_node(struct program *p)
     if (!p->config.has_workers) {
         p->config.workers = neighbours_default_workers(p->config_path);
     }
-    raise_descriptor_limit();
+    descriptors_raise_limit();
     return_large_blocks();
     if ((p->is_seeded && seed_data_dir(p->env, &p->config, &em)) || start_daemon(p, &em)) {
         return report_refusal(em.text);

@@ -8,6 +8,7 @@
 #include "tools/watch/watch.h"
 
 #include "build.h"
+#include "node/os/descriptors.h"
 #include "tools/common/client/parent.h"
 
 #include <getopt.h>
@@ -16,7 +17,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 
 enum {
     LOOK_S = 2,       /* seconds between two looks at the machine's directory */
@@ -108,15 +108,11 @@ static void take_signal(int signum)
 static void prepare_process(void)
 {
     const struct sigaction action = {.sa_handler = take_signal}, ignore = {.sa_handler = SIG_IGN};
-    struct rlimit limit;
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGUSR1, &action, NULL);
     sigaction(SIGPIPE, &ignore, NULL);
-    if (!getrlimit(RLIMIT_NOFILE, &limit)) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
+    descriptors_raise_limit();
 #ifdef __GLIBC__
     mallopt(M_ARENA_MAX, 2); /* each arena keeps the memory that its threads once needed */
 #endif

@@ -5,6 +5,7 @@
  * anonymous file in memory, which can still report that the disk is full. */
 #include "tools/backup/create/program.h"
 
+#include "node/os/descriptors.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/parent.h"
 
@@ -126,6 +127,7 @@ static _Noreturn void program_exec(const struct program_options *o, int log, pid
     (void)dup2(log, STDERR_FILENO);
     closefrom(STDERR_FILENO + 1);
     umask(0027);
+    descriptors_raise_limit(); /* a backup tool keeps the files of all tables open */
     if (!owner_become(o->owner, &em)) {
         end_with_parent(parent, SIGKILL); /* a change of user would clear it */
         program_set_environment(o->env);
