@@ -202,24 +202,29 @@ bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
     return value_is_yes(rows_text(&rows, 0, ARCHIVED_Archived));
 }
 
+bool catalog_wait(struct run *r, struct archive_wait *w, const char *goal)
+{
+    LOCAL_RESULT(rows);
+    char now[sizeof w->reached];
+    catalog_query(r, "SHOW ARCHIVE", &rows);
+    snprintf(now, sizeof now, "%s:%s", rows_text(&rows, 0, ARCHIVE_Next_file),
+             rows_text(&rows, 0, ARCHIVE_Next_offset));
+    if (follow_up.len && strcmp(now, w->reached) != 0) {
+        memcpy(w->reached, now, sizeof now);
+        w->waiting.began = clock_seconds();
+    }
+    return run_wait(
+        r, &w->waiting,
+        "the archive is at %s, and does not have the binlog up to %s yet; see holdfast archive show",
+        now, goal);
+}
+
 /* An archive that is hours behind is worth the wait, because the copy has taken hours too. */
 bool catalog_await_archive(struct run *r, const char *id, const struct gtid_set *gtids)
 {
-    struct waiting w = {.began = clock_seconds(), .timeout = STANDSTILL_S};
-    char reached[2 * ARCHIVE_NAME_SIZE] = "", now[sizeof reached];
+    struct archive_wait w = {.waiting = {.began = clock_seconds(), .timeout = STANDSTILL_S}};
     while (catalog_renew(r, id) && !catalog_is_archived(r, gtids)) {
-        LOCAL_RESULT(rows);
-        catalog_query(r, "SHOW ARCHIVE", &rows);
-        snprintf(now, sizeof now, "%s:%s", rows_text(&rows, 0, ARCHIVE_Next_file),
-                 rows_text(&rows, 0, ARCHIVE_Next_offset));
-        if (follow_up.len && strcmp(now, reached) != 0) {
-            memcpy(reached, now, sizeof reached);
-            w.began = clock_seconds();
-        }
-        run_wait(
-            r, &w,
-            "the archive is at %s, and does not have the binlog up to the backup yet; see holdfast archive show",
-            now);
+        catalog_wait(r, &w, "the backup");
     }
     return run_ok(r);
 }

@@ -32,7 +32,15 @@ bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has
 bool catalog_renew(struct run *r, const char *id);
 /* Does the archive hold all of these? Fails the run if it has a gap after them. */
 bool catalog_is_archived(struct run *r, const struct gtid_set *gtids);
-/* Waits until it does, and renews the lease. Fails if the archive stops getting closer. */
+struct archive_wait {
+    struct waiting waiting;
+    char reached[2 * ARCHIVE_NAME_SIZE];
+};
+/* Pauses between two calls of catalog_is_archived. The timeout starts again whenever the archive
+ * has come closer. `goal` names the transactions in the error. */
+bool catalog_wait(struct run *r, struct archive_wait *w, const char *goal);
+/* Waits until the archive holds these, and renews the lease. Fails if the archive stops getting
+ * closer. */
 bool catalog_await_archive(struct run *r, const char *id, const struct gtid_set *gtids);
 /* Call it after the manifest is written. Waits until a node has read the manifest. */
 bool catalog_finish(struct run *r, const struct backup_manifest *m);

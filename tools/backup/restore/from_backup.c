@@ -28,7 +28,7 @@
     "backup %s is from version %s, but the source had been upgraded to %s as of the recovery target. The older server may apply that binlog differently, for example with other default collations"
 /* clang-format on */
 
-enum { UPLOAD_S = 60 }; /* for the archive to catch up, in addition to archive_interval */
+enum { UPLOAD_S = 60 }; /* for the archive to advance, in addition to archive_interval */
 
 struct backup_restore {
     struct restore x;
@@ -68,17 +68,14 @@ static bool from_backup_await_archive(struct backup_restore *b)
         (void)gtid_set_add(needed, &named);
     }
     bool is_protected = run_status_is_yes(r, STATUS_protected);
-    struct waiting w = run_begin_wait(r,
-                                      UPLOAD_S + strtod(run_setting(r, "archive_interval"), NULL));
+    struct archive_wait w = {
+        .waiting = run_begin_wait(r, UPLOAD_S + strtod(run_setting(r, "archive_interval"), NULL))};
     for (struct attempt attempt = run_attempt(r); !catalog_is_archived(r, needed);) {
         if (named_gtid(o) && run_recover(r, attempt, NULL)) {
             return true; /* only a gap between the backup and the point matters */
         }
-        if (!run_wait(r, &w,
-                      "the archive does not have the binlog up to the recovery target yet")) {
-            run_explain(
-                r,
-                "See holdfast archive show. With --from URL, the command uses what the archive has.");
+        if (!catalog_wait(r, &w, "the recovery target")) {
+            run_explain(r, "With --from URL, the command uses what the archive has.");
             return false;
         }
     }
