@@ -6,8 +6,6 @@
 
 #include <stdlib.h>
 
-enum { SIZE_S = 600 }; /* timeout for the sizes */
-
 void copy_show_progress(uint64_t bytes, uint64_t total)
 {
     total = bytes > total ? bytes : total;
@@ -57,10 +55,8 @@ bool copy_list_databases(struct run *r, struct server *s, struct result *databas
 
 uint64_t copy_ask_size(struct run *r, struct server *s)
 {
-    s->extra_time += SIZE_S;
-    const char *bytes = server_value(
+    const char *bytes = server_scan_catalog(
         r, s,
         "SELECT SUM(DATA_LENGTH) FROM information_schema.TABLES WHERE TABLE_SCHEMA" IS_USER_SCHEMA);
-    s->extra_time -= SIZE_S;
     return strtoull(bytes, NULL, 10);
 }

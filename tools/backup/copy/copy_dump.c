@@ -343,7 +343,7 @@ bool dump_copy(struct copy *c)
     struct run *r = c->r;
     struct server *s = c->recipient;
     LOCAL_SERVER(reader);
-    uint64_t size = copy_ask_size(r, c->donor);
+    uint64_t size = r->options.dry_run ? 0 : copy_ask_size(r, c->donor);
     dump_drop_databases(r, s);
     if (copy_forget_gtids(r, s)) {
         run_say(r, "  dump the accounts, the definitions and the rows of one snapshot");

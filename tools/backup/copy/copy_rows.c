@@ -26,13 +26,13 @@ bool dump_check_history(struct copy *c)
 {
     struct run *r = c->r;
     LOCAL_STR(table) =
-        mem_str(server_value(r, c->donor,
-                             "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) " TABLES_WITH_ROWS
-                             " AND TABLE_TYPE = 'SYSTEM VERSIONED' LIMIT 1"));
+        mem_str(server_scan_catalog(r, c->donor,
+                                    "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) " TABLES_WITH_ROWS
+                                    " AND TABLE_TYPE = 'SYSTEM VERSIONED' LIMIT 1"));
     if (!table[0]) {
         return run_ok(r);
     }
-    const char *by_ids = server_value(
+    const char *by_ids = server_scan_catalog(
         r, c->donor,
         "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.COLUMNS "
         "WHERE GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE <> 'timestamp' LIMIT 1");

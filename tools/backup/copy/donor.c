@@ -28,7 +28,7 @@ static void donor_open_memory_tables(struct run *r, struct server *d)
 {
     LOCAL_RESULT(tables);
     server_ask(r, d, "SET SESSION sql_log_bin = OFF");
-    server_query(r, d, "SELECT TABLE_SCHEMA, TABLE_NAME " MEMORY_TABLES, &tables);
+    server_list_catalog(r, d, "SELECT TABLE_SCHEMA, TABLE_NAME " MEMORY_TABLES, &tables);
     for (size_t i = 0; i < tables.nrows; i++) {
         const char *database = run_cell_in(r, &tables, i, "TABLE_SCHEMA"),
                    *table = run_cell_in(r, &tables, i, "TABLE_NAME");
@@ -59,7 +59,7 @@ static bool donor_objects(struct copy *c)
     c->has_unsafe_tables = compare_has_unsafe_tables(r, d);
     c->clones = d->dialect.has_clone && !c->has_unsafe_tables;
     if (!c->clones && !c->has_unsafe_tables) {
-        c->has_unsafe_tables = server_value(r, d, "SELECT 1 " MEMORY_TABLES " LIMIT 1")[0];
+        c->has_unsafe_tables = server_scan_catalog(r, d, "SELECT 1 " MEMORY_TABLES " LIMIT 1")[0];
     }
     bool exact = c->clones &&
                  (!d->dialect.clones_within_series || !s->dialect.clones_within_series);

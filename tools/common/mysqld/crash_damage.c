@@ -40,7 +40,7 @@ static const char *crash_damage_find(struct run *r, struct server *s)
     const char *table =
         !crash_damage_is_possible(r, s)
             ? ""
-            : server_value(
+            : server_scan_catalog(
                   r, s,
                   "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME, ': ', TABLE_COMMENT) FROM information_schema.TABLES "
                   "WHERE ENGINE IS NULL AND TABLE_TYPE <> 'VIEW' AND LOCATE('.par', TABLE_COMMENT) LIMIT 1");

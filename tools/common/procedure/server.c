@@ -171,6 +171,14 @@ const char *server_scan_catalog(struct run *r, struct server *s, const char *fmt
     return value;
 }
 
+bool server_list_catalog(struct run *r, struct server *s, const char *sql, struct result *answer)
+{
+    s->extra_time += CATALOG_S;
+    server_query(r, s, sql, answer);
+    s->extra_time -= CATALOG_S;
+    return run_ok(r);
+}
+
 bool server_limit_selects(struct run *r, struct server *s, unsigned seconds)
 {
     return server_ask(r, s, "SET SESSION %s = %" PRIu64, s->dialect.statement_timeout,

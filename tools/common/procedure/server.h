@@ -143,6 +143,8 @@ const char *server_value(struct run *r, struct server *s, const char *fmt, ...) 
  * of the run still applies. */
 const char *server_scan_catalog(struct run *r, struct server *s, const char *fmt, ...)
     PRINTF_LIKE(3);
+/* The same for server_query. */
+bool server_list_catalog(struct run *r, struct server *s, const char *sql, struct result *answer);
 /* Makes the server end each later SELECT of this session after so long, with one of the following
  * errors. Unlike --timeout, that keeps the connection. 0: no limit. */
 bool server_limit_selects(struct run *r, struct server *s, unsigned seconds);

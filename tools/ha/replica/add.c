@@ -116,12 +116,13 @@ static void add_check_recipient(struct run *r, struct server *s, const struct kn
 /* Appends the databases that have anything in them. MariaDB's installer makes an empty one. */
 static void add_put_databases(struct run *r, struct server *s, struct buf *names)
 {
-    server_ask(r, s,
-               "SELECT Name, SUM(Tables) AS Tables FROM ("
-               "SELECT TABLE_SCHEMA AS Name, 1 AS Tables FROM information_schema.TABLES UNION ALL "
-               "SELECT ROUTINE_SCHEMA, 0 FROM information_schema.ROUTINES UNION ALL "
-               "SELECT EVENT_SCHEMA, 0 FROM information_schema.EVENTS) objects "
-               "WHERE Name" IS_USER_SCHEMA " GROUP BY Name ORDER BY Name");
+    server_scan_catalog(
+        r, s,
+        "SELECT Name, SUM(Tables) AS Tables FROM ("
+        "SELECT TABLE_SCHEMA AS Name, 1 AS Tables FROM information_schema.TABLES UNION ALL "
+        "SELECT ROUTINE_SCHEMA, 0 FROM information_schema.ROUTINES UNION ALL "
+        "SELECT EVENT_SCHEMA, 0 FROM information_schema.EVENTS) objects "
+        "WHERE Name" IS_USER_SCHEMA " GROUP BY Name ORDER BY Name");
     for (size_t i = 0; i < r->rows.nrows; i++) {
         if (names->len > NAMED_MAX) {
             buf_printf(names, ", and %zu more", r->rows.nrows - i);

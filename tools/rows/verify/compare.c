@@ -54,11 +54,8 @@ bool compare_check_privileges(struct run *r, struct server *s, enum compare_scop
 /* A condition on the size would make MariaDB open every table. */
 static bool compare_list_unsafe_tables(struct run *r, struct server *s, struct result *list)
 {
-    server_scan_catalog(r, s, "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND " IS_UNSAFE);
-    result_free(list);
-    *list = r->rows;
-    r->rows = rows_new();
-    return run_ok(r);
+    return server_list_catalog(
+        r, s, "SELECT TABLE_SCHEMA, TABLE_NAME " USER_TABLES " AND " IS_UNSAFE, list);
 }
 
 void compare_put_blocking_tables(struct run *r, struct server *s, struct buf *names)
