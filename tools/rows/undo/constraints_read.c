@@ -103,14 +103,10 @@ void constraints_free(struct table *t)
 
 /* ---- the questions ---- */
 
-/* "PREFIXTABLE_SCHEMA = 'db' AND PREFIXTABLE_NAME = 'table'" */
-static const char *table_condition(struct buf *sql, const char *prefix, const struct table *t)
+static const char *table_condition(struct buf *sql, const struct table *t)
 {
-    buf_reset(sql);
-    buf_printf(sql, "%sTABLE_SCHEMA = ", prefix);
-    sql_literal(sql, "", t->db);
-    buf_printf(sql, " AND %sTABLE_NAME = ", prefix);
-    sql_literal(sql, "", t->name);
+    sql_literal(sql, "TABLE_SCHEMA = ", t->db);
+    sql_literal(sql, " AND TABLE_NAME = ", t->name);
     return buf_cstr(sql);
 }
 
@@ -126,7 +122,7 @@ static bool read_indexes(struct undo *u, struct table *t, bool *unlogged)
         u->r, &u->source,
         "SELECT INDEX_NAME, NON_UNIQUE, COLUMN_NAME, SEQ_IN_INDEX FROM information_schema.STATISTICS "
         "WHERE %s ORDER BY CAST(INDEX_NAME AS BINARY), SEQ_IN_INDEX",
-        table_condition(&where, "", t));
+        table_condition(&where, t));
     for (size_t i = 0; i < rows->nrows;) {
         struct constraint k = {.kind = CONSTRAINT_UNIQUE, .other = t};
         const char *name = run_cell_in(u->r, rows, i, "INDEX_NAME");
@@ -181,16 +177,15 @@ static void check_cascades(struct undo *u, const struct table *t, struct constra
     }
 }
 
-/* Takes the foreign key in the rows from `first` up to `end`. */
+/* Takes the foreign key in the rows from `first` up to `end`, unless it is of another table. */
 static void take_foreign_key(struct undo *u, struct table *t, enum constraint_kind kind,
                              const struct result *rows, size_t first, size_t end)
 {
     const char *name = run_cell_in(u->r, rows, first, "CONSTRAINT_NAME");
     struct constraint k = {.kind = kind};
     bool is_known = true;
-    /* information_schema may compare names without regard to case */
-    if (table_find(u, run_cell_in(u->r, rows, first, "Own_db"),
-                   run_cell_in(u->r, rows, first, "Own_table")) != t) {
+    if (!table_has_name(u, t, run_cell_in(u->r, rows, first, "Own_db"),
+                        run_cell_in(u->r, rows, first, "Own_table"))) {
         return;
     }
     for (size_t i = first; i < end; i++) {
@@ -222,26 +217,47 @@ static void take_foreign_key(struct undo *u, struct table *t, enum constraint_ki
     constraint_keep(t, k, name);
 }
 
-static void read_foreign_keys(struct undo *u, struct table *t, enum constraint_kind kind)
+static void read_foreign_keys(struct undo *u, enum constraint_kind kind, const char *condition,
+                              struct result *rows)
 {
     const char *own = kind == CONSTRAINT_PARENT ? "" : "REFERENCED_",
                *other = kind == CONSTRAINT_PARENT ? "REFERENCED_" : "";
-    LOCAL_BUF(where, RUN_TEXT_MAX);
-    LOCAL_RESULT(rows);
     LOCAL_STR(sql) = mem_printf(
         "SELECT CONSTRAINT_NAME, ORDINAL_POSITION, %sTABLE_SCHEMA AS Own_db, %sTABLE_NAME AS Own_table, %sCOLUMN_NAME AS Own_column, "
         "%sTABLE_SCHEMA AS Other_db, %sTABLE_NAME AS Other_table, %sCOLUMN_NAME AS Other_column "
         "FROM information_schema.KEY_COLUMN_USAGE WHERE %s AND REFERENCED_TABLE_NAME IS NOT NULL "
         "ORDER BY CAST(TABLE_SCHEMA AS BINARY), CAST(TABLE_NAME AS BINARY), CAST(CONSTRAINT_NAME AS BINARY), ORDINAL_POSITION",
-        own, own, own, other, other, other, table_condition(&where, own, t));
-    server_query(u->r, &u->source, sql, &rows);
-    for (size_t first = 0, end; first < rows.nrows; first = end) {
+        own, own, own, other, other, other, condition);
+    server_query(u->r, &u->source, sql, rows);
+}
+
+/* MariaDB opens every table to find the children of one, so one statement serves all tables. */
+static void read_all_children(struct undo *u, struct result *rows)
+{
+    LOCAL_BUF(schemas, SIZE_MAX);
+    LOCAL_BUF(names, SIZE_MAX);
+    for (const struct table *t = u->tables; t; t = t->next) {
+        if (t->is_undone) {
+            sql_literal(&schemas, schemas.len ? ", " : "", t->db);
+            sql_literal(&names, names.len ? ", " : "", t->name);
+        }
+    }
+    LOCAL_STR(condition) =
+        mem_printf("REFERENCED_TABLE_SCHEMA IN (%s) AND REFERENCED_TABLE_NAME IN (%s)",
+                   buf_cstr(&schemas), buf_cstr(&names));
+    read_foreign_keys(u, CONSTRAINT_CHILDREN, condition, rows);
+}
+
+static void take_foreign_keys(struct undo *u, struct table *t, enum constraint_kind kind,
+                              const struct result *rows)
+{
+    for (size_t first = 0, end; first < rows->nrows; first = end) {
         end = first + 1;
-        while (end < rows.nrows &&
-               strtol(run_cell_in(u->r, &rows, end, "ORDINAL_POSITION"), NULL, 10) > 1) {
+        while (end < rows->nrows &&
+               strtol(run_cell_in(u->r, rows, end, "ORDINAL_POSITION"), NULL, 10) > 1) {
             end++;
         }
-        take_foreign_key(u, t, kind, &rows, first, end);
+        take_foreign_key(u, t, kind, rows, first, end);
     }
 }
 
@@ -272,15 +288,22 @@ static void read_checks(struct undo *u, struct table *t)
     t->checks = all.len ? mem_str(buf_cstr(&all)) : NULL;
 }
 
-static void read_constraints_of(struct undo *u, struct table *t)
+/* `children` is read when the first table needs it. */
+static void read_constraints_of(struct undo *u, struct table *t, struct result *children)
 {
     bool may_have_cascaded = t->has_unlogged_deletes;
     constraints_free(t);
     bool has_updated_index = read_indexes(u, t, &may_have_cascaded);
     if (has_updated_index || t->has[ROWS_INSERT] || t->has[ROWS_DELETE]) {
-        check_sees_foreign_keys(u, t);
-        read_foreign_keys(u, t, CONSTRAINT_CHILDREN);
-        read_foreign_keys(u, t, CONSTRAINT_PARENT);
+        LOCAL_BUF(where, RUN_TEXT_MAX);
+        LOCAL_RESULT(parents);
+        if (!children->ncols) {
+            check_sees_foreign_keys(u, t);
+            read_all_children(u, children);
+        }
+        take_foreign_keys(u, t, CONSTRAINT_CHILDREN, children);
+        read_foreign_keys(u, CONSTRAINT_PARENT, table_condition(&where, t), &parents);
+        take_foreign_keys(u, t, CONSTRAINT_PARENT, &parents);
     }
     if (may_have_cascaded && u->dropped_by[0] && !u->options->without_cascades) {
         undo_refuse(
@@ -296,10 +319,11 @@ static void read_constraints_of(struct undo *u, struct table *t)
 
 bool constraints_read(struct undo *u)
 {
+    LOCAL_RESULT(children);
     u->has_new_ddl = false;
     for (struct table *t = u->tables; t && run_ok(u->r); t = t->next) {
         if (t->is_undone) {
-            read_constraints_of(u, t);
+            read_constraints_of(u, t, &children);
             triggers_check(u, t);
         }
     }

@@ -8,11 +8,16 @@
 
 #include <strings.h>
 
-struct table *table_find(const struct undo *u, const char *db, const char *name)
+bool table_has_name(const struct undo *u, const struct table *t, const char *db, const char *name)
 {
     int (*differ)(const char *, const char *) = u->folds_names ? strcasecmp : strcmp;
+    return !differ(t->name, name) && !differ(t->db, db);
+}
+
+struct table *table_find(const struct undo *u, const char *db, const char *name)
+{
     struct table *t = u->tables;
-    while (t && (differ(t->name, name) || differ(t->db, db))) {
+    while (t && !table_has_name(u, t, db, name)) {
         t = t->next;
     }
     return t;

@@ -248,6 +248,7 @@ bool undo_refuse(struct undo *u, const char *reason, const char *fmt, ...) PRINT
 /* ---- table.c ---- */
 
 struct table *table_find(const struct undo *u, const char *db, const char *name);
+bool table_has_name(const struct undo *u, const struct table *t, const char *db, const char *name);
 struct table *table_by_number(const struct undo *u, unsigned number);
 /* Finds the table, or adds it with its schema. */
 struct table *table_get(struct undo *u, const char *db, const char *name);
