@@ -45,7 +45,7 @@ static const struct catalog_list TRIGGERS = {
     "EVENT_OBJECT_TABLE, EVENT_MANIPULATION, ACTION_TIMING",
     "ACTION_ORDER, DEFINER, ACTION_STATEMENT",
     "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA" IS_USER_SCHEMA};
-/* definitions_compare_events has the times, and the events that end. */
+/* definitions_compare_some_events has the times, and the events that end. */
 static const struct catalog_list EVENTS = {
     "the event", "EVENT_SCHEMA, EVENT_NAME", "INTERVAL_VALUE, INTERVAL_FIELD", "EVENT_DEFINITION",
     "information_schema.EVENTS WHERE EVENT_TYPE = 'RECURRING' AND ENDS IS NULL"};
@@ -113,7 +113,7 @@ struct listing {
     bool is_in_schema; /* a name begins with that of a schema */
     bool has_body;     /* the facts end with the text of a stored program */
     bool is_salted;
-    bool has_parts;         /* it lists tables */
+    bool has_parts;         /* it lists schemas or tables */
     const char *schema;     /* of all its lines; NULL: it is a list of the whole server */
     struct lines *reported; /* the schemas and tables that one server lacks */
 
@@ -484,7 +484,7 @@ static void definitions_compare_list(const struct part *part, const struct catal
                         .has_body = strstr(list->version_facts, "_DEFINITION") ||
                                     strstr(list->version_facts, "_STATEMENT"),
                         .is_salted = list == &SALTED_PASSWORDS,
-                        .has_parts = list == &TABLES};
+                        .has_parts = list == &TABLES || list == &SCHEMAS};
     definitions_compare_lines(&l);
 }
 
@@ -546,17 +546,10 @@ static bool definitions_have_one_zone(struct comparison *c)
 /* An event that is over may be dropped only by the server that has run it. So only those count that
  * end some time after this comparison, by the clock of the source. That time is rounded to a
  * minute, so that most passes send the same statement. */
-static void definitions_compare_events(const struct part *part)
+static void definitions_compare_some_events(const struct part *part, const char *condition)
 {
     struct comparison *c = part->c;
-    LOCAL_BUF(any, RUN_TEXT_MAX);
-    sql_literal(
-        &any, "SELECT 1 FROM information_schema.EVENTS WHERE EVENT_SCHEMA = ", part->batch->schema);
-    if (!pair_share(c, NULL, ON_BOTH, NULL, "%s LIMIT 1", buf_cstr(&any)) ||
-        (!c->answers[SOURCE].nrows && !c->answers[REPLICA].nrows)) {
-        return;
-    }
-    definitions_compare_of_schema(part, &EVENTS);
+    definitions_compare_list(part, &EVENTS, condition);
     if (!definitions_have_one_zone(c)) {
         return;
     }
@@ -571,7 +564,27 @@ static void definitions_compare_events(const struct part *part)
         "EVENT_TYPE, INTERVAL_VALUE, INTERVAL_FIELD, TO_SECONDS(" IN_UTC(
             "IFNULL(EXECUTE_AT, STARTS)") "), TO_SECONDS(" IN_UTC("ENDS") ")",
         "EVENT_DEFINITION", from};
-    definitions_compare_of_schema(part, &list);
+    definitions_compare_list(part, &list, condition);
+}
+
+/* MariaDB reads all events for any statement about them, so they are not compared by schema. They
+ * are divided into as few answers as will hold them. */
+static void definitions_compare_events(const struct part *part)
+{
+    enum { FACTS_BYTES = 500, ANSWER_BYTES = RESULT_MAX / 16 };
+    struct comparison *c = part->c;
+    pair_share(
+        c, NULL, ON_BOTH, NULL,
+        "SELECT CEILING(SUM(LENGTH(EVENT_DEFINITION) + %d) / %de0) FROM information_schema.EVENTS",
+        FACTS_BYTES, ANSWER_BYTES);
+    unsigned long on_source = strtoul(pair_value(c, SOURCE, 0, 0), NULL, 10),
+                  on_replica = strtoul(pair_value(c, REPLICA, 0, 0), NULL, 10),
+                  answers = on_source ? on_source : on_replica > 0;
+    for (unsigned long i = 0; i < answers && pair_continues(c); i++) {
+        LOCAL_STR(condition) =
+            mem_printf("CRC32(CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)) %% %lu = %lu", answers, i);
+        definitions_compare_some_events(part, condition);
+    }
 }
 
 void definitions_compare_prepared_xa(struct comparison *c)
@@ -651,7 +664,6 @@ void definitions_compare_batch(struct comparison *c, const struct batch *b, bool
         for (size_t i = 0; i < sizeof OF_SCHEMAS / sizeof *OF_SCHEMAS; i++) {
             definitions_compare_of_schema(&part, &OF_SCHEMAS[i]);
         }
-        definitions_compare_events(&part);
     }
     if (thoroughly && definitions_have_one_version(c)) {
         definitions_compare_thoroughly(c, b);
@@ -679,10 +691,8 @@ void definitions_compare_server(struct comparison *c)
     if (!c->pass->tables) {
         definitions_compare_list(&part, &SCHEMAS, "TRUE");
         definitions_compare_accounts(&part);
-        /* A pass visits no table of this schema, but operators do put events there. */
-        definitions_compare_events(
-            &(struct part){c, &(struct batch){.schema = "mysql"}, &reported});
     }
+    definitions_compare_events(&part);
     if (!definitions_have_one_zone(c) &&
         server_value(c->r, &c->source, "SELECT 1 FROM information_schema.EVENTS LIMIT 1")[0]) {
         pair_omit(c, "the times of events, and events that run only once",
