@@ -114,7 +114,8 @@ static void a_turn_outlasts_one_long_step_but_not_the_next(void)
     struct scan_member *quick = scan_member(s, 0), *slow = scan_member(s, 1);
     double pause_s;
     UNIT_TRUE(!scan_is_over(quick, true, T0 + 61)); /* nothing has advanced yet */
-    scan_end_step(quick);
+    scan_end_step(quick, T0 + 61);
+    UNIT_TRUE(!scan_is_over(quick, true, T0 + 61)); /* its time counts from the first step on */
     UNIT_TRUE(scan_take_source(slow, T0 + 61, &pause_s));
     UNIT_TRUE(!scan_is_over(quick, true, T0 + 500) && !scan_is_over(slow, true, T0 + 500));
     scan_begin_step(slow, T0 + 501);

@@ -152,6 +152,7 @@ struct gtid_set *pair_source_gtids(struct comparison *c);
 bool pair_await(struct comparison *c);
 /* The same for any replica. A timeout returns false without failing the run. */
 bool pair_await_within(struct comparison *c, struct server *s, double seconds);
+bool pair_sleep_until(struct comparison *c, double until); /* a time of clock_seconds */
 void pair_rest(struct comparison *c); /* after pair_read: sleeps for as long as the rate requires */
 
 void pair_begin_snapshot(struct comparison *c, enum side side);
@@ -311,8 +312,8 @@ uint64_t *sizes_before_each(struct comparison *c, const char *schema, const stru
 /* ---- definitions.c ---- */
 
 void definitions_compare_prepared_xa(struct comparison *c);
-void definitions_compare_server(struct comparison *c); /* the list of schemas, and the accounts */
-/* The last batch of a schema includes its routines and events. `thoroughly`: also what the catalog
+void definitions_compare_server(struct comparison *c); /* schemas, accounts and events */
+/* The last batch of a schema includes its routines. `thoroughly`: also what the catalog
  * does not show (column_definitions.h). That needs temporary tables, which the failover account may
  * not make. */
 void definitions_compare_batch(struct comparison *c, const struct batch *b, bool thoroughly);

@@ -317,6 +317,13 @@ bool pair_sums_agree(const struct comparison *c)
            !strcmp(pair_value(c, SOURCE, 0, 1), pair_value(c, REPLICA, 0, 1));
 }
 
+bool pair_sleep_until(struct comparison *c, double until)
+{
+    while (clock_seconds() < until && pair_pause(c, until - clock_seconds(), until)) {
+    }
+    return run_ok(c->r);
+}
+
 void pair_rest(struct comparison *c)
 {
     struct scan_member *member = c->pass->member;
@@ -327,8 +334,7 @@ void pair_rest(struct comparison *c)
         until += scan_rest_left(member, now);
     }
     pair_tick(c, 0);
-    while (clock_seconds() < until && pair_pause(c, until - clock_seconds(), now)) {
-    }
+    pair_sleep_until(c, until);
 }
 
 /* ---- waiting for a replica ---- */

@@ -28,9 +28,10 @@
 
 enum {
     TRIES = 12,
-    LOCK_WAIT_COST = 4, /* tries; other sessions may have waited for our statement */
-    RETRY_MS = 7,       /* times the number of the try */
-    DESCRIPTION_S = 10  /* DDL such as ADD COLUMN makes no statement fail */
+    LOCK_WAIT_COST = 4,  /* tries; other sessions may have waited for our statement */
+    LOCKED_PAUSE_S = 10, /* between further tries; see pass_outwaits_lock */
+    RETRY_MS = 7,        /* times the number of the try */
+    DESCRIPTION_S = 10   /* DDL such as ADD COLUMN makes no statement fail */
 };
 
 static const char AFTER_ACCOUNTS[] = "-";
@@ -59,11 +60,20 @@ static void pass_give_up(struct comparison *c, struct table *t, const char *erro
     pair_omit_rows(c, t, error);
 }
 
+/* A gap costs another whole pass. So a pass waits for a locked table one second for each gigabyte
+ * of the database, which is less than a hundredth of its own duration at the default rate. */
+static bool pass_outwaits_lock(struct comparison *c, double locked_since)
+{
+    double retry_at = clock_seconds() + LOCKED_PAUSE_S;
+    return retry_at < locked_since + (double)c->pass->bytes_total / 1e9 &&
+           pair_sleep_until(c, retry_at);
+}
+
 void pass_run_steps(struct comparison *c, struct table *t, table_step *step, void *arg)
 {
     enum { LOCK_WAIT_TIMEOUT = 1205 };
     struct run *r = c->r;
-    double describe_at = 0;
+    double describe_at = 0, failing_since = 0;
     for (unsigned failures = 0; rows_are_wanted(c, t);) {
         struct attempt attempt = run_attempt(r);
         bool exists = true;
@@ -82,13 +92,16 @@ void pass_run_steps(struct comparison *c, struct table *t, table_step *step, voi
         if (run_ok(r) ? is_done : !r->failure.number) {
             return;
         }
-        failures = run_ok(r)
-                       ? 0
-                       : failures + (r->failure.number == LOCK_WAIT_TIMEOUT ? LOCK_WAIT_COST : 1);
+        bool is_locked = r->failure.number == LOCK_WAIT_TIMEOUT;
+        failing_since = failures ? failing_since : clock_seconds();
+        failures = run_ok(r) ? 0 : failures + (is_locked ? LOCK_WAIT_COST : 1);
         if (failures) {
             LOCAL_STR(error) = mem_str(r->failure.text);
             run_recover(r, attempt, NULL);
             clock_sleep((int)failures * RETRY_MS);
+            if (is_locked && failures >= TRIES && pass_outwaits_lock(c, failing_since)) {
+                failures -= LOCK_WAIT_COST;
+            }
             if (pair_await(c) && failures >= TRIES) {
                 pass_give_up(c, t, error);
                 return;
@@ -114,7 +127,7 @@ static bool pass_advance(struct comparison *c, const char *place)
     bool advances = pair_continues(c) && strlen(place) < sizeof pass->place;
     if (advances) {
         snprintf(pass->place, sizeof pass->place, "%s", place);
-        scan_end_step(pass->member);
+        scan_end_step(pass->member, clock_seconds());
         c->is_stopped = pass->on_progress && !pass->on_progress(pass->arg, pass);
         c->r->failure.number = 0; /* not an error about a table */
     }

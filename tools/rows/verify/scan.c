@@ -49,7 +49,8 @@ struct scan {
     struct scan_options options;
     struct scan_member *members;
     double began, closed_at; /* closed_at 0: the turn goes on */
-    bool has_begun, has_advanced;
+    double advanced_at;      /* when the first step ended; 0: none has */
+    bool has_begun;
     char lead_start[VERIFY_PLACE_SIZE]; /* of the group that the scan follows */
     enum verify_need lead_need;
 
@@ -211,9 +212,13 @@ void scan_begin_step(struct scan_member *m, double now)
     m->may_be_put_off = true;
 }
 
-void scan_end_step(struct scan_member *m)
+/* The time of a turn counts from here. With very many schemas, listing them and the rest that
+ * follows could otherwise use it all. */
+void scan_end_step(struct scan_member *m, double now)
 {
-    m->scan->has_advanced = true;
+    if (m->scan->advanced_at <= 0) {
+        m->scan->advanced_at = now;
+    }
 }
 
 /* A step may take longer than a turn, as for a large table without a key. The turn lasts until the
@@ -221,8 +226,8 @@ void scan_end_step(struct scan_member *m)
  */
 static bool scan_may_close(const struct scan *s, double now)
 {
-    double usual_end = s->began + s->options.turn_s;
-    if (s->options.turn_s <= 0 || now < usual_end || !s->has_advanced) {
+    double usual_end = s->advanced_at + s->options.turn_s;
+    if (s->options.turn_s <= 0 || now < usual_end || s->advanced_at <= 0) {
         return false;
     }
     EACH_MEMBER(s, m)

@@ -52,7 +52,7 @@ bool scan_is_first(const struct scan_member *m); /* of those that have not left 
 /* The member's place is up to date, so that its next read may be put off, or left to the next turn.
  */
 void scan_begin_step(struct scan_member *m, double now);
-void scan_end_step(struct scan_member *m); /* its place has advanced */
+void scan_end_step(struct scan_member *m, double now); /* its place has advanced */
 /* Does the member have to stop, because the turn is over? `needs_source`: it has found no answer to
  * its next statement. */
 bool scan_is_over(struct scan_member *m, bool needs_source, double now);
