@@ -10,9 +10,11 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, Topology, flavours, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, Topology, Uploads, flavours, holds_for, wait_for, wait_until
+from harness.backups import backup_words
 from harness.many_tables import use_many_tables
 from replica.test_compare import hang, lose_source, rewound
+from undo.test_undo import Shop
 from verify.test_differences import fill, verify, verify_words
 from verify.test_standing import listed, verify_continuously, wait_listed
 
@@ -269,3 +271,55 @@ def test_no_rows_of_a_suspect_replica_escape_a_pass_under_another_name(world, mo
     wait_until(lambda: listed(topology, wrong) != "unverified")
     assert (listed(topology, wrong), listed(topology, wrong, "data")) == ("differs", "suspect")
     wait_for(lambda: listed(topology, topology.heir, "data"), "trusted")
+
+
+@flavours(full=MARIADB)
+def test_the_stored_programs_of_many_schemas_are_read_only_a_few_times(world):
+    topology, tenants = Topology(world), 200
+    source, wrong = topology.source, topology.third
+    source.sql("".join(f"CREATE DATABASE d{n}; CREATE PROCEDURE d{n}.p(a INT) DO a; "
+                       f"CREATE EVENT d{n}.e ON SCHEDULE EVERY 1 DAY DO DO '{'x' * 30000}';" for n in range(tenants)))
+    wrong.catch_up(source)
+    wrong.locally("".join(f"DROP EVENT d{n}.e;" for n in range(10)))
+
+    def rows_read():
+        return status(source, "Handler_read_next") + status(source, "Handler_read_rnd_next")
+
+    before = rows_read()
+    assert not verify(topology, topology.heir)["differences"]
+    assert rows_read() - before < tenants * tenants
+    assert {found["object"] for found in verify(topology, wrong)["differences"]} == {f"the event d{n}.e" for n in range(10)}
+
+
+@flavours(full=MARIADB)
+def test_a_long_pass_waits_for_a_table_that_is_locked_for_a_while(world):
+    topology = Topology(world, cables=True)
+    source = topology.source
+    source.sql("CREATE TABLE hf_load.locked (id INT PRIMARY KEY)")
+    source.locally("UPDATE mysql.innodb_table_stats SET clustered_index_size = 1e8 WHERE table_name = 'locked'")  # 1.6 TB
+    held = topology.cables[source].hold(matching="SELECT 1 FROM `hf_load`.`locked`")
+    report = world.background(verify, topology, topology.heir)
+    wait_until(lambda: held.statement)
+    with source.connect() as session:
+        session.sql("LOCK TABLES hf_load.locked WRITE")
+        held.release()
+        holds_for(lambda: listed(topology, topology.heir) == "unverified", 25)
+    assert report.result(60)["complete"] and listed(topology, topology.heir) == "verified"
+
+
+@flavours(full=MARIADB)
+def test_an_undo_of_many_tables_searches_the_foreign_keys_once(world):
+    names = two_large_schemas(world)
+    shop = Shop(world)
+    mistake = shop.commit("BEGIN; " + "".join(f"INSERT INTO {name} (id) VALUES (1);" for name in names[595:605]) + "COMMIT")
+    before = status(shop.source, "Opened_tables")
+    assert shop.undo(mistake)["ok"]
+    assert status(shop.source, "Opened_tables") - before < 2 * len(names)
+
+
+@flavours(full=MARIADB)
+def test_a_backup_may_open_more_files_than_a_shell_allows_by_default(world):
+    two_large_schemas(world)
+    topology = Topology(world)
+    Uploads(world, topology.cluster).set()
+    world.run("prlimit", "--nofile=1024:", *topology.cluster.any().command(*backup_words(topology.third)), timeout=200)
