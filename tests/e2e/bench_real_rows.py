@@ -22,11 +22,9 @@ TABLES, BATCH, ROW_BYTES = 10, 50_000, 420  # a row takes that much in InnoDB
 pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(4 * 3600)]
 
 
-def fill(server, megabytes):
-    """Each server computes the same rows. They compress to about a half."""
-    server.locally("CREATE DATABASE large; CREATE TABLE large.numbers (n INT PRIMARY KEY); "
-                   "INSERT INTO large.numbers VALUES " + ", ".join(f"({n})" for n in range(BATCH)))
-    for table in range(TABLES):
+def fill(server, megabytes, tables):
+    """The rows compress to about a half. They are not logged, so a replica gets them only as a copy."""
+    for table in tables:
         server.locally(f"CREATE TABLE large.t{table} (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(128) NOT NULL, "
                        "d CHAR(128) NOT NULL, pad CHAR(100) NOT NULL)")
         for first in range(0, megabytes * 1_000_000 // TABLES // ROW_BYTES, BATCH):
@@ -58,11 +56,14 @@ def holdfast_memory(process):
 @flavours(soak=MYSQL)
 def test_procedures_with_real_rows(world, megabytes):
     topology, results = Unattended(world, options=room_for_load(world.flavour)), Results()
-    cluster, old, heir, third = topology.cluster, topology.source, topology.heir, topology.third
+    cluster, old, heir = topology.cluster, topology.source, topology.heir
     Uploads(world, cluster).set()
     topology.set("backup_rate=0")
     topology.set("verify_rate=0")
-    for filling in [world.background(fill, server, megabytes) for server in (old, heir)]:
+    topology.ops("set", "--priority", "100", heir)  # the third server never gets the rows
+    old.locally("CREATE DATABASE large; CREATE TABLE large.numbers (n INT PRIMARY KEY); "
+                "INSERT INTO large.numbers VALUES " + ", ".join(f"({n})" for n in range(BATCH)))
+    for filling in [world.background(fill, old, megabytes, range(first, TABLES, 2)) for first in (0, 1)]:
         filling.result(3 * 3600)
     print("\nMB of tables:", sum(path.stat().st_size for path in old.dir.glob("data/large/*")) // 1_000_000)
     topology.load()
@@ -76,6 +77,7 @@ def test_procedures_with_real_rows(world, megabytes):
         results.add(name, "seconds", now() - began)
         results.add(name, "command, MiB", of_command)
         results.add(name, "largest node, MiB", of_node)
+        world.ledger.wait_commits()
         results.add(name, "longest pause of commits, s", world.ledger.longest_pause(began))
         print(name, dict(results.rows[name]), flush=True)
 
@@ -85,22 +87,22 @@ def test_procedures_with_real_rows(world, megabytes):
 
         def is_running():
             if name == "replica add":
-                topology.switch_on(third)  # CLONE shuts it down
+                topology.switch_on(heir)  # CLONE shuts it down
             return command.running
 
         measure(name, is_running, command)
         assert command.wait() == 0, command.output
 
+    run("replica add", *topology.ops_words("add", heir, "--replace", "--from", old, "--yes"))
     run("backup", *backup_words(heir))
-    run("replica add", *topology.ops_words("add", third, "--replace", "--from", heir, "--yes"))
     run("verify", "verify", heir.address, "--rate", "100", "--db-user", "ops")
 
-    topology.set("verify_rate=5")
     topology.wait_whole()
     empty_page_cache(world.dir)
     topology.switch_off(old)
     measure("failover", lambda: cluster.variable("source") == old.address or topology.change()["step"] != "done")
     topology.wait_failover()
+    assert topology.source is heir
     topology.switch_on(old)
     wait_until(lambda: old.value("SELECT 1"), 600)
     measure("rejoin", lambda: topology.state(old) != "replica")
