@@ -50,7 +50,7 @@
                TEXT(options.run.waive)), \
         OPTION( \
             "priority", "N", \
-            "failover priority, 0-1000 (default 0); higher wins, but version and verification rank first", \
+            "failover priority, 0-1000 (default 0); higher wins, but the version ranks first", \
             .set = option_set_priority)
 
 #define WAIVE_ONCE \
