@@ -48,10 +48,9 @@
         OPTION("waive", "CHECK,...", \
                "ignore these checks from now on; holdfast status shows the waiver", \
                TEXT(options.run.waive)), \
-        OPTION( \
-            "priority", "N", \
-            "failover priority, 0-1000 (default 0); higher wins, but the version ranks first", \
-            .set = option_set_priority)
+        OPTION("priority", "N", \
+               "failover priority, 0-1000 (default 0); higher wins, but the version ranks first", \
+               .set = option_set_priority)
 
 #define WAIVE_ONCE \
     OPTION("waive", "CHECK,...", "ignore these checks for this source change", \
