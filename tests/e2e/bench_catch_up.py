@@ -90,7 +90,6 @@ def test_a_node_that_was_away(world, read_from):
 def test_a_node_returns_under_load(world, away_s):
     """The node is killed in the middle of a file of 1 GiB. The source does not sync, because it shares the disk."""
     cluster, results = world.cluster(), Results()
-    cluster.holdfast("setting", "set", "fastest_leader=off")
     source = world.protected_source(cluster)
     source.sql("SET GLOBAL sync_binlog = 0")
     leader, node = cluster.leader(), cluster.followers()[0]
