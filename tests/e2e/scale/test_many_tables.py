@@ -250,10 +250,8 @@ def test_a_large_table_without_a_key_is_not_scanned_for_a_cut_row(topology):
     assert listed(topology, old, "data") == "suspect" and not statements.matching("SUM.CRC32")
 
 
-@pytest.mark.parametrize("move", ["RENAME TABLE z TO b", "RENAME TABLE z TO x, a TO z, x TO a",
-                                  "ALTER TABLE cut EXCHANGE PARTITION p0 WITH TABLE z"], ids=["renamed", "swapped", "exchanged"])
-@flavours(full=MARIADB, soak=MYSQL)
-def test_no_rows_of_a_suspect_replica_escape_a_pass_under_another_name(world, move):
+def hold_a_pass_before_missing_rows(world):
+    """Both replicas are suspect. The pass waits at shop.m, and the third server lacks the row of shop.z."""
     topology = Topology(world, gates=True, cables=True).prepare()
     source, wrong = topology.source, topology.third
     source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE m LIKE a; CREATE TABLE z LIKE a; "
@@ -265,6 +263,28 @@ def test_no_rows_of_a_suspect_replica_escape_a_pass_under_another_name(world, mo
     held = topology.cables[source].hold(matching="SELECT 1 FROM `shop`.`m`")
     topology.set("verify_rate=100")
     wait_until(lambda: held.statement)
+    return topology, held
+
+
+@flavours(full=MARIADB)
+def test_a_pass_trusts_no_suspect_replica_if_a_rename_may_have_been_purged(world):
+    topology, held = hold_a_pass_before_missing_rows(world)
+    source, wrong = topology.source, topology.third
+    source.sql("USE shop; RENAME TABLE z TO b; SET timestamp = UNIX_TIMESTAMP() + 3600; FLUSH BINARY LOGS; INSERT INTO a VALUES (1)")
+    for replica in (topology.heir, wrong):
+        replica.catch_up(source)
+    topology.cluster.holdfast("log", "purge", "--to", topology.cluster.leader().binlogs()[-1].name, "--force", "--yes")
+    held.release()
+    wait_until(lambda: listed(topology, wrong) != "unverified" or problem(topology, "verification_stalled"))
+    holds_for(lambda: listed(topology, wrong, "data") == "suspect", 3)
+
+
+@pytest.mark.parametrize("move", ["RENAME TABLE z TO b", "RENAME TABLE z TO x, a TO z, x TO a",
+                                  "ALTER TABLE cut EXCHANGE PARTITION p0 WITH TABLE z"], ids=["renamed", "swapped", "exchanged"])
+@flavours(full=MARIADB, soak=MYSQL)
+def test_no_rows_of_a_suspect_replica_escape_a_pass_under_another_name(world, move):
+    topology, held = hold_a_pass_before_missing_rows(world)
+    source, wrong = topology.source, topology.third
     source.sql(f"USE shop; {move}")
     wrong.catch_up(source)
     held.release()
