@@ -55,11 +55,12 @@ enum packet_cap {
 
 /* CAPS_SERVER: the capabilities that a Holdfast server offers, plus CAP_SSL if it has a
  * certificate. CAPS_CLIENT: those that our client asks for by default. Its options can add TLS,
- * compression and a database. */
+ * compression and a database. Neither has CAP_QUERY_ATTRIBUTES, because a relay could not pass such
+ * commands to MariaDB or to an old MySQL. */
 #define CAPS_BOTH \
     (CAP_LONG_PASSWORD | CAP_LONG_FLAG | CAP_PROTOCOL_41 | CAP_TRANSACTIONS | \
      CAP_SECURE_CONNECTION | CAP_MULTI_RESULTS | CAP_PLUGIN_AUTH | CAP_CONNECT_ATTRS | \
-     CAP_AUTH_LENENC | CAP_DEPRECATE_EOF | CAP_QUERY_ATTRIBUTES)
+     CAP_AUTH_LENENC | CAP_DEPRECATE_EOF)
 #define CAPS_SERVER \
     ((uint32_t)(CAPS_BOTH | CAP_FOUND_ROWS | CAP_CONNECT_WITH_DB | CAP_MULTI_STATEMENTS | \
                 CAP_PS_MULTI_RESULTS | CAP_COMPRESS | CAP_ZSTD))

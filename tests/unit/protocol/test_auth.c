@@ -543,8 +543,7 @@ static void recorded_greetings(void)
         UNIT_UINT(out->data[PACKET_HEADER + 37], g->plugin == AUTH_SHA2 ? 32 : 20);
         UNIT_MEM(out->data + PACKET_HEADER + 38, want, n);
         UNIT_UINT(out->data[PACKET_HEADER] & 1, 1); /* LONG_PASSWORD is always set */
-        UNIT_UINT(r->caps & CAP_QUERY_ATTRIBUTES,
-                  g->plugin == AUTH_SHA2 ? CAP_QUERY_ATTRIBUTES : 0u);
+        UNIT_UINT(r->caps & ~CAPS_CLIENT, 0);       /* although the server offers more */
         UNIT_INT(client_hears(a, w, "00000002000000", &em), CLIENT_AUTH_DONE);
         client_auth_free(a);
         wire_free(w);

@@ -106,20 +106,19 @@ static void trap_10_capabilities_are_the_intersection(void)
     struct errmsg em = {""};
     const char *got;
     size_t n;
-    UNIT_INT(command_put_query(client, CAPS_CLIENT & ~(uint32_t)CAP_QUERY_ATTRIBUTES, text,
-                               sizeof text - 1),
-             0);
+    UNIT_INT(command_put_query(client, CAPS_CLIENT, text, sizeof text - 1), 0);
     pass(client, server);
     UNIT_REQUIRE(wire_next(server, &p, &em) == 1);
     UNIT_UINT(p.len, sizeof text); /* without the two extra bytes for query attributes */
-    UNIT_INT(command_query(&p, CAPS_SERVER & ~(uint32_t)CAP_QUERY_ATTRIBUTES, &got, &n, &em), 0);
+    UNIT_INT(command_query(&p, CAPS_SERVER, &got, &n, &em), 0);
     UNIT_UINT(n, sizeof text - 1);
-    UNIT_INT(command_put_query(client, CAPS_CLIENT, text, sizeof text - 1), 0);
+    UNIT_INT(command_put_query(client, CAPS_CLIENT | CAP_QUERY_ATTRIBUTES, text, sizeof text - 1),
+             0);
     wire_seq_reset(server);
     pass(client, server);
     UNIT_REQUIRE(wire_next(server, &p, &em) == 1);
     UNIT_UINT(p.len, sizeof text + 2);
-    UNIT_INT(command_query(&p, CAPS_SERVER, &got, &n, &em), 0);
+    UNIT_INT(command_query(&p, CAPS_SERVER | CAP_QUERY_ATTRIBUTES, &got, &n, &em), 0);
     UNIT_UINT(n, sizeof text - 1);
     UNIT_MEM(got, text, n);
     wire_free(client);

@@ -117,17 +117,15 @@ static void execute(struct client *c, uint32_t id, const char *const *values, si
     buf_u8(&b, 0);
     buf_u32(&b, 1);
     if (n) {
-        buf_lenenc(&b, n);
         buf_zero(&b, (n + 7) / 8);
         for (size_t i = 0; i < n; i++) {
             if (!values[i]) {
-                b.data[10 + i / 8] |= (uint8_t)(1u << i % 8);
+                b.data[9 + i / 8] |= (uint8_t)(1u << i % 8);
             }
         }
         buf_u8(&b, 1);
         for (size_t i = 0; i < n; i++) {
             buf_u16(&b, TYPE_VAR_STRING);
-            buf_u8(&b, 0);
         }
         for (size_t i = 0; i < n; i++) {
             if (values[i]) {
@@ -162,8 +160,7 @@ static void statements_run_prepared(void)
     static const char long_data[] = "\x01\x00\x00\x00\x01\x00long";
     send(&c, COM_STMT_SEND_LONG_DATA, long_data, sizeof long_data - 1, 0);
     send(&c, COM_STMT_SEND_LONG_DATA, long_data, sizeof long_data - 1, 0);
-    static const char mixed[] =
-        "\x01\x00\x00\x00\x00\x01\x00\x00\x00\x02\x00\x01\xfd\x00\x00\xfc\x00\x00\x01x";
+    static const char mixed[] = "\x01\x00\x00\x00\x00\x01\x00\x00\x00\x00\x01\xfd\x00\xfc\x00\x01x";
     send(&c, COM_STMT_EXECUTE, mixed, sizeof mixed - 1, 6);
     UNIT_MEM(got[4].data, "\x00\x00\x01x\x07\x00\x00\x00\x00\x00\x00\x00\x08longlong", 21);
 
@@ -224,8 +221,8 @@ static unsigned status_of(size_t at)
 
 static void many_statements_in_one_text(void)
 {
-    static const char text[] = "\x00\x01SELECT 'a;b'; DO 1;; SELECT @@nope; SELECT 2",
-                      three[] = "\x00\x01SELECT 1; SELECT 2;\n-- the end";
+    static const char text[] = "SELECT 'a;b'; DO 1;; SELECT @@nope; SELECT 2",
+                      three[] = "SELECT 1; SELECT 2;\n-- the end";
     struct client c;
     node_begin(FLAVOUR_MYSQL);
     node_serve();
@@ -282,7 +279,6 @@ static void a_client_that_does_not_read_stops_its_statements(void)
     send(&c, COM_SET_OPTION, "\x00\x00", 2, 1);
     c.raw = count_ends;
     buf_reset(&text);
-    buf_bytes(&text, "\x00\x01", 2);
     for (unsigned i = 0; i < STATEMENTS; i++) {
         buf_str(&text, "SELECT @a;");
     }
