@@ -66,7 +66,13 @@ enum packet_cap {
                 CAP_PS_MULTI_RESULTS | CAP_COMPRESS | CAP_ZSTD))
 #define CAPS_CLIENT ((uint32_t)CAPS_BOTH)
 
-enum packet_status { STATUS_AUTOCOMMIT = 0x0002, STATUS_MORE_RESULTS = 0x0008 };
+enum packet_status {
+    STATUS_IN_TRANSACTION = 0x0001,
+    STATUS_AUTOCOMMIT = 0x0002,
+    STATUS_MORE_RESULTS = 0x0008,
+    STATUS_CURSOR_EXISTS = 0x0040,
+    STATUS_NO_BACKSLASH_ESCAPES = 0x0200
+};
 
 enum packet_charset {
     CHARSET_UTF8MB4_GENERAL = 45,

@@ -206,6 +206,15 @@ size_t wire_pending(const struct wire *w)
     return w->in.len - w->at + w->packed_in.len - w->packed_at;
 }
 
+size_t wire_take_raw(struct wire *w, const uint8_t **bytes)
+{
+    CHECK(!w->compress && !w->joining);
+    size_t n = w->in.len - w->at;
+    *bytes = n ? w->in.data + w->at : NULL;
+    w->at = w->in.len;
+    return n;
+}
+
 /* Joins the fragment whose header is at `from`. All of its n payload bytes are there. */
 static void wire_join_fragment(struct wire *w, size_t n)
 {
@@ -432,6 +441,12 @@ int wire_put_many(struct wire *w, const void *head, size_t nhead, const uint8_t 
 int wire_put(struct wire *w, const void *payload, size_t n)
 {
     return wire_put2(w, NULL, 0, payload, n);
+}
+
+void wire_put_raw(struct wire *w, const void *bytes, size_t n)
+{
+    CHECK(!w->building && !w->open_left);
+    buf_bytes(&w->plain, bytes, n);
 }
 
 struct buf *wire_begin(struct wire *w)

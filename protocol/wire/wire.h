@@ -60,6 +60,10 @@ int wire_feed(struct wire *w, const void *data, size_t n, struct errmsg *em);
  * max_packet. E_MALFORMED: wrong sequence number, or a damaged frame. */
 int wire_next(struct wire *w, struct packet *p, struct errmsg *em);
 
+/* Instead of wire_next, on a wire without compression: takes all bytes that have arrived, with
+ * their packet headers. They are valid as long as a packet would be. */
+size_t wire_take_raw(struct wire *w, const uint8_t **bytes);
+
 /* Number of bytes that arrived and were not returned as packets yet, such as an incomplete packet.
  * A session counts them as part of its memory. */
 size_t wire_pending(const struct wire *w);
@@ -78,6 +82,9 @@ int wire_put2(struct wire *w, const void *head, size_t nhead, const void *body, 
  * must be smaller than PACKET_FRAGMENT. */
 int wire_put_many(struct wire *w, const void *head, size_t nhead, const uint8_t *bodies,
                   const uint32_t *sizes, size_t count);
+
+/* Puts bytes that have their packet headers already. The wire's sequence number does not change. */
+void wire_put_raw(struct wire *w, const void *bytes, size_t n);
 
 /* Builds a packet in place: append the payload to the buffer that wire_begin returns, then call
  * wire_end. Do nothing else with the wire or the buffer in between. */

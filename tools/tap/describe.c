@@ -29,7 +29,6 @@ enum {
     KIND_END = 0xfe,
     KIND_ERROR = 0xff
 };
-enum { STATUS_CURSOR_EXISTS = 0x0040 };
 
 /* ---- texts that may have passwords ---- */
 
