@@ -409,6 +409,9 @@ void dump_begin(struct session *s, const struct packet *packet)
     dump_find_unusual(d);
     wire_seq_separate(s->wire, true);
     wire_gather_to(s->wire, s->stream);
+    /* After an ordinary end of the data, Debezium's binlog library waits for up to two minutes. It
+     * may then resume after the transaction of which it has only a part. */
+    env_stream_reset_at_death(s->stream);
     d->since_wall = env_wall(s->env);
     d->last_sent = env_now(s->env);
     if (d->period) {

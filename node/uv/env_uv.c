@@ -169,6 +169,7 @@ static const struct env_ops env_uv_ops = {
     .stream_gather = stream_gather,
     .stream_pending = stream_pending,
     .stream_pause = stream_pause,
+    .stream_reset_at_death = stream_reset_at_death,
     .stream_hand = stream_hand,
     .stream_close = stream_close,
     .open = file_open,

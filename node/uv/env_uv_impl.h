@@ -133,6 +133,7 @@ void stream_write(struct env_stream *stream, struct buf *data);
 void stream_gather(struct env_stream *stream, const struct span *spans, size_t count);
 size_t stream_pending(struct env_stream *stream);
 void stream_pause(struct env_stream *stream, bool paused);
+void stream_reset_at_death(struct env_stream *stream);
 void stream_hand(struct env_stream *stream, const struct env_stream_handler *handler, void *owner);
 void stream_close(struct env_stream *stream);
 
@@ -202,6 +203,7 @@ struct link {
     int handles;               /* number of handles that libuv has not closed yet */
     bool writing;              /* `write` is under way */
     bool wrote;                /* something was written, so close with link_linger */
+    bool resets;               /* see link_reset_at_close */
     bool closing;
     bool eof; /* while lingering: the peer has closed the connection */
 };
@@ -240,6 +242,8 @@ int link_write(struct link *link, struct buf *data);
 int link_gather(struct link *link, const struct span *spans, size_t count);
 size_t link_pending(const struct link *link);
 int link_fd(const struct link *link);
+/* Makes the kernel reset the connection when the socket is closed, except by link_close. */
+void link_reset_at_close(struct link *link, bool resets);
 int link_read(struct link *link, bool on); /* 0 or a code of libuv */
 
 /* env_uv_stream.c: the link and the connect report these events */

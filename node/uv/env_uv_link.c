@@ -66,8 +66,18 @@ static void link_handle_closed(uv_handle_t *handle)
     }
 }
 
+void link_reset_at_close(struct link *link, bool resets)
+{
+    struct linger linger = {.l_onoff = resets, .l_linger = 0};
+    if (link->resets != resets) {
+        (void)setsockopt(link_fd(link), SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
+    }
+    link->resets = resets;
+}
+
 void link_close(struct link *link)
 {
+    link_reset_at_close(link, false);
     link->stream = NULL;
     if (!link->closing) {
         link->closing = true;

@@ -235,6 +235,14 @@ void stream_pause(struct env_stream *stream, bool paused)
     }
 }
 
+void stream_reset_at_death(struct env_stream *stream)
+{
+    loop_check(stream->loop);
+    if (stream->state == STREAM_OPEN) {
+        link_reset_at_close(stream->link, true);
+    }
+}
+
 void stream_hand(struct env_stream *stream, const struct env_stream_handler *handler, void *owner)
 {
     loop_check(stream->loop);

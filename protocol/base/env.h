@@ -180,6 +180,9 @@ struct env_ops {
     size_t (*stream_pending)(struct env_stream *stream);
     /* while a stream is paused, readable() is not called */
     void (*stream_pause)(struct env_stream *stream, bool paused);
+    /* If the process dies with this stream open, the peer gets an error instead of an ordinary end
+     * of the data. May be NULL. */
+    void (*stream_reset_at_death)(struct env_stream *stream);
     /* Gives a connected stream to another owner, whose handler is called from now on. */
     void (*stream_hand)(struct env_stream *stream, const struct env_stream_handler *handler,
                         void *owner);
@@ -364,6 +367,12 @@ static inline size_t env_stream_pending(struct env_stream *s)
 static inline void env_stream_pause(struct env_stream *s, bool paused)
 {
     ENV_OF(s)->ops->stream_pause(s, paused);
+}
+static inline void env_stream_reset_at_death(struct env_stream *s)
+{
+    if (ENV_OF(s)->ops->stream_reset_at_death) {
+        ENV_OF(s)->ops->stream_reset_at_death(s);
+    }
 }
 static inline void env_stream_set_owner(struct env_stream *s,
                                         const struct env_stream_handler *handler, void *owner)
