@@ -5,6 +5,7 @@
 #include "storage/store.h"
 
 #include <stdlib.h>
+#include <stdio.h>
 #include <string.h>
 
 enum { NAME_MAX_BYTES = 255, ERA_DIGITS_MAX = 18 };
@@ -114,4 +115,10 @@ void dirs_names_free(struct dirs_names *names)
     }
     mem_free(names->name);
     *names = (struct dirs_names){.n = 0};
+}
+
+void store_public_name(uint64_t era, const char *file, char name[STORE_PUBLIC_NAME_SIZE])
+{
+    int n = era ? snprintf(name, STORE_PUBLIC_NAME_SIZE, "%llu.", (unsigned long long)era) : 0;
+    snprintf(name + n, FILELIST_NAME_SIZE, "%s", file);
 }

@@ -96,6 +96,9 @@ bool store_name_ok(const char *name);
  * second form is never the name of a real file, because servers cut the base name of their binlog
  * files at the first dot. */
 const char *store_split_name(const char *name, uint64_t *era);
+/* Writes the second of those forms, or only the file name if `era` is 0. */
+enum { STORE_PUBLIC_NAME_SIZE = 21 + FILELIST_NAME_SIZE };
+void store_public_name(uint64_t era, const char *file, char name[STORE_PUBLIC_NAME_SIZE]);
 /* Orders files by their age, as strcmp does. */
 int store_compare_names(uint64_t era, const char *name, uint64_t other_era, const char *other);
 

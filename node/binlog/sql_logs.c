@@ -51,7 +51,7 @@ struct log_listing {
     struct reply_work work;
     struct filelist *files;
     uint64_t newest_size;
-    bool is_mariadb;
+    bool is_mariadb, only_newest_era;
     /* only for SHOW ALL BINARY LOGS */
     struct gtid_set *executed;
     struct state_era *eras;
@@ -83,17 +83,21 @@ static uint64_t log_listing_size(const struct log_listing *l, const struct filel
     return file->at + 1 == filelist_count(l->files) ? l->newest_size : file->size;
 }
 
-static void list_newest_era(struct reply_work *work, struct reply *reply)
+/* File names repeat from one era to the next, so those of older eras get their era in front. A dump
+ * that begins with such a name continues through the later eras. */
+static void list_readable_files(struct reply_work *work, struct reply *reply)
 {
     const struct log_listing *l = CONTAINER_OF(work, struct log_listing, work);
     struct table *table = l->is_mariadb ? table_of("Log_name #File_size")
                                         : table_of("Log_name #File_size Encrypted");
     struct filelist_walk w;
-    size_t era = filelist_count(l->files) ? filelist_newest_era(l->files) : 0,
+    size_t newest = filelist_count(l->files) ? filelist_newest_era(l->files) : 0,
            gap = filelist_after_gap(l->files);
-    filelist_walk_begin(&w, l->files, era > gap ? era : gap);
+    filelist_walk_begin(&w, l->files, l->only_newest_era && newest > gap ? newest : gap);
     while (filelist_walk_next(&w)) {
-        TABLE_ROW(table, w.file.name, log_listing_size(l, &w.file));
+        char name[STORE_PUBLIC_NAME_SIZE];
+        store_public_name(w.file.at < newest ? w.file.era : 0, w.file.name, name);
+        TABLE_ROW(table, name, log_listing_size(l, &w.file));
         if (!l->is_mariadb) {
             table_text(table, "No");
         }
@@ -103,7 +107,9 @@ static void list_newest_era(struct reply_work *work, struct reply *reply)
 
 void sql_show_logs(struct sql_call *call)
 {
-    log_listing_begin(call, list_newest_era);
+    /* Another cluster that follows this node reads one era at a time, by the source's names. */
+    log_listing_begin(call, list_readable_files)->only_newest_era =
+        sql_vars_get(call->session->vars, "holdfast_era") != NULL;
     sql_wants_current(call);
 }
 
