@@ -120,6 +120,16 @@ static void function_timediff(struct sql_call *call, struct sql_value *value)
                                                    n % 60)};
 }
 
+static void function_time_to_sec(struct sql_call *call, struct sql_value *value)
+{
+    const char *text = call->args[0].text;
+    bool is_negative = text && text[0] == '-', has_date;
+    int64_t seconds;
+    if (text && read_date_or_time(text + is_negative, &has_date, &seconds)) {
+        *value = sql_value_number((is_negative ? -seconds : seconds) % 86400);
+    }
+}
+
 /* Reads both arguments as MySQL GTID sets. False: one of them is NULL, so the result is NULL; or
  * one is malformed, and the call has failed. The caller frees both sets in any case. */
 static bool read_two_sets(struct sql_call *call, struct gtid_set **a, struct gtid_set **b)
@@ -281,6 +291,7 @@ static const struct function functions[] = {
     {"IF", 3, 3, function_if},
     {"CONCAT", 1, SQL_ARGS_MAX, function_concat},
     {"TIMEDIFF", 2, 2, function_timediff},
+    {"TIME_TO_SEC", 1, 1, function_time_to_sec},
     {"GTID_SUBTRACT", 2, 2, function_gtid_subtract},
     {"GTID_SUBSET", 2, 2, function_gtid_subset},
     {"WAIT_FOR_EXECUTED_GTID_SET", 1, 2, function_wait_mysql},
