@@ -29,6 +29,7 @@ enum client_phase {
     CLIENT_ASKED,
     CLIENT_DUMPING,
     CLIENT_DUMPED,
+    CLIENT_FORWARDING,
     CLIENT_OVER
 };
 
@@ -49,11 +50,13 @@ struct client {
     client_answer *answer;
     struct env_timer timer; /* the time limit; after a failure it calls failed() */
     uint64_t extra_login_ns;
+    struct client_format format; /* zeros: the defaults */
     uint16_t code;
     char why[ERRMSG_MAX];
     unsigned inside; /* number of our callbacks that are running */
     bool freed;
     bool tried; /* see client_has_tried */
+    bool connected;
     int stream_error;
     uint64_t heard_at;
 };
@@ -82,8 +85,10 @@ static int prepare_login(struct client *c, const struct tls_files *files, struct
                                              {"_client_role", "binary_log_listener"}};
     struct client_auth_opts opts = {.user = settings->user,
                                     .password = password,
+                                    .caps = c->format.caps,
+                                    .charset = c->format.charset,
                                     .attrs = attrs,
-                                    .nattrs = 2,
+                                    .nattrs = c->format.caps ? 1 : 2,
                                     .server_name = c->addr.host,
                                     .no_rsa = !settings->public_key,
                                     .trust = c->trust,
@@ -278,6 +283,11 @@ static void client_readable(void *owner, const uint8_t *data, size_t n)
     c->inside++;
     c->heard_at = env_now(c->loop);
     int fed = wire_feed(c->link.wire, data, n, &em), rv = 0;
+    if (c->phase == CLIENT_FORWARDING) {
+        const uint8_t *bytes;
+        size_t taken = wire_take_raw(c->link.wire, &bytes);
+        c->handler->forwarded(c->owner, bytes, taken);
+    }
     while (!c->freed && c->phase != CLIENT_OVER && (rv = wire_next(c->link.wire, &p, &em)) == 1) {
         if (c->phase == CLIENT_LOGIN) {
             client_login_packet(c, &p);
@@ -311,18 +321,33 @@ static void client_closed(void *owner, int code, const char *why)
         client_fail(c, 2003, "%s", why);
     } else {
         client_fail(c, 2013, "connection lost: %s",
-                    code == E_CLOSED ? "closed by the source" : why);
+                    code == E_CLOSED ? "closed by the server" : why);
     }
 }
 
 static void client_connected(void *owner)
 {
-    (void)owner; /* the server sends the first packet */
+    struct client *c = owner;
+    c->connected = true; /* the server sends the first packet */
+}
+
+static void client_drained(void *owner)
+{
+    struct client *c = owner;
+    if (c->phase == CLIENT_FORWARDING) {
+        c->inside++;
+        c->handler->drained(c->owner);
+        if (!c->freed) {
+            client_send_output(c);
+        }
+        client_leave_callback(c);
+    }
 }
 
 static const struct env_stream_handler stream_handler = {.name = "a server that is asked",
                                                          .connected = client_connected,
                                                          .readable = client_readable,
+                                                         .drained = client_drained,
                                                          .closed = client_closed};
 
 /* ---- opening a client ---- */
@@ -360,14 +385,15 @@ static void client_files_read(void *arg, int code, const char *why, const struct
 
 struct client *client_open_with(struct env *loop, const struct source_settings *settings,
                                 const struct seal_key *key, const struct key_trust *trust,
-                                const struct env_addr *addr, const struct client_handler *handler,
-                                void *owner)
+                                const struct env_addr *addr, const struct client_format *format,
+                                const struct client_handler *handler, void *owner)
 {
     static const struct tls_files none = {0};
     struct client *c = MEM_NEW(struct client, .loop = loop, .key = key, .trust = *trust,
                                .addr = *addr, .handler = handler, .owner = owner);
     /* Not in the initializer above, which would leave a copy of the password on the stack. */
     c->settings = *settings;
+    c->format = format ? *format : c->format;
     c->link.wire = wire_new(ANSWER_MAX);
     result_init(&c->result, ANSWER_MAX);
     env_timer_open(loop, &c->timer, client_timer_fired);
@@ -393,9 +419,15 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
 {
     struct key_trust trust = login_policy_trust(cluster, settings->user, addr, true);
     struct client *c = client_open_with(loop, settings, cluster_seal_key(cluster), &trust, addr,
-                                        handler, owner);
+                                        NULL, handler, owner);
     c->cluster = cluster;
     return c;
+}
+
+bool client_login_broke_off(const struct client *c)
+{
+    unsigned code = c->connected ? client_server(c)->code : 0;
+    return c->connected && (!code || code == ER_HANDSHAKE);
 }
 
 uint64_t client_heard_at(const struct client *c)
@@ -461,6 +493,31 @@ void client_dump(struct client *c, const struct binlog_dump *dump, uint64_t limi
 {
     int rv = command_put_binlog_dump(c->link.wire, dump);
     client_send_command(c, rv, CLIENT_DUMPING, limit_ns, answer);
+}
+
+void client_forward(struct client *c, const struct packet *command)
+{
+    CHECK(c->phase == CLIENT_IDLE);
+    c->phase = CLIENT_FORWARDING;
+    wire_seq_reset(c->link.wire);
+    if (wire_put(c->link.wire, command->data, command->len)) {
+        client_fail(c, 0, "cannot build a command");
+    } else if (!c->inside) {
+        client_send_output(c);
+    }
+}
+
+void client_forward_end(struct client *c)
+{
+    CHECK(c->phase == CLIENT_FORWARDING);
+    c->phase = CLIENT_IDLE;
+}
+
+void client_pause(struct client *c, bool paused)
+{
+    if (c->link.stream) {
+        env_stream_pause(c->link.stream, paused);
+    }
 }
 
 struct client_link client_unwrap(struct client *c, const struct env_stream_handler *handler,

@@ -24,6 +24,12 @@ struct client_handler {
     void (*ready)(void *owner); /* logged in */
     /* `code` is MySQL's error number, or 0 if there is none */
     void (*failed)(void *owner, uint16_t code, const char *why);
+
+    /* The rest is only for an owner that calls client_forward. */
+
+    /* Passes the bytes of a response as they arrive. Call client_forward_end after the last. */
+    void (*forwarded)(void *owner, const uint8_t *bytes, size_t n);
+    void (*drained)(void *owner); /* the kernel has taken the whole command */
 };
 
 /* `status` is 0, or E_PEER or E_DENIED: then the result has the server's error. The result is valid
@@ -35,12 +41,17 @@ typedef void client_answer(void *owner, int status, const struct result *result)
 struct client *client_open(struct env *loop, const struct source_settings *settings,
                            struct cluster *cluster, const struct env_addr *addr,
                            const struct client_handler *handler, void *owner);
-/* The same for a thread that must not touch the cluster. `key` decrypts the password, and must
- * outlive the client. */
+/* How another client has logged in, whose commands are to be forwarded. */
+struct client_format {
+    uint32_t caps;
+    uint8_t charset;
+};
+/* Like client_open, for a thread that must not touch the cluster. `key` decrypts the password, and
+ * must outlive the client. `format` may be NULL. */
 struct client *client_open_with(struct env *loop, const struct source_settings *settings,
                                 const struct seal_key *key, const struct key_trust *trust,
-                                const struct env_addr *addr, const struct client_handler *handler,
-                                void *owner);
+                                const struct env_addr *addr, const struct client_format *format,
+                                const struct client_handler *handler, void *owner);
 /* Closes the connection, frees the client and sets the pointer to NULL. The pointer may be NULL
  * already. An idle connection sends COM_QUIT before. */
 void client_free(struct client **client);
@@ -57,12 +68,16 @@ uint64_t client_heard_at(const struct client *client);
  * does not resolve. */
 bool client_has_tried(const struct client *client);
 
+/* After failed() during the login: does the server count that against max_connect_errors? It
+ * counts logins that broke off, but not those that it has refused. */
+bool client_login_broke_off(const struct client *client);
+
 /* The error with which the stream has ended, such as E_REFUSED or E_CLOSED. 0: it is open, or the
  * client itself has ended it. */
 int client_stream_error(const struct client *client);
 
 bool client_idle(const struct client *client); /* logged in, and no statement is under way */
-/* The next four calls need an idle client. */
+/* The next five calls need an idle client. */
 void client_query(struct client *client, const char *sql, uint64_t limit_ns, client_answer *answer);
 /* Registers as a replica. The source shows it in SHOW REPLICAS until this connection ends. */
 void client_register(struct client *client, const struct register_slave *r, uint64_t limit_ns,
@@ -71,6 +86,8 @@ void client_register(struct client *client, const struct register_slave *r, uint
  * After that the connection is of no other use: call client_free. */
 void client_dump(struct client *client, const struct binlog_dump *dump, uint64_t limit_ns,
                  client_answer *answer);
+/* Sends another client's command as it is. The response has no time limit. */
+void client_forward(struct client *client, const struct packet *command);
 /* Takes the connection out of the client, which is idle, and frees the client. Events of the stream
  * go to `handler` and `owner` from now on. */
 struct client_link {
@@ -81,6 +98,8 @@ struct client_link {
 };
 struct client_link client_unwrap(struct client *client, const struct env_stream_handler *handler,
                                  void *owner);
+void client_forward_end(struct client *client);        /* makes the client idle again */
+void client_pause(struct client *client, bool paused); /* stops or resumes reading the socket */
 /* Closes the connection and frees what belongs to it. Members may be NULL. Afterwards all are
  * NULL. */
 void client_link_close(struct client_link *link);

@@ -111,7 +111,8 @@ static void receiver_logged_in(void *owner)
 
 static void receiver_connect(struct env_timer *timer)
 {
-    static const struct client_handler handler = {receiver_logged_in, receiver_failed};
+    static const struct client_handler handler = {.ready = receiver_logged_in,
+                                                  .failed = receiver_failed};
     static const struct seal_key no_key;
     struct mysqld *m = CONTAINER_OF(timer, struct mysqld, channel.retry);
     struct channel *c = &m->channel;
@@ -124,7 +125,7 @@ static void receiver_connect(struct env_timer *timer)
     memcpy(addr.host, c->settings.host, sizeof addr.host);
     if (c->receives) {
         c->login = client_open_with(m->env, &c->settings, &no_key, &(struct key_trust){0}, &addr,
-                                    &handler, m);
+                                    NULL, &handler, m);
     }
 }
 

@@ -856,7 +856,8 @@ static void client_run_failed(void *owner, uint16_t code, const char *why)
     client_free(&t->client);
 }
 
-static const struct client_handler client_run_handler = {client_run_ready, client_run_failed};
+static const struct client_handler client_run_handler = {.ready = client_run_ready,
+                                                         .failed = client_run_failed};
 
 static const struct seal_key no_key;
 
@@ -869,7 +870,7 @@ static void client_start(struct sim_process *process, struct env *env, void *arg
     snprintf(set.password, sizeof set.password, "%s", t->password);
     snprintf(set.compression, sizeof set.compression, "none");
     t->client = client_open_with(env, &set, &no_key, &(struct key_trust){.rule = TRUST_PINNED},
-                                 &addr, &client_run_handler, t);
+                                 &addr, NULL, &client_run_handler, t);
 }
 
 static void client_stop(struct sim_process *process, void *arg)
