@@ -3,6 +3,7 @@
 
 #include "protocol/base/mem.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* A line is "VERB NAME, NAME (columns) ON object ...". */
@@ -41,4 +42,65 @@ bool grants_allow(const struct result *grants, const char *privilege, const char
     LOCAL_STR(prefix) = mem_printf("%s TO ", object);
     return grants_have_line(grants, "GRANT", privilege, prefix) &&
            !grants_withhold(grants, privilege, "*.* ");
+}
+
+static bool is_reading_privilege(const char *name, size_t n)
+{
+    static const char READING[] =
+        "|USAGE|SELECT|REFERENCES|SHOW DATABASES|SHOW VIEW|SHOW_ROUTINE|SHOW CREATE ROUTINE|PROCESS"
+        "|RELOAD|FLUSH_TABLES|LOCK TABLES|REPLICATION SLAVE|REPLICATION CLIENT|BINLOG MONITOR"
+        "|SLAVE MONITOR|REPLICA MONITOR|";
+    LOCAL_STR(item) = mem_printf("|%.*s|", (int)n, name);
+    return strstr(READING, item) != NULL;
+}
+
+/* Skips a list of columns, whose quoted names may contain any text. NULL: the list has no end. */
+static const char *skip_columns(const char *at)
+{
+    for (char quote = 0; *at; at++) {
+        if (!quote && *at == ')') {
+            return at + 1;
+        }
+        quote = *at == quote ? 0 : !quote && strchr("`\"", *at) ? *at : quote;
+    }
+    return NULL;
+}
+
+/* `at` is after the word GRANT. Returns the first privilege that is not for reading, or NULL. */
+static const char *find_writing_in_line(const char *at, size_t *n)
+{
+    for (;;) {
+        const char *name = at;
+        while (*at && *at != ',' && strncmp(at, " (", 2) != 0 && strncmp(at, " ON ", 4) != 0) {
+            at++;
+        }
+        *n = (size_t)(at - name);
+        at = strncmp(at, " (", 2) == 0 ? skip_columns(at) : at;
+        if (!at || !is_reading_privilege(name, *n)) {
+            return name;
+        }
+        if (*at != ',') {
+            break;
+        }
+        at += 1 + strspn(at + 1, " ");
+    }
+    const char *option = strstr(at, " WITH GRANT OPTION");
+    *n = strlen("GRANT OPTION");
+    return option ? option + strlen(" WITH ") : NULL;
+}
+
+bool grants_find_writing(const struct result *grants, char *name, size_t size)
+{
+    for (size_t i = 0; i < grants->nrows; i++) {
+        const char *line = result_value(grants, i, 0, NULL);
+        const char *list = line && !strncmp(line, "GRANT ", 6) ? line + 6 : "";
+        size_t n;
+        /* The grant of a role begins with a quote. An active role has lines of its own. */
+        const char *found = *list && !strchr("`'\"", *list) ? find_writing_in_line(list, &n) : NULL;
+        if (found) {
+            snprintf(name, size, "%.*s", (int)n, found);
+            return true;
+        }
+    }
+    return false;
 }

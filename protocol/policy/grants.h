@@ -12,5 +12,8 @@
 bool grants_allow(const struct result *grants, const char *privilege, const char *object);
 /* Is it withheld on an object that begins with this text, or on a column of such an object? */
 bool grants_withhold(const struct result *grants, const char *privilege, const char *prefix);
+/* Finds a privilege that allows more than reading, locking and replicating, or that is unknown, and
+ * writes its name. False: there is none. Roles that are not active do not count. */
+bool grants_find_writing(const struct result *grants, char *name, size_t size);
 
 #endif

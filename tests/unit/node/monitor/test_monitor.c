@@ -1111,9 +1111,33 @@ static void a_denied_privilege_is_not_granted(void)
     result_free(&r);
 }
 
+static void a_privilege_to_write_is_found(void)
+{
+    static const char *const cases[][2] = {
+        {"GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE ON *.* TO `a`@`%`", ""},
+        {"GRANT `r`@`%` TO `a`@`%`\nREVOKE INSERT ON `d`.* FROM `a`@`%`", ""},
+        {"GRANT SELECT (`x`, `y), INSERT (z`) ON `d`.`t` TO `a`@`%`", ""},
+        {"GRANT SELECT (`) ON `), UPDATE (`y`) ON `d`.`t` TO `a`@`%`", "UPDATE"},
+        {"GRANT USAGE ON *.* TO `a`@`%`\nGRANT ALL PRIVILEGES ON `d`.* TO `a`@`%`",
+         "ALL PRIVILEGES"},
+        {"GRANT FLUSH_TABLES,CONNECTION_ADMIN ON *.* TO `a`@`%`", "CONNECTION_ADMIN"},
+        {"GRANT SELECT ON *.* TO `a`@`%` WITH GRANT OPTION", "GRANT OPTION"},
+        {"GRANT EXECUTE ON FUNCTION `d`.`f` TO `a`@`%`", "EXECUTE"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct result r;
+        char name[32] = "";
+        result_init(&r, 1 << 20);
+        read_answer(cases[i][0], &r);
+        UNIT_INT(grants_find_writing(&r, name, sizeof name), cases[i][1][0] != 0);
+        UNIT_STR(name, cases[i][1]);
+        result_free(&r);
+    }
+}
+
 UNIT_MAIN("monitor", UNIT_TEST(a_denied_privilege_is_not_granted),
-          UNIT_TEST(a_replica_can_be_days_behind), UNIT_TEST(a_good_mysql_is_ok),
-          UNIT_TEST(everything_wrong_is_seen), UNIT_TEST(two_clusters_are_fine_with_two_acks),
+          UNIT_TEST(a_privilege_to_write_is_found), UNIT_TEST(a_replica_can_be_days_behind),
+          UNIT_TEST(a_good_mysql_is_ok), UNIT_TEST(everything_wrong_is_seen),
+          UNIT_TEST(two_clusters_are_fine_with_two_acks),
           UNIT_TEST(own_connections_are_nobody_else), UNIT_TEST(an_old_plugin_has_other_names),
           UNIT_TEST(a_relaxed_source_has_to_write_its_redo_log),
           UNIT_TEST(no_plugin_has_to_be_installed), UNIT_TEST(mariadb_is_asked_in_its_own_words),
