@@ -95,16 +95,6 @@ static void put_server_version(const struct state *state, char *text, size_t siz
     snprintf(text, size, "%s%s-holdfast", dialect.greeting_prefix, era->origin.version);
 }
 
-/* True if the source seems to be a MySQL server without GTIDs: the cluster holds a transaction or
- * several files, but no GTIDs. */
-static bool gtids_off(const struct state *state)
-{
-    const struct state_era *era = state_era(state);
-    return era && era->origin.flavour == FLAVOUR_MYSQL && state->executed &&
-           gtid_set_is_empty(state->executed) &&
-           (filelist_count(state->files) > 1 || state->proof.last_end);
-}
-
 /* A server that has lost writes replays them with its gate's account (tools/ha/gate/recovery.c). */
 static void let_unrecovered_servers_read(const struct state *state, struct view *view)
 {
@@ -126,7 +116,7 @@ static struct view *new_view(const struct daemon *d)
     struct view *view =
         MEM_NEW(struct view, .refs = 1, .node_id = d->identity.node_id,
                 .flavour = era ? era->origin.flavour : FLAVOUR_NONE,
-                .server_id = d->identity.server_id, .gtids_off = gtids_off(state),
+                .server_id = d->identity.server_id, .gtids_off = state_has_no_gtids(state),
                 .users = mem_dup(state->users, state->n_users * sizeof *state->users),
                 .n_users = state->n_users, .records = records_copy(&state->records),
                 .tls = tls_ctx_ref(d->certificate.tls), .rsa = auth_rsa_ref(d->certificate.rsa));
@@ -272,7 +262,7 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
         apply_changes_later(d);
         break;
     case ENTRY_EVENTS:
-        if (gtids_off(cluster_state(d->cluster)) != d->gtids_off) {
+        if (state_has_no_gtids(cluster_state(d->cluster)) != d->gtids_off) {
             renew_view_later(d);
         }
         break;

@@ -7,6 +7,7 @@
 #include "node/binlog/log_checks.h"
 #include "node/child/job_health.h"
 #include "node/replicas/errant.h"
+#include "node/replicas/leases.h"
 #include "node/replicas/roster.h"
 #include "node/retention/capacity.h"
 #include "node/retention/holds.h"
@@ -23,6 +24,7 @@ void services_open(struct control *control)
     control->roster = roster_new();
     control->retention = retention_new(control);
     control->errant = errant_new(control);
+    control->leases = leases_new(control);
     control->accounts = accounts_new();
     control->log_checks = log_checks_new();
     control->problems = problems_new(control);
@@ -43,7 +45,8 @@ int services_serve(struct control *control, struct store *store, struct view *vi
                                     .prepare = sql_prepare,
                                     .submit = control_submit,
                                     .judge = control->errant ? errant_replica : NULL,
-                                    .judged_left = errant_left};
+                                    .judged_left = errant_left,
+                                    .lease = leases_request};
     int rv = *serve ? 0 : control_listen(control->loop, control->config, serve, em);
     return rv ? rv : serve_open(&host, store, view, serve, em);
 }
@@ -55,6 +58,7 @@ void services_renew(struct control *control)
     holds_renew(control);
     roster_renew(control);
     errant_renew(control);
+    leases_renew(control->leases);
 }
 
 void services_asked(struct control *control, struct view *view, uint64_t from, uint64_t ticket,
@@ -78,6 +82,7 @@ void services_close(struct control *control)
     problems_free(control->problems);
     control->problems = NULL;
     roster_close(control->roster);
+    leases_close(control->leases);
     control->closing = true;
     control_close_requests(control);
     sql_verify_stop(control);
@@ -93,6 +98,7 @@ void services_free(struct control *control)
 {
     mem_free(control->log_checks);
     mem_free(control->accounts);
+    leases_free(control->leases);
     errant_free(control->errant);
     mem_free(control->retention);
     mem_free(control->roster);

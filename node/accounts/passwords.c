@@ -10,9 +10,9 @@
  *
  * Therefore both hashes are stored, encrypted with a key that is derived from [raft] secret_file.
  * This file is outside the data directory, so a backup of the directory does not reveal the
- * passwords. The passwords for the source and for failovers are stored in the same way, because the
- * nodes must send them. Without the key only the salted hash is readable, which MySQL stores too.
- * Each guess at a password then costs 5000 rounds of hashing.
+ * passwords. The passwords for the source, for failovers and for the relay are stored in the same
+ * way, because the nodes must send them. Without the key only the salted hash is readable, which
+ * MySQL stores too. Each guess at a password then costs 5000 rounds of hashing.
  *
  * Failure modes: without a secret_file all of this is readable in the data directory, and the node
  * logs a warning at startup. If a secret_file is configured later, the leader encrypts the
@@ -49,6 +49,11 @@ void passwords_put_users(const struct control *control, struct entry_user *users
     for (size_t i = 0; i < n && key->id; i++) {
         env_random(control->loop, nonce, sizeof nonce);
         account_secret_seal(&users[i].account.secret, key, nonce);
+        struct account_relay *relay = &users[i].account.relay;
+        if (relay->is_on && !relay->seal.key) {
+            env_random(control->loop, nonce, sizeof nonce);
+            seal_close(&relay->seal, key, nonce, relay->password, sizeof relay->password);
+        }
     }
     entry_put_users(entry, users, n);
 }
@@ -71,9 +76,11 @@ void passwords_put_failover_account(const struct control *control,
 
 /* ---- passwords that were set before there was a secret ---- */
 
-static bool is_secret_readable(const struct account_secret *s)
+static bool is_secret_readable(const struct user_account *account)
 {
-    return !s->seal.key && !s->cold && !s->empty;
+    const struct account_secret *s = &account->secret;
+    return (!s->seal.key && !s->cold && !s->empty) ||
+           (account->relay.is_on && !account->relay.seal.key);
 }
 
 static bool is_failover_password_readable(const struct state *state)
@@ -90,7 +97,7 @@ static bool build_sealed(struct control *control, const void *what, struct reply
     size_t n = 0;
     (void)what;
     for (size_t i = 0; i < state->n_users && n < AT_ONCE; i++) {
-        if (is_secret_readable(&state->users[i].secret)) {
+        if (is_secret_readable(&state->users[i])) {
             users[n++].account = state->users[i];
         }
     }
@@ -123,7 +130,7 @@ void passwords_seal_old(struct control *control)
     bool readable = (state->source.password[0] && !state->source.seal.key) ||
                     is_failover_password_readable(state);
     for (size_t i = 0; i < state->n_users && !readable; i++) {
-        readable = is_secret_readable(&state->users[i].secret);
+        readable = is_secret_readable(&state->users[i]);
     }
     if (!readable || !cluster_seal_key(control->cluster)->id || control->accounts->sealing ||
         control->closing) {

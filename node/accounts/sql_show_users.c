@@ -56,6 +56,7 @@ void sql_show_users(struct sql_call *call)
                   a->filter.unpack ? "yes" : "no");
         table_number_if(table, a->hold.id, a->hold.seconds);
         table_number_if(table, a->hold.id, holds_max_bytes(call->control, a));
+        table_text(table, a->relay.is_on ? "yes" : "no");
     }
     reply_rows(call->reply, table);
 }
@@ -230,6 +231,7 @@ void sql_show_create_user(struct sql_call *call)
         buf_printf(&text, " TABLES '%s'", a->filter.tables); /* the list cannot have quotes */
     }
     buf_str(&text, a->filter.unpack ? " UNPACK" : "");
+    buf_str(&text, a->relay.is_on ? " RELAY" : "");
     if (a->hold.id) {
         buf_printf(&text, " HOLD %llu", (unsigned long long)a->hold.seconds);
     }

@@ -1,5 +1,6 @@
 /* sql_users.c: CREATE, ALTER, DROP and RENAME USER, SET PASSWORD, GRANT and REVOKE. Accounts are
- * part of the replicated state. Passwords are turned into hashes here and are stored nowhere.
+ * part of the replicated state. Passwords are turned into hashes here. Only an account with RELAY
+ * keeps the password itself (passwords.c).
  *
  * Happy path: the statement is read into a struct user_change, which lists the accounts and what
  * changes for each. The salted hash of a new password is computed on a separate thread. Then the
@@ -58,7 +59,7 @@ struct user_change {
     bool tolerant; /* the statement has IF EXISTS or IF NOT EXISTS */
     bool mariadb;
     uint32_t roles;
-    enum option_change locked, require_tls, unpack;
+    enum option_change locked, require_tls, unpack, relay;
     enum option_change is_limited;
     char tables[ACCOUNT_TABLES_SIZE]; /* if is_limited is TURN_ON */
     bool omits_rows;                  /* of those tables; only together with `limit` */
@@ -155,6 +156,20 @@ static void change_hold(const struct user_change *change, uint64_t new_id,
     hold->max_bytes = change->hold.max_bytes ? change->hold.max_bytes : hold->max_bytes;
 }
 
+/* The password stays empty if the statement has none that fits, and check_account refuses that. */
+static void change_relay(const struct user_change *change, const struct user_item *item,
+                         struct account_relay *relay)
+{
+    bool is_on = apply_option(change->relay, relay->is_on);
+    if (!is_on || item->has_secret) {
+        memset(relay, 0, sizeof *relay);
+    }
+    relay->is_on = is_on;
+    if (is_on && item->has_secret && strlen(item->password) < sizeof relay->password) {
+        memcpy(relay->password, item->password, strlen(item->password));
+    }
+}
+
 /* Puts the new version of the account. RENAME puts two: the old account is dropped, and the new one
  * is made. */
 static void put_changed_account(const struct user_change *change, const struct user_item *item,
@@ -192,6 +207,7 @@ static void put_changed_account(const struct user_change *change, const struct u
         u->account.filter.omits_others = change->omits_rows && change->omits_others;
     }
     u->account.filter.unpack = apply_option(change->unpack, u->account.filter.unpack);
+    change_relay(change, item, &u->account.relay);
     /* No other change is made at this index of the log, so the id is new. */
     change_hold(change, state->index * ITEMS_MAX + *n, &u->account.hold);
 }
@@ -203,6 +219,17 @@ static void check_account(const struct user_account *account, struct reply *repl
         reply_fail(reply, ERROR_invalid_argument,
                    "'%s'@'%s' cannot both be limited to tables and have the role admin or gate",
                    account->name, account->host);
+    } else if (account->relay.is_on && account->roles & (ROLE_ADMIN | ROLE_GATE | ROLE_BACKUP)) {
+        reply_free(reply);
+        reply_fail(reply, ERROR_invalid_argument,
+                   "'%s'@'%s' cannot both use the relay and have the role admin, gate or backup",
+                   account->name, account->host);
+    } else if (account->relay.is_on && !account->relay.seal.key && !account->relay.password[0]) {
+        reply_free(reply);
+        reply_fail(
+            reply, ERROR_invalid_argument,
+            "the relay needs the password of '%s'@'%s' itself, of 1 to %d bytes; give it with IDENTIFIED BY",
+            account->name, account->host, SOURCE_PASSWORD_SIZE - 1);
     } else if (account->hold.max_bytes && !account->hold.id) {
         reply_free(reply);
         reply_fail(reply, ERROR_invalid_argument,
@@ -218,9 +245,11 @@ static bool build_users(struct control *control, const void *what, struct reply 
     const struct state *state = cluster_state(control->cluster);
     struct entry_user users[ITEMS_MAX * 2];
     size_t n = 0;
-    if (change->omits_rows && cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
+    if ((change->omits_rows || change->relay == TURN_ON) &&
+        cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
         return reply_fail(reply, ERROR_not_upgraded,
-                          "WITHOUT ROWS is possible only after all nodes have been upgraded");
+                          "%s is possible only after all nodes have been upgraded",
+                          change->omits_rows ? "WITHOUT ROWS" : "RELAY");
     }
     for (size_t i = 0; i < change->n && reply->kind != REPLY_ERROR; i++) {
         if (match_account(change, &change->items[i], state, reply)) {
@@ -467,6 +496,10 @@ static bool read_account_option(struct sql_call *call, struct user_change *chang
         change->unpack = TURN_ON;
     } else if (sql_match(call, "NO UNPACK")) {
         change->unpack = TURN_OFF;
+    } else if (sql_match(call, "RELAY")) {
+        change->relay = TURN_ON;
+    } else if (sql_match(call, "NO RELAY")) {
+        change->relay = TURN_OFF;
     } else if (sql_match(call, "REQUIRE|PASSWORD|ACCOUNT")) {
         return sql_error(
             call, 1235, "42000",
@@ -529,7 +562,7 @@ static bool changes_option(const struct user_change *change)
 {
     return change->locked != AS_IT_IS || change->require_tls != AS_IT_IS ||
            change->is_limited != AS_IT_IS || change->unpack != AS_IT_IS ||
-           change->holds != AS_IT_IS || change->hold.max_bytes;
+           change->relay != AS_IT_IS || change->holds != AS_IT_IS || change->hold.max_bytes;
 }
 
 /* Without CLUSTER_ADMIN, users may change their own password and nothing else. */

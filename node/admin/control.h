@@ -44,6 +44,7 @@ struct control {
      * here, and node/admin only carries it to the handlers. */
     struct roster *roster;         /* node/replicas */
     struct errant *errant;         /* node/replicas; NULL in some tests: no replica is judged */
+    struct leases *leases;         /* node/replicas */
     struct retention *retention;   /* node/retention */
     struct accounts *accounts;     /* node/accounts */
     struct failover *failover;     /* node/failover */

@@ -88,7 +88,7 @@ void sql_select(struct sql_call *call)
     if (reads_table(call)) {
         sql_error(
             call, 1235, "42000",
-            "a node has no tables; read rows on the source or a replica (Debezium: snapshot.mode=no_data)");
+            "a node has no tables; read rows on a database server, or let the node relay them: holdfast user set NAME --relay");
         return;
     }
     while (sql_take_word(call, "DISTINCT") || sql_take_word(call, "ALL") ||
@@ -306,5 +306,5 @@ void sql_refuse_lock(struct sql_call *call)
     sql_expect_end(call);
     sql_error(
         call, 1235, "42000",
-        "a node provides no locks and no consistent snapshots; take them on the source or a replica (Debezium: snapshot.locking.mode=none)");
+        "a node provides no locks and no consistent snapshots; take them on a database server, or let the node relay them: holdfast user set NAME --relay");
 }

@@ -67,26 +67,40 @@ void sql_flush_logs(struct sql_call *call)
 
 /* ---- binlog files ---- */
 
-void sql_show_log_status(struct sql_call *call)
+/* `file` is NULL if the node has no binlog yet. */
+static void reply_log_status(struct sql_call *call, const char *file, uint64_t offset,
+                             const char *gtids)
 {
-    const struct state *state = cluster_state(call->control->cluster);
-    const struct state_file *file = state_file(state);
     struct table *table =
         sql_is_mariadb(call)
             ? table_of("File #Position Binlog_Do_DB Binlog_Ignore_DB")
             : table_of("File #Position Binlog_Do_DB Binlog_Ignore_DB Executed_Gtid_Set");
     if (file) {
-        TABLE_ROW(table, file->name, state->boundary, "", "");
+        TABLE_ROW(table, file, offset, "", "");
         if (!sql_is_mariadb(call)) {
-            LOCAL_BUF(gtids, 64 << 20);
-            if (state->executed) {
-                gtid_set_print(state->executed, &gtids);
-            }
-            table_text(table, buf_cstr(&gtids));
+            table_text(table, gtids);
         }
     }
-    sql_wants_current(call);
     reply_rows(call->reply, table);
+}
+
+void sql_show_log_status(struct sql_call *call)
+{
+    const struct sql_position *position = call->session->position;
+    if (position) {
+        reply_log_status(call, position->file, position->offset, position->gtids);
+    } else if (!call->control) {
+        call->needs_loop = true;
+    } else {
+        const struct state *state = cluster_state(call->control->cluster);
+        const struct state_file *file = state_file(state);
+        LOCAL_BUF(gtids, 64 << 20);
+        if (state->executed && !sql_is_mariadb(call)) {
+            gtid_set_print(state->executed, &gtids);
+        }
+        sql_wants_current(call);
+        reply_log_status(call, file ? file->name : NULL, state->boundary, buf_cstr(&gtids));
+    }
 }
 
 /* ---- replicas and connections ---- */
@@ -205,6 +219,8 @@ void sql_kill(struct sql_call *call)
         /* a dump is the last statement of its connection, so the connection ends with it */
         if (!query || dumps) {
             serve_kill(call->control->serve, (uint32_t)id);
+        } else {
+            serve_kill_query(call->control->serve, (uint32_t)id);
         }
         reply_ok(call->reply);
     }

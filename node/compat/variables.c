@@ -438,6 +438,10 @@ static char *variable_text(struct sql_call *call, const struct sql_variable *var
     if (told || variable->constant) {
         return mem_str(told ? told : variable->constant);
     }
+    if (call->session->position &&
+        (variable->get == get_executed || variable->get == get_position)) {
+        return mem_str(call->session->position->gtids);
+    }
     if (variable->asked && !call->control) {
         return mem_str(sql_ask(call, variable->name));
     }

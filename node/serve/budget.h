@@ -28,6 +28,7 @@ struct budget {
     _Atomic size_t all, of_account[BUDGET_ACCOUNTS]; /* bytes */
     _Atomic size_t connections_max;
     _Atomic size_t connections, connections_of[BUDGET_ACCOUNTS], reserved_by[BUDGET_ACCOUNTS];
+    _Atomic size_t reads_of[BUDGET_ACCOUNTS]; /* relays that hold back the account's dumps */
 };
 
 /* What one session uses. Initialize it with zeros. */

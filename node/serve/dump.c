@@ -18,6 +18,7 @@
  * next heartbeat or keep-alive probe, and closes. */
 #include "node/serve/dump_impl.h"
 
+#include "node/serve/relay.h"
 #include "protocol/base/check.h"
 #include "protocol/wire/result.h"
 
@@ -46,7 +47,8 @@ static size_t queue_room(const struct dump *d)
     each = each < part ? each : part;
     each = each > DUMP_QUEUE_MIN ? each : DUMP_QUEUE_MIN;
     size_t used = env_stream_pending(d->session->stream) + d->put;
-    bool pauses = d->examined >= EXAMINED_MAX || dump_filter_must_wait(d);
+    bool pauses = d->examined >= EXAMINED_MAX || dump_filter_must_wait(d) ||
+                  (d->session->relay && relay_holds_back_dump(d->session->relay));
     return used + DUMP_EVENT < each && !pauses ? each - used : 0;
 }
 
@@ -263,7 +265,8 @@ static void dump_send_events(struct dump *d)
         return;
     }
     dump_enter(d, rv ? DUMP_FULL : DUMP_SENDING);
-    if (d->examined >= EXAMINED_MAX || dump_filter_must_wait(d)) {
+    /* Nothing tells a dump that a relay has stopped holding it back. */
+    if (d->examined >= EXAMINED_MAX || dump_filter_must_wait(d) || (rv && d->session->relay)) {
         env_timer_start(&d->pause, d->examined >= EXAMINED_MAX ? 1 : MEMORY_RETRY);
     }
     d->examined = 0;

@@ -500,6 +500,12 @@ static void serve_take_note(struct env_msg *msg)
                     env_wall(note->serve->loop));
         break;
     case NOTE_SESSION_ENDED: remove_slot(note->serve, note->replica.connection_id); break;
+    case NOTE_LEASE:
+        if (note->serve->anchor->serve) {
+            note->serve->host.lease(note->serve->host.control, note->lease);
+        }
+        mem_free(note->lease);
+        break;
     }
     mem_free(note);
 }
@@ -546,6 +552,18 @@ const char *serve_owner(struct serve *serve, uint32_t connection_id, bool *dumps
 void serve_kill(struct serve *serve, uint32_t connection_id)
 {
     end_session(serve, connection_id, END_KILLED);
+}
+
+void serve_kill_query(struct serve *serve, uint32_t connection_id)
+{
+    end_session(serve, connection_id, END_QUERY_KILLED);
+}
+
+void serve_answer_lease(struct serve *serve, uint32_t connection_id,
+                        const struct lease_answer *answer)
+{
+    order_worker(serve, ORDER(.kind = ORDER_LEASE, .connection_id = connection_id,
+                              .lease = mem_dup(answer, sizeof *answer), .gtids = answer->held));
 }
 
 void serve_each_replica(struct serve *serve,

@@ -8,6 +8,7 @@
 #ifndef HOLDFAST_NODE_SERVE_SERVE_H
 #define HOLDFAST_NODE_SERVE_SERVE_H
 
+#include "node/serve/lease.h"
 #include "node/serve/throttle.h"
 #include "node/sql/sql_session.h"
 #include "raft/cluster.h"
@@ -86,6 +87,8 @@ struct serve_host {
                   struct gtid_set *ahead);
     /* Called when a dump ends, whether or not judge() was called for it. */
     void (*judged_left)(struct control *control, uint32_t connection_id);
+    /* Takes a relay's request. The answer comes with serve_answer_lease. */
+    void (*lease)(struct control *control, const struct lease_request *request);
 };
 
 /* Opens the listeners when the node starts, before it can serve anybody. Connections are accepted
@@ -117,6 +120,11 @@ struct serve_limits {
 };
 void serve_set_limits(struct serve *serve, const struct serve_limits *limits);
 void serve_kill(struct serve *serve, uint32_t connection_id);
+/* Ends the connection if a database server is running its statement. Others cannot be stopped. */
+void serve_kill_query(struct serve *serve, uint32_t connection_id);
+/* Copies the answer, and takes its GTID set. */
+void serve_answer_lease(struct serve *serve, uint32_t connection_id,
+                        const struct lease_answer *answer);
 /* The answer to judge() of struct serve_host. `gtids`: with SERVE_ERRANT, the transactions that no
  * other server has; otherwise NULL. The function frees them. */
 void serve_judge(struct serve *serve, uint32_t connection_id, enum serve_verdict verdict,

@@ -1,5 +1,5 @@
 /* session.c: a client's connection: bytes, packets, login, commands. Statements run in
- * session_statements.c, dumps in dump.c.
+ * session_statements.c or in relay.c, dumps in dump.c.
  *
  * Happy path: the greeting is sent, and protocol/wire/auth_server does the login. Then commands run
  * one at a time. If a client sends commands without waiting for the answers, they wait in the wire,
@@ -13,6 +13,7 @@
 #include "node/serve/session.h"
 
 #include "node/serve/dump.h"
+#include "node/serve/relay.h"
 #include "protocol/admin/replica_user.h"
 #include "protocol/admin/token.h"
 #include "protocol/base/check.h"
@@ -40,6 +41,9 @@ enum {
 static void session_run_end(struct env_msg *msg)
 {
     struct session *s = CONTAINER_OF(msg, struct session, end_msg);
+    if (s->relay && !relay_free(s->relay)) {
+        return;
+    }
     worker_session_ended(s);
     dump_free(s->dump);
     server_auth_free(s->auth);
@@ -55,10 +59,16 @@ static void session_run_end(struct env_msg *msg)
 void session_stop(struct session *s, enum session_end_reason why)
 {
     if (session_is_over(s)) {
+        if (s->relay && why == END_SHUTDOWN) {
+            relay_abandon(s->relay);
+        }
         return;
     }
     if (s->dump) {
         dump_stop(s->dump, why);
+    } else if (s->state == SESSION_RELAYING) {
+        relay_fail(s->relay,
+                   why == END_SHUTDOWN ? "the node is shutting down" : "the connection was killed");
     }
     session_send_and_end(s);
 }
@@ -147,6 +157,13 @@ static int lookup_account_secret(void *arg, const char *user, struct account_sec
     return 0;
 }
 
+/* NULL: the session is root's on the local socket, or its account was dropped. */
+static const struct user_account *session_account(const struct session *s)
+{
+    return s->sql.by_socket ? NULL
+                            : view_account(s->worker->view, s->sql.user, s->sql.account_host);
+}
+
 static bool adopt_account(struct session *s, const struct server_auth_result *r)
 {
     const struct user_account *account = r->by_socket ? NULL : find_login_account(s, r->user);
@@ -229,7 +246,10 @@ static void session_logged_in(struct session *s)
             s->sql.tls_version ? s->sql.tls_version : "no");
     session_enter(s, SESSION_READY);
     note_login(s, NOTE_SESSION_BEGINS, s->sql.user);
-    if (r->db[0]) {
+    if (session_account(s) && session_account(s)->relay.is_on) {
+        s->relay = relay_new(s, r->charset, r->db); /* the server will check the database */
+        admit_client(s);
+    } else if (r->db[0]) {
         char db[sizeof s->sql.db];
         snprintf(db, sizeof db, "%.64s", r->db);
         /* the answer to USE decides about the login: see finish_login_with_database */
@@ -325,8 +345,7 @@ void session_accounts_changed(struct session *s)
     if (s->state == SESSION_LOGIN || session_is_over(s) || s->sql.by_socket) {
         return;
     }
-    const struct user_account *account = view_account(s->worker->view, s->sql.user,
-                                                      s->sql.account_host);
+    const struct user_account *account = session_account(s);
     bool may_dump = account && account->roles & ROLE_REPLICA;
     s->sql.roles = account ? account->roles : 0;
     if (!account || account->locked || (s->state == SESSION_DUMPING && !may_dump)) {
@@ -341,6 +360,8 @@ void session_accounts_changed(struct session *s)
                 "session ends id=%lu who=%s why=\"its account gets other events now\"",
                 (unsigned long)s->sql.connection_id, session_name(s).text);
         session_stop(s, END_KILLED);
+    } else if (s->relay && !s->dump && !account->relay.is_on) {
+        relay_fail(s->relay, "it was switched off for this account");
     }
 }
 
@@ -422,7 +443,7 @@ static int take_set_option(struct session *s, const struct packet *p, struct err
     int rv = command_set_option(p, &off, em);
     if (!rv) {
         s->many = !off;
-        put_end(s->wire, s->caps, STATUS_AUTOCOMMIT, 0);
+        put_end(s->wire, s->caps, s->status, 0);
     }
     return rv;
 }
@@ -447,12 +468,11 @@ static void session_change_user(struct session *s, const struct packet *p)
     session_enter(s, SESSION_LOGIN);
 }
 
-static void reset_session(struct session *s)
+void session_reset(struct session *s)
 {
     session_close_statements(s);
     sql_session_free(&s->sql);
     s->sql.vars = sql_vars_new();
-    put_ok(s->wire, s->caps);
 }
 
 static int register_replica(struct session *s, const struct packet *p, struct errmsg *em)
@@ -493,7 +513,10 @@ static void session_command(struct session *s, const struct packet *p)
     case COM_PING: put_ok(s->wire, s->caps); break;
     case COM_STATISTICS: put_statistics(s); break;
     case COM_CHANGE_USER: session_change_user(s, p); return;
-    case COM_RESET_CONNECTION: reset_session(s); break;
+    case COM_RESET_CONNECTION:
+        session_reset(s);
+        put_ok(s->wire, s->caps);
+        break;
     case COM_STMT_PREPARE: session_prepare(s, p); break;
     case COM_STMT_EXECUTE: rv = session_execute(s, p, &em); break;
     case COM_STMT_SEND_LONG_DATA: session_take_long_data(s, p); break;
@@ -501,7 +524,7 @@ static void session_command(struct session *s, const struct packet *p)
     case COM_STMT_RESET: rv = session_reset_statement(s, p, &em); break;
     case COM_STMT_CLOSE: session_close_statement(s, p); break;
     case COM_SET_OPTION: rv = take_set_option(s, p, &em); break;
-    case COM_FIELD_LIST: put_eof(s->wire, STATUS_AUTOCOMMIT, 0); break;
+    case COM_FIELD_LIST: put_eof(s->wire, s->status, 0); break;
     case COM_REGISTER_SLAVE: rv = register_replica(s, p, &em); break;
     case COM_BINLOG_DUMP:
     case COM_BINLOG_DUMP_GTID: dump_begin(s, p); break;
@@ -523,6 +546,7 @@ static void update_paused(struct session *s)
         return;
     }
     bool paused = s->state == SESSION_WAITING || s->state == SESSION_RESTING || s->held ||
+                  (s->state == SESSION_RELAYING && wire_pending(s->wire)) ||
                   (s->state == SESSION_READY &&
                    env_stream_pending(s->stream) > SESSION_ANSWERS_MAX);
     if (paused != s->paused) {
@@ -535,7 +559,11 @@ static void session_take_packet(struct session *s, const struct packet *p)
 {
     switch (s->state) {
     case SESSION_LOGIN: take_login_packet(s, p); break;
-    case SESSION_READY: session_command(s, p); break;
+    case SESSION_READY:
+        if (!s->relay || !relay_take_command(s->relay, p)) {
+            session_command(s, p);
+        }
+        break;
     case SESSION_DUMPING:
         if (p->len == 1 && packet_kind(p) == COM_QUIT) {
             session_end(s);
@@ -543,6 +571,7 @@ static void session_take_packet(struct session *s, const struct packet *p)
         break;
     case SESSION_WAITING:
     case SESSION_RESTING:
+    case SESSION_RELAYING:
     case SESSION_OVER: CHECK(false);
     }
 }
@@ -570,7 +599,8 @@ static void process_packets(struct session *s)
     struct packet p;
     struct errmsg em = {""};
     int rv = 0;
-    while (!session_is_over(s) && !s->paused && (rv = wire_next(s->wire, &p, &em)) > 0) {
+    while (!session_is_over(s) && !s->paused && s->state != SESSION_RELAYING &&
+           (rv = wire_next(s->wire, &p, &em)) > 0) {
         session_take_packet(s, &p);
         if (!s->held) {
             session_flush(s);
@@ -598,6 +628,9 @@ static void session_readable(void *owner, const uint8_t *data, size_t n)
         return;
     }
     process_packets(s); /* after an error, this handles the packets before it, and then the error */
+    if (s->state == SESSION_RELAYING) {
+        update_paused(s);
+    }
 }
 
 static void session_drained(void *owner)
@@ -605,6 +638,8 @@ static void session_drained(void *owner)
     struct session *s = owner;
     if (s->dump) {
         dump_drained(s->dump);
+    } else if (s->state == SESSION_RELAYING) {
+        relay_drained(s->relay);
     } else if (s->paused) {
         if (s->state == SESSION_RESTING) {
             session_enter(s, SESSION_READY);
@@ -643,6 +678,19 @@ void session_answered(struct session *s, struct reply *reply)
     process_packets(s);
 }
 
+void session_relayed(struct session *s, const struct packet *for_node)
+{
+    session_enter(s, SESSION_READY);
+    if (for_node) {
+        session_command(s, for_node);
+    } else {
+        wire_seq_reset(s->wire);
+    }
+    session_flush(s);
+    update_paused(s);
+    process_packets(s);
+}
+
 /* ---- open ---- */
 
 void session_refuse(struct session *s)
@@ -658,8 +706,9 @@ struct session *session_new(struct worker *worker, struct env_socket *socket,
         .readable = session_readable, .drained = session_drained, .closed = session_closed};
     struct env_peer peer = *env_socket_peer(socket); /* env_attach takes the socket */
     struct session *s = MEM_NEW(struct session, .worker = worker, .env = worker->env,
-                                .sql.env = worker->env, .sql.files = &worker->sub,
-                                .sql.connection_id = connection_id, .end_msg.run = session_run_end);
+                                .status = STATUS_AUTOCOMMIT, .sql.env = worker->env,
+                                .sql.files = &worker->sub, .sql.connection_id = connection_id,
+                                .end_msg.run = session_run_end);
     int rv = env_attach(s->env, socket, &handler, s, &s->stream);
     if (rv) {
         env_log(s->env, ENV_WARN, "connection dropped peer=%s why=\"%s\"", peer.text, err_text(rv));

@@ -16,7 +16,9 @@ struct server_auth;
 
 enum {
     /* If more bytes than this wait for the client, its next statement does not run yet. */
-    SESSION_ANSWERS_MAX = 1 << 20
+    SESSION_ANSWERS_MAX = 1 << 20,
+    /* the status flags that last from one statement to the next */
+    SESSION_STATUS_FLAGS = STATUS_IN_TRANSACTION | STATUS_AUTOCOMMIT | STATUS_NO_BACKSLASH_ESCAPES
 };
 
 enum session_state {
@@ -25,6 +27,8 @@ enum session_state {
     SESSION_WAITING, /* waits for the loop's answer; the socket is not read */
     /* The client must read its answers before its next statement runs. The socket is not read. */
     SESSION_RESTING,
+    /* The relay runs a command. The socket is read only to notice that the client has gone. */
+    SESSION_RELAYING,
     /* sends a replica the binlog until the session ends; the client only sends ACKs or COM_QUIT */
     SESSION_DUMPING,
     SESSION_OVER
@@ -59,7 +63,8 @@ struct session {
     bool is_local;         /* see struct server_auth_opts */
     uint32_t socket_roles; /* what a login as root gets without a password; 0: it is refused */
     uint32_t caps;
-    bool many; /* a command may have several statements */
+    uint16_t status; /* for the node's answers; with a relay, as the server has last sent them */
+    bool many;       /* a command may have several statements */
     struct session_batch batch;
     struct prepared *prepared; /* the newest is first */
     size_t n_prepared, prepared_bytes;
@@ -75,7 +80,8 @@ struct session {
     struct register_slave *registered; /* NULL: the client did not register as a replica */
     char program[32];                  /* the name that the client program gives itself; "": none */
     struct dump *dump;
-    size_t gtid_bytes; /* bytes of memory for the GTID set that the replica has sent */
+    struct relay *relay; /* NULL: the account has none */
+    size_t gtid_bytes;   /* bytes of memory for the GTID set that the replica has sent */
     struct budget_part memory;
     struct env_msg end_msg; /* posted by session_end; frees the session */
 };
@@ -88,6 +94,9 @@ struct session *session_new(struct worker *worker, struct env_socket *socket,
 void session_refuse(struct session *session);
 /* The answer to the statement that this session waits for. Takes the content of the reply. */
 void session_answered(struct session *session, struct reply *reply);
+/* The relay has finished with a command. If `for_node` is not NULL, the node has to run that. */
+void session_relayed(struct session *session, const struct packet *for_node);
+void session_reset(struct session *session); /* forgets its variables and prepared statements */
 /* The accounts in the worker's view have changed. Ends the session if its account was dropped or
  * locked. Applies revoked privileges at once. */
 void session_accounts_changed(struct session *session);
@@ -124,6 +133,7 @@ struct session_name session_name(const struct session *session);
 /* Sends the loop a note (worker.h). Takes `ahead`. */
 void session_note(struct worker *worker, enum serve_note_kind kind, const struct serve_replica *who,
                   struct gtid_set *ahead);
+void session_note_lease(struct worker *worker, const struct lease_request *request);
 
 /* ---- statements (session_statements.c) ---- */
 

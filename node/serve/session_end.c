@@ -7,6 +7,7 @@
  * session.c frees the session. */
 #include "node/serve/dump_impl.h"
 
+#include "node/serve/relay.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/auth_server.h"
@@ -22,9 +23,10 @@ static const unsigned next_states[] = {
     [SESSION_LOGIN] = 1u << SESSION_READY,
     /* SESSION_LOGIN follows after COM_CHANGE_USER */
     [SESSION_READY] = 1u << SESSION_WAITING | 1u << SESSION_RESTING | 1u << SESSION_DUMPING |
-                      1u << SESSION_LOGIN,
+                      1u << SESSION_RELAYING | 1u << SESSION_LOGIN,
     [SESSION_WAITING] = 1u << SESSION_READY,
     [SESSION_RESTING] = 1u << SESSION_READY,
+    [SESSION_RELAYING] = 1u << SESSION_READY,
     [SESSION_DUMPING] = 0,
     [SESSION_OVER] = 0};
 
@@ -39,6 +41,13 @@ void session_note(struct worker *w, enum serve_note_kind kind, const struct serv
 {
     struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
                                    .kind = kind, .replica = *who, .ahead = ahead);
+    env_post(w->loop, &n->msg);
+}
+
+void session_note_lease(struct worker *w, const struct lease_request *request)
+{
+    struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
+                                   .kind = NOTE_LEASE, .lease = mem_dup(request, sizeof *request));
     env_post(w->loop, &n->msg);
 }
 
@@ -70,7 +79,7 @@ bool session_count_memory(struct session *s, size_t more)
     size_t answers = s->dump || !s->stream ? 0 : env_stream_pending(s->stream);
     size_t texts = s->batch.n ? s->batch.ends[s->batch.n - 1] : 0;
     size_t bytes = wire_pending(s->wire) + answers + s->gtid_bytes + texts + s->prepared_bytes +
-                   sql_vars_bytes(s->sql.vars) + more;
+                   sql_vars_bytes(s->sql.vars) + (s->relay ? relay_memory(s->relay) : 0) + more;
     return budget_take(&s->worker->anchor->budget, &s->memory, bytes);
 }
 

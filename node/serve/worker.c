@@ -16,6 +16,7 @@
 #include "node/serve/worker.h"
 
 #include "node/serve/dump.h"
+#include "node/serve/relay.h"
 #include "node/serve/session.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -150,7 +151,8 @@ static void run_order(struct env_msg *msg)
     case ORDER_ACCEPT: worker_take_connection(w, o->socket, o->connection_id, o->how); break;
     case ORDER_VIEW: apply_view(w, o->view); break;
     case ORDER_END_SESSION:
-        if (session && (o->why != END_NOT_LOGGED_IN || session->state == SESSION_LOGIN)) {
+        if (session && (o->why != END_NOT_LOGGED_IN || session->state == SESSION_LOGIN) &&
+            (o->why != END_QUERY_KILLED || session->state == SESSION_RELAYING)) {
             session_stop(session, o->why);
         }
         break;
@@ -179,8 +181,14 @@ static void run_order(struct env_msg *msg)
             dump_current(dump, o->how);
         }
         break;
+    case ORDER_LEASE:
+        if (session && !session_is_over(session) && session->relay) {
+            relay_answered(session->relay, o->lease);
+        }
+        break;
     case ORDER_CLOSE: begin_closing(w); break;
     }
+    mem_free(o->lease);
     gtid_set_free(o->gtids);
     mem_free(o);
 }

@@ -67,7 +67,8 @@ struct worker {
 
 enum session_end_reason {
     END_KILLED,
-    END_DUPLICATE, /* the same replica has begun another dump */
+    END_QUERY_KILLED, /* ignored unless the session is SESSION_RELAYING */
+    END_DUPLICATE,    /* the same replica has begun another dump */
     END_SHUTDOWN,
     END_NOT_LOGGED_IN /* the login took too long; ignored if the client has logged in meanwhile */
 };
@@ -83,6 +84,7 @@ enum order_kind {
     ORDER_CURRENT,     /* the answer to NOTE_DUMP_WAITS; `how` is 0 or an error */
     ORDER_HELD,        /* the answer to NOTE_DUMP_ASKS: `gtids` */
     ORDER_JUDGE,       /* the answer to NOTE_DUMP_AHEAD: `verdict`; for SERVE_ERRANT also `gtids` */
+    ORDER_LEASE,       /* `lease`, for the session's relay; `gtids` is the set in it */
     ORDER_CLOSE
 };
 
@@ -98,6 +100,7 @@ struct order {
     struct reply reply;
     enum serve_verdict verdict;
     struct gtid_set *gtids;
+    struct lease_answer *lease;
 };
 
 #define ORDER(...) (&(struct order){__VA_ARGS__})
@@ -125,7 +128,8 @@ enum serve_note_kind {
     NOTE_DUMP_ENDS,
     NOTE_SESSION_BEGINS, /* a client has logged in */
     NOTE_SESSION_ENDED,
-    NOTE_LOGIN_REFUSED /* a login with an account for replicas was refused */
+    NOTE_LOGIN_REFUSED, /* a login with an account for replicas was refused */
+    NOTE_LEASE
 };
 
 struct serve_note {
@@ -134,6 +138,7 @@ struct serve_note {
     enum serve_note_kind kind;
     struct serve_replica replica; /* connection_id is always set */
     struct gtid_set *ahead;       /* only for NOTE_DUMP_AHEAD; the loop frees the set */
+    struct lease_request *lease;  /* only for NOTE_LEASE; the loop frees it */
 };
 
 /* ---- for sessions, on the worker ---- */

@@ -22,6 +22,7 @@ void sql_statement_take_session(struct sql_statement *statement, const struct sq
     statement->session.notes = NULL;
     statement->session.n_notes = 0;
     statement->session.loop_values = NULL;
+    statement->session.position = NULL;
     statement->session.tls_version = mem_str(session->tls_version);
     statement->session.tls_cipher = mem_str(session->tls_cipher);
 }

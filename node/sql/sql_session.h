@@ -13,6 +13,7 @@
 #include "protocol/admin/limits.h"
 #include "protocol/base/env.h"
 #include "protocol/binlog/pattern.h"
+#include "storage/store.h"
 
 struct control;
 struct schema_question;
@@ -43,12 +44,21 @@ const char *sql_vars_name(const struct sql_vars *vars, size_t i);
 #define WATCH_USER "holdfast-watch"
 enum { ROLE_WATCH = 1 << 30 };
 
+/* The position of the database server from which a session reads a snapshot: see
+ * node/serve/relay.h. */
+struct sql_position {
+    char *gtids;
+    char file[STORE_PUBLIC_NAME_SIZE];
+    uint64_t offset;
+};
+
 /* The state that a statement may use on the worker. The session owns all of it. */
 struct sql_session {
     struct env *env;
     struct store_sub *files; /* the committed binlog files; NULL: there is no access to them here */
     const struct view *view;
     struct sql_vars *vars;
+    const struct sql_position *position; /* shown instead of the node's own; NULL: there is none */
     uint32_t connection_id;
     char user[97];
     char host[256];                    /* the client's address; "localhost" for the local socket */

@@ -198,7 +198,7 @@
 #define COLUMNS_OF_USER(C, O, a) \
     C(a, User, TEXT) C(a, Host, TEXT) C(a, Roles, TEXT) C(a, Plugin, TEXT) C(a, Locked, TEXT) \
     C(a, Require_ssl, TEXT) C(a, Tables, TEXT) C(a, Unpack, TEXT) C(a, Hold_seconds, NUMBER) \
-    C(a, Hold_max, NUMBER)
+    C(a, Hold_max, NUMBER) O(a, Relay, TEXT)
 #define COLUMNS_OF_VARIABLE(C, O, a) \
     C(a, Variable_name, TEXT) C(a, Value, TEXT)
 #define COLUMNS_OF_VERIFICATION(C, O, a) \

@@ -68,7 +68,8 @@
     E(backup_in_use, 50049, false, "a restore is using the backup") \
     E(backup_abandoned, 50050, false, "the cluster has abandoned the backup") \
     E(backup_too_old, 50051, false, "the binlog does not reach back to the backup") \
-    E(other_history, 50052, false, "the backup has transactions that are not in this binlog")
+    E(other_history, 50052, false, "the backup has transactions that are not in this binlog") \
+    E(relay_failed, 50053, false, "the relay has no usable database server, or has lost it; the node closes the connection")
 
 /* Only commands raise these errors. E(name, meaning). */
 #define COMMAND_ERRORS(E) \

@@ -39,6 +39,7 @@ enum limit_unit {
     L(TOKENS_MAX, 64, COUNT, "tokens that have not expired", "another token is refused") \
     L(TOKEN_USES_MAX, 64, COUNT, "uses of one token", "a higher number is refused") /* FORMAT */ \
     L(SESSIONS_MAX, 20000, COUNT, "clients of one node", "another login is refused; see `max_connections`") \
+    L(RELAY_LAG_S, 30, SECONDS, "the wait of a relayed read for its replica to catch up", "the client's connection ends with an error, and the next one prefers another server") \
     L(HOLD_READERS_MAX, 64, COUNT, "readers for which one account holds files", "further readers get no hold, and `hold_at_risk` says so") \
     L(DEPARTED_MAX, 256, COUNT, "disconnected replicas that a node remembers for `replica_grace`", "the oldest is forgotten, and its files may be purged") \
     L(REPLICA_METRICS_MAX, 200, COUNT, "replicas of one node with metrics of their own", "the others are only in `holdfast server list`") \

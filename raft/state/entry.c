@@ -24,7 +24,7 @@ enum {
     SECRET_STORED = 16,
     ACCOUNT_MORE = 32,
     SECRET_SEALED = 64,
-    SECRET_BITS = 127
+    ACCOUNT_RELAY = 128 /* only above LEVEL_PREVIOUS */
 };
 
 /* With ACCOUNT_MORE, host, plugin and these flags follow. Without it the account is valid from
@@ -440,7 +440,8 @@ static uint8_t entry_account_bits(const struct user_account *a)
                     (s->native_only ? SECRET_NATIVE_ONLY : 0u) |
                     (s->sha2_only ? SECRET_SHA2_ONLY : 0u) |
                     (!s->cold && s->stored.thousands ? SECRET_STORED : 0u) |
-                    (more ? ACCOUNT_MORE : 0u) | (s->seal.key ? SECRET_SEALED : 0u);
+                    (more ? ACCOUNT_MORE : 0u) | (s->seal.key ? SECRET_SEALED : 0u) |
+                    (a->relay.is_on ? ACCOUNT_RELAY : 0u);
     return (uint8_t)bits;
 }
 
@@ -484,6 +485,13 @@ void entry_account_put(struct buf *b, const struct user_account *a)
         buf_u64(b, a->hold.seconds);
         buf_u64(b, a->hold.max_bytes);
     }
+    if (a->relay.is_on) {
+        buf_bytes(b, a->relay.password, sizeof a->relay.password);
+        buf_u8(b, a->relay.seal.key != 0);
+    }
+    if (a->relay.is_on && a->relay.seal.key) {
+        seal_put(b, &a->relay.seal);
+    }
 }
 
 static void entry_get_account_more(struct cur *c, struct user_account *a)
@@ -516,15 +524,24 @@ static void entry_get_account_more(struct cur *c, struct user_account *a)
     }
 }
 
+static void entry_get_account_relay(struct cur *c, struct account_relay *relay)
+{
+    relay->is_on = true;
+    cur_copy(c, relay->password, sizeof relay->password);
+    uint8_t is_sealed = cur_u8(c);
+    if (is_sealed == 1) {
+        seal_get(c, &relay->seal);
+    } else if (is_sealed || relay->password[sizeof relay->password - 1]) {
+        cur_fail(c);
+    }
+}
+
 void entry_account_get(struct cur *c, struct user_account *a)
 {
     *a = (struct user_account){.host = "%"};
     entry_get_text(c, a->name, sizeof a->name);
     a->roles = cur_u32(c);
     uint8_t bits = cur_u8(c);
-    if (bits & ~SECRET_BITS) {
-        cur_fail(c);
-    }
     a->secret.empty = bits & SECRET_EMPTY;
     a->secret.cold = bits & SECRET_COLD;
     a->secret.native_only = bits & SECRET_NATIVE_ONLY;
@@ -541,6 +558,9 @@ void entry_account_get(struct cur *c, struct user_account *a)
     }
     if (bits & ACCOUNT_MORE) {
         entry_get_account_more(c, a);
+    }
+    if (bits & ACCOUNT_RELAY) {
+        entry_get_account_relay(c, &a->relay);
     }
 }
 

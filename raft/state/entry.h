@@ -147,6 +147,14 @@ struct account_hold {
     uint64_t max_bytes; /* 0: the default */
 };
 
+/* The password with which a node logs in to a database server under the account's name: see
+ * node/serve/relay.h. */
+struct account_relay {
+    bool is_on;
+    char password[SOURCE_PASSWORD_SIZE]; /* encrypted like that of the source */
+    struct seal seal;
+};
+
 /* Name and host pattern together identify an account. */
 struct user_account {
     char name[USER_NAME_SIZE];
@@ -160,6 +168,7 @@ struct user_account {
     struct account_limit limit;
     struct account_filter filter;
     struct account_hold hold;
+    struct account_relay relay;
 };
 
 /* One account of a USER entry. All accounts of the entry take effect together. */

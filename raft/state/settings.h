@@ -32,6 +32,8 @@ enum setting_kind {
       "maximum bytes queued for one slow replica") \
     X(replica_queue_all, SETTING_BYTES, 1 << 20, 1ull << 40, NULL, "32M", \
       "maximum bytes queued for all replicas of a node together; with many replicas each gets less") \
+    X(relay_connections, SETTING_NUMBER, 1, 1000, NULL, "32", \
+      "maximum number of connections to database servers that each node opens for one account with --relay") \
     X(replica_grace, SETTING_SECONDS, 0, 604800, NULL, "3600", \
       "seconds to keep the binlog files that a replica was reading when it disconnected") \
     X(replica_margin, SETTING_BYTES, 0, 1ull << 40, NULL, "16M", \

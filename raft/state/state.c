@@ -1188,3 +1188,11 @@ uint64_t state_files_sum(const struct state *s)
     uint32_t content = s->proof.all_crc ^ state_gtids_sum(s);
     return file ? ((file->era + file->size) << 32 | content) | UINT64_C(1) << 63 : 1;
 }
+
+bool state_has_no_gtids(const struct state *state)
+{
+    const struct state_era *era = state_era(state);
+    return era && era->origin.flavour == FLAVOUR_MYSQL && state->executed &&
+           gtid_set_is_empty(state->executed) &&
+           (filelist_count(state->files) > 1 || state->proof.last_end);
+}

@@ -148,6 +148,9 @@ int state_decode(struct cur *c, struct state **s); /* E_MALFORMED, E_VERSION, E_
 
 /* the newest era; NULL before the first file */
 const struct state_era *state_era(const struct state *s);
+/* True if the source seems to be a MySQL server without GTIDs: the cluster holds a transaction or
+ * several files, but no GTIDs. */
+bool state_has_no_gtids(const struct state *state);
 uint64_t state_next_era(const struct state *s);
 /* the newest file; NULL before the first one */
 const struct state_file *state_file(const struct state *s);

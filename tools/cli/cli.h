@@ -58,7 +58,7 @@ struct command_options {
     } server_list;
     struct {
         const char *role, *auth, *tables, *hold, *hold_max;
-        bool unpack, no_unpack;
+        bool unpack, no_unpack, relay, no_relay;
     } user;
     struct {
         const char *to;

@@ -154,6 +154,9 @@ static int user_read_options(const struct cli *cli, struct buf *sql)
     if (cli->options.user.unpack && cli->options.user.no_unpack) {
         return report_usage("--unpack and --no-unpack are mutually exclusive");
     }
+    if (cli->options.user.relay && cli->options.user.no_relay) {
+        return report_usage("--relay and --no-relay are mutually exclusive");
+    }
     if (user_read_hold(cli, sql)) {
         return OUTCOME_USAGE;
     }
@@ -167,6 +170,9 @@ static int user_read_options(const struct cli *cli, struct buf *sql)
     buf_str(sql, cli->options.user.unpack      ? " UNPACK"
                  : cli->options.user.no_unpack ? " NO UNPACK"
                                                : "");
+    buf_str(sql, cli->options.user.relay      ? " RELAY"
+                 : cli->options.user.no_relay ? " NO RELAY"
+                                              : "");
     return sql->err ? report_usage("--tables: the list is too long; use wildcards") : OUTCOME_OK;
 }
 
@@ -216,7 +222,8 @@ static int user_set_password(struct cli *cli, const char *verb, const struct acc
     char password[PASSWORD_SIZE] = "", prompt[128];
     struct errmsg em;
     int rv = node_connect(&cli->node);
-    snprintf(prompt, sizeof prompt, "New password for %s", account->name);
+    snprintf(prompt, sizeof prompt, "%s for %s",
+             cli->options.user.relay ? "Database password" : "New password", account->name);
     if (!rv && password_ask_new(prompt, password, &em)) {
         rv = report_usage("%s", em.text);
     }
@@ -240,7 +247,8 @@ int cmd_user_add(struct cli *cli)
     rv = rv ? rv : user_read_options(cli, &options);
     rv = rv ? rv : user_read_roles(cli->options.user.role, &grants);
     if (!rv && options.len && !(grants & 1u)) { /* the first element of ROLES */
-        rv = report_usage("--tables, --unpack and --hold are for accounts with the role replica");
+        rv = report_usage(
+            "--tables, --unpack, --relay and --hold are for accounts with the role replica");
     }
     rv = rv ? rv : user_read_auth(cli, &plugin);
     rv = rv ? rv : user_set_password(cli, "CREATE USER", &account, plugin, buf_cstr(&options));
@@ -271,7 +279,11 @@ int cmd_user_set(struct cli *cli)
     if (!rv && !options.len) {
         rv = report_usage("nothing to change; holdfast user set --help lists the options");
     }
-    rv = rv ? rv : user_run_statement(cli, "ALTER USER", &account, NULL, NULL, buf_cstr(&options));
+    if (!rv) {
+        rv = cli->options.user.relay
+                 ? user_set_password(cli, "ALTER USER", &account, NULL, buf_cstr(&options))
+                 : user_run_statement(cli, "ALTER USER", &account, NULL, NULL, buf_cstr(&options));
+    }
     if (!rv) {
         user_warn_of_source(cli);
     }

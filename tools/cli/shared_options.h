@@ -11,6 +11,8 @@
     OPTION("tables", "LIST", "limit its readers to these tables: 'shop.*,crm.people', or all", \
            TEXT(options.user.tables)), \
         OPTION("unpack", NULL, "decompress events for its readers", FLAG(options.user.unpack)), \
+        OPTION("relay", NULL, "pass its queries on to a database server, for snapshots", \
+               FLAG(options.user.relay)), \
         OPTION("hold", "DURATION", \
                "keep files for a disconnected reader for this long: 36h, 7d, or off", \
                TEXT(options.user.hold)), \

@@ -38,7 +38,7 @@ static void a_new_node_shows_itself(void)
         {"SHOW PROCESSLIST",
          "Id,User,Host,db,Command,Time,State,Info|17,root,localhost,~,Query,0,starting,SHOW PROCESSLIST"},
         {"SHOW USERS",
-         "User,Host,Roles,Plugin,Locked,Require_ssl,Tables,Unpack,Hold_seconds,Hold_max"},
+         "User,Host,Roles,Plugin,Locked,Require_ssl,Tables,Unpack,Hold_seconds,Hold_max,Relay"},
         {"SHOW GRANTS",
          "Grants for root@localhost|GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `root`@`localhost`|"
          "GRANT CLUSTER_ADMIN ON *.* TO `root`@`localhost`"},
@@ -147,7 +147,7 @@ static void a_source_by_tls(void)
     control_script_run_alone(&script);
 }
 
-#define USERS "User,Host,Roles,Plugin,Locked,Require_ssl,Tables,Unpack,Hold_seconds,Hold_max"
+#define USERS "User,Host,Roles,Plugin,Locked,Require_ssl,Tables,Unpack,Hold_seconds,Hold_max,Relay"
 #define NATIVE_HASH "*6BB4837EB74329105EE4568DDA7DC67ED2CA2AD9" /* of the password 123456 */
 #define SHA2_HASH "$A$005$abcdefghijklmnopqrstw7A.Ll.lqHdoKrkzAjYvxfcK7rJmh3fxMZtMuo7oKE6"
 #define DEFAULTS \
@@ -159,16 +159,17 @@ static void an_account_can_have_a_hold(void)
     static const char *const steps[][2] = {
         {"CREATE USER cdc IDENTIFIED BY 'geheim' HOLD MAX 5", "50010 'cdc'@'%' has no hold"},
         {"CREATE USER cdc IDENTIFIED BY 'geheim' HOLD 60", "OK"},
-        {"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,60,53687091200"},
+        {"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,60,53687091200,no"},
         {"ALTER USER cdc HOLD MAX 0", "50010 HOLD MAX must not be 0"},
         {"ALTER USER cdc HOLD 999999999999", "50010 a hold lasts ten years at most"},
         {"ALTER USER cdc HOLD MAX 1000", "OK"},
         {"ALTER USER cdc HOLD 90", "OK"},
         {"RELEASE HOLD cdc READER 7", "50044 'cdc'@'%' holds nothing for server_id 7"}};
-    static const char *const again[][2] = {{"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,90,1000"},
-                                           {"SHOW CREATE USER cdc", "* HOLD 90 HOLD MAX 1000"},
-                                           {"ALTER USER cdc HOLD 0", "OK"},
-                                           {"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,~,~"}};
+    static const char *const again[][2] = {
+        {"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,90,1000,no"},
+        {"SHOW CREATE USER cdc", "* HOLD 90 HOLD MAX 1000"},
+        {"ALTER USER cdc HOLD 0", "OK"},
+        {"SHOW USERS", USERS "|cdc,%,,any,no,no,all,no,~,~,no"}};
     struct control_script script = {STEPS(steps), .roles = SQL_ALL_ROLES},
                           after = {STEPS(again), .roles = SQL_ALL_ROLES};
     struct sim *sim = sim_new(unit_seed());
@@ -192,11 +193,11 @@ static void an_account_can_be_limited_to_tables(void)
         {"ALTER USER cdc IDENTIFIED BY 'other'", "OK"},
     };
     static const char *const again[][2] = {
-        {"SHOW USERS", USERS "|cdc,%,replica,any,no,no,shop.*, crm.people,yes,~,~"},
+        {"SHOW USERS", USERS "|cdc,%,replica,any,no,no,shop.*, crm.people,yes,~,~,no"},
         {"ALTER USER cdc TABLES ALL NO UNPACK", "OK"},
         {"GRANT CLUSTER_ADMIN ON *.* TO cdc", "OK"},
         {"ALTER USER cdc TABLES 'a.b'", "50010 'cdc'@'%' cannot both be limited"},
-        {"SHOW USERS", USERS "|cdc,%,replica,admin,any,no,no,all,no,~,~"}};
+        {"SHOW USERS", USERS "|cdc,%,replica,admin,any,no,no,all,no,~,~,no"}};
     struct control_script script = {STEPS(steps), .roles = SQL_ALL_ROLES},
                           after = {STEPS(again), .roles = SQL_ALL_ROLES};
     struct sim *sim = sim_new(unit_seed());
@@ -236,15 +237,15 @@ static void accounts_come_and_go(void)
         {"ALTER USER nobody IDENTIFIED BY 'geheim2'", "1396 "},
         {"ALTER USER mon", "1064 "},
         {"SHOW USERS", USERS
-         "|repl,%,replica,monitor,any,no,no,all,no,~,~|mon,%,admin,caching_sha2_password,no,no,all,no,~,~"},
+         "|repl,%,replica,monitor,any,no,no,all,no,~,~,no|mon,%,admin,caching_sha2_password,no,no,all,no,~,~,no"},
         {"DROP USER repl@'%'", "OK"},
         {"DROP USER repl", "1396 "},
         {"DROP USER IF EXISTS repl", "OK with a warning"},
         {"REVOKE USAGE ON *.* FROM repl", "1141 "},
-        {"SHOW USERS", USERS "|mon,%,admin,caching_sha2_password,no,no,all,no,~,~"},
+        {"SHOW USERS", USERS "|mon,%,admin,caching_sha2_password,no,no,all,no,~,~,no"},
     };
     static const char *const again[][2] = {
-        {"SHOW USERS", USERS "|mon,%,admin,caching_sha2_password,no,no,all,no,~,~"}};
+        {"SHOW USERS", USERS "|mon,%,admin,caching_sha2_password,no,no,all,no,~,~,no"}};
     struct control_script script = {STEPS(steps), .roles = SQL_ALL_ROLES},
                           after = {STEPS(again), .roles = SQL_ALL_ROLES};
     struct sim *sim = sim_new(unit_seed());
@@ -269,7 +270,7 @@ static void accounts_have_hosts(void)
         {"GRANT REPLICATION CLIENT ON *.* TO a@localhost, c", "1410 "},
         {"GRANT REPLICATION CLIENT ON *.* TO a", "1410 "},
         {"SHOW USERS", USERS
-         "|a,10.1.%,,any,no,no,all,no,~,~|a,localhost,replica,any,no,no,all,no,~,~|a,10.2.0.0/16,,any,no,no,all,no,~,~|b,%,replica,any,no,no,all,no,~,~"},
+         "|a,10.1.%,,any,no,no,all,no,~,~,no|a,localhost,replica,any,no,no,all,no,~,~,no|a,10.2.0.0/16,,any,no,no,all,no,~,~,no|b,%,replica,any,no,no,all,no,~,~,no"},
         {"ALTER USER a@localhost, b REQUIRE SSL ACCOUNT LOCK", "OK"},
         {"ALTER USER b ACCOUNT UNLOCK", "OK"},
         {"ALTER USER b REQUIRE X509", "1235 "},
@@ -279,10 +280,10 @@ static void accounts_have_hosts(void)
         {"DROP USER a@'10.2.0.0/16', d, e", "1396 Operation DROP USER failed for 'e'@'%'"},
         {"DROP USER a@'10.2.0.0/16', d@'10.1.%'", "OK"},
         {"SHOW USERS",
-         USERS "|b,%,replica,any,no,yes,all,no,~,~|d,%,replica,any,yes,yes,all,no,~,~"},
+         USERS "|b,%,replica,any,no,yes,all,no,~,~,no|d,%,replica,any,yes,yes,all,no,~,~,no"},
         {"REVOKE ALL PRIVILEGES, GRANT OPTION FROM b, d", "OK"},
         {"REVOKE IF EXISTS ALL ON *.* FROM b, nobody", "OK with a warning"},
-        {"SHOW USERS", USERS "|b,%,,any,no,yes,all,no,~,~|d,%,,any,yes,yes,all,no,~,~"},
+        {"SHOW USERS", USERS "|b,%,,any,no,yes,all,no,~,~,no|d,%,,any,yes,yes,all,no,~,~,no"},
     };
     struct control_script script = {STEPS(steps), .roles = SQL_ALL_ROLES};
     control_script_run_alone(&script);
@@ -322,7 +323,7 @@ static void hashes_are_taken_and_shown(void)
         {"SET PASSWORD FOR p TO RANDOM", "1235 "},
         {"SET PASSWORD = 'geheim'", "1396 "},
         {"SHOW USERS", USERS
-         "|n,%,,mysql_native_password,no,no,all,no,~,~|s,%,,caching_sha2_password,no,no,all,no,~,~|x,%,,caching_sha2_password,no,no,all,no,~,~|p,%,,mysql_native_password,no,no,all,no,~,~"},
+         "|n,%,,mysql_native_password,no,no,all,no,~,~,no|s,%,,caching_sha2_password,no,no,all,no,~,~,no|x,%,,caching_sha2_password,no,no,all,no,~,~,no|p,%,,mysql_native_password,no,no,all,no,~,~,no"},
     };
     static const char *const mariadb[][2] = {
         {"GRANT REPLICATION SLAVE, BINLOG MONITOR ON *.* TO g IDENTIFIED BY 'geheim'", "OK"},
@@ -652,7 +653,7 @@ static void changes_do_not_undo_each_other(void)
         {"REVOKE REPLICATION CLIENT ON *.* FROM u", ""},
     };
     static const char *const after[][2] = {
-        {"SHOW USERS", USERS "|u,%,replica,admin,any,no,no,all,no,~,~"}};
+        {"SHOW USERS", USERS "|u,%,replica,admin,any,no,no,all,no,~,~,no"}};
     struct control_script first = {STEPS(before), .roles = SQL_ALL_ROLES};
     struct control_script script = {STEPS(steps), .roles = SQL_ALL_ROLES, .flood = true,
                                     .patient = true};

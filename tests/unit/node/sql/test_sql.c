@@ -556,7 +556,7 @@ static void jdbc_asks_for_many_at_once(void)
     rig_close(&rig);
 }
 
-/* tests/e2e/clients/test_cdc_statements.py sends such texts through to real servers. */
+/* tests/e2e/clients/test_schema_queries.py sends such texts through to real servers. */
 static void only_harmless_questions_go_to_the_source(void)
 {
 #define TABLES " FROM information_schema.TABLES"

@@ -1,0 +1,368 @@
+/* leases.c: chooses the database server for a relay, and counts the connections and the failures.
+ *
+ * Happy path: a relay gets the best of the servers whose rows can be trusted. Replicas that are no
+ * candidates come first, because a lock delays the applier, and so a failover. The source comes
+ * last. A lease is revoked when a source change begins, or when its server becomes suspect.
+ *
+ * Failure modes: a server that has failed is left alone for a moment, and then comes after all
+ * others for a while. A server blocks an address after max_connect_errors logins in a row have
+ * broken off, 100 by default. So after BROKEN_OFF_MAX such logins, the pause doubles with each
+ * further one, and the count never gets that far. */
+#include "node/replicas/leases.h"
+
+#include "node/admin/control.h"
+#include "node/replicas/roster.h"
+#include "node/source/login_policy.h"
+#include "node/source/source.h"
+#include "protocol/base/mem.h"
+#include "raft/state/settings.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    PAUSE_S = 2,     /* seconds after a failure in which a server is not tried */
+    DEMOTION_S = 30, /* seconds after a failure in which it is tried last */
+    BROKEN_OFF_MAX = 32,
+    BLOCKING_PAUSE_S = 30, /* the first pause after BROKEN_OFF_MAX logins */
+    CONFIRM_TRIES = 10     /* each takes a second at most; together they outlast an election */
+};
+
+struct lease {
+    uint32_t connection_id, server_id;
+    char user[USER_NAME_SIZE];
+    uint64_t change; /* the number of the newest source change when the lease was granted */
+    bool logged_in;
+};
+
+struct failure {
+    uint32_t server_id;
+    char user[USER_NAME_SIZE]; /* "": it concerns all accounts */
+    uint64_t at;
+    unsigned broken_off; /* logins since the last successful one; only for all accounts */
+    char reason[LEASE_REASON_SIZE];
+};
+
+struct leases {
+    struct control *control;
+    struct lease *all;
+    size_t n;
+    struct failure *failures;
+    size_t n_failures;
+    bool closed;
+};
+
+struct leases *leases_new(struct control *control)
+{
+    return MEM_NEW(struct leases, .control = control);
+}
+
+void leases_close(struct leases *l)
+{
+    l->closed = true;
+}
+
+void leases_free(struct leases *l)
+{
+    if (l) {
+        mem_free(l->all);
+        mem_free(l->failures);
+        mem_free(l);
+    }
+}
+
+static struct lease *find_lease(const struct leases *l, uint32_t connection_id)
+{
+    for (size_t i = 0; i < l->n; i++) {
+        if (l->all[i].connection_id == connection_id) {
+            return &l->all[i];
+        }
+    }
+    return NULL;
+}
+
+static struct failure *find_failure(const struct leases *l, uint32_t server_id, const char *user)
+{
+    for (size_t i = 0; i < l->n_failures; i++) {
+        if (l->failures[i].server_id == server_id && !strcmp(l->failures[i].user, user)) {
+            return &l->failures[i];
+        }
+    }
+    return NULL;
+}
+
+static uint64_t newest_change(const struct state *state)
+{
+    return source_change_newest(state) ? source_change_newest(state)->number : 0;
+}
+
+/* ---- which server ---- */
+
+/* Returns why no relay may read from this server. NULL: its rows can be trusted. */
+static const char *why_untrusted(const struct control *control, uint32_t server_id)
+{
+    const struct state *state = cluster_state(control->cluster);
+    struct server_status status = servers_status(state, server_id);
+    struct record_server server = servers_get(state, server_id);
+    if (status.state == STATE_SOURCE) {
+        return servers_source_is_unrecovered(state) ? "it has lost unsynced writes" : NULL;
+    }
+    if (status.state != STATE_REPLICA) {
+        return SERVER_STATE_MEANINGS[status.state];
+    }
+    bool is_offline = server.demotion_pending ||
+                      roster_sighting(control, server_id)->state == REPLICATION_CLOSED;
+    bool differs = status.match == MATCH_DIFFERS || status.match == MATCH_WAIVED ||
+                   servers_has_write_alarm(state, server.address);
+    bool is_suspect = status.data != DATA_TRUSTED ||
+                      servers_durability(state, server_id).state == SYNC_UNRECOVERED;
+    return !server.address[0] ? "it was removed"
+           : is_offline       ? "it is offline"
+           : is_suspect       ? "it may be missing rows"
+           : differs          ? "it differs from the source"
+                              : NULL;
+}
+
+/* Returns why a read would wait too long on this replica, or NULL. Without a failover account
+ * nothing is known, and the wait itself finds out. */
+static const char *why_behind(const struct control *control, uint32_t server_id)
+{
+    const struct sighting *seen = roster_sighting(control, server_id);
+    bool runs = seen->state == REPLICATION_RUNS || seen->state == REPLICATION_RECONNECTING;
+    return seen->state == REPLICATION_UNKNOWN       ? NULL
+           : seen->state == REPLICATION_UNREACHABLE ? "it is unreachable"
+           : !runs                                  ? "it is not replicating"
+           : seen->delay                            ? "it is a delayed replica"
+           : seen->lag >= RELAY_LAG_S               ? "it is too far behind"
+                                                    : NULL;
+}
+
+static bool may_risk_login(const struct leases *l, uint32_t server_id, uint64_t now)
+{
+    const struct failure *f = find_failure(l, server_id, "");
+    unsigned broken_off = f ? f->broken_off : 0, running = 0;
+    for (size_t i = 0; i < l->n; i++) {
+        running += l->all[i].server_id == server_id && !l->all[i].logged_in;
+    }
+    if (broken_off < BROKEN_OFF_MAX) {
+        return broken_off + running < 2 * BROKEN_OFF_MAX;
+    }
+    unsigned doublings = broken_off - BROKEN_OFF_MAX < 24 ? broken_off - BROKEN_OFF_MAX : 24;
+    return !running && now - f->at >= (BLOCKING_PAUSE_S * ENV_S) << doublings;
+}
+
+/* The order in which servers are chosen. */
+enum rank { RANK_READER, RANK_CANDIDATE, RANK_SOURCE, RANK_FAILED, RANK_NONE };
+
+/* With RANK_NONE, appends the reason. */
+static enum rank rank_server(const struct leases *l, const struct record_server *server,
+                             const char *user, struct buf *reasons)
+{
+    uint32_t id = server->server_id;
+    uint64_t now = env_now(l->control->loop);
+    bool is_source = id == servers_source_id(cluster_state(l->control->cluster));
+    const struct failure *f = find_failure(l, id, ""), *own = find_failure(l, id, user);
+    f = !f || (own && own->at > f->at) ? own : f;
+    const char *why = why_untrusted(l->control, id), *separator = reasons->len ? "; " : "";
+    why = why || is_source ? why : why_behind(l->control, id);
+    if (!why && f && (now - f->at < PAUSE_S * ENV_S || !may_risk_login(l, id, now))) {
+        buf_printf(reasons, "%s%s", separator, f->reason);
+        return RANK_NONE;
+    }
+    if (why || !may_risk_login(l, id, now)) {
+        buf_printf(reasons, "%s%s: %s", separator, server->address,
+                   why ? why : "too many logins are under way");
+        return RANK_NONE;
+    }
+    return f && now - f->at < DEMOTION_S * ENV_S ? RANK_FAILED
+           : is_source                           ? RANK_SOURCE
+           : server->candidate                   ? RANK_CANDIDATE
+                                                 : RANK_READER;
+}
+
+/* A source that is only followed has no record. */
+static struct record_server source_record(const struct state *state)
+{
+    struct record_server source = servers_get(state, servers_source_id(state));
+    struct env_addr addr;
+    if (!source.address[0] && source_candidate(&state->source, 0, &addr)) {
+        env_addr_format(&addr, source.address, sizeof source.address);
+    }
+    return source;
+}
+
+static bool choose_server(const struct leases *l, const char *user, struct lease_answer *answer)
+{
+    const struct state *state = cluster_state(l->control->cluster);
+    struct record_server source = source_record(state);
+    const struct record_server *best = &source, *server;
+    LOCAL_BUF(reasons, SERVERS_MAX * 2 * LEASE_REASON_SIZE);
+    enum rank best_rank = rank_server(l, &source, user, &reasons);
+    bool has_replica = false;
+    for (size_t at = 0; (server = roster_next_replica(l->control, &at));) {
+        enum rank rank = rank_server(l, server, user, &reasons);
+        has_replica = true;
+        if (rank < best_rank || (rank == best_rank && best == &source)) {
+            best = server;
+            best_rank = rank;
+        }
+    }
+    struct lease_server *to = &answer->server;
+    if (best_rank == RANK_NONE || env_addr_parse(best->address, 0, &to->addr, NULL)) {
+        snprintf(answer->reason, sizeof answer->reason, "no database server is usable: %s",
+                 buf_cstr(&reasons));
+        return false;
+    }
+    to->server_id = best->server_id;
+    to->is_source = best == &source;
+    to->may_lock = !to->is_source || !has_replica;
+    to->trust = login_policy_trust(l->control->cluster, user, &to->addr, false);
+    memcpy(to->settings.ssl_mode, state->source.ssl_mode, sizeof to->settings.ssl_mode);
+    memcpy(to->settings.ssl_ca, state->source.ssl_ca, sizeof to->settings.ssl_ca);
+    to->settings.public_key = state->source.public_key;
+    memcpy(to->settings.compression, "none", sizeof "none");
+    return true;
+}
+
+/* ---- requests ---- */
+
+/* Returns why this account gets no server at all, or NULL. */
+static const char *why_refused(const struct leases *l, const char *user)
+{
+    const struct state *state = cluster_state(l->control->cluster);
+    size_t own = 0;
+    for (size_t i = 0; i < l->n; i++) {
+        own += !strcmp(l->all[i].user, user);
+    }
+    if (!strcmp(user, state->source.user) ||
+        (servers_account(state) && !strcmp(user, servers_account(state)->user))) {
+        return "the account has the name of one of the cluster's own database accounts";
+    }
+    if (own >= setting_number(state, SETTING_ID_relay_connections)) {
+        return "the account has too many connections on this node (the setting relay_connections)";
+    }
+    return !servers_source_id(state) || !state->executed ? "the cluster has no source"
+           : state_has_no_gtids(state)                   ? "the source does not use GTIDs"
+           : source_change_owns_source(state)            ? "a source change is under way"
+                                                         : NULL;
+}
+
+static void open_lease(struct leases *l, const struct lease_request *request)
+{
+    struct lease_answer answer = {.kind = LEASE_REFUSED};
+    const char *why = why_refused(l, request->user);
+    if (why) {
+        snprintf(answer.reason, sizeof answer.reason, "%s", why);
+    } else if (choose_server(l, request->user, &answer)) {
+        answer.kind = LEASE_GRANTED;
+        l->all = mem_grow(l->all, l->n + 1, sizeof *l->all);
+        l->all[l->n] = (struct lease){.connection_id = request->connection_id,
+                                      .server_id = answer.server.server_id,
+                                      .change = newest_change(cluster_state(l->control->cluster))};
+        memcpy(l->all[l->n++].user, request->user, sizeof request->user);
+    }
+    serve_answer_lease(l->control->serve, request->connection_id, &answer);
+}
+
+static void close_lease(struct leases *l, struct lease *lease, const struct lease_request *request)
+{
+    if (request->fault != FAULT_NONE) {
+        const char *user = request->fault == FAULT_ACCOUNT ? lease->user : "";
+        struct failure *f = find_failure(l, lease->server_id, user);
+        if (!f) {
+            l->failures = mem_grow(l->failures, l->n_failures + 1, sizeof *l->failures);
+            f = &l->failures[l->n_failures++];
+            *f = (struct failure){.server_id = lease->server_id};
+            snprintf(f->user, sizeof f->user, "%s", user);
+        }
+        f->at = env_now(l->control->loop);
+        f->broken_off += request->fault == FAULT_BROKE_OFF;
+        memcpy(f->reason, request->reason, sizeof f->reason);
+        env_log(l->control->loop, ENV_WARN, "relay cannot use a server user=%s why=\"%s\"",
+                lease->user, f->reason);
+    }
+    *lease = l->all[--l->n];
+}
+
+/* True: the lease has ended, and its relay was told. */
+static bool revoke_if_unfit(const struct leases *l, const struct lease *lease)
+{
+    const struct state *state = cluster_state(l->control->cluster);
+    struct lease_answer answer = {.kind = LEASE_REVOKED};
+    const char *why = why_untrusted(l->control, lease->server_id);
+    if (newest_change(state) != lease->change) {
+        snprintf(answer.reason, sizeof answer.reason, "a source change has begun");
+    } else if (why) {
+        snprintf(answer.reason, sizeof answer.reason, "%s: %s",
+                 servers_name(state, lease->server_id).text, why);
+    } else {
+        return false;
+    }
+    serve_answer_lease(l->control->serve, lease->connection_id, &answer);
+    return true;
+}
+
+struct confirmation {
+    struct leases *leases;
+    uint32_t connection_id;
+    unsigned tries;
+};
+
+static void lease_is_current(void *arg, int status)
+{
+    struct confirmation *c = arg;
+    struct leases *l = c->leases;
+    const struct lease *lease = l->closed ? NULL : find_lease(l, c->connection_id);
+    if (lease && status && ++c->tries < CONFIRM_TRIES) {
+        cluster_read(l->control->cluster, lease_is_current, c);
+        return;
+    }
+    if (lease && !revoke_if_unfit(l, lease)) {
+        const struct gtid_set *held = cluster_state(l->control->cluster)->executed;
+        struct lease_answer answer = {
+            .kind = LEASE_REVOKED, .reason = "no majority confirms that this node is up to date"};
+        if (!status && held) {
+            answer = (struct lease_answer){.kind = LEASE_CONFIRMED, .held = gtid_set_copy(held)};
+        }
+        serve_answer_lease(l->control->serve, c->connection_id, &answer);
+    }
+    mem_free(c);
+}
+
+void leases_request(struct control *control, const struct lease_request *request)
+{
+    struct leases *l = control->leases;
+    struct lease *lease = find_lease(l, request->connection_id);
+    if (l->closed || (!lease && request->verb != LEASE_OPEN)) {
+        return;
+    }
+    struct failure *f = lease ? find_failure(l, lease->server_id, "") : NULL;
+    switch (request->verb) {
+    case LEASE_OPEN: open_lease(l, request); break;
+    case LEASE_LOGGED_IN:
+        lease->logged_in = true;
+        if (f) {
+            f->broken_off = 0; /* the server has reset its count too */
+        }
+        break;
+    case LEASE_CONFIRM:
+        cluster_read(
+            control->cluster, lease_is_current,
+            MEM_NEW(struct confirmation, .leases = l, .connection_id = request->connection_id));
+        break;
+    case LEASE_CLOSE: close_lease(l, lease, request); break;
+    }
+}
+
+void leases_renew(struct leases *l)
+{
+    uint64_t now = env_now(l->control->loop);
+    for (size_t i = 0; i < l->n && !l->closed; i++) {
+        revoke_if_unfit(l, &l->all[i]);
+    }
+    for (size_t i = l->n_failures; i-- > 0;) {
+        if (!l->failures[i].broken_off && now - l->failures[i].at > DEMOTION_S * ENV_S) {
+            l->failures[i] = l->failures[--l->n_failures];
+        }
+    }
+}
