@@ -155,6 +155,25 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
     return kill_listed(r, s, "client, because the applier waits for a lock");
 }
 
+bool read_only_end_relays(struct run *r, struct server *s)
+{
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    struct attempt attempt = run_attempt(r);
+    run_sql(r, "SHOW USERS");
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        if (value_is_yes(rows_optional(&r->rows, i, USER_Relay))) {
+            sql_literal(&names, names.len ? ", " : "", rows_text(&r->rows, i, USER_User));
+        }
+    }
+    if (names.len &&
+        server_ask(r, s, OTHER_ACCOUNTS " AND CAST(USER AS BINARY) IN (%s)", buf_cstr(&names)) &&
+        r->rows.nrows) {
+        kill_listed(r, s, "client of the relay");
+    }
+    run_recover(r, attempt, "a client of the relay may still hold a lock");
+    return run_ok(r);
+}
+
 /* Holdfast's own sessions stay: a check that loses its session reports an unreachable server. */
 bool read_only_end_clients(struct run *r, struct server *s)
 {

@@ -28,6 +28,9 @@ bool read_only_release_commits(struct run *r, struct server *s);
 bool read_only_free_connections(struct run *r, struct server *s);
 /* Kills the clients of a replica if its applier waits for a lock. */
 bool read_only_unblock_applier(struct run *r, struct server *s);
+/* Kills the sessions of the accounts that have the relay. The nodes close those at a source change,
+ * but a hung node would leave its client's lock on the new source. */
+bool read_only_end_relays(struct run *r, struct server *s);
 /* read_only_set, and what that does not stop: scheduled events and, on MariaDB, administrators. The
  * latter wait for a lock, which lasts until read_only_unlock or the end of the connection. */
 bool read_only_stop_all_writes(struct run *r, struct server *s);

@@ -137,6 +137,7 @@ static void change_close_era(struct change_runner *c)
 {
     struct run *r = c->r;
     read_only_end_gate_sessions(r, &c->new);
+    read_only_end_relays(r, &c->new);
     read_only_set(r, &c->new);
     semi_sync_install(r, &c->new);
     if (c->planned) {
