@@ -367,6 +367,7 @@ static const struct env_ops memory_ops = {
     .timer_start = memory_timer_start,
     .timer_stop = memory_timer_stop,
     .timer_close = memory_timer_close,
+    .connect = memory_connect,
     .listen = memory_listen,
     .listener_close = memory_listener_close,
     .attach = memory_attach,

@@ -33,6 +33,8 @@ struct memory_peer;
 
 /* Connects to the listener of the env. Free the result with memory_peer_free. */
 struct memory_peer *memory_dial(struct env *env, const struct env_peer *who);
+/* Returns the peer of the oldest connection that the env has opened, once. NULL: there is none. */
+struct memory_peer *memory_accept(struct env *env);
 void memory_peer_free(struct memory_peer *peer); /* closes the connection first */
 void memory_peer_send(struct memory_peer *peer, const void *data, size_t n);
 /* Lets the peer read, or stops it. When it reads, it gets everything that is waiting. */
@@ -51,12 +53,16 @@ struct memory_net {
     uint64_t later; /* ns that have passed */
     struct memory_timer *timers;
     struct env_listener *listener;
+    struct memory_peer *unaccepted;
 };
 struct memory_net *memory_env_net(struct env *env);
 void memory_timer_open(struct env_timer *timer);
 void memory_timer_start(struct env_timer *timer, uint64_t ns);
 void memory_timer_stop(struct env_timer *timer);
 void memory_timer_close(struct env_timer *timer);
+int memory_connect(struct env *env, const struct env_addr *addr,
+                   const struct env_stream_handler *handler, void *owner,
+                   struct env_stream **stream);
 int memory_listen(struct env *env, const struct env_addr *addr,
                   void (*accepted)(void *owner, struct env_socket *socket), void *owner,
                   struct env_listener **listener, struct errmsg *em);

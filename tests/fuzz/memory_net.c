@@ -43,7 +43,8 @@ struct memory_peer {
     struct env_stream *stream;
     struct buf sent;       /* sent by the peer, and not read yet */
     struct buf waits, got; /* sent to the peer: not read yet; read */
-    bool reads, paused, closed, hung_up, wrote;
+    bool reads, paused, closed, hung_up, wrote, connecting;
+    struct memory_peer *next; /* in memory_net.unaccepted */
     unsigned refs;
     bool posted;
     struct env_msg msg;
@@ -74,6 +75,10 @@ static void peer_run_events(struct env_msg *msg)
 {
     struct memory_peer *p = CONTAINER_OF(msg, struct memory_peer, msg);
     p->posted = false;
+    if (p->stream && p->connecting) {
+        p->connecting = false;
+        p->stream->handler->connected(p->stream->owner);
+    }
     peer_take_waiting(p);
     if (p->stream && p->wrote && !p->waits.len) {
         p->wrote = false;
@@ -107,17 +112,26 @@ static void peer_post_events(struct memory_peer *p)
 
 /* ---- the peer ---- */
 
+static struct memory_peer *peer_new(void)
+{
+    return MEM_NEW(struct memory_peer, .sent.max = WAITING_MAX, .waits.max = WAITING_MAX,
+                   .got.max = WAITING_MAX, .refs = 2, .reads = true);
+}
+
+struct memory_peer *memory_accept(struct env *env)
+{
+    struct memory_net *net = memory_env_net(env);
+    struct memory_peer *p = net->unaccepted;
+    net->unaccepted = p ? p->next : NULL;
+    return p;
+}
+
 struct memory_peer *memory_dial(struct env *env, const struct env_peer *who)
 {
     struct env_listener *listener = memory_env_net(env)->listener;
-    struct memory_peer *p = mem_new(sizeof *p);
+    struct memory_peer *p = peer_new();
     struct env_socket *socket = mem_new(sizeof *socket);
     CHECK(listener);
-    buf_init(&p->sent, WAITING_MAX);
-    buf_init(&p->waits, WAITING_MAX);
-    buf_init(&p->got, WAITING_MAX);
-    p->refs = 2;
-    p->reads = true;
     *socket = (struct env_socket){.head = {listener->head.env}, .who = *who, .peer = p};
     listener->accepted(listener->owner, socket);
     return p;
@@ -189,6 +203,20 @@ int memory_attach(struct env *env, struct env_socket *socket,
     mem_free(socket);
     peer_post_events(p);
     return 0;
+}
+
+int memory_connect(struct env *env, const struct env_addr *addr,
+                   const struct env_stream_handler *handler, void *owner,
+                   struct env_stream **stream)
+{
+    struct memory_peer **last = &memory_env_net(env)->unaccepted;
+    (void)addr;
+    while (*last) {
+        last = &(*last)->next;
+    }
+    *last = peer_new();
+    (*last)->connecting = true;
+    return memory_attach(env, MEM_NEW(struct env_socket, .peer = *last), handler, owner, stream);
 }
 
 void memory_socket_close(struct env_socket *socket)
