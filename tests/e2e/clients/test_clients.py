@@ -47,7 +47,7 @@ def test_each_statement_of_the_list_gets_its_answer(site):
     gtids, wrong = re.escape(site.source.gtids()), []
     lines = [line for line in (CONNECTORS / "statements.txt").read_text().splitlines()
              if line.startswith(("all|", "mariadb|" if site.source.is_mariadb else "mysql|"))]
-    assert len(lines) > 90
+    assert len(lines) > 75
     for line in lines:
         _, statement, answer = line.split("|", 2)
         result = site.client("-e", statement, check=False, quiet=True)

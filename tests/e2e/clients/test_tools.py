@@ -2,12 +2,14 @@
 import json
 import re
 import shlex
+import threading
 
 import pymysql
 import pytest
 
 from harness import (MARIADB, MYSQL, MYSQL_8_0, PASSWORD, SqlError, flavours, holds_for, need,
                      need_program, printed_line, wait_for, wait_until)
+from harness.programs import need_go_package
 
 OLD_WORDS = [MYSQL_8_0, MARIADB]  # the servers that know SHOW SLAVE STATUS
 CRASH = r"panic|goroutine|Segmentation|uninitialized value|Can't (call|use)"
@@ -211,18 +213,12 @@ def test_mysql_router_routes_to_a_server_and_is_refused_by_a_node(world, topolog
 # ---- gh-ost and orchestrator
 
 @flavours(full=MYSQL)
-def test_a_node_answers_what_gh_ost_and_orchestrator_decide_by(world):
+def test_a_node_answers_what_orchestrator_decides_by(world):
     cluster = world.cluster(size=1)
     source, node = world.server("source"), cluster[1]
     source.add_user("follower")
     cluster.follow(source)
     cluster.wait_variable("source_phase", "streaming")
-
-    # gh-ost goes on to the source only with such a row. With ALL PRIVILEGES it would send STOP REPLICA.
-    wait_until(lambda: node.rows("show slave status")[0]["Master_Log_File"])
-    [row] = node.rows("show slave status")
-    assert [row[name] for name in ("Slave_IO_Running", "Slave_SQL_Running", "Master_Port")] == ["Yes", "Yes", source.port]
-    assert not re.search("ALL PRIVILEGES|SELECT", str(node.sql("show /* gh-ost */ grants for current_user()")))
 
     assert not node.sql("show variables like 'maxscale%'")
     assert node.sql("select @@global.hostname, ifnull(@@global.report_host, ''), @@global.server_id, @@global.version, "
@@ -234,15 +230,27 @@ def test_a_node_answers_what_gh_ost_and_orchestrator_decide_by(world):
                  "FROM performance_schema.replication_group_members WHERE MEMBER_STATE != 'OFFLINE'")
 
 
-@flavours(full=MYSQL_8_0)
-def test_gh_ost_migrates_on_the_source_and_obeys_the_throttle(world, topology):
-    need_program("gh-ost")
+@flavours(full=MYSQL_8_0, soak=MYSQL)
+def test_gh_ost_migrates_under_load_and_obeys_the_throttle(world, topology):
+    world.env["PATH"] += f":{need_go_package('github.com/github/gh-ost/go/cmd/gh-ost@v1.1.10')}"
     desk, source, third = Desk(topology, role="monitor"), topology.source, topology.third
     # The test servers run without performance_schema.
     line = printed_line("tools.md", "gh-ost")
     line += f" --serve-socket-file {world.dir}/gh-ost.sock --skip-metadata-lock-check"
+    inserted, migrated = [], threading.Event()
+
+    def insert_rows():
+        with source.connect() as session:
+            while not migrated.is_set():
+                session.sql(f"INSERT INTO shop.orders (id, amount) VALUES ({3000 + len(inserted)}, 0)")
+                inserted.append(3000 + len(inserted))
+
+    writers = world.background(insert_rows), topology.load()
     desk.run(line)
+    migrated.set()
+    writers[0].result()
     assert has_column(source, "remark")
+    assert [row[0] for row in source.sql("SELECT id FROM shop.orders WHERE id >= 3000 ORDER BY id")] == inserted
 
     # Now it has to find the source through a node, and only the HTTP path knows of the third server.
     line = re.sub(r'--assume-master-host db1|--throttle-control-replicas ".*"', "", line).replace("remark", "other")

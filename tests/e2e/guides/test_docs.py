@@ -73,7 +73,7 @@ def test_every_section_that_a_manual_page_names_exists():
 
 
 def commands_that_tests_take():
-    calls = [node for file in SOURCES.glob("tests/e2e/*/test_*.py") if file.name != "test_docs.py"
+    calls = [node for file in SOURCES.glob("tests/e2e/*/*.py") if file.name != "test_docs.py" and file.parent.name != "harness"
              for node in ast.walk(ast.parse(file.read_text()))
              if isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("printed", "printed_line")
              and isinstance(node.args[0], ast.Constant)]

@@ -96,8 +96,8 @@ def test_a_wrong_update_is_found_shown_and_undone(site):
 @flavours(full=MARIADB)
 def test_accounts_are_made_for_readers(site):
     node = site.node
-    for add in printed("change-data-capture.md", "holdfast user add"):
-        site.follow([add, *printed("change-data-capture.md", "GRANT", "## Compressed events")])
+    for add in printed("change-data-capture.md", "holdfast user add cdc"):
+        site.follow([add, *printed("change-data-capture.md", "GRANT REFERENCES", "## Compressed events")])
         assert node.sql("SHOW TABLES FROM shop", user="cdc", password=PASSWORD) == [("orders",)]
         node.holdfast("sql", "DROP USER cdc")
 

@@ -69,13 +69,16 @@ class Requests(Part):
 
 
 class Pool(Part):
-    """The pool of mysql2 for Node.js, with ten connections. With `rate` 0, all of them are busy all the time."""
+    """The pool of mysql2 for Node.js, with ten connections. With `rate` 0, all of them are busy all the time.
 
-    def __init__(self, world, port, place=LOOPBACK, rate=20):
+    `program` is the command line of another pool that behaves like connectors/pool.js.
+    """
+
+    def __init__(self, world, port, place=LOOPBACK, rate=20, program=None):
         super().__init__(world)
         client = next(world.ledger.clients)
-        self.process = world.start(*place.enter, "node", E2E / "connectors/pool.js", port, rate, client * 10**9,
-                                   env=need_npm("mysql2@3"), log=subprocess.PIPE)
+        self.process = world.start(*place.enter, *program or ["node", E2E / "connectors/pool.js"], port, rate,
+                                   client * 10**9, env=None if program else need_npm("mysql2@3"), log=subprocess.PIPE)
         world.background(self.read, client)
         self.wait_commits()
 

@@ -1,5 +1,7 @@
 """Where the programs are: ours, the servers, and those of third parties."""
+import fcntl
 import functools
+import hashlib
 import os
 import shutil
 import subprocess
@@ -38,7 +40,7 @@ def need(name):
     home, reason = fetch(name)
     if home:
         return home
-    optional = name.startswith(("mysql-5", "mysql-8", "minio", "kubernetes")) and not shutil.which("micromamba")
+    optional = name.startswith(("mysql-5", "mysql-8", "minio", "kubernetes", "java")) and not shutil.which("micromamba")
     if os.environ.get("CI") and not optional:
         pytest.fail(reason, pytrace=False)
     pytest.skip(reason)
@@ -64,11 +66,66 @@ def need_npm(package):
     """Installs NAME@VERSION beside the servers, or skips the test. Returns the environment in which node finds it."""
     need_program("node", "--version")
     need_program("npm")
-    name = package.rpartition("@")[0]
-    home = clients_cache() / "npm" / name
-    if not (home / "node_modules" / name).is_dir():
-        home.mkdir(parents=True, exist_ok=True)
-        if subprocess.run(["npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", home, package],
-                          stdin=subprocess.DEVNULL, capture_output=True).returncode:
-            pytest.skip(f"npm cannot get {package} here")
+    home = install_once(package.rpartition("@")[0].rpartition("/")[2], package, lambda home: [
+        "npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", home, package])
     return {"NODE_PATH": str(home / "node_modules")}
+
+
+def install_once(name, key, install):
+    """Returns a directory in the cache that `install(directory)` has filled, or skips the test if that command
+    fails. `key` is whatever decides the content.
+    """
+    home = clients_cache() / f"{name}-{hashlib.sha256(repr(key).encode()).hexdigest()[:12]}"
+    home.mkdir(parents=True, exist_ok=True)
+    with open(home / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (home / "complete").exists():
+            done = subprocess.run(install(home), cwd=home, stdin=subprocess.DEVNULL, text=True,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            if done.returncode:
+                pytest.skip(f"{name} cannot be installed here: {done.stdout.strip()[:300]}")
+            (home / "complete").touch()
+    return home
+
+
+def need_maven(name, *artifacts):
+    """Installs GROUP:ARTIFACT:VERSION with all dependencies, or skips the test. Returns their class path."""
+    need_program("java", "--describe-module", "jdk.compiler")
+    need_program("mvn")
+
+    def install(home):
+        dependencies = "".join("<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>"
+                               "</dependency>".format(*artifact.split(":")) for artifact in artifacts)
+        (home / "pom.xml").write_text(
+            f"<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>{name}</artifactId>"
+            f"<version>1</version><dependencies>{dependencies}</dependencies></project>")
+        return ["mvn", "-B", "-q", "dependency:copy-dependencies", "-DoutputDirectory=lib", "-DincludeScope=runtime"]
+
+    return f"{install_once(name, artifacts, install)}/lib/*"
+
+
+def need_go_package(package):
+    """Installs the program PATH@VERSION, or skips the test. Returns its directory."""
+    need_program("go", "version")
+    return install_once(package.partition("@")[0].rpartition("/")[2], package,
+                        lambda home: ["env", f"GOBIN={home}", "go", "install", package])
+
+
+def need_go_program(source, module):
+    """Builds a file that uses MODULE@VERSION, and returns the program. Skips the test if the module is missing."""
+    need_program("go", "version")
+
+    def install(home):
+        shutil.copy(source, home / "main.go")
+        return ["sh", "-ec", f"rm -f go.mod; go mod init program; go get {module}; go mod tidy"]
+
+    home = install_once(source.stem, (module, source.read_text()), install)
+    subprocess.run(["go", "build", "-o", "program"], cwd=home, check=True)
+    return home / "program"
+
+
+def need_pypi(package):
+    """Installs NAME==VERSION, or skips the test. Returns the environment in which python3 finds it."""
+    need_program("python3", "-m", "pip", "--version")
+    return {"PYTHONPATH": str(install_once(package.partition("=")[0], package, lambda home: [
+        "python3", "-m", "pip", "install", "--quiet", "--target", home, package]))}

@@ -1,11 +1,10 @@
-"""The statements that Debezium and Maxwell send, and their connectors: a node answers as the source does, except where
-docs/clients.md lists a difference. Neither program runs here; the statements are from their source code."""
+"""The schema queries that a node forwards to the source for accounts without the relay."""
 import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, MYSQL, PASSWORD, SOURCES, SqlError, flavours, wait_for
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, SqlError, flavours, wait_for
 from harness.sql import Session
 
 TABLES = """
@@ -14,63 +13,9 @@ TABLES = """
         kind ENUM('a', 'b'), at DATETIME(3), more JSON, PRIMARY KEY (line, id), KEY (item)) COMMENT 'größer';
     CREATE TABLE shop.`no key` (a INT); CREATE VIEW shop.recent AS SELECT id FROM shop.orders;
     CREATE TABLE crm.people (id INT PRIMARY KEY, notes JSON); CREATE TABLE crm.salaries (id INT PRIMARY KEY, secret JSON)"""
-DATABASES = ["shop", "crm", "it's empty", "mysql", "sys"]
 
 
-def connector_j(server):
-    """MySQL Connector/J 8 and 9, at each login."""
-    version = tuple(map(int, re.findall(r"\d+", server.value("SELECT VERSION()"))[:3]))
-    old = version < (8, 0, 3) or server.flavour == "mariadb-10.11"  # it greets as 5.5.5
-    names = ("character_set_client character_set_connection character_set_results character_set_server collation_server "
-             "collation_connection init_connect interactive_timeout license lower_case_table_names max_allowed_packet "
-             "net_write_timeout performance_schema sql_mode system_time_zone time_zone wait_timeout").split()
-    names += ["query_cache_size", "query_cache_type", "tx_isolation"] if old else ["transaction_isolation"]
-    return ["/* mysql-connector-j */SELECT  @@session.auto_increment_increment AS auto_increment_increment, " +
-            ", ".join(f"@@{name} AS {name}" for name in names),
-            "SET NAMES utf8mb4", "SET character_set_results = NULL", "SET character_set_results = utf8mb4",
-            "SET autocommit=1", "SELECT @@session." + ("tx" if old else "transaction") + "_read_only"]
-
-
-MARIADB_CONNECTOR_J = [
-    "set autocommit=1, sql_mode=CONCAT(@@sql_mode,',STRICT_TRANS_TABLES'),session_track_system_variables = "
-    "CONCAT(@@global.session_track_system_variables,',tx_isolation'),NAMES utf8mb4"]
-
-
-def binlog_client(server):
-    """mysql-binlog-connector-java, with which both programs read the binlog."""
-    return ["show global variables like 'binlog_checksum'", "set @master_binlog_checksum= @@global.binlog_checksum",
-            "set @master_heartbeat_period=30000000000", "set net_write_timeout=60", "set net_read_timeout=30",
-            "select @@server_id", "show global variables like 'gtid_purged'",
-            *(["SET @mariadb_slave_capability=4", "SET @slave_connect_state = '0-1-1'", "SET @slave_gtid_strict_mode = 0",
-               "SET @slave_gtid_ignore_duplicates = 0"] if server.is_mariadb else [])]
-
-
-def debezium(server):
-    uuid = "85a05a83-e51f-11f1-a45c-02fc00000001"
-    return [
-        "SET autocommit=0", "SELECT version()", "SELECT 1", server.translate("SHOW BINARY LOG STATUS"),
-        *(["SHOW GLOBAL VARIABLES LIKE 'GTID_BINLOG_POS'"] if server.is_mariadb else
-          ["SHOW BINARY LOG STATUS", "SHOW GLOBAL VARIABLES LIKE 'GTID_MODE'", "SELECT @@global.gtid_purged",
-           f"SELECT GTID_SUBTRACT('{uuid}:1-9', '{uuid}:1-4')"]),
-        "SHOW VARIABLES", "SHOW GLOBAL VARIABLES LIKE 'binlog_format'", "SHOW GLOBAL VARIABLES LIKE 'binlog_row_image'",
-        "SHOW SESSION STATUS LIKE 'Ssl_version'", "SHOW BINARY LOGS",
-        # the snapshot
-        "SHOW DATABASES", *(f"SHOW FULL TABLES IN `{name}` where Table_Type = 'BASE TABLE'"
-                            for name in DATABASES + ["information_schema", "performance_schema"]),
-        "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", "SET SESSION lock_wait_timeout=10",
-        "SET SESSION innodb_lock_wait_timeout=10", "commit", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
-        "FLUSH TABLES WITH READ LOCK", "UNLOCK TABLES", "SHOW GRANTS FOR CURRENT_USER",
-        "FLUSH TABLES `shop`.`orders`,`crm`.`people` WITH READ LOCK", "UNLOCK TABLES", "LOCK TABLES FOR BACKUP",
-        "START TRANSACTION WITH CONSISTENT SNAPSHOT",
-        "SHOW VARIABLES WHERE Variable_name IN ('character_set_server','collation_server')",
-        "SHOW VARIABLES WHERE Variable_name = 'sql_mode'",
-        "SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata",
-        "SHOW CREATE TABLE `shop`.`orders`", "SHOW CREATE TABLE `shop`.`no key`", "SHOW CREATE TABLE `mysql`.`db`",
-        "SHOW CREATE TABLE `shop`.`dropped`", "USE `shop`;", "SHOW TABLE STATUS LIKE 'orders';",
-        "SELECT `id`, `item` FROM `shop`.`orders`", "rollback"]
-
-
-def maxwell_schema(server, databases=DATABASES):
+def catalog_queries(server, databases):
     tables = ("SELECT TABLES.TABLE_NAME, CCSA.CHARACTER_SET_NAME FROM INFORMATION_SCHEMA.TABLES LEFT JOIN "
               "information_schema.COLLATION_CHARACTER_SET_APPLICABILITY AS CCSA ON TABLES.TABLE_COLLATION = "
               "CCSA.COLLATION_NAME WHERE TABLES.TABLE_SCHEMA = ? ")
@@ -87,15 +32,6 @@ def maxwell_schema(server, databases=DATABASES):
                "where CHECK_CLAUSE LIKE 'json_valid(%)'"] if server.is_mariadb else [])]
 
 
-def maxwell(server):
-    names = ["server_id", "log_bin", "binlog_format", "binlog_row_image"]
-    names += ["gtid_binlog_state"] if server.is_mariadb else ["gtid_mode", "log_slave_updates", "enforce_gtid_consistency"]
-    return [*(f"SHOW VARIABLES LIKE '{name}'" for name in names), "SELECT @@server_id as server_id",
-            "select @@lower_case_table_names", "select @@character_set_server", "SHOW BINARY LOGS",
-            "SHOW BINLOG STATUS" if server.is_mariadb else server.translate("SHOW BINARY LOG STATUS"),
-            *maxwell_schema(server), "select count(*) from `shop`.`orders`", "select * from `shop`.`orders`"]
-
-
 def login(endpoint, user="cdc"):
     return Session(host=endpoint.host, port=endpoint.port, user=user, password=PASSWORD, charset="utf8mb4")
 
@@ -108,27 +44,6 @@ def answer(session, statement):
     except SqlError as error:
         return error.args[0]
     return session.columns, rows if "ORDER BY" in statement else sorted(rows, key=repr)
-
-
-def differences(statement, ours, theirs):
-    """The names of the variables that differ, or else the statement."""
-    if ours == theirs:
-        return {}
-    if isinstance(ours, tuple) and isinstance(theirs, tuple) and ours[0] == theirs[0] and len(ours[1]) == len(theirs[1]):
-        if ours[0] == ["Variable_name", "Value"]:
-            return {a[0]: (a, b) for a, b in zip(ours[1], theirs[1]) if a != b}
-        if "@@" in statement:
-            return {re.sub(r".*[@.]", "", name): (a, b) for name, a, b in zip(ours[0], ours[1][0], theirs[1][0]) if a != b}
-    return {statement.replace("`", ""): (str(ours)[:400], str(theirs)[:400])}
-
-
-def documented():
-    """The first column of the page's table of differences: {a variable, or a pattern of statements: its servers}."""
-    page = (SOURCES / "docs/clients.md").read_text()
-    table = page.split("### Where a node answers differently")[1].split("\n#")[0]
-    return {re.escape(name).replace(re.escape("..."), ".*"): servers.strip()
-            for names, servers in re.findall(r"(?m)^\| (`[^|]*)\|([^|]*)\|", table)
-            for name in re.findall("`([^`]*)`", names)}
 
 
 @pytest.fixture
@@ -144,31 +59,10 @@ def site(world):
     return source, node
 
 
-@flavours(full=BOTH, soak=ALL)
-def test_a_node_answers_as_the_source_does_or_the_page_lists_the_difference(site):
-    source, node = site
-    source.sql("GRANT REFERENCES ON *.* TO follower")
-    node.wait_files_equal(source)
-    found = {}
-    for program in (connector_j(source) + maxwell(source), binlog_client(source),
-                    (MARIADB_CONNECTOR_J if source.is_mariadb else connector_j(source)) + debezium(source)):
-        with login(node) as at_node, login(source) as at_source:
-            for statement in program:
-                found.update(differences(statement, answer(at_node, statement), answer(at_source, statement)))
-
-    listed = documented()
-    unlisted = [f"{name}: {values}" for name, values in found.items()
-                if not any(re.fullmatch(pattern, name, re.I) for pattern in listed)]
-    assert not unlisted, "\n".join(unlisted)
-    always = ("all", "MariaDB" if source.is_mariadb else "MySQL")
-    assert [pattern for pattern, servers in listed.items()
-            if servers in always and not any(re.fullmatch(pattern, name, re.I) for name in found)] == []
-
-
 @flavours(full=BOTH)
 def test_no_answer_is_silently_empty(site):
     source, node = site
-    lists = ["SHOW DATABASES", "SHOW TABLES FROM crm", "SHOW TABLE STATUS FROM crm", *maxwell_schema(source, ["crm"])]
+    lists = ["SHOW DATABASES", "SHOW TABLES FROM crm", "SHOW TABLE STATUS FROM crm", *catalog_queries(source, ["crm"])]
     others = ["SHOW CREATE TABLE crm.people", "SHOW COLUMNS FROM crm.people", "SHOW INDEX FROM crm.people"]
     with login(node) as session:
         def errors(statements):
@@ -287,12 +181,12 @@ def test_an_account_that_is_limited_to_tables_learns_only_about_those(site):
                           f"SELECT TABLE_NAME {tables} WHERE TABLE_SCHEMA = 'shop' AND TABLE_NAME = 'orders'",
                           f"SELECT TABLE_NAME {tables} WHERE TABLE_SCHEMA = 'shop' AND ENGINE <> 'x' OR TABLE_NAME = 'people'",
                           "SHOW FULL TABLES FROM shop WHERE Table_type = 'VIEW' AND Tables_in_shop LIKE 'r%'",
-                          *maxwell_schema(source, ["crm", "shop", "salaries"])[1:-1]]:
+                          *catalog_queries(source, ["crm", "shop", "salaries"])[1:-1]]:
             assert answer(session, statement) == answer(at_source, statement), statement
 
         assert answer(session, "SHOW TABLES FROM nosuch") == 1044
         session.sql("USE nosuch; USE crm")
-        for statement in ["SHOW TABLES", "SHOW TABLE STATUS", *maxwell_schema(source, ["crm"]), *(
+        for statement in ["SHOW TABLES", "SHOW TABLE STATUS", *catalog_queries(source, ["crm"]), *(
                 f"SELECT * FROM information_schema.{name}" for name in
                 ("SCHEMATA", "TABLES", "COLUMNS", "STATISTICS", "KEY_COLUMN_USAGE", "TABLE_CONSTRAINTS"))]:
             rows = str(session.sql(statement))

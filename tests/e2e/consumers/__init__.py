@@ -1,0 +1,1 @@
+"""Real readers of the binlog, and real connection pools."""

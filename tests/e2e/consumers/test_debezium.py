@@ -1,0 +1,249 @@
+"""Debezium, with the configuration of the guide."""
+import json
+import random
+import uuid
+
+import pytest
+
+from harness import BOTH, MYSQL, MYSQL_8_4, MARIADB_11, Topology, Uploads, flavours, printed_file, wait_until
+from harness.programs import E2E, need_maven
+
+from .inventory import ZONE, Consumer, Inventory, java
+
+VERSION, LOGGER = "3.7.1.Final", "org.slf4j:slf4j-simple:2.0.20"
+
+
+def guide_properties(at, is_mariadb=False):
+    text = printed_file("change-data-capture.md", "connector.class=io.debezium.connector.mysql.MySqlConnector")
+    text = text.replace("node1", at.host).replace("3307", str(at.port))
+    return text.replace("mysql.MySqlConnector", "mariadb.MariaDbConnector") if is_mariadb else text
+
+
+class Debezium(Consumer):
+    """The embedded engine has no Kafka, so it keeps its offsets and its schema history in files."""
+
+    ENGINE = """name=inventory
+        offset.storage=org.apache.kafka.connect.storage.FileOffsetBackingStore
+        offset.storage.file.filename={name}.offsets
+        offset.flush.interval.ms=500
+        schema.history.internal=io.debezium.storage.file.history.FileSchemaHistory
+        schema.history.internal.file.filename={name}.history
+        converter.schemas.enable=false
+        """
+
+    def __init__(self, world, name="debezium"):
+        super().__init__(world, name)
+        self.is_mariadb = world.flavour.startswith("mariadb")
+        connector = "mariadb" if self.is_mariadb else "mysql"
+        self.jars = need_maven(f"debezium-{connector}", LOGGER, *(
+            f"io.debezium:debezium-{part}:{VERSION}" for part in ("api", "embedded", f"connector-{connector}")))
+
+    def start(self, at, more=""):
+        config = self.world.file(f"{self.name}.properties", guide_properties(at, self.is_mariadb) +
+                                 self.ENGINE.format(name=self.name) + more)
+        return self.launch(*java(self.jars, E2E / "consumers/programs/Debezium.java", config))
+
+    def offsets(self):
+        return (self.world.dir / f"{self.name}.offsets").read_bytes()
+
+    def has_saved_offset_of_stream(self):
+        return b"gtids" in self.offsets() and b"snapshot" not in self.offsets()
+
+    def wait_streaming(self, inventory):
+        inventory.wait_commits()
+        self.wait_journal(inventory.journal())
+        wait_until(self.has_saved_offset_of_stream)
+
+
+def alter_schema(inventory, number):
+    """Each statement comes with rows that Debezium can decode only if it has understood the statement."""
+    inventory.topology.source.sql("USE inventory; " + [
+        f"ALTER TABLE customers ADD extra{number} INT AFTER id; UPDATE customers SET extra{number} = id WHERE id < 50",
+        f"CREATE TABLE t{number} (id INT PRIMARY KEY, v TEXT); INSERT INTO t{number} VALUES (1, 'one'), (2, NULL)",
+        f"ALTER TABLE customers DROP extra{number - 2}"][number % 3])
+
+
+def return_from_archive(debezium, inventory, uploads):
+    """While Debezium is down, its place in the binlog leaves the nodes and all database servers."""
+    topology, cluster = inventory.topology, inventory.topology.cluster
+    debezium.process.kill()
+    inventory.wait_commits()
+    for server in topology.servers:
+        server.sql("FLUSH LOCAL BINARY LOGS")
+    inventory.wait_commits()
+    newest = topology.source.binlogs()[-1].name
+    wait_until(lambda: all(node.binlogs()[-1].name == newest for node in cluster))
+    uploads.wait_progress()
+
+    def purge():
+        cluster.holdfast("log", "purge", "--to", newest, "--force", quiet=True)
+        return {file["state"] for file in cluster.json("log", "list")[:-1]} == {"archived"}
+
+    wait_until(purge)
+    for server in topology.servers:
+        server.locally(f"PURGE BINARY LOGS TO '{server.binlogs()[-1].name}'")
+        if server is not topology.source and not server.is_mariadb:
+            server.sql("SET GLOBAL super_read_only = ON")
+    debezium.start(cluster[1]).wait_streaming(inventory)
+
+
+def play_source_changes(world, changes):
+    topology = Topology(world, gates=True, cables=True, config=ZONE).prepare()
+    cluster, choose = topology.cluster, random.Random(1).choice
+    uploads = Uploads(world, cluster).set()
+    debezium, inventory = Debezium(world), Inventory(topology).start()
+    node = cluster[1]
+    debezium.start(node).wait_streaming(inventory)
+    assert debezium.copy.snapshot_rows > inventory.rows * 0.9
+
+    for number in range(changes):
+        alter_schema(inventory, number)
+        inventory.switch() if number % 2 else inventory.fail_over()
+        if number % 5 == 0:
+            node.kill()
+            node.start()
+            debezium.wait_streaming(inventory)
+        elif number % 5 == 1:
+            debezium.process.kill()
+            node = choose(list(cluster))
+            debezium.start(node)
+        if number == changes // 2:
+            return_from_archive(debezium, inventory, uploads)
+            node = cluster[1]
+        cluster.wait_protected()
+        topology.wait_rewindable()
+
+    debezium.wait_streaming(inventory)
+    inventory.stop()
+    snapshot_rows = debezium.copy.snapshot_rows
+    debezium.copy.wait_equal(inventory.tables())
+    assert debezium.copy.journal() == inventory.journal()  # nothing that was rewound
+    assert snapshot_rows < inventory.rows * 2  # one snapshot only
+    assert any("extra0" in statement for statement in debezium.copy.statements)
+    assert len([change for change in cluster.json("history") if change["step"] == "done"]) == changes
+    print(f"RESULT {world.flavour}: {changes} source changes, {len(inventory.journal())} transactions")
+
+
+@flavours(full=BOTH, soak=[MYSQL_8_4, MARIADB_11])
+@pytest.mark.timeout(900)
+def test_debezium_takes_its_snapshot_and_follows_source_changes(world):
+    play_source_changes(world, 3)
+
+
+@flavours(soak=BOTH)
+@pytest.mark.timeout(3600)
+def test_debezium_crosses_fifty_source_changes(world):
+    play_source_changes(world, 50)
+
+
+@flavours(full=BOTH)
+@pytest.mark.timeout(900)
+def test_an_incremental_snapshot_is_right_although_its_replica_lags(world):
+    """A chunk from a replica that is behind the stream would overwrite newer rows with older ones."""
+    topology = Topology(world, config=ZONE).prepare()
+    debezium, inventory = Debezium(world), Inventory(topology, rows=300).start()
+    more = printed_file("change-data-capture.md", "read.only=true")
+    signals = world.file("signals.txt", "")
+    debezium.start(topology.cluster[1], more + "snapshot.mode=no_data\nincremental.snapshot.chunk.size=50\n")
+    wait_until(debezium.has_saved_offset_of_stream)
+
+    def stall_replicas():
+        while not inventory.stopping.wait(0.3):
+            with topology.heir.connect() as first, topology.third.connect() as second:
+                for session in (first, second):
+                    session.sql("FLUSH TABLES WITH READ LOCK")
+                inventory.stopping.wait(1.5)
+
+    stalling = world.background(stall_replicas)
+    signals.write_text(json.dumps({"id": "all", "type": "execute-snapshot",
+                                   "data": {"data-collections": ["inventory.customers"]}}) + "\n")
+    wait_until(lambda: b"incremental_snapshot" in debezium.offsets())
+    wait_until(lambda: b"incremental_snapshot" not in debezium.offsets(), 120)
+    inventory.stop()
+    stalling.result()
+    debezium.copy.wait_equal({"customers": inventory.tables()["customers"]})
+    assert debezium.copy.snapshot_rows > 0
+
+
+@flavours(full=BOTH)
+def test_without_the_relay_debezium_streams_from_its_first_start(world):
+    topology = Topology(world).prepare()
+    debezium, inventory = Debezium(world), Inventory(topology)
+    topology.cluster.holdfast("user", "set", "debezium", "--no-relay")
+    [(host,)] = topology.source.sql("SELECT Host FROM mysql.user WHERE User = 'holdfast'")
+    topology.source.sql(f"GRANT REFERENCES ON *.* TO holdfast@'{host}'")
+    debezium.start(topology.cluster[1], printed_file("change-data-capture.md", "snapshot.mode=no_data") +
+                   printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
+    wait_until(lambda: "Connected to binlog" in debezium.process.output)
+    debezium.wait_streaming(inventory.start())
+    topology.cluster[1].stop()
+    topology.cluster[1].start()
+    inventory.wait_commits()
+    debezium.wait_journal(inventory.journal(), 30)
+
+
+@flavours(soak=BOTH)
+@pytest.mark.timeout(900)
+def test_directly_on_the_source_debezium_sees_a_transaction_that_is_rewound(world):
+    """The control: two readers differ only in their host. README claims what this test shows."""
+    topology = Topology(world, gates=True, cables=True, config=ZONE).prepare()
+    inventory, old = Inventory(topology).start(), topology.source
+    direct, through_node = Debezium(world, "direct").start(old), Debezium(world).start(topology.cluster[1])
+    for reader in (direct, through_node):
+        reader.wait_streaming(inventory)
+    inventory.before_kill = lambda: world.closing.wait(3)  # both readers get the time to store their offsets
+    inventory.fail_over()
+    through_node.wait_streaming(inventory)
+    direct.process.kill()
+    direct.start(topology.source)
+    goal = inventory.journal()
+    wait_until(lambda: not direct.process.running or goal <= direct.copy.journal(), 90)
+    inventory.stop()
+
+    discarded = direct.copy.journal() - inventory.journal()
+    print(f"RESULT {world.flavour}: directly, {len(discarded)} discarded transactions were delivered; on the new "
+          f"source the reader {'continues' if direct.process.running else 'stops'}, and is missing "
+          f"{len(goal - direct.copy.journal())} transactions")
+    assert discarded
+    through_node.copy.wait_equal(inventory.tables())
+
+
+@flavours(full=MYSQL)
+@pytest.mark.timeout(900)
+def test_debezium_runs_in_kafka_connect(world):
+    jars = need_maven("kafka", LOGGER, *(
+        f"org.apache.kafka:{part}:4.3.1" for part in ("kafka_2.13", "connect-runtime", "connect-file")))
+    plugin = need_maven("debezium-plugin", f"io.debezium:debezium-connector-mysql:{VERSION}").removesuffix("/lib/*")
+    topology = Topology(world, gates=True, config=ZONE).prepare()
+    inventory = Inventory(topology).start()
+    broker, controller = f"127.0.0.1:{world.port()}", f"127.0.0.1:{world.port()}"
+    kafka = world.file("kafka.properties", f"""process.roles=broker,controller
+        node.id=1
+        controller.quorum.voters=1@{controller}
+        controller.listener.names=CONTROLLER
+        listeners=PLAINTEXT://{broker},CONTROLLER://{controller}
+        log.dirs={world.dir}/kafka
+        offsets.topic.replication.factor=1
+        offsets.topic.num.partitions=1""")
+    world.run(*java(jars, "kafka.tools.StorageTool", "format", "-t", uuid.uuid4().hex[:21] + "A", "-c", kafka))
+    world.start(*java(jars, "kafka.Kafka", kafka), log="kafka.log")
+
+    worker = world.file("worker.properties", f"""bootstrap.servers={broker}
+        listeners=http://127.0.0.1:{world.port()}
+        key.converter=org.apache.kafka.connect.json.JsonConverter
+        value.converter=org.apache.kafka.connect.json.JsonConverter
+        value.converter.schemas.enable=false
+        offset.storage.file.filename={world.dir}/offsets
+        plugin.path={plugin}""")
+    source = world.file("source.properties", "name=inventory\n" +
+                        guide_properties(topology.cluster[1]).replace("kafka:9092", broker))
+    connect = Consumer(world, "connect")
+    sink = world.file("sink.properties", """name=file
+        connector.class=FileStreamSink
+        value.converter=org.apache.kafka.connect.storage.StringConverter
+        topics=dbserver1.inventory.customers,dbserver1.inventory.journal""")
+    connect.launch(*java(jars, "org.apache.kafka.connect.cli.ConnectStandalone", worker, source, sink))
+    connect.wait_journal(inventory.journal(), 240)
+    inventory.switch()
+    inventory.stop()
+    connect.copy.wait_equal(inventory.tables())

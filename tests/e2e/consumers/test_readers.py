@@ -1,0 +1,133 @@
+"""The other readers of the guide. Each crosses a failover, and sees nothing that was rewound."""
+import glob
+import re
+import time
+
+import pytest
+
+from harness import (BOTH, MARIADB, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, flavours, need, printed_file,
+                     wait_for, wait_until)
+from harness.programs import E2E, need_go_program, need_maven, need_pypi
+
+from .inventory import ZONE, Consumer, Inventory, java
+
+PROGRAMS = E2E / "consumers/programs"
+pytestmark = pytest.mark.timeout(600)
+
+
+def start_inventory(world, **options):
+    return Inventory(Topology(world, gates=True, cables=True, **options).prepare()).start()
+
+
+def at_node(text, inventory):
+    node = inventory.topology.cluster[1]
+    return text.replace("node1", node.host).replace("3307", str(node.port))
+
+
+def check_stream(reader, inventory):
+    """For a reader that begins at the present: once it has a row, it gets all later ones."""
+    wait_until(lambda: not reader.process.running or reader.copy.journal(), 90)
+    inventory.wait_commits()
+    earlier = inventory.journal()
+    inventory.fail_over()
+    inventory.switch()
+    inventory.stop()
+    reader.wait_journal(inventory.journal() - earlier)
+    assert reader.copy.journal() <= inventory.journal()
+
+
+# ---- Flink CDC
+
+def start_flink(world, jars, inventory, *arguments):
+    builder = at_node(printed_file("change-data-capture.md", "MySqlSource.<String>builder()"), inventory)
+    source = world.file("Flink.java", (PROGRAMS / "Flink.java").read_text().replace("= BUILDER", f"= {builder}"))
+    world.run("javac", "-nowarn", "-proc:none", "-cp", jars, source)
+    return Consumer(world, "flink").launch(*java(f"{jars}:{world.dir}", "-Duser.timezone=GMT+02:00", "Flink", *arguments))
+
+
+def need_flink():
+    """The connector replaces classes of Debezium, so it has to come first. Flink needs a newer Guava beside it."""
+    connector = need_maven("flink-cdc", "org.apache.flink:flink-connector-mysql-cdc:3.6.0-2.2")
+    flink = need_maven("flink", "org.slf4j:slf4j-simple:1.7.36", *(f"org.apache.flink:flink-{part}:2.2.1" for part in (
+        "clients", "streaming-java", "connector-base", "table-common", "table-runtime")))
+    return ":".join([*sorted(glob.glob(connector.replace("*", "flink-connector-*"))), flink, connector])
+
+
+@flavours(full=MYSQL_8_4, soak=MYSQL_8_0)
+def test_flink_takes_its_snapshot_under_load_and_follows_a_failover(world):
+    jars, inventory = need_flink(), start_inventory(world, config=ZONE)
+    flink = start_flink(world, jars, inventory)
+    inventory.wait_commits()
+    flink.wait_journal(inventory.journal(), 120)
+    inventory.fail_over()
+    inventory.stop()
+    flink.copy.wait_equal(inventory.tables())
+    assert flink.copy.snapshot_rows > inventory.rows * 0.9
+
+
+@flavours(full=MYSQL_8_4, soak=MYSQL_8_0)
+def test_flink_starts_at_a_time_before_a_failover(world):
+    jars, inventory = need_flink(), start_inventory(world, config=ZONE)
+    inventory.stop()
+    earlier, start = inventory.journal(), int(time.time()) + 2
+    wait_until(lambda: time.time() > start)
+    inventory.start()
+    wait_until(lambda: time.time() > start + 2)  # Flink takes a file that begins in that very second for the first
+    inventory.fail_over()
+    inventory.switch()
+    flink = start_flink(world, jars, inventory, start * 1000)
+    flink.wait_journal(inventory.journal() - earlier, 120)
+    inventory.stop()
+    wait_for(flink.copy.journal, inventory.journal() - earlier)
+
+
+# ---- Maxwell and canal
+
+def from_maxwell(event):
+    if "id" not in event.get("data", {}):
+        return {}
+    is_delete = event["type"] == "delete"
+    return {"source": event, "op": "r" if event["type"] == "bootstrap-insert" else "change",
+            "before": is_delete and event["data"], "after": not is_delete and event["data"]}
+
+
+@flavours(full=MYSQL_5_7, soak=MYSQL_8_0)
+def test_maxwell_bootstraps_a_table_and_follows_a_failover(world):
+    jars, inventory = need_maven("maxwell", "com.zendesk:maxwell:1.22.6"), start_inventory(world)
+    state = world.server("state", MYSQL_5_7)
+    state.add_admin("maxwell")
+    config = at_node(printed_file("change-data-capture.md", "host=db.example.com"), inventory)
+    config = world.file("maxwell.properties", config.replace("db.example.com", f"{state.host}\nport={state.port}"))
+    maxwell = Consumer(world, "maxwell", from_maxwell).launch(
+        need("java-11") / "bin/java", "-cp", jars, "com.zendesk.maxwell.Maxwell", "--config", config)
+    check_stream(maxwell, inventory)
+
+    state.sql("INSERT INTO maxwell.bootstrap (database_name, table_name) VALUES ('inventory', 'customers')")
+    customers = {key: {"id": row["id"], "visits": row["visits"]} for key, row in inventory.tables()["customers"].items()}
+    maxwell.copy.wait_equal({"customers": customers})
+
+
+@flavours(full=MYSQL_8_0, soak=[MYSQL_5_7, MARIADB])
+def test_canal_follows_a_failover(world):
+    jars, inventory = need_maven("canal", "com.alibaba.otter:canal.parse:1.1.7"), start_inventory(world)
+    config = printed_file("change-data-capture.md", "canal.instance.master.address=node1:3307")
+    check_stream(Consumer(world, "canal").launch(*java(
+        jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory)))), inventory)
+
+
+# ---- libraries
+
+@flavours(full=BOTH)
+@pytest.mark.parametrize("library", ["go-mysql", "python-mysql-replication"])
+def test_a_library_gets_each_row_once_by_gtid_and_by_position(world, library):
+    program, env = ([need_go_program(PROGRAMS / "stream.go", "github.com/go-mysql-org/go-mysql@v1.16.0")], None) if (
+        library == "go-mysql") else (["python3", PROGRAMS / "stream.py"], need_pypi("mysql-replication==1.0.17"))
+    topology = Topology(world, gates=True, cables=True).prepare()
+    inventory, flavour = Inventory(topology), world.flavour.partition("-")[0]
+    readers = [world.start(*program, flavour, topology.cluster[1].port, mode, start, env=env, log=f"{mode}.log")
+               for mode, start in (("gtid", topology.source.gtids()), ("position", "1.mysql-bin.000001"))]
+    inventory.start().fail_over()
+    inventory.switch()
+    inventory.stop()
+    for reader in readers:
+        wait_for(lambda: sorted(map(int, re.findall(r"(?m)^\d+$", reader.output))), sorted(inventory.journal()), 30)
