@@ -179,6 +179,10 @@ static bool set_session_variable(struct sql_call *call, const char *name, enum s
     const struct sql_token *after = token->kind == TOKEN_END ? token : token + 1;
     bool bare = token->kind == TOKEN_WORD &&
                 !(after->kind == TOKEN_MARK && strcmp(after->text, "(") == 0);
+    if (!call->dry && !strcasecmp(name, "autocommit")) {
+        call->session->autocommit_off = sql_is_word(token, "OFF") || sql_is_word(token, "FALSE") ||
+                                        (token->kind == TOKEN_NUMBER && !strcmp(token->text, "0"));
+    }
     /* a value like utf8mb4, ON or DEFAULT, maybe in backquotes */
     if (bare || token->kind == TOKEN_QUOTED) {
         sql_take(call);

@@ -69,6 +69,7 @@ GETTER(server_id, "%u", call->session->view->server_id)
 GETTER(server_uuid, "%s", call->session->view->server_uuid)
 GETTER(node_id, "%llu", (unsigned long long)call->session->view->node_id)
 GETTER(connection_id, "%u", call->session->connection_id)
+GETTER(autocommit, "%s", call->session->autocommit_off ? "OFF" : "ON")
 GETTER(have_ssl, "%s", call->session->view->tls ? "YES" : "DISABLED")
 GETTER(socket, "%s", call->control->config->socket)
 GETTER(gtid_mode, "%s", call->session->view->gtids_off ? "OFF" : "ON")
@@ -246,7 +247,7 @@ static void get_purged(const struct sql_call *call, struct buf *out)
 static const struct sql_variable variables[] = {
     CONST(auto_increment_increment, ANY, NUMBER, SETTABLE, "1"),
     CONST(auto_increment_offset, ANY, NUMBER, SETTABLE, "1"),
-    CONST(autocommit, ANY, SWITCH, SETTABLE, "ON"),
+    VARIABLE(autocommit, ANY, SWITCH, COUNT, .settable = SETTABLE, .get = get_autocommit),
     CONST(big_tables, ANY, SWITCH, SETTABLE, "OFF"),
     SOURCE(binlog_annotate_row_events, MARIADB, SWITCH, FIXED, "ON"),
     GET(binlog_checksum, ANY, TEXT, get_checksum),

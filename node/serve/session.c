@@ -443,7 +443,7 @@ static int take_set_option(struct session *s, const struct packet *p, struct err
     int rv = command_set_option(p, &off, em);
     if (!rv) {
         s->many = !off;
-        put_end(s->wire, s->caps, s->status, 0);
+        put_end(s->wire, s->caps, session_status(s), 0);
     }
     return rv;
 }
@@ -473,6 +473,12 @@ void session_reset(struct session *s)
     session_close_statements(s);
     sql_session_free(&s->sql);
     s->sql.vars = sql_vars_new();
+    s->sql.autocommit_off = false;
+}
+
+uint16_t session_status(const struct session *s)
+{
+    return s->status & ~(s->sql.autocommit_off ? STATUS_AUTOCOMMIT : 0);
 }
 
 static int register_replica(struct session *s, const struct packet *p, struct errmsg *em)
@@ -510,7 +516,9 @@ static void session_command(struct session *s, const struct packet *p)
     case COM_QUERY: rv = run_query_command(s, p, &em); break;
     case COM_PROCESS_KILL: rv = run_kill_command(s, p, &em); break;
     case COM_INIT_DB: rv = run_init_db_command(s, p, &em); break;
-    case COM_PING: put_ok(s->wire, s->caps); break;
+    case COM_PING:
+        put_ok_info(s->wire, s->caps, &(struct ok_info){.status = session_status(s)});
+        break;
     case COM_STATISTICS: put_statistics(s); break;
     case COM_CHANGE_USER: session_change_user(s, p); return;
     case COM_RESET_CONNECTION:
@@ -524,7 +532,7 @@ static void session_command(struct session *s, const struct packet *p)
     case COM_STMT_RESET: rv = session_reset_statement(s, p, &em); break;
     case COM_STMT_CLOSE: session_close_statement(s, p); break;
     case COM_SET_OPTION: rv = take_set_option(s, p, &em); break;
-    case COM_FIELD_LIST: put_eof(s->wire, s->status, 0); break;
+    case COM_FIELD_LIST: put_eof(s->wire, session_status(s), 0); break;
     case COM_REGISTER_SLAVE: rv = register_replica(s, p, &em); break;
     case COM_BINLOG_DUMP:
     case COM_BINLOG_DUMP_GTID: dump_begin(s, p); break;

@@ -97,6 +97,7 @@ void session_answered(struct session *session, struct reply *reply);
 /* The relay has finished with a command. If `for_node` is not NULL, the node has to run that. */
 void session_relayed(struct session *session, const struct packet *for_node);
 void session_reset(struct session *session); /* forgets its variables and prepared statements */
+uint16_t session_status(const struct session *s); /* the flags for an answer of the node */
 /* The accounts in the worker's view have changed. Ends the session if its account was dropped or
  * locked. Applies revoked privileges at once. */
 void session_accounts_changed(struct session *session);

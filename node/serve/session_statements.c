@@ -198,7 +198,7 @@ void session_put_reply(struct session *s, struct reply *reply)
         s->batch.at = s->batch.n;
     }
     bool more = s->batch.at < s->batch.n;
-    uint16_t status = s->status | (more ? STATUS_MORE_RESULTS : 0);
+    uint16_t status = session_status(s) | (more ? STATUS_MORE_RESULTS : 0);
     switch (reply->kind) {
     case REPLY_OK: {
         struct ok_info info = {.affected = reply->affected,

@@ -66,6 +66,7 @@ struct sql_session {
     /* the local socket has admitted the client by its uid, or it is the node itself; no account */
     bool by_socket;
     bool greeted_without_files; /* so the version in the greeting was made up */
+    bool autocommit_off;        /* it is only reported back: MariaDB's driver relies on that */
     bool is_percona_toolkit;    /* the client seems to be: see node/compat/tool_refusals.c */
     /* values that the loop has sent for the statement that runs now; NULL: none */
     const struct sql_vars *loop_values;
