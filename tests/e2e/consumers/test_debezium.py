@@ -209,7 +209,7 @@ def test_directly_on_the_source_debezium_sees_a_transaction_that_is_rewound(worl
     print(f"RESULT {world.flavour}: directly, {len(discarded)} discarded transactions were delivered; on the new "
           f"source the reader {'continues' if direct.process.running else 'stops'}, and is missing "
           f"{len(goal - direct.copy.journal())} transactions")
-    assert discarded
+    assert discarded and not direct.process.running
     through_node.copy.wait_equal(inventory.tables())
 
 
