@@ -79,11 +79,9 @@ void relay_abandon(struct relay *r)
 static void open_client(struct relay *r, const struct client_handler *handler)
 {
     const struct session *s = r->session;
-    struct client_format format = {.caps = (CAPS_CLIENT & ~CAPS_PASSED_ON) |
-                                           (s->caps & CAPS_PASSED_ON),
-                                   .charset = r->charset};
+    uint32_t caps = (CAPS_CLIENT & ~CAPS_PASSED_ON) | (s->caps & CAPS_PASSED_ON);
     r->client = client_open_with(s->env, &r->server.settings, &r->key, &r->server.trust,
-                                 &r->server.addr, &format, handler, r);
+                                 &r->server.addr, caps, handler, r);
 }
 
 static void kill_answered(void *owner, int status, const struct result *result)
@@ -177,6 +175,24 @@ static void link_is_ready(void *owner, int status, const struct result *result)
     relay_continue(r);
 }
 
+/* After an error the session keeps utf8mb4, as it would after a login with an unknown character
+ * set. */
+static void link_charset_answered(void *owner, int status, const struct result *result)
+{
+    struct relay *r = owner;
+    LOCAL_BUF(sql, 256);
+    if (r->db[0]) {
+        buf_str(&sql, "USE ");
+        sql_put_name(&sql, r->db);
+    } else if (status) {
+        buf_str(&sql, "DO 0"); /* an error has no status flags */
+    } else {
+        link_is_ready(r, 0, result);
+        return;
+    }
+    client_query(r->client, buf_cstr(&sql), RELAY_ANSWER_S * ENV_S, link_is_ready);
+}
+
 static void link_grants_answered(void *owner, int status, const struct result *result)
 {
     struct relay *r = owner;
@@ -188,13 +204,12 @@ static void link_grants_answered(void *owner, int status, const struct result *r
             r, FAULT_ACCOUNT,
             "the database account has the privilege %s, and the relay is only for accounts that cannot write; revoke it",
             privilege);
-    } else if (r->db[0]) {
-        LOCAL_BUF(sql, 256);
-        buf_str(&sql, "USE ");
-        sql_put_name(&sql, r->db);
-        client_query(r->client, buf_cstr(&sql), RELAY_ANSWER_S * ENV_S, link_is_ready);
     } else {
-        link_is_ready(r, 0, result);
+        /* In the login, a character set that the server rejects would count as a broken login. */
+        LOCAL_STR(sql) = mem_printf(
+            "SET character_set_client = %u, character_set_results = %u, collation_connection = %u",
+            r->charset, r->charset, r->charset);
+        client_query(r->client, sql, RELAY_ANSWER_S * ENV_S, link_charset_answered);
     }
 }
 

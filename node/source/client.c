@@ -50,7 +50,7 @@ struct client {
     client_answer *answer;
     struct env_timer timer; /* the time limit; after a failure it calls failed() */
     uint64_t extra_login_ns;
-    struct client_format format; /* zeros: the defaults */
+    uint32_t wanted_caps; /* 0: the default */
     uint16_t code;
     char why[ERRMSG_MAX];
     unsigned inside; /* number of our callbacks that are running */
@@ -85,10 +85,9 @@ static int prepare_login(struct client *c, const struct tls_files *files, struct
                                              {"_client_role", "binary_log_listener"}};
     struct client_auth_opts opts = {.user = settings->user,
                                     .password = password,
-                                    .caps = c->format.caps,
-                                    .charset = c->format.charset,
+                                    .caps = c->wanted_caps,
                                     .attrs = attrs,
-                                    .nattrs = c->format.caps ? 1 : 2,
+                                    .nattrs = c->wanted_caps ? 1 : 2,
                                     .server_name = c->addr.host,
                                     .no_rsa = !settings->public_key,
                                     .trust = c->trust,
@@ -385,7 +384,7 @@ static void client_files_read(void *arg, int code, const char *why, const struct
 
 struct client *client_open_with(struct env *loop, const struct source_settings *settings,
                                 const struct seal_key *key, const struct key_trust *trust,
-                                const struct env_addr *addr, const struct client_format *format,
+                                const struct env_addr *addr, uint32_t caps,
                                 const struct client_handler *handler, void *owner)
 {
     static const struct tls_files none = {0};
@@ -393,7 +392,7 @@ struct client *client_open_with(struct env *loop, const struct source_settings *
                                .addr = *addr, .handler = handler, .owner = owner);
     /* Not in the initializer above, which would leave a copy of the password on the stack. */
     c->settings = *settings;
-    c->format = format ? *format : c->format;
+    c->wanted_caps = caps;
     c->link.wire = wire_new(ANSWER_MAX);
     result_init(&c->result, ANSWER_MAX);
     env_timer_open(loop, &c->timer, client_timer_fired);
@@ -418,16 +417,24 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
                            const struct client_handler *handler, void *owner)
 {
     struct key_trust trust = login_policy_trust(cluster, settings->user, addr, true);
-    struct client *c = client_open_with(loop, settings, cluster_seal_key(cluster), &trust, addr,
-                                        NULL, handler, owner);
+    struct client *c = client_open_with(loop, settings, cluster_seal_key(cluster), &trust, addr, 0,
+                                        handler, owner);
     c->cluster = cluster;
     return c;
 }
 
 bool client_login_broke_off(const struct client *c)
 {
-    unsigned code = c->connected ? client_server(c)->code : 0;
-    return c->connected && (!code || code == ER_HANDSHAKE);
+    /* access denied, the limits on connections, a blocked or unknown host, an expired password,
+     * offline mode, and a locked account */
+    static const uint16_t REFUSALS[] = {1045, 1698, 1040, 1203, 1226, 1129,
+                                        1130, 1862, 3032, 3118, 4151};
+    for (size_t i = 0; c->connected && i < sizeof REFUSALS / sizeof *REFUSALS; i++) {
+        if (client_server(c)->code == REFUSALS[i]) {
+            return false;
+        }
+    }
+    return c->connected;
 }
 
 uint64_t client_heard_at(const struct client *c)

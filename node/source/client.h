@@ -41,16 +41,12 @@ typedef void client_answer(void *owner, int status, const struct result *result)
 struct client *client_open(struct env *loop, const struct source_settings *settings,
                            struct cluster *cluster, const struct env_addr *addr,
                            const struct client_handler *handler, void *owner);
-/* How another client has logged in, whose commands are to be forwarded. */
-struct client_format {
-    uint32_t caps;
-    uint8_t charset;
-};
 /* Like client_open, for a thread that must not touch the cluster. `key` decrypts the password, and
- * must outlive the client. `format` may be NULL. */
+ * must outlive the client. `caps` are the capabilities of another client, whose commands are to be
+ * forwarded, or 0. */
 struct client *client_open_with(struct env *loop, const struct source_settings *settings,
                                 const struct seal_key *key, const struct key_trust *trust,
-                                const struct env_addr *addr, const struct client_format *format,
+                                const struct env_addr *addr, uint32_t caps,
                                 const struct client_handler *handler, void *owner);
 /* Closes the connection, frees the client and sets the pointer to NULL. The pointer may be NULL
  * already. An idle connection sends COM_QUIT before. */
@@ -69,7 +65,7 @@ uint64_t client_heard_at(const struct client *client);
 bool client_has_tried(const struct client *client);
 
 /* After failed() during the login: does the server count that against max_connect_errors? It
- * counts logins that broke off, but not those that it has refused. */
+ * counts logins that broke off, but not those that it has refused. In doubt the answer is yes. */
 bool client_login_broke_off(const struct client *client);
 
 /* The error with which the stream has ended, such as E_REFUSED or E_CLOSED. 0: it is open, or the

@@ -201,7 +201,7 @@ static void open_tables_client(struct source_tables *t)
         }
     }
     t->client = client_open_with(t->thread, &t->settings, t->key, &t->first->trust[t->candidate],
-                                 &addr, NULL, &tables_client_handler, t);
+                                 &addr, 0, &tables_client_handler, t);
 }
 
 static void send_next_query(struct source_tables *t)

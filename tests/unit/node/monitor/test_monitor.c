@@ -870,7 +870,7 @@ static void client_start(struct sim_process *process, struct env *env, void *arg
     snprintf(set.password, sizeof set.password, "%s", t->password);
     snprintf(set.compression, sizeof set.compression, "none");
     t->client = client_open_with(env, &set, &no_key, &(struct key_trust){.rule = TRUST_PINNED},
-                                 &addr, NULL, &client_run_handler, t);
+                                 &addr, 0, &client_run_handler, t);
 }
 
 static void client_stop(struct sim_process *process, void *arg)
