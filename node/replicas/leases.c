@@ -1,8 +1,9 @@
 /* leases.c: chooses the database server for a relay, and counts the connections and the failures.
  *
  * Happy path: a relay gets the best of the servers whose rows can be trusted. Replicas that are no
- * candidates come first, because a lock delays the applier, and so a failover. The source comes
- * last. A lease is revoked when a source change begins, or when its server becomes suspect.
+ * candidates come first, because a lock delays the applier, and so a failover. The source is used
+ * only if the cluster knows no replica, because even an open transaction can stop its writes. A
+ * lease is revoked when a source change begins, or when its server becomes suspect.
  *
  * Failure modes: a server that has failed is left alone for a moment, and then comes after all
  * others for a while. A server blocks an address after max_connect_errors logins in a row have
@@ -152,7 +153,7 @@ static bool may_risk_login(const struct leases *l, uint32_t server_id, uint64_t 
 }
 
 /* The order in which servers are chosen. */
-enum rank { RANK_READER, RANK_CANDIDATE, RANK_SOURCE, RANK_FAILED, RANK_NONE };
+enum rank { RANK_READER, RANK_CANDIDATE, RANK_FAILED, RANK_NONE };
 
 /* With RANK_NONE, appends the reason. */
 static enum rank rank_server(const struct leases *l, const struct record_server *server,
@@ -175,7 +176,6 @@ static enum rank rank_server(const struct leases *l, const struct record_server 
         return RANK_NONE;
     }
     return f && now - f->at < DEMOTION_S * ENV_S ? RANK_FAILED
-           : is_source                           ? RANK_SOURCE
            : server->candidate                   ? RANK_CANDIDATE
                                                  : RANK_READER;
 }
@@ -197,12 +197,12 @@ static bool choose_server(const struct leases *l, const char *user, struct lease
     struct record_server source = source_record(state);
     const struct record_server *best = &source, *server;
     LOCAL_BUF(reasons, SERVERS_MAX * 2 * LEASE_REASON_SIZE);
-    enum rank best_rank = rank_server(l, &source, user, &reasons);
-    bool has_replica = false;
-    for (size_t at = 0; (server = roster_next_replica(l->control, &at));) {
+    size_t at = 0;
+    bool has_replica = roster_next_replica(l->control, &at);
+    enum rank best_rank = has_replica ? RANK_NONE : rank_server(l, &source, user, &reasons);
+    for (at = 0; (server = roster_next_replica(l->control, &at));) {
         enum rank rank = rank_server(l, server, user, &reasons);
-        has_replica = true;
-        if (rank < best_rank || (rank == best_rank && best == &source)) {
+        if (rank < best_rank) {
             best = server;
             best_rank = rank;
         }
@@ -214,8 +214,7 @@ static bool choose_server(const struct leases *l, const char *user, struct lease
         return false;
     }
     to->server_id = best->server_id;
-    to->is_source = best == &source;
-    to->may_lock = !to->is_source || !has_replica;
+    to->is_source = !has_replica;
     to->trust = login_policy_trust(l->control->cluster, user, &to->addr, false);
     memcpy(to->settings.ssl_mode, state->source.ssl_mode, sizeof to->settings.ssl_mode);
     memcpy(to->settings.ssl_ca, state->source.ssl_ca, sizeof to->settings.ssl_ca);

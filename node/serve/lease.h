@@ -38,7 +38,7 @@ struct lease_server {
     struct env_addr addr;
     struct key_trust trust;
     struct source_settings settings; /* only how to verify the server; it has no account */
-    bool is_source, may_lock;
+    bool is_source;
 };
 
 struct lease_answer {

@@ -22,8 +22,6 @@
 /* clang-format off */
 #define MSG_NOT_RELAYED \
     "the relay passes on only reads and locks, one statement at a time and without a version comment or line comment before it"
-#define MSG_NO_LOCK_ON_SOURCE \
-    "no replica is usable, and a lock would stop the writes on the source; see holdfast server list"
 /* clang-format on */
 
 enum {
@@ -208,7 +206,7 @@ static void wait_answered(void *owner, int status, const struct result *result)
     LOCAL_STR(reason) = status ? mem_printf("%s: %s", relay_address(r).text, result->message)
                                : mem_printf("%s has not caught up within %d s",
                                             relay_address(r).text, RELAY_LAG_S);
-    relay_link_close(r, status ? FAULT_NONE : FAULT_SERVER, reason);
+    relay_link_close(r, status ? FAULT_NONE : FAULT_ACCOUNT, reason);
     relay_fail(r, "%s", reason);
 }
 
@@ -324,8 +322,6 @@ void relay_continue(struct relay *r)
         relay_fail(r, "%s", r->reason);
     } else if (r->route == ROUTE_NODE) {
         ask_for_position(r);
-    } else if (r->route == ROUTE_LOCK && !r->server.may_lock) {
-        relay_fail(r, MSG_NO_LOCK_ON_SOURCE);
     } else if (reads && !is_in_snapshot(r)) {
         relay_hold_dumps(r, r->route == ROUTE_ROWS);
         ask_for_confirmation(r);

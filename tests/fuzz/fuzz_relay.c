@@ -53,8 +53,7 @@ static void answer_lease(unsigned how)
         answer.server =
             (struct lease_server){.server_id = 1,
                                   .settings = {.ssl_mode = "DISABLED", .compression = "none"},
-                                  .is_source = how & 2,
-                                  .may_lock = !(how & 4)};
+                                  .is_source = how & 2};
     } else if (lease.is_asked && how != 1) {
         answer.kind = LEASE_CONFIRMED;
         answer.held = gtid_set_new(FLAVOUR_MYSQL);

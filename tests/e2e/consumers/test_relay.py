@@ -273,11 +273,7 @@ def test_the_choice_of_the_server_and_the_end_of_its_connections(world):
     wait_for(lambda: port_for(node), source.port)  # the old source
     check_ends(source.kill)
 
-    wait_for(lambda: port_for(node), heir.port)  # the new source is the last resort, but not for a lock
-    with login(node) as session:
-        assert error_of(session, "FLUSH TABLES WITH READ LOCK")[0] == RELAY_FAILED
-    heir.kill()
-    assert port_for(node) == RELAY_FAILED
+    holds_for(lambda: port_for(node) == RELAY_FAILED, 3)  # never the source, whose writes a reader could stop
     with login(node) as session:
         session.sql("SET autocommit = 0")
         assert session.sql("SHOW MASTER STATUS") and session.value("SELECT @@time_zone")
