@@ -110,7 +110,7 @@ bool relay_free(struct relay *r)
                                                  .failed = killer_failed};
     relay_hold_dumps(r, false);
     bool may_wait = !r->session->worker->closing;
-    if (may_wait && r->phase == RELAY_FORWARDING) {
+    if (may_wait && (r->phase == RELAY_FORWARDING || r->phase == RELAY_ASKING)) {
         client_free(&r->client);
         r->phase = RELAY_KILLING;
         open_client(r, &killer);

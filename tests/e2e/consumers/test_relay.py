@@ -252,6 +252,15 @@ def test_the_quota_also_counts_statements_whose_clients_have_gone(site):
         for session in sessions[1:]:
             session.connection._sock.shutdown(socket.SHUT_RDWR)
         wait_for(lambda: sessions_on(site.third), 0, 10)
+
+    with site.third.connect() as blocker:  # the relay's own wait for the replica is a statement too
+        blocker.sql("FLUSH TABLES WITH READ LOCK")
+        site.source.sql("UPDATE inventory.customers SET visits = visits + 1 WHERE id = 1")
+        with login(site.node) as session:
+            session.connection._execute_command(3, b"SELECT * FROM inventory.journal")
+            wait_until(lambda: site.third.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%GTID%'"))
+            session.connection._sock.shutdown(socket.SHUT_RDWR)
+        wait_for(lambda: sessions_on(site.third), 0, 10)
     site.topology.set("relay_connections=32")
 
 
