@@ -166,6 +166,10 @@ static enum relay_route refine_route(enum relay_route route, struct sql_call *he
         }
         return at == n ? route : ROUTE_REFUSED;
     }
+    if (sql_match(head, "WITH")) { /* MySQL accepts this before UPDATE and DELETE too */
+        bool may_write = has_raw_word(text, n, "UPDATE") || has_raw_word(text, n, "DELETE");
+        return may_write ? ROUTE_REFUSED : route;
+    }
     if (sql_match(head, "SELECT") && all && !names_table(all)) {
         return names_binlog(all, false) ? ROUTE_NODE : ROUTE_SESSION;
     }

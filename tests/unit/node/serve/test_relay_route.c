@@ -30,8 +30,9 @@ static void the_server_answers_for_its_session_and_its_tables(void)
     ROUTES(ROUTE_SESSION, "/* driver-9.1 */SELECT @@time_zone", "SET NAMES utf8mb4", "commit",
            "SET @mine = 1", "SET max_statement_time = 1", "SHOW VARIABLES", "USE `shop`;");
     ROUTES(ROUTE_SCHEMA, "SHOW FULL TABLES IN `a`", "SHOW CREATE TABLE a", "SHOW TABLE STATUS");
-    ROUTES(ROUTE_ROWS, "SELECT server_id, gtid(1) FROM t", "(SELECT 1) UNION (SELECT 2)", "BEGIN",
-           "SELECT 'a\\' FROM t", "START TRANSACTION /*!40100 WITH CONSISTENT SNAPSHOT */",
+    ROUTES(ROUTE_ROWS, "SELECT server_id, gtid(1) FROM t", "(SELECT 1) UNION (SELECT 2)",
+           "WITH c AS (SELECT deleted FROM t) SELECT * FROM c", "BEGIN", "SELECT 'a\\' FROM t",
+           "START TRANSACTION /*!40100 WITH CONSISTENT SNAPSHOT */",
            "SET STATEMENT max_statement_time=600 FOR SELECT * FROM t");
     ROUTES(ROUTE_LOCK, "FLUSH TABLES WITH READ LOCK", "flush tables `a`.`b`,c with read lock;",
            "LOCK TABLES t READ");
@@ -45,7 +46,8 @@ static void nothing_hides_a_change_from_the_node(void)
            "/*M! RESET MASTER */ SELECT", "-- a\nSELECT 1", "SELECT 1; RESET MASTER",
            "BEGIN NOT ATOMIC {", "BEGIN /*M! NOT ATOMIC RESET MASTER; END */",
            "SET STATEMENT sql_mode='' FOR RESET MASTER", "SET /*!50000ROLE*/ writer",
-           "SET @a = 1, PASSWORD = 'a'", "EXECUTE IMMEDIATE 'RESET MASTER'", "XA COMMIT 'a'");
+           "SET @a = 1, PASSWORD = 'a'", "EXECUTE IMMEDIATE 'RESET MASTER'", "XA COMMIT 'a'",
+           "WITH c AS (SELECT 1) DELETE FROM t", "with c as (select 1)update t set a = 1");
 }
 
 UNIT_MAIN("relay_route", UNIT_TEST(the_node_answers_for_the_binlog),
