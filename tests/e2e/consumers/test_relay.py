@@ -343,7 +343,7 @@ def test_failed_logins_do_not_get_a_node_blocked(world):
 
     def try_read():
         with contextlib.suppress(SqlError), node.place.call(lambda: login(node)) as session:
-            return session.sql("SELECT 1 FROM mysql.user")
+            return session.sql("SELECT 1 FROM information_schema.SCHEMATA")
 
     def counted():
         return source.value("SELECT SUM(SUM_CONNECT_ERRORS) FROM performance_schema.host_cache") or 0
