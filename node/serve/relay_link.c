@@ -206,9 +206,12 @@ static void link_grants_answered(void *owner, int status, const struct result *r
             privilege);
     } else {
         /* In the login, a character set that the server rejects would count as a broken login. */
+        LOCAL_STR(name) = mem_printf(
+            "(SELECT CHARACTER_SET_NAME FROM information_schema.COLLATIONS WHERE ID = %u)",
+            r->charset);
         LOCAL_STR(sql) = mem_printf(
-            "SET character_set_client = %u, character_set_results = %u, collation_connection = %u",
-            r->charset, r->charset, r->charset);
+            "SET character_set_client = %s, character_set_results = %s, collation_connection = %u",
+            name, name, r->charset);
         client_query(r->client, sql, RELAY_ANSWER_S * ENV_S, link_charset_answered);
     }
 }
