@@ -241,7 +241,7 @@ def test_the_quota_also_counts_statements_whose_clients_have_gone(site):
     with contextlib.ExitStack() as stack:
         sessions = [stack.enter_context(login(site.node)) for _ in range(3)]
         for session in sessions:
-            session.connection._execute_command(3, b"SELECT BENCHMARK(1e12, MD5(1))")
+            session.connection._execute_command(3, b"SELECT BENCHMARK(1e12, SHA2(1, 256))")
         wait_for(lambda: sessions_on(site.third), 3)
         with login(site.node) as session:
             assert session.sql("SHOW MASTER STATUS")  # the binlog needs no server
