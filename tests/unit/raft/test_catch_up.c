@@ -89,7 +89,7 @@ static void a_member_returns_under_load(void)
     world_node_start(&w, away->number);
     UNIT_TRUE(world_until(&w, is_close, 10 * ENV_S));
     printf("# %u snapshots installed\n", w.installs);
-    UNIT_TRUE(w.installs >= 1 && w.installs <= 3);
+    UNIT_TRUE(w.installs == 1);
     end();
 }
 
