@@ -100,9 +100,11 @@ def test_maxwell_bootstraps_a_table_and_follows_a_failover(world):
     config = world.file("maxwell.properties", config.replace("db.example.com", f"{state.host}\nport={state.port}"))
     maxwell = Consumer(world, "maxwell", from_maxwell).launch(
         need("java-11") / "bin/java", "-cp", jars, "com.zendesk.maxwell.Maxwell", "--config", config)
-    check_stream(maxwell, inventory)
-
+    wait_until(lambda: not maxwell.process.running or maxwell.copy.journal(), 90)
     state.sql("INSERT INTO maxwell.bootstrap (database_name, table_name) VALUES ('inventory', 'customers')")
+    wait_until(lambda: state.value("SELECT is_complete FROM maxwell.bootstrap"))
+
+    check_stream(maxwell, inventory)
     customers = {key: {"id": row["id"], "visits": row["visits"]} for key, row in inventory.tables()["customers"].items()}
     maxwell.copy.wait_equal({"customers": customers})
 
