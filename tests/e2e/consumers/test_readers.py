@@ -112,6 +112,7 @@ def test_maxwell_bootstraps_a_table_and_follows_a_failover(world):
 @flavours(full=MYSQL_8_0, soak=[MYSQL_5_7, MARIADB])
 def test_canal_follows_a_failover(world):
     jars, inventory = need_maven("canal", "com.alibaba.otter:canal.parse:1.1.7"), start_inventory(world)
+    inventory.topology.source.sql("FLUSH BINARY LOGS")  # canal cannot parse the empty GTID list of MariaDB's first file
     config = printed_file("change-data-capture.md", "canal.instance.master.address=node1:3307")
     check_stream(Consumer(world, "canal").launch(*java(
         jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory)))), inventory)
