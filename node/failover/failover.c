@@ -328,9 +328,10 @@ static void report_on_living_source(struct failover *f, struct failover_report *
         report_state(report, FAILOVER_WAITING, watchdog_doubt(f));
     } else if (best.proof == PROOF_STUCK) {
         report->state = FAILOVER_WAITING;
-        snprintf(report->reason, sizeof report->reason,
-                 "%s lags and makes no progress; a failover would wait for it",
-                 best.server->address);
+        snprintf(
+            report->reason, sizeof report->reason,
+            "%s lags and makes no progress; a failover would wait for it, and fail if its applier cannot continue",
+            best.server->address);
     } else {
         report->state = FAILOVER_READY;
         if (best.lag_s >= SHOWN_LAG_S) {

@@ -316,6 +316,36 @@ def test_a_lock_that_a_hung_node_keeps_does_not_hold_up_a_failover(world):
         inventory.start()
 
 
+@flavours(full=BOTH)
+def test_row_locks_that_stop_the_applier_do_not_prevent_a_failover(world):
+    topology = Unattended(world)
+    inventory, node, locked = Inventory(topology, rows=10), topology.cluster.followers()[0], topology.heir
+    topology.switch_off(topology.third)
+    word = "SLAVE" if locked.is_mariadb else "REPLICA"
+    locked.sql(f"STOP {word} SQL_THREAD; SET GLOBAL innodb_lock_wait_timeout = 4, "
+               f"GLOBAL {word.lower()}_transaction_retries = 0; START {word} SQL_THREAD")
+
+    def stop_applier(session):
+        session.sql("BEGIN")
+        session.sql("SELECT * FROM inventory.customers LOCK IN SHARE MODE")
+        topology.source.sql("UPDATE inventory.customers SET visits = visits + 1")
+        wait_for(lambda: locked.replica_status()["Last_SQL_Errno"], 1205)
+
+    wait_for(lambda: port_for(node), locked.port)
+    with login(node) as session:
+        stop_applier(session)
+    wait_for(locked.gtids, topology.source.gtids())  # the leader has started it again
+
+    wait_for(lambda: port_for(node), locked.port)
+    with login(node) as session:
+        stop_applier(session)
+        topology.switch_off(topology.source)
+        wait_for(lambda: topology.change()["step"], "done")
+        topology.update_roles()
+        assert topology.source is locked
+        inventory.start()
+
+
 @flavours(full=BOTH, soak=OLDER)
 def test_the_character_set_of_a_client_is_set_after_the_login(site, monkeypatch):
     """A server counts a login with ucs2 against max_connect_errors."""

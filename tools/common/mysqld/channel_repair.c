@@ -133,6 +133,12 @@ bool channel_has_met_leftover(const struct server *s)
            (s->sql_errno == ER_SCHEMA_DIR_EXISTS || s->sql_errno == ER_SCHEMA_DIR_UNKNOWN);
 }
 
+bool channel_has_lost_to_client(const struct server *s)
+{
+    enum { LOCK_WAIT_TIMEOUT = 1205, DEADLOCK = 1213 };
+    return s->apply_failed && (s->sql_errno == LOCK_WAIT_TIMEOUT || s->sql_errno == DEADLOCK);
+}
+
 /* A server that could not open these files at its start shows no error. Its channel looks stopped,
  * or is missing if MariaDB's master.info is empty. */
 static bool channel_may_not_open(const struct server *s)
@@ -334,6 +340,12 @@ static void channel_renew_password(struct run *r, struct server *s)
     channel_restart(r, s, buf_cstr(&sql), shown);
 }
 
+/* Someone who has also stopped the receiver wants the channel to stay stopped. */
+static bool channel_needs_applier(const struct server *s)
+{
+    return channel_has_lost_to_client(s) && s->receives && !s->has_until;
+}
+
 /* Other commands are responsible for these servers. */
 static bool channel_is_off_limits(const struct server *s, const struct known_server *k)
 {
@@ -355,8 +367,8 @@ bool channel_needs_attention(struct run *r, struct server *s)
     struct known_server k = channel_record(r, s);
     return run_ok(r) && !channel_is_off_limits(s, &k) &&
            (k.unfinished & UNFINISHED_RESTART || channel_is_unreadable(s) ||
-            channel_may_not_open(s) || channel_has_wrong_password(r, s, k.channel) ||
-            !channel_notes_are_current(s, &k));
+            channel_may_not_open(s) || channel_needs_applier(s) ||
+            channel_has_wrong_password(r, s, k.channel) || !channel_notes_are_current(s, &k));
 }
 
 bool channel_repair(struct run *r, struct server *s)
@@ -382,6 +394,9 @@ bool channel_repair(struct run *r, struct server *s)
         } else if (run_read_cluster(r) && server_find_plugin(r, s)) {
             replica_follow_node(r, s);
         }
+    } else if (channel_needs_applier(s)) {
+        run_say(r, "The applier of %s has given up waiting for a client's lock:", s->name);
+        replica_start_applier(r, s);
     } else if (channel_has_wrong_password(r, s, k.channel)) {
         channel_renew_password(r, s);
     } else {

@@ -10,6 +10,8 @@
 bool channel_is_unreadable(const struct server *s);
 /* Or because of a schema directory that a crash has left behind? The guard removes that. */
 bool channel_has_met_leftover(const struct server *s);
+/* Or because a client has held a lock for all of its retries? Then it only has to be started. */
+bool channel_has_lost_to_client(const struct server *s);
 /* Is the channel damaged, or has a repair deleted it and not created it again? */
 bool channel_is_broken(struct run *r, struct server *s);
 /* Resets a damaged channel, keeps its delay, and leaves it stopped. Fails if that may destroy the
@@ -27,8 +29,9 @@ void channel_restart_receiver(struct run *r, struct server *s, const char *optio
 
 /* For the leader: might channel_repair have something to do? */
 bool channel_needs_attention(struct run *r, struct server *s);
-/* Makes the channel run again if it is damaged, was left stopped, or has an outdated password, and
- * returns true. Otherwise it only updates the cluster's notes on the channel. */
+/* Makes the channel run again if it is damaged, was left stopped, has lost to a client, or has an
+ * outdated password, and returns true. Otherwise it only updates the cluster's notes on the
+ * channel. */
 bool channel_repair(struct run *r, struct server *s);
 
 #endif

@@ -427,7 +427,7 @@ static bool replica_can_apply(const struct server *s)
     return s->applies || s->receives || s->dialect.keeps_relay_log;
 }
 
-static bool replica_start_applier(struct run *r, struct server *s)
+bool replica_start_applier(struct run *r, struct server *s)
 {
     return server_change(r, s, "START %s SQL_THREAD", s->dialect.replica);
 }
@@ -511,6 +511,9 @@ bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c)
     if (c->may_point && (d.n_lacking || applying || s->apply_failed || !s->channels) &&
         channel_is_broken(r, s)) {
         return replica_point_to_catch_up(r, s, c);
+    }
+    if (c->may_point && channel_has_lost_to_client(s) && replica_can_apply(s)) {
+        return replica_start_applier(r, s) && r->options.dry_run;
     }
     if (!run_ok(r) || s->apply_failed ||
         (!c->may_point && s->stop_error[0] && !gtid_set_is_empty(d.lacking))) {

@@ -6,6 +6,7 @@
 #include "tools/common/mysqld/source_list.h"
 
 bool replica_start(struct run *r, struct server *s);
+bool replica_start_applier(struct run *r, struct server *s);
 bool replica_stop(struct run *r, struct server *s);
 
 /* Finds the address at which the server reaches a node: that of --via, else `usual`. NULL: else the

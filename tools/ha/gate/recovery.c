@@ -11,6 +11,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/client/input.h"
 #include "tools/common/mysqld/appliers.h"
+#include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/rows/log/reader.h"
 
@@ -28,8 +29,6 @@ enum {
     CONNECT_S = 5,
     POLL_US = 50000,
     NAMED_MAX = 120, /* bytes of GTIDs in a message */
-    LOCK_WAIT_TIMEOUT = 1205,
-    DEADLOCK = 1213,
     NO_SUCH_CHANNEL = 3074
 };
 
@@ -283,7 +282,7 @@ static bool recovery_await_end(struct recovery_run *c)
     for (double connected_at = clock_seconds();
          server_look(c->r, s) && !gtid_set_subset(c->r->held, s->has); usleep(POLL_US)) {
         connected_at = s->running ? clock_seconds() : connected_at;
-        if (s->apply_failed && (s->sql_errno == LOCK_WAIT_TIMEOUT || s->sql_errno == DEADLOCK)) {
+        if (channel_has_lost_to_client(s)) {
             run_fail(
                 c->r, ERROR_lock_timeout,
                 "the replay is waiting for a lock; InnoDB may still be rolling back a transaction");

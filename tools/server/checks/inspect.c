@@ -119,10 +119,12 @@ static void ask_waiting_commits(struct question *q)
     }
 }
 
-/* A failover repairs a relay log, and passes errant transactions that ask_errant allows. */
+/* A failover repairs a relay log, ends the clients that hold locks, and passes errant transactions
+ * that ask_errant allows. */
 static bool applier_is_repairable(const struct server *s)
 {
-    return channel_is_unreadable(s) || strict_gtids_have_stopped(s);
+    return channel_is_unreadable(s) || channel_has_lost_to_client(s) ||
+           strict_gtids_have_stopped(s);
 }
 
 static void ask_replication(struct question *q)
