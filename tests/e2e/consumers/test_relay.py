@@ -278,7 +278,9 @@ def test_the_choice_of_the_server_and_the_end_of_its_connections(world):
 
     check_ends(lambda: site.cluster.holdfast("sql", f"ALTER SERVER {third.port} READS FILTERED"))
     assert port_for(node) == heir.port
-    check_ends(lambda: site.topology.switch(heir))
+    with login(node) as session:
+        session.sql("FLUSH TABLES WITH READ LOCK")
+        check_ends(lambda: site.topology.switch(heir, "--kill"))
     wait_for(lambda: port_for(node), source.port)  # the old source
     check_ends(source.kill)
 

@@ -145,8 +145,8 @@ class Topology:
         elif address == self.third.address:
             self.source, self.third = self.third, self.source
 
-    def switch(self, server):
-        result = self.ops("switchover", server, "--wait", "30")
+    def switch(self, server, *options):
+        result = self.ops("switchover", server, "--wait", "30", *options)
         self.update_roles()
         assert self.source is server
         return result

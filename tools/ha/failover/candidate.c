@@ -13,6 +13,7 @@
 #include "protocol/base/word_list.h"
 #include "tools/common/client/status.h"
 #include "tools/common/mysqld/gtid_difference.h"
+#include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/server/checks/promotion.h"
@@ -79,6 +80,9 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             ? "%s cannot become the source: it has the same server_id as the source"
                             : "%s is already the source",
                         s->name);
+    }
+    if (planned && options->kills) { /* a reader's global lock would fail the inspection */
+        read_only_end_relays(r, s);
     }
     if (planned) {
         candidate_await_connection(r, s);
