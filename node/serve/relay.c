@@ -188,6 +188,7 @@ static void ask_for_confirmation(struct relay *r)
 
 static void end_wait(struct relay *r)
 {
+    r->has_waited = true;
     env_timer_start(&r->hold_timer, HOLD_S * ENV_S);
     forward_command(r);
 }
@@ -296,9 +297,12 @@ static void answer_with_position(struct relay *r, const struct gtid_set *held)
 
 /* ---- the steps of a command ---- */
 
+/* COMMIT AND CHAIN begins a transaction without a wait. If that counted, a client that reconnects
+ * could lock a candidate again and again while a failover waits for it. */
 static bool is_in_snapshot(const struct relay *r)
 {
-    return r->phase == RELAY_IDLE && (r->is_locked || r->session->status & STATUS_IN_TRANSACTION);
+    return r->phase == RELAY_IDLE && r->has_waited &&
+           (r->is_locked || r->session->status & STATUS_IN_TRANSACTION);
 }
 
 /* A client reports its failure a moment later, and that report ends the session. */

@@ -48,6 +48,7 @@ struct relay {
     /* The node has answered a statement since the last wait for the server, maybe with a
      * position. */
     bool node_has_answered;
+    bool has_waited; /* for the server, at least once */
     bool last_prepared_is_relayed;
     bool holds_dumps;
     struct env_timer hold_timer;

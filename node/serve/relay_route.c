@@ -178,7 +178,10 @@ static enum relay_route refine_route(enum relay_route route, struct sql_call *he
         /* MariaDB accepts these in a list of assignments, and any statement after SET STATEMENT. */
         bool is_unsafe = has_raw_word(text, n, "PASSWORD") || has_raw_word(text, n, "ROLE") ||
                          has_raw_word(text, n, "STATEMENT");
-        return all && names_binlog(all, false) ? ROUTE_NODE : is_unsafe ? ROUTE_REFUSED : route;
+        return all && names_binlog(all, false)   ? ROUTE_NODE
+               : is_unsafe                       ? ROUTE_REFUSED
+               : has_raw_word(text, n, "SELECT") ? ROUTE_ROWS
+                                                 : route;
     }
     bool is_show = sql_match(head, "SHOW [GLOBAL|SESSION|LOCAL] VARIABLES");
     return is_show && all && names_binlog(all, true) ? ROUTE_NODE : route;

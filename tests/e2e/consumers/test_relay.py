@@ -90,7 +90,7 @@ def test_a_snapshot_has_the_rows_and_the_position_of_one_moment(site):
 @flavours(full=BOTH)
 def test_a_read_waits_until_the_replica_has_what_the_node_has(site):
     with login(site.node) as session, site.third.connect() as blocker:
-        session.sql("SELECT 1 FROM inventory.journal")
+        session.sql("COMMIT AND CHAIN")  # a transaction that begins without a read
         blocker.sql("FLUSH TABLES WITH READ LOCK")
         site.source.sql("INSERT INTO inventory.journal VALUES (-2)")
         read = site.world.background(session.sql, "SELECT * FROM inventory.journal WHERE id = -2")

@@ -31,8 +31,8 @@ static void the_server_answers_for_its_session_and_its_tables(void)
            "SET @mine = 1", "SET max_statement_time = 1", "SHOW VARIABLES", "USE `shop`;");
     ROUTES(ROUTE_SCHEMA, "SHOW FULL TABLES IN `a`", "SHOW CREATE TABLE a", "SHOW TABLE STATUS");
     ROUTES(ROUTE_ROWS, "SELECT server_id, gtid(1) FROM t", "(SELECT 1) UNION (SELECT 2)",
-           "WITH c AS (SELECT deleted FROM t) SELECT * FROM c", "BEGIN", "SELECT 'a\\' FROM t",
-           "START TRANSACTION /*!40100 WITH CONSISTENT SNAPSHOT */",
+           "SET @a = (SELECT b FROM t)", "WITH c AS (SELECT deleted FROM t) SELECT * FROM c",
+           "BEGIN", "SELECT 'a\\' FROM t", "START TRANSACTION /*!40100 WITH CONSISTENT SNAPSHOT */",
            "SET STATEMENT max_statement_time=600 FOR SELECT * FROM t");
     ROUTES(ROUTE_LOCK, "FLUSH TABLES WITH READ LOCK", "flush tables `a`.`b`,c with read lock;",
            "LOCK TABLES t READ");
