@@ -39,8 +39,9 @@ struct lease {
 struct failure {
     uint32_t server_id;
     char user[USER_NAME_SIZE]; /* "": it concerns all accounts */
-    uint64_t at;
-    unsigned broken_off; /* logins since the last successful one; only for all accounts */
+    uint64_t at;               /* 0: the entry only counts logins */
+    unsigned broken_off;       /* logins since the last successful one; only for all accounts */
+    uint64_t broke_off_at;
     char reason[LEASE_REASON_SIZE];
 };
 
@@ -149,7 +150,7 @@ static bool may_risk_login(const struct leases *l, uint32_t server_id, uint64_t 
         return broken_off + running < 2 * BROKEN_OFF_MAX;
     }
     unsigned doublings = broken_off - BROKEN_OFF_MAX < 24 ? broken_off - BROKEN_OFF_MAX : 24;
-    return !running && now - f->at >= (BLOCKING_PAUSE_S * ENV_S) << doublings;
+    return !running && now - f->broke_off_at >= (BLOCKING_PAUSE_S * ENV_S) << doublings;
 }
 
 /* The order in which servers are chosen. */
@@ -163,7 +164,7 @@ static enum rank rank_server(const struct leases *l, const struct record_server 
     uint64_t now = env_now(l->control->loop);
     bool is_source = id == servers_source_id(cluster_state(l->control->cluster));
     const struct failure *f = find_failure(l, id, ""), *own = find_failure(l, id, user);
-    f = !f || (own && own->at > f->at) ? own : f;
+    f = !f || !f->at || (own && own->at > f->at) ? own : f;
     const char *why = why_untrusted(l->control, id), *separator = reasons->len ? "; " : "";
     why = why || is_source ? why : why_behind(l->control, id);
     if (!why && f && (now - f->at < PAUSE_S * ENV_S || !may_risk_login(l, id, now))) {
@@ -172,7 +173,7 @@ static enum rank rank_server(const struct leases *l, const struct record_server 
     }
     if (why || !may_risk_login(l, id, now)) {
         buf_printf(reasons, "%s%s: %s", separator, server->address,
-                   why ? why : "too many logins are under way");
+                   why ? why : "too many logins are under way, or have broken off");
         return RANK_NONE;
     }
     return f && now - f->at < DEMOTION_S * ENV_S ? RANK_FAILED
@@ -263,19 +264,30 @@ static void open_lease(struct leases *l, const struct lease_request *request)
     serve_answer_lease(l->control->serve, request->connection_id, &answer);
 }
 
+static struct failure *get_failure(struct leases *l, uint32_t server_id, const char *user)
+{
+    struct failure *f = find_failure(l, server_id, user);
+    if (!f) {
+        l->failures = mem_grow(l->failures, l->n_failures + 1, sizeof *l->failures);
+        f = &l->failures[l->n_failures++];
+        *f = (struct failure){.server_id = server_id};
+        snprintf(f->user, sizeof f->user, "%s", user);
+    }
+    return f;
+}
+
+/* A login that has broken off pauses only its own account, but the server counts it for all. */
 static void close_lease(struct leases *l, struct lease *lease, const struct lease_request *request)
 {
+    if (request->fault == FAULT_BROKE_OFF) {
+        struct failure *count = get_failure(l, lease->server_id, "");
+        count->broken_off++;
+        count->broke_off_at = env_now(l->control->loop);
+    }
     if (request->fault != FAULT_NONE) {
-        const char *user = request->fault == FAULT_ACCOUNT ? lease->user : "";
-        struct failure *f = find_failure(l, lease->server_id, user);
-        if (!f) {
-            l->failures = mem_grow(l->failures, l->n_failures + 1, sizeof *l->failures);
-            f = &l->failures[l->n_failures++];
-            *f = (struct failure){.server_id = lease->server_id};
-            snprintf(f->user, sizeof f->user, "%s", user);
-        }
+        struct failure *f = get_failure(l, lease->server_id,
+                                        request->fault == FAULT_SERVER ? "" : lease->user);
         f->at = env_now(l->control->loop);
-        f->broken_off += request->fault == FAULT_BROKE_OFF;
         memcpy(f->reason, request->reason, sizeof f->reason);
         env_log(l->control->loop, ENV_WARN, "relay cannot use a server user=%s why=\"%s\"",
                 lease->user, f->reason);

@@ -427,8 +427,8 @@ bool client_login_broke_off(const struct client *c)
 {
     /* access denied, the limits on connections, a blocked or unknown host, an expired password,
      * offline mode, and a locked account */
-    static const uint16_t REFUSALS[] = {1045, 1698, 1040, 1203, 1226, 1129,
-                                        1130, 1862, 3032, 3118, 4151};
+    static const uint16_t REFUSALS[] = {1045, 1698, 1040, 1203, 1226, 1129, 1130,
+                                        1862, 3032, 3118, 3955, 4150, 4151};
     for (size_t i = 0; c->connected && i < sizeof REFUSALS / sizeof *REFUSALS; i++) {
         if (client_server(c)->code == REFUSALS[i]) {
             return false;
