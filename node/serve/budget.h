@@ -21,7 +21,7 @@ enum {
     BUDGET_EACH = 48 << 20,  /* bytes for the sessions of one account */
     BUDGET_SMALL = 64 << 10, /* bytes that a session always gets */
     /* number of counters; accounts whose names have the same hash share one */
-    BUDGET_ACCOUNTS = 256
+    BUDGET_ACCOUNTS = 4096
 };
 
 struct budget {
