@@ -249,6 +249,7 @@ def test_gh_ost_migrates_under_load_and_obeys_the_throttle(world, topology):
     desk.run(line)
     migrated.set()
     writers[0].result()
+    writers[1].stop()
     assert has_column(source, "remark")
     assert [row[0] for row in source.sql("SELECT id FROM shop.orders WHERE id >= 3000 ORDER BY id")] == inserted
 

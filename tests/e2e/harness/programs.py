@@ -107,8 +107,10 @@ def need_maven(name, *artifacts):
 def need_go_package(package):
     """Installs the program PATH@VERSION, or skips the test. Returns its directory."""
     need_program("go", "version")
-    return install_once(package.partition("@")[0].rpartition("/")[2], package,
-                        lambda home: ["env", f"GOBIN={home}", "go", "install", package])
+    path = package.partition("@")[0]
+    # "go install" would also need the list of all versions, which some proxies do not serve.
+    return install_once(path.rpartition("/")[2], package, lambda home: [
+        "sh", "-ec", f"rm -f go.mod; go mod init program; go get {package}; go build {path}"])
 
 
 def need_go_program(source, module):
