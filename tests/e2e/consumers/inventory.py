@@ -83,11 +83,11 @@ class Inventory:
     def fail_over(self):
         """The source dies with transactions in its binlog that no node has."""
         topology, old = self.topology, self.topology.source
-        cable, before, doomed = topology.cables[old], old.binlogs()[-1], next(self.ids)
+        cable, doomed, leader = topology.cables[old], next(self.ids), topology.cluster.leader()
         cable.cut()
-        size = before.stat().st_size
         self.world.background(old.sql, f"INSERT INTO inventory.journal VALUES ({doomed})")
-        wait_until(lambda: before.stat().st_size > size and old.semi_sync()["wait_sessions"])
+        wait_until(lambda: old.binlogs()[-1].stat().st_size > leader.binlogs()[-1].stat().st_size and
+                   old.semi_sync()["wait_sessions"])
         self.before_kill()
         old.kill()
         cable.disconnect()
