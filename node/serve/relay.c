@@ -27,7 +27,8 @@
 enum {
     OUTPUT_MAX = 256 << 10, /* bytes that may wait for the client */
     HOLD_S = 2,             /* seconds after the wait for which a read may still hold back dumps */
-    ALONE_S = 5,            /* seconds after which a ping ends a session that has no server */
+    START_S = 10, /* seconds for which a session counts as starting: see relay_lose_server */
+    ALONE_S = 5,  /* seconds after which a ping ends a session that has no server */
     ER_UNSUPPORTED_PS = 1295,
     /* The node's prepared statements get the ids above this one. Those of a server stay below. */
     FIRST_ID_OF_NODE = 0x7fffffff
@@ -58,7 +59,8 @@ static void hold_timer_fired(struct env_timer *timer)
 struct relay *relay_new(struct session *s, uint8_t charset, const char *db)
 {
     struct relay *r = MEM_NEW(struct relay, .session = s, .charset = charset,
-                              .node_has_answered = true, .command.max = SQL_TEXT_MAX);
+                              .began_at = env_now(s->env), .node_has_answered = true,
+                              .command.max = SQL_TEXT_MAX);
     snprintf(r->db, sizeof r->db, "%s", db);
     env_timer_open(s->env, &r->hold_timer, hold_timer_fired);
     s->prepared_id = FIRST_ID_OF_NODE;
@@ -334,6 +336,26 @@ void relay_continue(struct relay *r)
     }
 }
 
+/* Debezium never retries the start of its task, in which it only asks for variables. So a session
+ * that is starting goes on without a server, as if it had begun a moment later. */
+void relay_lose_server(struct relay *r, const char *reason)
+{
+    struct session *s = r->session;
+    bool is_starting = !r->has_waited && env_now(s->env) - r->began_at < START_S * ENV_S;
+    bool node_can_answer = r->phase == RELAY_IDLE || (r->phase == RELAY_FORWARDING &&
+                                                      r->route == ROUTE_SESSION && !r->has_output);
+    if (!is_starting || !node_can_answer || session_is_over(s)) {
+        relay_fail(r, "%s", reason);
+        return;
+    }
+    relay_link_close(r, FAULT_NONE, reason);
+    s->sql.autocommit_off = !(s->status & STATUS_AUTOCOMMIT);
+    s->status = STATUS_AUTOCOMMIT;
+    if (s->state == SESSION_RELAYING) {
+        relay_continue(r);
+    }
+}
+
 void relay_answered(struct relay *r, const struct lease_answer *answer)
 {
     switch (answer->kind) {
@@ -351,7 +373,7 @@ void relay_answered(struct relay *r, const struct lease_answer *answer)
     case LEASE_REVOKED:
         /* Before RELAY_IDLE it may concern the lease of an earlier attempt. */
         if (r->phase >= RELAY_IDLE && r->phase <= RELAY_FORWARDING) {
-            relay_fail(r, "%s", answer->reason);
+            relay_lose_server(r, answer->reason);
         }
         break;
     }

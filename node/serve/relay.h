@@ -4,7 +4,7 @@
  * A session has a relay if its account has that option. The relay opens one connection at the first
  * statement that is for a server (relay_route.h), and logs in with the client's own name and
  * password. Commands and responses are copied unchanged. If that connection ends, so does the
- * session.
+ * session, at the latest at its next read.
  *
  * Rows and positions have to fit, although the server may be behind the node. Two rules ensure it:
  * - Before a read outside a transaction or a lock, the relay waits until the server has applied

@@ -38,7 +38,7 @@ struct relay {
     unsigned attempts;              /* servers that were tried */
     bool is_awaited;                /* relay_free has returned false */
     char reason[LEASE_REASON_SIZE]; /* why it is RELAY_ALONE */
-    uint64_t alone_since;
+    uint64_t began_at, alone_since;
 
     struct buf command; /* the client's command that is being run */
     enum relay_route route;
@@ -73,6 +73,8 @@ struct relay_address relay_address(const struct relay *relay);
 
 /* Takes the next step for relay->command. The phase is RELAY_UNUSED, RELAY_IDLE or RELAY_ALONE. */
 void relay_continue(struct relay *relay);
+/* The connection has failed, or its lease is revoked. */
+void relay_lose_server(struct relay *relay, const char *reason);
 void relay_hold_dumps(struct relay *relay, bool holds);
 void relay_forwarded(void *relay, const uint8_t *bytes, size_t n);
 void relay_command_sent(void *relay);

@@ -260,8 +260,8 @@ static void link_failed(void *owner, uint16_t code, const char *why)
         try_other_server(r, is_unreachable ? FAULT_SERVER : FAULT_ACCOUNT, "%s", why);
     } else {
         LOCAL_STR(reason) = mem_printf("%s: %s", relay_address(r).text, why);
+        relay_lose_server(r, reason);
         relay_link_close(r, FAULT_NONE, reason);
-        relay_fail(r, "%s", reason);
     }
 }
 

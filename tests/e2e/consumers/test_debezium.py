@@ -41,12 +41,7 @@ class Debezium(Consumer):
     def start(self, at, more=""):
         config = self.world.file(f"{self.name}.properties", guide_properties(at, self.is_mariadb) +
                                  self.ENGINE.format(name=self.name) + more)
-        log = self.world.dir / f"{self.name}.log"
-        seen = log.stat().st_size if log.exists() else 0
-        self.launch(*java(self.jars, E2E / "consumers/programs/Debezium.java", config))
-        # Debezium gives up if it loses a connection before this, so a source change has to wait.
-        wait_until(lambda: not self.process.running or b"POLLING_TASKS" in log.read_bytes()[seen:], 120)
-        return self
+        return self.launch(*java(self.jars, E2E / "consumers/programs/Debezium.java", config))
 
     def offsets(self):
         return (self.world.dir / f"{self.name}.offsets").read_bytes()

@@ -271,7 +271,8 @@ def test_the_choice_of_the_server_and_the_end_of_its_connections(world):
 
     def check_ends(event):
         with login(node) as session:
-            server = {server.port: server for server in site.topology.servers}[session.value("SELECT @@port")]
+            server = {server.port: server for server in site.topology.servers}[
+                session.value("SELECT @@port FROM inventory.customers LIMIT 1")]
             event()
             wait_until(lambda: not server.process.running or not sessions_on(server), 20)
             assert error_of(session, "SELECT 1")[0] in (RELAY_FAILED, 2006, 2013)
@@ -288,6 +289,16 @@ def test_the_choice_of_the_server_and_the_end_of_its_connections(world):
     with login(node) as session:
         session.sql("SET autocommit = 0")
         assert session.sql("SHOW MASTER STATUS") and session.value("SELECT @@time_zone")
+
+
+@flavours(full=BOTH)
+def test_a_session_that_is_starting_outlives_its_server_until_its_first_read(site):
+    with login(site.node) as session:
+        session.sql("SET autocommit = 0")
+        site.third.sql(f"KILL {session.value('SELECT CONNECTION_ID()')}")
+        wait_for(lambda: sessions_on(site.third), 0)
+        assert session.value("SELECT @@autocommit") == 0 and session.sql("SHOW MASTER STATUS")
+        assert error_of(session, "SELECT * FROM inventory.customers")[0] == RELAY_FAILED
 
 
 @flavours(full=BOTH)
