@@ -337,7 +337,7 @@ void relay_continue(struct relay *r)
 }
 
 /* Debezium never retries the start of its task, in which it only asks for variables. So a session
- * that is starting goes on without a server, as if it had begun a moment later. */
+ * that is starting continues without a server, as if it had begun a moment later. */
 void relay_lose_server(struct relay *r, const char *reason)
 {
     struct session *s = r->session;
