@@ -26,6 +26,7 @@
 #include "node/monitor/source_variables.h"
 #include "node/serve/serve.h"
 #include "node/services.h"
+#include "node/source/login_policy.h"
 #include "node/source/schema_query.h"
 #include "node/source/source.h"
 #include "node/sql/view.h"
@@ -54,7 +55,7 @@ struct daemon {
     struct identity identity;
     char serves_at[MEMBER_ADDRESS_SIZE];
     struct certificate certificate;
-    struct buf secret;
+    struct member_keys members;
     struct pem_request *reloading;
     struct cluster *cluster;
     struct source *source;
@@ -73,7 +74,7 @@ struct daemon {
     uint64_t transfer_until;
     /* fires ADMIT_AFTER_S after the start, and admits clients from the network */
     struct env_timer admit_timer;
-    bool view_stale, settings_changed;
+    bool view_stale, settings_changed, credential_changed;
     bool leading;
     bool source_is_unrecovered; /* as the link was last told */
     bool gtids_off;             /* the value of view.gtids_off that the workers were last sent */
@@ -161,6 +162,11 @@ static void apply_changes(struct env_msg *msg)
         }
     }
     bool source_is_unrecovered = servers_source_is_unrecovered(cluster_state(d->cluster));
+    if (d->credential_changed) {
+        d->credential_changed = false;
+        source_credential_changed(d->source);
+        monitor_settings_changed(d->monitor);
+    }
     if (d->settings_changed || source_is_unrecovered != d->source_is_unrecovered) {
         d->source_is_unrecovered = source_is_unrecovered;
         d->settings_changed = false;
@@ -249,6 +255,9 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
     }
     forward_applied(d->control.forward);
     sql_wait_applied(&d->control);
+    d->credential_changed |= effect->new_credential &&
+                             login_policy_is_source(cluster_state(d->cluster),
+                                                    effect->new_credential->address);
     switch (effect->head.kind) {
     case ENTRY_USER:
     case ENTRY_RECORD:
@@ -414,7 +423,38 @@ static const struct cluster_handler cluster_handler = {.leading = cluster_is_lea
                                                        .contact = cluster_has_contact,
                                                        .watch = cluster_has_watch};
 
-/* ---- the certificate for clients ---- */
+/* ---- certificates and the secret ---- */
+
+static void describe_keys(struct daemon *d)
+{
+    const struct secret_file *file = &d->members.file;
+    d->control.tls = d->certificate.tls;
+    d->control.next_certificate = d->certificate.next ? d->certificate.next : "";
+    d->control.certificate_expires = tls_ctx_expires(d->certificate.tls);
+    d->control.member_certificate_expires = tls_ctx_expires(d->members.tls.server);
+    d->control.secret = (struct span){d->members.text.data, d->members.text.len};
+    d->control.next_secret = file->other_is_previous ? (struct span){NULL, 0} : file->other;
+}
+
+/* The caller gets the old keys in exchange, and frees them. */
+static void use_keys(struct control *control, struct node_keys *keys)
+{
+    struct daemon *d = CONTAINER_OF(control, struct daemon, control);
+    if (keys->members.is_read) {
+        struct member_keys old = d->members;
+        d->members = keys->members;
+        keys->members = old;
+        explicit_bzero(&old, sizeof old);
+        cluster_use_keys(d->cluster, &d->members.tls, &d->members.seal_key, keys->reconnects);
+    }
+    if (keys->certificate.tls) {
+        struct certificate old = d->certificate;
+        d->certificate = keys->certificate;
+        keys->certificate = old;
+    }
+    describe_keys(d);
+    renew_view_later(d);
+}
 
 static void certificate_was_read(void *arg, int code, const char *why,
                                  const struct tls_files *files)
@@ -430,8 +470,7 @@ static void certificate_was_read(void *arg, int code, const char *why,
     }
     tls_ctx_free(d->certificate.tls);
     d->certificate.tls = tls;
-    d->control.tls = tls;
-    d->control.certificate_expires = tls_ctx_expires(d->certificate.tls);
+    describe_keys(d);
     env_log(d->loop, ENV_INFO, "tls: reloaded the certificate for clients; new connections use it");
     renew_view_later(d);
 }
@@ -510,8 +549,9 @@ static int open_parts(struct daemon *d, struct errmsg *em)
         rv = certificate_open(d->loop, config, &d->certificate, em);
     }
     options.incarnation = d->identity.incarnation;
-    rv = rv ? rv
-            : member_tls_open(d->loop, config, &options.tls, &options.seal_key, &d->secret, em);
+    rv = rv ? rv : member_tls_open(d->loop, config, &d->members, em);
+    options.tls = d->members.tls;
+    options.seal_key = d->members.seal_key;
     if (!rv && !options.seal_key.id && !config->tls_off) {
         env_log(
             d->loop, ENV_WARN,
@@ -519,29 +559,27 @@ static int open_parts(struct daemon *d, struct errmsg *em)
             config->data_dir);
     }
     rv = rv ? rv : cluster_open(&options, &cluster_handler, d, &d->cluster, em);
-    uint64_t member_certificate_expires = tls_ctx_expires(options.tls.server);
-    tls_ctx_free(options.tls.server); /* the cluster has its own references */
-    tls_ctx_free(options.tls.client);
     explicit_bzero(&options.seal_key, sizeof options.seal_key);
     if (rv) {
         return rv;
     }
     d->source = source_new(d->loop, d->cluster);
     d->monitor = monitor_new(d->loop, d->cluster, d->source, &own);
-    d->control = (struct control){.loop = d->loop,
-                                  .config = config,
-                                  .cluster = d->cluster,
-                                  .source = d->source,
-                                  .monitor = d->monitor,
-                                  .address = own,
-                                  .secret = {d->secret.data, d->secret.len},
-                                  .tables = source_tables_new(d->loop, d->cluster),
-                                  .started_wall = env_wall(d->loop),
-                                  .server_uuid = d->identity.server_uuid,
-                                  .server_id = d->identity.server_id,
-                                  .tls = d->certificate.tls,
-                                  .certificate_expires = tls_ctx_expires(d->certificate.tls),
-                                  .member_certificate_expires = member_certificate_expires};
+    d->control = (struct control){
+        .loop = d->loop,
+        .config = config,
+        .cluster = d->cluster,
+        .source = d->source,
+        .monitor = d->monitor,
+        .address = own,
+        .certificate_readers.max = RUN_TEXT_MAX,
+        .use_keys = use_keys,
+        .tables = source_tables_new(d->loop, d->cluster),
+        .started_wall = env_wall(d->loop),
+        .server_uuid = d->identity.server_uuid,
+        .server_id = d->identity.server_id,
+    };
+    describe_keys(d);
     d->control.failover = failover_new(&d->control);
     failover_resume_release(d->control.failover, config->data_dir, released);
     d->control.lag = lag_new(d->loop, d->cluster);
@@ -561,8 +599,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
 int daemon_start(struct env *env, const struct config *config, struct daemon **out,
                  struct errmsg *em)
 {
-    struct daemon *d = *out = MEM_NEW(struct daemon, .loop = env, .config = config,
-                                      .secret = {.max = MEMBER_SECRET_MAX, .secret = true});
+    struct daemon *d = *out = MEM_NEW(struct daemon, .loop = env, .config = config);
     int rv = open_parts(d, em);
     if (!rv) {
         env_log(env, ENV_INFO, "node: started id=%llu data_dir=%s", (unsigned long long)config->id,
@@ -630,7 +667,8 @@ static void cluster_closed(void *arg)
     services_free(&d->control);
     pem_end(d->reloading);
     certificate_close(&d->certificate);
-    buf_wipe(&d->secret);
+    member_keys_free(&d->members);
+    buf_free(&d->control.certificate_readers);
     mem_free(d);
     stopped(stopped_arg);
 }

@@ -90,6 +90,7 @@ void services_close(struct control *control)
     sql_wait_stop(control);
     judge_stop(control);
     sql_stop_trial_logins(control);
+    keys_stop(control);
     control_close_changes(control);
     forward_close(control->forward);
 }

@@ -662,3 +662,11 @@ uint64_t cluster_leader(const struct cluster *c)
     uint64_t id = rio_has_lost_leader(c->rio) ? 0 : core_leader(c->core);
     return id ? id : cluster_reported_leader(c);
 }
+
+void cluster_use_keys(struct cluster *c, const struct peers_tls *tls, const struct seal_key *key,
+                      bool reconnects)
+{
+    c->seal_key = *key;
+    peers_use_tls(c->peers, tls, reconnects);
+    cluster_join_use_tls(c, tls->client);
+}

@@ -360,6 +360,9 @@ struct cluster_times cluster_times(const struct cluster *cluster);
 
 const struct state *cluster_state(const struct cluster *cluster);
 const struct seal_key *cluster_seal_key(const struct cluster *cluster);
+/* Replaces what cluster_open was given; see peers_use_tls. */
+void cluster_use_keys(struct cluster *cluster, const struct peers_tls *tls,
+                      const struct seal_key *key, bool reconnects);
 struct store *cluster_store(const struct cluster *cluster);
 
 /* Takes the entry (raft/state/entry.h); `entry` is empty afterwards. done(arg, status) is never

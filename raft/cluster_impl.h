@@ -175,6 +175,7 @@ void cluster_address_heard(struct cluster *c, const struct formation_member *kno
 /* Notes the nodes to ask if this one has to join an existing cluster: the addresses in `join`, or
  * the other nodes in initial_cluster. */
 void cluster_join_open(struct cluster *c, const struct cluster_options *o);
+void cluster_join_use_tls(struct cluster *c, struct tls_ctx *tls);
 void cluster_join_begin(struct cluster *c); /* begins to send requests to join the cluster */
 /* The cluster exists already, so this empty node asks to join it, and does not form a new one.
  * `address` is one more member that it can ask; "": none. */

@@ -20,13 +20,18 @@ void passwords_put_source(const struct control *control, struct source_settings 
                           struct buf *entry);
 void passwords_put_users(const struct control *control, struct entry_user *users, size_t n,
                          struct buf *entry);
-void passwords_put_failover_account(const struct control *control,
-                                    const struct record_failover_account *account,
-                                    struct buf *entry);
+void passwords_put_record(const struct control *control, struct record *record, struct buf *entry);
 
-/* Called on the leader when the state has changed. Encrypts passwords that are readable in it
- * because there was no secret when they were set. */
+/* How many stored passwords and keys are not encrypted with the current secret, although this node
+ * can read them? */
+size_t passwords_count_old(const struct control *control);
+/* Called on the leader when the state or the secret has changed. Encrypts those with it. */
 void passwords_seal_old(struct control *control);
+
+/* ---- sql_keys.c ---- */
+
+/* Called when the node closes: waits for a step of a rotation that is being taken. */
+void keys_stop(struct control *control);
 
 /* ---- trial_login.c ---- */
 
@@ -36,6 +41,13 @@ void sql_try_login(struct sql_call *call, const struct source_settings *settings
                    const struct env_addr *addr, control_build *build, const void *what, size_t n);
 /* Logs in to a server with the cluster's account, and replies whether that has worked. */
 void sql_try_login_at(struct sql_call *call, const struct env_addr *addr);
+/* `why` NULL: the login has worked. `code` is the server's error number, if it has sent one. */
+typedef void login_ended(struct sql_request *request, const void *what, uint16_t code,
+                         const char *why);
+/* Logs in to a server, and passes the result and a copy of `what` to ended(), which replies. */
+void sql_report_login_at(struct sql_call *call, const struct source_settings *settings,
+                         const struct env_addr *addr, login_ended *ended, const void *what,
+                         size_t n);
 /* Logs in to a server, and replies whether a session there holds this lock of GET_LOCK. `addr`
  * NULL: the source. */
 void sql_find_lock(struct sql_call *call, const struct source_settings *settings,

@@ -5,8 +5,10 @@
 #include "node/accounts/accounts.h"
 
 struct accounts {
-    bool sealing;       /* passwords.c: old passwords are being encrypted */
-    unsigned redeeming; /* redeem_token.c: holders of tokens that wait for an answer */
+    bool sealing;               /* passwords.c: old passwords are being encrypted */
+    unsigned redeeming;         /* redeem_token.c: holders of tokens that wait for an answer */
+    struct key_work *key_work;  /* sql_keys.c: the step that is being taken, */
+    char key_error[ERRMSG_MAX]; /* and why the last one has failed */
     struct trial_login *trial_logins; /* trial_login.c: those that are under way */
 };
 

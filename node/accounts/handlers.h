@@ -4,10 +4,20 @@
 
 #include "node/admin/handler.h"
 
+/* sql_credentials.c */
+void sql_show_credentials(struct sql_call *call);
+void sql_show_credential_hashes(struct sql_call *call);
+void sql_alter_credential(struct sql_call *call);
+void sql_check_credential(struct sql_call *call);
+
 /* sql_failover_account.c */
 void sql_alter_failover_account(struct sql_call *call);
 void sql_drop_failover_account(struct sql_call *call);
 void sql_check_failover_account(struct sql_call *call);
+
+/* sql_keys.c */
+void sql_show_keys(struct sql_call *call);
+void sql_alter_keys(struct sql_call *call);
 
 /* sql_login_policy.c */
 void sql_show_login_policy(struct sql_call *call);
@@ -15,6 +25,9 @@ void sql_report_login(struct sql_call *call);
 void sql_trust_server(struct sql_call *call);
 
 /* sql_show_users.c */
+/* Appends " IDENTIFIED ..." with a hash of the password, as a server shows it. */
+void users_put_password_hash(struct buf *b, const struct account_secret *s,
+                             enum auth_plugin preferred, bool mariadb);
 void sql_show_users(struct sql_call *call);
 void sql_show_grants(struct sql_call *call);
 void sql_show_create_user(struct sql_call *call);

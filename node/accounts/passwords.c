@@ -16,27 +16,71 @@
  *
  * Failure modes: without a secret_file all of this is readable in the data directory, and the node
  * logs a warning at startup. If a secret_file is configured later, the leader encrypts the
- * passwords that are still readable. If the secret is changed, all passwords must be set again, and
- * alarms say so. Before that, the source is not followed, and an account is open only to clients
- * that send the password itself. */
+ * passwords that are still readable, and during a rotation those that have the previous secret. If
+ * the file is simply replaced, all passwords must be set again, and alarms say so. Before that, the
+ * source is not followed, and an account is open only to clients that send the password itself. */
 #include "node/accounts/accounts_impl.h"
 #include "node/admin/control.h"
 
 #include "protocol/base/mem.h"
-#include "raft/state/servers.h"
+#include "raft/core/message.h"
+#include "raft/state/source_change.h"
 
 #include <string.h>
 
 enum { AT_ONCE = 100 /* maximum number of accounts in one log entry */ };
 
-void passwords_put_source(const struct control *control, struct source_settings *s,
-                          struct buf *entry)
+/* A stored text that is to be encrypted. */
+struct sealed_text {
+    struct seal *seal;
+    void *text;
+    size_t n;
+};
+
+#define SEALED(seal, array) ((struct sealed_text){seal, array, sizeof array})
+
+/* Nothing is gained by encrypting an empty password, and others must see that it is empty. */
+static bool text_is_old(struct sealed_text t, const struct seal_key *key)
+{
+    const uint8_t *bytes = t.text;
+    bool is_empty = !t.seal->key && !bytes[0] && !memcmp(bytes, bytes + 1, t.n - 1);
+    return key->id && t.seal->key != key->id && seal_can_open(t.seal, key) && !is_empty;
+}
+
+static void text_seal(const struct control *control, struct sealed_text t)
 {
     const struct seal_key *key = cluster_seal_key(control->cluster);
     uint8_t nonce[SEAL_NONCE];
-    if (key->id) {
+    if (text_is_old(t, key)) {
+        (void)seal_open(t.seal, key, t.text, t.n); /* a damaged text stays useless */
         env_random(control->loop, nonce, sizeof nonce);
-        source_password_seal(s, key, nonce);
+        seal_close(t.seal, key, nonce, t.text, t.n);
+    }
+}
+
+/* Returns the number of texts that this kind of record has. */
+static size_t record_texts(struct record *r, struct sealed_text texts[OWN_ACCOUNTS])
+{
+    switch (r->kind) {
+    case RECORD_FAILOVER_ACCOUNT:
+        texts[0] = SEALED(&r->failover_account.seal, r->failover_account.password);
+        return 1;
+    case RECORD_TOKEN: texts[0] = SEALED(&r->token.seal, r->token.key); return 1;
+    case RECORD_LOCK_KEY: texts[0] = SEALED(&r->lock_key.seal, r->lock_key.key); return 1;
+    case RECORD_CREDENTIAL:
+        for (size_t i = 0; i < OWN_ACCOUNTS; i++) {
+            texts[i] = SEALED(&r->credential.logins[i].seal, r->credential.logins[i].password);
+        }
+        return OWN_ACCOUNTS;
+    default: return 0;
+    }
+}
+
+void passwords_put_source(const struct control *control, struct source_settings *s,
+                          struct buf *entry)
+{
+    if (s->seal.key || s->password[0]) {
+        text_seal(control, SEALED(&s->seal, s->password));
     }
     entry_put_source(entry, s);
 }
@@ -47,66 +91,114 @@ void passwords_put_users(const struct control *control, struct entry_user *users
     const struct seal_key *key = cluster_seal_key(control->cluster);
     uint8_t nonce[SEAL_NONCE];
     for (size_t i = 0; i < n && key->id; i++) {
+        struct user_account *a = &users[i].account;
+        if (key->other_id && a->secret.seal.key == key->other_id) {
+            account_secret_open(&a->secret, key);
+        }
         env_random(control->loop, nonce, sizeof nonce);
-        account_secret_seal(&users[i].account.secret, key, nonce);
-        struct account_relay *relay = &users[i].account.relay;
-        if (relay->is_on && !relay->seal.key) {
-            env_random(control->loop, nonce, sizeof nonce);
-            seal_close(&relay->seal, key, nonce, relay->password, sizeof relay->password);
+        account_secret_seal(&a->secret, key, nonce);
+        if (a->relay.is_on) {
+            text_seal(control, SEALED(&a->relay.seal, a->relay.password));
         }
     }
     entry_put_users(entry, users, n);
 }
 
-void passwords_put_failover_account(const struct control *control,
-                                    const struct record_failover_account *account,
-                                    struct buf *entry)
+void passwords_put_record(const struct control *control, struct record *record, struct buf *entry)
 {
-    const struct seal_key *key = cluster_seal_key(control->cluster);
-    struct record record = {.kind = RECORD_FAILOVER_ACCOUNT, .failover_account = *account};
-    struct record_failover_account *a = &record.failover_account;
-    uint8_t nonce[SEAL_NONCE];
-    if (key->id) {
-        env_random(control->loop, nonce, sizeof nonce);
-        seal_close(&a->seal, key, nonce, a->password, sizeof a->password);
+    struct sealed_text texts[OWN_ACCOUNTS];
+    for (size_t i = 0, n = record_texts(record, texts); i < n; i++) {
+        text_seal(control, texts[i]);
     }
-    entry_put_record(entry, &record);
-    explicit_bzero(a, sizeof *a);
+    entry_put_record(entry, record);
 }
 
-/* ---- passwords that were set before there was a secret ---- */
+/* ---- passwords that do not have the current secret ---- */
 
-static bool is_secret_readable(const struct user_account *account)
+static bool account_is_old(struct user_account *a, const struct seal_key *key)
 {
-    const struct account_secret *s = &account->secret;
-    return (!s->seal.key && !s->cold && !s->empty) ||
-           (account->relay.is_on && !account->relay.seal.key);
+    const struct account_secret *s = &a->secret;
+    return (s->seal.key ? s->seal.key == key->other_id : key->id && !s->cold && !s->empty) ||
+           (a->relay.is_on && text_is_old(SEALED(&a->relay.seal, a->relay.password), key));
 }
 
-static bool is_failover_password_readable(const struct state *state)
+static bool record_is_old(struct record *record, const struct seal_key *key)
 {
-    return servers_account(state) && !servers_account(state)->seal.key;
+    struct sealed_text texts[OWN_ACCOUNTS];
+    bool is_old = false;
+    for (size_t i = 0, n = record_texts(record, texts); i < n; i++) {
+        is_old |= text_is_old(texts[i], key);
+    }
+    return is_old;
 }
 
+static bool source_is_old(struct source_settings source, const struct seal_key *key)
+{
+    return (source.seal.key || source.password[0]) &&
+           text_is_old(SEALED(&source.seal, source.password), key);
+}
+
+static bool lock_key_is_missing(const struct control *control)
+{
+    return cluster_seal_key(control->cluster)->other_id &&
+           cluster_level(control->cluster) > LEVEL_PREVIOUS &&
+           !records_count(&cluster_state(control->cluster)->records, RECORD_LOCK_KEY);
+}
+
+size_t passwords_count_old(const struct control *control)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct seal_key *key = cluster_seal_key(control->cluster);
+    size_t n = (size_t)source_is_old(state->source, key) + lock_key_is_missing(control);
+    for (size_t i = 0; i < state->n_users; i++) {
+        n += account_is_old(&state->users[i], key);
+    }
+    for (size_t i = 0; i < state->records.n; i++) {
+        n += record_is_old(&state->records.all[i], key);
+    }
+    return n;
+}
+
+static void put_old_record(const struct control *control, struct buf *entry)
+{
+    const struct records *records = &cluster_state(control->cluster)->records;
+    const struct seal_key *key = cluster_seal_key(control->cluster);
+    struct record record = {.kind = RECORD_LOCK_KEY};
+    if (lock_key_is_missing(control)) {
+        memcpy(record.lock_key.key, seal_key_before_rotation(key).bytes, SEAL_KEY);
+        passwords_put_record(control, &record, entry);
+    }
+    for (size_t i = 0; i < records->n && !entry->len; i++) {
+        if (record_is_old(&records->all[i], key)) {
+            record = records->all[i];
+            passwords_put_record(control, &record, entry);
+        }
+    }
+    explicit_bzero(&record, sizeof record);
+}
+
+/* A source change owns the source's settings, so those come last. */
 static bool build_sealed(struct control *control, const void *what, struct reply *reply,
                          struct buf *entry)
 {
     const struct state *state = cluster_state(control->cluster);
+    const struct seal_key *key = cluster_seal_key(control->cluster);
     struct source_settings source = state->source;
     struct entry_user *users = mem_array(AT_ONCE, sizeof *users);
     size_t n = 0;
     (void)what;
     for (size_t i = 0; i < state->n_users && n < AT_ONCE; i++) {
-        if (is_secret_readable(&state->users[i])) {
+        if (account_is_old(&state->users[i], key)) {
             users[n++].account = state->users[i];
         }
     }
     if (n) {
         passwords_put_users(control, users, n, entry);
-    } else if (source.password[0] && !source.seal.key) {
+    } else {
+        put_old_record(control, entry);
+    }
+    if (!entry->len && source_is_old(source, key) && !source_change_unfinished(state)) {
         passwords_put_source(control, &source, entry);
-    } else if (is_failover_password_readable(state)) {
-        passwords_put_failover_account(control, servers_account(state), entry);
     }
     explicit_bzero(&source, sizeof source);
     explicit_bzero(users, AT_ONCE * sizeof *users);
@@ -126,14 +218,7 @@ static void seal_done(struct sql_request *request)
 
 void passwords_seal_old(struct control *control)
 {
-    const struct state *state = cluster_state(control->cluster);
-    bool readable = (state->source.password[0] && !state->source.seal.key) ||
-                    is_failover_password_readable(state);
-    for (size_t i = 0; i < state->n_users && !readable; i++) {
-        readable = is_secret_readable(&state->users[i]);
-    }
-    if (!readable || !cluster_seal_key(control->cluster)->id || control->accounts->sealing ||
-        control->closing) {
+    if (control->accounts->sealing || control->closing || !passwords_count_old(control)) {
         return;
     }
     struct sql_request *request = mem_new(sizeof *request);

@@ -21,6 +21,7 @@
 #include "protocol/admin/errors.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "raft/state/credentials.h"
 #include "raft/state/servers.h"
 
 #include <openssl/sha.h>
@@ -92,8 +93,14 @@ static void redeem_describe_for_host(const struct control *control, const char *
     nodes_own_address(control, answer->client_address);
     answer->has_gate_account = tokens_account_exists(control, user.name);
     answer->is_used_up = !t || t->used >= t->uses;
+    const struct state *state = cluster_state(control->cluster);
+    const struct record_credential *c =
+        credentials_find(state, servers_get(state, request->server_id).address);
+    bool is_own = c && own_account_meant_by(state->source.user) == OWN_REPLICATION;
     snprintf(answer->source_user, sizeof answer->source_user, "%s",
-             answer->is_used_up ? "" : cluster_state(control->cluster)->source.user);
+             answer->is_used_up ? ""
+             : is_own           ? c->logins[OWN_REPLICATION].user
+                                : state->source.user);
 }
 
 /* All statements have succeeded. */

@@ -28,7 +28,9 @@ static bool build_account(struct control *control, const void *what, struct repl
             reply, ERROR_failover_account_needed,
             "the source's gate does not work without this account; first run on the source's machine: holdfast gate uninstall");
     }
-    passwords_put_failover_account(control, account, entry);
+    struct record record = {.kind = RECORD_FAILOVER_ACCOUNT, .failover_account = *account};
+    passwords_put_record(control, &record, entry);
+    explicit_bzero(&record, sizeof record);
     return true;
 }
 
@@ -70,7 +72,7 @@ void sql_check_failover_account(struct sql_call *call)
         sql_fail(call, ERROR_no_failover_account, "the cluster has no failover account");
         return;
     }
-    if (account->seal.key && account->seal.key != cluster_seal_key(call->control->cluster)->id) {
+    if (!seal_can_open(&account->seal, cluster_seal_key(call->control->cluster))) {
         sql_fail(call, ERROR_password_unreadable, SERVERS_PASSWORD_IS_LOST, account->user);
         return;
     }

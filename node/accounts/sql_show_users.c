@@ -159,8 +159,8 @@ static void put_hex(struct buf *b, const void *bytes, size_t n)
 }
 
 /* Shows the hash of the preferred plugin. If there is none, shows that of the other plugin. */
-static void put_password_hash(struct buf *b, const struct account_secret *s,
-                              enum auth_plugin preferred, bool mariadb)
+void users_put_password_hash(struct buf *b, const struct account_secret *s,
+                             enum auth_plugin preferred, bool mariadb)
 {
     bool has_native = !s->cold && !s->sha2_only, has_sha2 = s->stored.thousands > 0;
     bool native = preferred == AUTH_NATIVE ? has_native || !has_sha2 : !has_sha2;
@@ -216,8 +216,8 @@ void sql_show_create_user(struct sql_call *call)
     LOCAL_BUF(text, TEXT_MAX);
     buf_str(&text, "CREATE USER ");
     put_account_name(&text, &who);
-    put_password_hash(&text, &secret, a->plugin == AUTH_OTHER ? default_plugin(state) : a->plugin,
-                      mariadb);
+    users_put_password_hash(&text, &secret,
+                            a->plugin == AUTH_OTHER ? default_plugin(state) : a->plugin, mariadb);
     if (mariadb) {
         buf_str(&text, a->require_tls ? " REQUIRE SSL" : "");
         buf_str(&text, a->locked ? " ACCOUNT LOCK" : "");

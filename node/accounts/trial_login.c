@@ -28,6 +28,7 @@ struct trial_login {
     struct sql_request *request;
     struct client *client;
     control_build *build; /* makes the change after a successful login; NULL: only test the login */
+    login_ended *ended;   /* gets the result instead, unless it is NULL */
     void *what;
     size_t n;
     char address[320]; /* for messages */
@@ -45,7 +46,9 @@ static void trial_free(struct trial_login *r)
 static void trial_store(void *owner)
 {
     struct trial_login *r = owner;
-    if (r->build) {
+    if (r->ended) {
+        r->ended(r->request, r->what, 0, NULL);
+    } else if (r->build) {
         control_change(r->control, r->request, r->build, r->what, r->n);
     } else {
         reply_ok(&r->request->reply);
@@ -57,6 +60,11 @@ static void trial_store(void *owner)
 static void trial_failed(void *owner, uint16_t code, const char *why)
 {
     struct trial_login *r = owner;
+    if (r->ended) {
+        r->ended(r->request, r->what, code == CANNOT_CONNECT ? 0 : code, why);
+        trial_free(r);
+        return;
+    }
     if (code == CANNOT_CONNECT && r->build) {
         reply_note(&r->request->reply, "Warning", 1105, "the new login could not be tested: %s",
                    why);
@@ -118,6 +126,14 @@ void sql_try_login(struct sql_call *call, const struct source_settings *settings
 {
     static const struct client_handler handler = {.ready = trial_store, .failed = trial_failed};
     trial_begin(call, &handler, settings, addr, build, what, n);
+}
+
+void sql_report_login_at(struct sql_call *call, const struct source_settings *settings,
+                         const struct env_addr *addr, login_ended *ended, const void *what,
+                         size_t n)
+{
+    sql_try_login(call, settings, addr, NULL, what, n);
+    call->control->accounts->trial_logins->ended = ended;
 }
 
 void sql_find_lock(struct sql_call *call, const struct source_settings *settings,

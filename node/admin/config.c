@@ -331,6 +331,8 @@ int config_read(const char *path, struct config *c, struct errmsg *em)
     b.len = to ? fread(to, 1, CONFIG_MAX, f) : 0;
     int rv = b.err ? b.err : ferror(f) ? E_IO : b.len == CONFIG_MAX ? E_TOOBIG : 0;
     fclose(f);
-    return rv ? err_set(em, E_INVALID, "cannot read %s: %s", path, err_text(rv))
-              : config_parse(path, buf_cstr(&b), c, em);
+    rv = rv ? err_set(em, E_INVALID, "cannot read %s: %s", path, err_text(rv))
+            : config_parse(path, buf_cstr(&b), c, em);
+    snprintf(c->path, sizeof c->path, "%s", path);
+    return rv;
 }

@@ -9,6 +9,7 @@
 struct config {
     char name[64]; /* of the cluster on this machine: the file is NAME.conf */
     uint64_t id;
+    char path[1024]; /* of the configuration file itself; "": there is none */
     char data_dir[1024];
     char site[CLUSTER_SITE_SIZE];
     struct env_addr mysql_listen;

@@ -15,6 +15,8 @@
 #include "node/serve/serve.h"
 
 /* What a statement can reach. The daemon fills in the facts about this node and its lower parts. */
+struct node_keys;
+
 struct control {
     struct env *loop;
     const struct config *config;
@@ -34,7 +36,13 @@ struct control {
      * there is no such certificate */
     uint64_t certificate_expires, member_certificate_expires;
     const struct tls_ctx *tls; /* has the certificate for clients; NULL: there is no TLS */
-    struct span secret;        /* the members' secret, for nodes that join with a token */
+    /* the text of [raft] secret_file, for nodes that join with a token, and its next secret */
+    struct span secret, next_secret;
+    const char *next_certificate; /* PEM; "": no rotation is under way */
+    /* the gates and backup hosts that have been given the next certificates, each with a comma */
+    struct buf certificate_readers;
+    /* Makes the node use what a step of a rotation has read, and takes it over. */
+    void (*use_keys)(struct control *control, struct node_keys *keys);
 
     size_t disk_neighbours; /* other nodes of this machine that use the same disk */
 

@@ -22,7 +22,7 @@
 
 /* clang-format off */
 #define MSG_CANNOT_SEE_TABLES \
-    "a node has no tables, and Holdfast's account cannot see those of the source %.100s. Run there: GRANT REFERENCES ON *.* TO '%.96s'@'...' (allows it to see columns, not rows)"
+    "a node has no tables, and Holdfast's account cannot see those of the source %.100s. Run there: %sGRANT REFERENCES ON *.* TO '%.96s'@'...' (allows it to see columns, not rows)"
 /* clang-format on */
 
 /* One allocation, which the statement frees. */
@@ -147,7 +147,8 @@ static void source_answered(void *arg, const struct source_answer *a)
             a->error);
         offer_binlog_search(q, reply);
     } else if (!a->sees_all && !(q->expected.one_table && has_rows && a->sees_whole_tables)) {
-        reply_error(reply, 1142, "42000", MSG_CANNOT_SEE_TABLES, a->host, a->user);
+        reply_error(reply, 1142, "42000", MSG_CANNOT_SEE_TABLES, a->host,
+                    own_account_has_tag(a->user) ? "SET sql_log_bin = 0; " : "", a->user);
         offer_binlog_search(q, reply);
     } else if (!a->rows) {
         reply_error(reply, a->code, "", "the source says: %.400s", a->error);

@@ -19,7 +19,9 @@
 #include "node/child/child.h"
 #include "node/failover/failover.h"
 #include "protocol/base/check.h"
+#include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
+#include "raft/state/credentials.h"
 #include "raft/state/servers.h"
 
 #include <inttypes.h>
@@ -45,14 +47,15 @@ struct jobs {
     struct child runners[JOB_LANES], replica_watch, verify;
     uint64_t verify_stopped_at; /* when it got SIGTERM; 0: it has not */
     struct archive_children archive;
-    struct record_failover_account account; /* the one that the running children have got */
+    uint32_t accounts_sum; /* identifies the accounts that the running children have got */
     struct hooks hooks;
     const char *hold_file; /* for tests: no routine check starts while this file exists */
     char break_at[64];     /* for tests: HOLDFAST_BREAK_AT=..., which the jobs inherit */
 };
 
 /* Adds the login for the database servers. Its password goes into `variable`, for the child's
- * environment, which other users cannot read. False: the password cannot be decrypted. */
+ * environment, which other users cannot read. The child asks the node for those of Holdfast's own
+ * accounts, at each login. False: the password cannot be decrypted. */
 static bool add_login(struct jobs *j, struct command_line *line,
                       const struct source_settings *login, struct buf *variable)
 {
@@ -152,31 +155,47 @@ static void tend_runner(struct jobs *j, struct failover *failover, enum job_lane
     }
 }
 
-/* The old account is about to be dropped. `replica watch` would keep it for ever, and a check would
- * store that no server lets it in. */
+/* SIGTERM lets it end its queries on the servers, and store its place. */
+static void stop_verification(struct jobs *j)
+{
+    if (j->verify.pid && !j->verify_stopped_at) {
+        j->verify_stopped_at = env_now(j->loop);
+        child_signal(&j->verify, SIGTERM);
+    }
+}
+
+/* The old account is about to be dropped. `replica watch` would keep its sessions until they are
+ * killed, and a check would store that a server does not answer. */
 static void notice_new_account(struct jobs *j)
 {
-    const struct records *records = &cluster_state(j->control->cluster)->records;
-    const struct record_failover_account *now =
-        &records_get(records, RECORD_FAILOVER_ACCOUNT)->failover_account;
-    if (strcmp(now->user, j->account.user) != 0 ||
-        memcmp(now->password, j->account.password, sizeof now->password) != 0) {
-        j->account = *now;
+    const struct state *state = cluster_state(j->control->cluster);
+    const struct record_failover_account *account =
+        &records_get(&state->records, RECORD_FAILOVER_ACCOUNT)->failover_account;
+    const struct record_credential *c;
+    uint32_t sum = crc32c_of(0, account->user, strlen(account->user));
+    sum = crc32c_of(sum, account->password, sizeof account->password);
+    for (size_t at = 0; (c = credentials_next(state, &at));) {
+        const char *user = c->logins[OWN_FAILOVER].user;
+        sum = crc32c_of(sum, user, strlen(user));
+    }
+    if (sum != j->accounts_sum) {
+        j->accounts_sum = sum;
         child_dismiss(&j->replica_watch, SIGTERM);
         child_signal(&j->runners[LANE_CHECK], SIGKILL);
+        stop_verification(j);
     }
 }
 
 static void tend_replica_watch(struct jobs *j)
 {
     struct child *watch = &j->replica_watch;
-    bool is_wanted = j->account.user[0] && cluster_state(j->control->cluster)->has_source;
+    const struct state *state = cluster_state(j->control->cluster);
+    bool is_wanted = servers_account(state) && state->has_source;
     if (child_supervise(watch, j->control->job_health, JOB_KIND_REPLICA_WATCH, is_wanted)) {
         (void)start_runner(j, watch, JOB_WATCH_REPLICAS, NULL, 0);
     }
 }
 
-/* SIGTERM lets it end its queries on the servers, and store its place. */
 static void tend_verification(struct jobs *j)
 {
     struct control *control = j->control;
@@ -195,8 +214,7 @@ static void tend_verification(struct jobs *j)
         verifier_ended(control, ok || j->verify_stopped_at, verify->result);
         j->verify_stopped_at = 0;
     } else if (!j->verify_stopped_at && (is_busy || verifier_must_stop(control))) {
-        j->verify_stopped_at = env_now(j->loop);
-        child_signal(verify, SIGTERM);
+        stop_verification(j);
     } else if (j->verify_stopped_at && env_now(j->loop) - j->verify_stopped_at > ENV_S) {
         child_signal(verify, SIGKILL);
     }

@@ -23,6 +23,7 @@
 #include "protocol/wire/tls.h"
 #include "storage/filelist.h"
 #include "storage/store.h"
+#include "raft/state/credentials.h"
 
 #include <stddef.h>
 #include <stdio.h>
@@ -343,6 +344,14 @@ static bool apply_source_change(struct control *control, const struct source_req
     }
     if (change->given & GIVEN_PASSWORD) {
         s->seal = change->settings.seal;
+    }
+    char address[MEMBER_ADDRESS_SIZE];
+    source_change_address(s->host, s->port, address);
+    if (change->settings.password[0] && own_account_meant_by(s->user) == OWN_REPLICATION &&
+        credentials_find(cluster_state(control->cluster), address)) {
+        return reply_fail(
+            reply, ERROR_invalid_argument,
+            "the cluster generates the password of this account; run holdfast rotate accounts, or name another user");
     }
     if (!s->ssl_cert[0] != !s->ssl_key[0]) {
         return reply_error(reply, 1210, "HY000",

@@ -10,14 +10,19 @@
 #include "node/identity/certificate.h"
 
 #include "protocol/base/buf.h"
+#include "protocol/base/mem.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-/* ---- for clients ---- */
+enum { PAIR_MAX = 64 << 10 }; /* bytes of a certificate and its key */
 
 static const char RSA_FILE[] = "rsa-key.pem";
+/* The next certificate, followed by its key. It is renamed when it is to be used, so that a start
+ * can complete the change after a crash. */
+static const char NEXT_FILE[] = "server-next.pem", TAKEN_FILE[] = "server-taken.pem";
+static const char KEY_BEGINS[] = "-----END CERTIFICATE-----\n"; /* after this */
 /* the end of the subject of a certificate that a node has made itself */
 static const char OWN_SUFFIX[] = ".self-signed.holdfast";
 
@@ -31,8 +36,8 @@ void certificate_find_paths(const struct config *config, struct certificate_path
              given ? "" : "/server-key.pem");
 }
 
-static int make_self_signed(struct env *loop, const struct config *config, struct buf *cert,
-                            struct buf *key, struct errmsg *em)
+static int generate_pair(struct env *loop, const struct config *config, struct buf *cert,
+                         struct buf *key, struct errmsg *em)
 {
     char subject[65];
     const char *const names[] = {subject, "holdfast", "localhost", "127.0.0.1"};
@@ -44,18 +49,84 @@ static int make_self_signed(struct env *loop, const struct config *config, struc
              (unsigned)(serial >> 32), OWN_SUFFIX);
     buf_reset(cert);
     buf_reset(key);
-    int rv = tls_self_signed(names, 4, (int64_t)(env_wall(loop) / 1000000), serial >> 1, cert, key,
-                             em);
+    return tls_self_signed(names, 4, (int64_t)(env_wall(loop) / 1000000), serial >> 1, cert, key,
+                           em);
+}
+
+static int store_pair(struct env *env, const struct config *config, struct span cert,
+                      struct span key, struct errmsg *em)
+{
+    int rv = env_replace_file(env, config->data_dir, "server-key.pem", key.data, key.len, em);
+    return rv ? rv
+              : env_replace_file(env, config->data_dir, "server-cert.pem", cert.data, cert.len, em);
+}
+
+static int make_self_signed(struct env *loop, const struct config *config, struct buf *cert,
+                            struct buf *key, struct errmsg *em)
+{
+    int rv = generate_pair(loop, config, cert, key, em);
     rv = rv ? rv
-            : env_replace_file(loop, config->data_dir, "server-key.pem", key->data, key->len, em);
-    rv = rv ? rv
-            : env_replace_file(loop, config->data_dir, "server-cert.pem", cert->data, cert->len,
-                               em);
+            : store_pair(loop, config, (struct span){cert->data, cert->len},
+                         (struct span){key->data, key->len}, em);
     if (!rv) {
         env_log(loop, ENV_INFO,
                 "tls: generated a self-signed certificate for clients file=%s/server-cert.pem",
                 config->data_dir);
     }
+    return rv;
+}
+
+/* Reads NEXT_FILE or TAKEN_FILE. *cert_len is the length of the certificate; 0: there is no file.
+ */
+static int read_pair(struct env *env, const struct config *config, const char *name,
+                     struct buf *text, size_t *cert_len, struct errmsg *em)
+{
+    LOCAL_STR(path) = mem_printf("%s/%s", config->data_dir, name);
+    int rv = config->mysql_ssl_cert[0] ? E_NOTFOUND : env_read_file(env, path, text, em);
+    const char *end = rv ? NULL : strstr(buf_cstr(text), KEY_BEGINS);
+    *cert_len = end ? (size_t)(end - buf_cstr(text)) + strlen(KEY_BEGINS) : 0;
+    return rv == E_NOTFOUND ? 0
+           : rv || end      ? rv
+                            : err_set(em, E_MALFORMED, "%s has no certificate", path);
+}
+
+int certificate_prepare_next(struct env *env, const struct config *config, struct errmsg *em)
+{
+    LOCAL_SECRET(text, PAIR_MAX);
+    LOCAL_SECRET(key, PAIR_MAX);
+    size_t cert_len;
+    int rv = read_pair(env, config, NEXT_FILE, &text, &cert_len, em);
+    if (rv || cert_len || config->mysql_ssl_cert[0]) {
+        return rv;
+    }
+    rv = generate_pair(env, config, &text, &key, em);
+    buf_bytes(&text, key.data, key.len);
+    return rv ? rv : env_replace_file(env, config->data_dir, NEXT_FILE, text.data, text.len, em);
+}
+
+int certificate_take_next(struct env *env, const struct config *config, struct errmsg *em)
+{
+    LOCAL_STR(next) = mem_printf("%s/%s", config->data_dir, NEXT_FILE);
+    LOCAL_STR(taken) = mem_printf("%s/%s", config->data_dir, TAKEN_FILE);
+    int rv = config->mysql_ssl_cert[0] ? E_NOTFOUND : env_rename(env, next, taken, em);
+    return rv == E_NOTFOUND ? 0 : rv ? rv : env_sync_dir(env, config->data_dir, em);
+}
+
+static int open_rotation(struct env *env, const struct config *config, struct certificate *c,
+                         struct errmsg *em)
+{
+    LOCAL_SECRET(taken, PAIR_MAX);
+    LOCAL_SECRET(next, PAIR_MAX);
+    LOCAL_STR(path) = mem_printf("%s/%s", config->data_dir, TAKEN_FILE);
+    size_t n;
+    int rv = read_pair(env, config, TAKEN_FILE, &taken, &n, em);
+    if (!rv && n) {
+        rv = store_pair(env, config, (struct span){taken.data, n},
+                        (struct span){taken.data + n, taken.len - n}, em);
+        rv = rv ? rv : env_unlink(env, path, em);
+    }
+    rv = rv ? rv : read_pair(env, config, NEXT_FILE, &next, &n, em);
+    c->next = !rv && n ? mem_printf("%.*s", (int)n, buf_cstr(&next)) : NULL;
     return rv;
 }
 
@@ -116,7 +187,8 @@ static int open_rsa_key(struct env *loop, const struct config *config, struct ce
 int certificate_open(struct env *loop, const struct config *config, struct certificate *c,
                      struct errmsg *em)
 {
-    int rv = open_certificate(loop, config, c, em);
+    int rv = open_rotation(loop, config, c, em);
+    rv = rv ? rv : open_certificate(loop, config, c, em);
     rv = rv ? rv : open_rsa_key(loop, config, c, em);
     if (rv) {
         certificate_close(c);
@@ -128,6 +200,7 @@ void certificate_close(struct certificate *c)
 {
     tls_ctx_free(c->tls);
     auth_rsa_free(c->rsa);
+    mem_free(c->next);
     *c = (struct certificate){0};
 }
 

@@ -13,6 +13,7 @@
 struct certificate {
     struct tls_ctx *tls;
     struct auth_rsa *rsa; /* clients without TLS encrypt their password with this key */
+    char *next;           /* PEM: the certificate that a rotation has prepared; NULL: none */
 };
 
 /* The files with the certificate and its key. */
@@ -32,6 +33,11 @@ bool certificate_any_is_own(const char *pem);
 int certificate_open(struct env *loop, const struct config *config, struct certificate *certificate,
                      struct errmsg *em);
 void certificate_close(struct certificate *certificate);
+
+/* The two steps of a rotation; they block, and can be repeated. Afterwards call certificate_open.
+ * They do nothing if the configuration names the files. */
+int certificate_prepare_next(struct env *env, const struct config *config, struct errmsg *em);
+int certificate_take_next(struct env *env, const struct config *config, struct errmsg *em);
 
 /* Reads the certificate files again, on another thread, and passes them to done(). The RSA key is
  * not read again. */

@@ -13,7 +13,7 @@
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 
-#include <ctype.h>
+#include <string.h>
 #include <sys/stat.h>
 
 /* clang-format off */
@@ -21,10 +21,7 @@
     "[raft] ssl_ca = %s contains a certificate that a node has made for its clients. Members must not trust it; use a CA of your own, or only a secret_file"
 /* clang-format on */
 
-enum {
-    SECRET_MIN = 16, /* bytes of the shortest secret that is allowed */
-    ROUNDS = 200000  /* rounds of the key derivation */
-};
+enum { ROUNDS = 200000 /* of the key derivation */ };
 
 /* A node that has neither a secret nor certificates must be the only member, and must listen on a
  * loopback address. Otherwise anybody who can reach it, or has a login on this machine, could
@@ -45,48 +42,44 @@ static int check_alone(const struct config *config, struct errmsg *em)
                      host);
 }
 
-static int read_member_secret(struct env *env, const char *path, struct buf *secret,
-                              struct errmsg *em)
-{
-    int rv = env_read_file(env, path, secret, em);
-    if (rv) {
-        return rv;
-    }
-    while (secret->len && isspace(secret->data[secret->len - 1])) {
-        secret->len--;
-    }
-    if (secret->len < SECRET_MIN) {
-        return err_set(
-            em, E_INVALID,
-            "%s: the secret has only %zu bytes, but needs at least %d; make one with: openssl rand -hex 32",
-            path, secret->len, SECRET_MIN);
-    }
-    return 0;
-}
-
 /* The keys are derived from the secret, so any text that is long enough can be the secret. The
  * derivation is slow on purpose: it takes about a tenth of a second. A node does it only at its
- * start. Somebody who has recorded a connection or has a backup of the data directory needs this
- * time for every secret that he tries. */
-static int use_member_secret(const struct config *config, const struct buf *secret,
-                             struct peers_tls *tls, struct seal_key *seal_key, struct errmsg *em)
+ * start, and in a rotation. Somebody who has recorded a connection or has a backup of the data
+ * directory needs this time for every secret that he tries. */
+static int derive_key(const struct config *config, struct span secret, struct tls_psk *psk,
+                      struct seal_key *seal_key, struct errmsg *em)
 {
     static const char purpose[] = "holdfast members";
-    uint8_t key[SHA256_DIGEST_LENGTH];
-    int rv = 0;
-    if (PKCS5_PBKDF2_HMAC((const char *)secret->data, (int)secret->len,
+    if (PKCS5_PBKDF2_HMAC((const char *)secret.data, (int)secret.len,
                           (const unsigned char *)purpose, sizeof purpose, ROUNDS, EVP_sha256(),
-                          sizeof key, key) != 1) {
+                          sizeof psk->key, psk->key) != 1) {
         return err_set(em, E_TLS, "cannot derive a key from the secret in %s",
                        config->raft_secret_file);
     }
-    seal_key_derive(seal_key, key);
-    if (!config->raft_ssl_cert[0]) {
-        tls->server = tls_psk_ctx(true, key, em);
-        tls->client = tls->server ? tls_psk_ctx(false, key, em) : NULL;
-        rv = tls->client ? 0 : E_TLS;
+    seal_key_derive(seal_key, psk->key);
+    psk->id = seal_key->id;
+    return 0;
+}
+
+static int use_member_secret(const struct config *config, struct member_keys *keys,
+                             struct errmsg *em)
+{
+    struct tls_psk psks[2] = {{0}};
+    struct seal_key other = {0};
+    int rv = derive_key(config, keys->file.current, &psks[0], &keys->seal_key, em);
+    if (!rv && keys->file.other.len) {
+        rv = derive_key(config, keys->file.other, &psks[1], &other, em);
     }
-    OPENSSL_cleanse(key, sizeof key);
+    keys->seal_key.other_id = other.id;
+    keys->seal_key.other_is_previous = keys->file.other_is_previous;
+    memcpy(keys->seal_key.other_bytes, other.bytes, sizeof other.bytes);
+    if (!rv && !config->raft_ssl_cert[0]) {
+        keys->tls.server = tls_members_ctx(true, psks, em);
+        keys->tls.client = keys->tls.server ? tls_members_ctx(false, psks, em) : NULL;
+        rv = keys->tls.client ? 0 : E_TLS;
+    }
+    OPENSSL_cleanse(psks, sizeof psks);
+    OPENSSL_cleanse(&other, sizeof other);
     return rv;
 }
 
@@ -118,39 +111,48 @@ static int open_member_certificates(struct env *env, const struct config *config
 }
 
 /* Does everything but the slow derivation. */
-static int read_member_files(struct env *env, const struct config *config, struct peers_tls *tls,
-                             struct buf *secret, struct errmsg *em)
+static int read_member_files(struct env *env, const struct config *config, struct member_keys *keys,
+                             struct errmsg *em)
 {
     const char *path = config->raft_secret_file;
-    int rv = path[0] ? read_member_secret(env, path, secret, em) : 0;
+    *keys = (struct member_keys){.is_read = true,
+                                 .text = {.max = MEMBER_SECRET_MAX, .secret = true}};
+    if (config->tls_off) {
+        return 0;
+    }
+    int rv = path[0] ? secret_file_read(env, path, &keys->text, &keys->file, em) : 0;
     if (!rv && config->raft_ssl_cert[0]) {
-        return open_member_certificates(env, config, tls, em);
+        return open_member_certificates(env, config, &keys->tls, em);
     }
     return rv || path[0] ? rv : check_alone(config, em);
 }
 
 int member_tls_check(struct env *env, const struct config *config, struct errmsg *em)
 {
-    struct peers_tls tls = {NULL, NULL};
+    struct member_keys keys;
     struct stat file;
-    LOCAL_SECRET(secret, MEMBER_SECRET_MAX);
-    int rv = config->tls_off ? 0 : read_member_files(env, config, &tls, &secret, em);
-    tls_ctx_free(tls.server);
-    tls_ctx_free(tls.client);
-    if (secret.len && !stat(config->raft_secret_file, &file) &&
+    int rv = read_member_files(env, config, &keys, em);
+    if (keys.text.len && !stat(config->raft_secret_file, &file) &&
         file.st_mode & (S_IRGRP | S_IROTH)) {
         env_log(env, ENV_WARN,
                 "raft: other users of this machine can read the members' secret; run: chmod 600 %s",
                 config->raft_secret_file);
     }
+    member_keys_free(&keys);
     return rv;
 }
 
-int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
-                    struct seal_key *seal_key, struct buf *secret, struct errmsg *em)
+int member_tls_open(struct env *env, const struct config *config, struct member_keys *keys,
+                    struct errmsg *em)
 {
-    *tls = (struct peers_tls){NULL, NULL};
-    *seal_key = (struct seal_key){0};
-    int rv = config->tls_off ? 0 : read_member_files(env, config, tls, secret, em);
-    return !rv && secret->len ? use_member_secret(config, secret, tls, seal_key, em) : rv;
+    int rv = read_member_files(env, config, keys, em);
+    return !rv && keys->text.len ? use_member_secret(config, keys, em) : rv;
+}
+
+void member_keys_free(struct member_keys *keys)
+{
+    tls_ctx_free(keys->tls.server);
+    tls_ctx_free(keys->tls.client);
+    buf_wipe(&keys->text);
+    explicit_bzero(keys, sizeof *keys);
 }

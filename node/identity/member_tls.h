@@ -6,15 +6,30 @@
 #ifndef HOLDFAST_NODE_IDENTITY_MEMBER_TLS_H
 #define HOLDFAST_NODE_IDENTITY_MEMBER_TLS_H
 
-#include "node/admin/config.h"
+#include "node/identity/certificate.h"
+#include "node/identity/secret_file.h"
 
-enum { MEMBER_SECRET_MAX = 1 << 20 /* bytes of the file with the secret */ };
+struct member_keys {
+    bool is_read;
+    /* If both pointers are NULL, connections are not encrypted, and only loopback addresses are
+     * allowed. */
+    struct peers_tls tls;
+    struct seal_key seal_key;
+    struct buf text;         /* of the file with the secret; empty: there is none */
+    struct secret_file file; /* points into `text` */
+};
 
-/* Reads the files of the configuration; call it at the start, because it blocks. If both pointers
- * in *tls are NULL, connections are not encrypted, and only loopback addresses are allowed. The
- * caller frees them with tls_ctx_free. The secret, if there is one, is appended to `secret`. */
-int member_tls_open(struct env *env, const struct config *config, struct peers_tls *tls,
-                    struct seal_key *seal_key, struct buf *secret, struct errmsg *em);
+/* What a step of a rotation has read. A part that it has not read is zero. */
+struct node_keys {
+    struct member_keys members;
+    struct certificate certificate;
+    bool reconnects; /* the connections to the other members are to be authenticated anew */
+};
+
+/* Reads the files of the configuration, which blocks. Call member_keys_free also after an error. */
+int member_tls_open(struct env *env, const struct config *config, struct member_keys *keys,
+                    struct errmsg *em);
+void member_keys_free(struct member_keys *keys);
 /* Finds the same errors, but quickly. */
 int member_tls_check(struct env *env, const struct config *config, struct errmsg *em);
 

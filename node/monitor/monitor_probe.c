@@ -14,6 +14,7 @@
  * - The leader disappears within the transaction. The source rolls it back after wait_timeout. All
  *   probes lock the same row, so the next leader's probe cannot overlap with it. */
 #include "node/monitor/monitor_impl.h"
+#include "node/source/login_policy.h"
 
 #include "node/monitor/quorum.h"
 #include "protocol/policy/proof.h"
@@ -248,13 +249,23 @@ static void probe_failed(void *owner, uint16_t code, const char *why)
     m->probe.lacks_account = code == ER_ACCESS_DENIED;
 }
 
-/* The probe account has the password of the failover account. */
-static struct client *probe_connect(struct monitor *m, const struct client_handler *handler)
+/* The probe account has the password of the source's failover account. */
+static struct source_settings probe_login(const struct monitor *m)
 {
     const struct state *state = cluster_state(m->cluster);
     struct source_settings login = servers_login(state, servers_account(state));
     struct source_status link = monitor_link(m);
-    snprintf(login.user, sizeof login.user, "%s", m->probe.user);
+    char user[PROBE_NAME_SIZE];
+    login_policy_resolve(state, &link.addr, &login);
+    probe_account_name(login.user, user);
+    snprintf(login.user, sizeof login.user, "%s", user);
+    return login;
+}
+
+static struct client *probe_connect(struct monitor *m, const struct client_handler *handler)
+{
+    struct source_settings login = probe_login(m);
+    struct source_status link = monitor_link(m);
     struct client *client = client_open(m->loop, &login, m->cluster, &link.addr, handler, m);
     explicit_bzero(&login, sizeof login);
     return client;
@@ -307,7 +318,9 @@ void monitor_tend_probe(struct monitor *m)
         probe_remember_held(m);
     }
     if (account) {
-        probe_account_name(account->user, user);
+        struct source_settings login = probe_login(m);
+        memcpy(user, login.user, sizeof user);
+        explicit_bzero(&login, sizeof login);
     }
     if (strcmp(user, p->user) != 0 || p->link_since != monitor_link(m).since_wall) {
         monitor_cancel_probe(m, 0, "");

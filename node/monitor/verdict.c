@@ -7,6 +7,7 @@
 #include "protocol/base/units.h"
 #include "protocol/wire/packet.h"
 #include "raft/state/servers.h"
+#include "node/source/login_policy.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,7 +15,7 @@
 
 /* clang-format off */
 #define MSG_PASSWORD_EXPIRED \
-    "The password of the cluster's account has expired. If you created that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For the account holdfast"
+    "The password of the cluster's account has expired. If you created that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For Holdfast's own account"
 #define MSG_AWAIT_CHECKS \
     "Wait: the leader repeats the checks automatically. If this persists, see whether the source is overloaded or has reached max_connections"
 /* clang-format on */
@@ -196,6 +197,10 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
         advise_failover(p, state);
     } else if (is_password_expired(code)) {
         verdict_advise_protect(p, MSG_PASSWORD_EXPIRED, link->address);
+    } else if (kind == PROBLEM_source_login_refused &&
+               login_policy_credential(state, link->address) &&
+               own_account_meant_by(state->source.user) == OWN_REPLICATION) {
+        verdict_advise_protect(p, "Give the source a new account for the cluster", link->address);
     } else if (kind == PROBLEM_source_login_refused) {
         advise_password(p);
     } else if (kind == PROBLEM_source_rejected) {

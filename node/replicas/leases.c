@@ -234,7 +234,7 @@ static const char *why_refused(const struct leases *l, const char *user)
     for (size_t i = 0; i < l->n; i++) {
         own += !strcmp(l->all[i].user, user);
     }
-    if (!strcmp(user, state->source.user) ||
+    if (!strcmp(user, state->source.user) || own_account_has_tag(user) ||
         (servers_account(state) && !strcmp(user, servers_account(state)->user))) {
         return "the account has the name of one of the cluster's own database accounts";
     }

@@ -70,7 +70,7 @@ static const char *setting_conflict(struct control *control, const struct entry_
         return "failover_after must be at least 3 until all nodes are upgraded";
     }
     if ((setting_is(s, "https", NULL) || setting_is(s, "paused_until", NULL) ||
-         setting_is(s, "backup_exclude", NULL)) &&
+         setting_is(s, "backup_exclude", NULL) || setting_is(s, "account_hosts", NULL)) &&
         cluster_level(cluster) <= LEVEL_PREVIOUS) {
         return "this needs all nodes to be upgraded";
     }

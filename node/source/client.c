@@ -36,7 +36,7 @@ enum client_phase {
 struct client {
     struct env *loop;
     struct source_settings settings;
-    const struct seal_key *key;
+    struct seal_key key;
     struct key_trust trust;
     struct cluster
         *cluster; /* gets the server's key; NULL: it has, or the client runs on another thread */
@@ -99,7 +99,7 @@ static int prepare_login(struct client *c, const struct tls_files *files, struct
         return err_set(em, E_INVALID, "unknown compression '%s'", settings->compression);
     }
     int rv = make_tls(settings, opts.tls_mode, files, &c->link.tls, em);
-    rv = rv ? rv : source_password(settings, c->key, password, em);
+    rv = rv ? rv : source_password(settings, &c->key, password, em);
     if (!rv) {
         opts.tls = c->link.tls;
         c->link.auth = client_auth_new(&opts);
@@ -388,10 +388,11 @@ struct client *client_open_with(struct env *loop, const struct source_settings *
                                 const struct client_handler *handler, void *owner)
 {
     static const struct tls_files none = {0};
-    struct client *c = MEM_NEW(struct client, .loop = loop, .key = key, .trust = *trust,
-                               .addr = *addr, .handler = handler, .owner = owner);
+    struct client *c = MEM_NEW(struct client, .loop = loop, .trust = *trust, .addr = *addr,
+                               .handler = handler, .owner = owner);
     /* Not in the initializer above, which would leave a copy of the password on the stack. */
     c->settings = *settings;
+    c->key = *key;
     c->wanted_caps = caps;
     c->link.wire = wire_new(ANSWER_MAX);
     result_init(&c->result, ANSWER_MAX);
@@ -417,8 +418,11 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
                            const struct client_handler *handler, void *owner)
 {
     struct key_trust trust = login_policy_trust(cluster, settings->user, addr, true);
-    struct client *c = client_open_with(loop, settings, cluster_seal_key(cluster), &trust, addr, 0,
+    struct source_settings login = *settings;
+    login_policy_resolve(cluster_state(cluster), addr, &login);
+    struct client *c = client_open_with(loop, &login, cluster_seal_key(cluster), &trust, addr, 0,
                                         handler, owner);
+    explicit_bzero(&login, sizeof login);
     c->cluster = cluster;
     return c;
 }

@@ -9,6 +9,28 @@
 
 /* Has an administrator stored this address: as the source's, or as that of a known server? */
 bool login_policy_knows(const struct state *state, const char *address);
+bool login_policy_is_source(const struct state *state, const char *address);
+/* Gives each address of the source, and then those of the other known servers. */
+struct login_cursor {
+    size_t source, server; /* begin with 0 */
+};
+bool login_policy_next_address(const struct state *state, struct login_cursor *at,
+                               char address[MEMBER_ADDRESS_SIZE]);
+
+/* Returns the credential (raft/state/credentials.h) that is used at this address, or NULL. */
+const struct record_credential *login_policy_credential(const struct state *state,
+                                                        const char *address);
+/* If the settings name one of Holdfast's own accounts, puts in the name and the password that the
+ * server at this address has. A server without a credential still has the shared account of version
+ * 0.3. */
+void login_policy_resolve(const struct state *state, const struct env_addr *addr,
+                          struct source_settings *settings);
+/* Returns the settings with which the nodes would use this account of a credential. */
+struct source_settings login_policy_with(const struct state *state,
+                                         const struct stored_login *login);
+/* Does the cluster still store the password of a shared account? */
+bool login_policy_has_shared_password(const struct state *state);
+
 /* `reports`: the caller will pass the key that it sees to login_policy_note. */
 struct key_trust login_policy_trust(const struct cluster *cluster, const char *user,
                                     const struct env_addr *addr, bool reports);
@@ -17,7 +39,8 @@ void login_policy_note(struct env *loop, struct cluster *cluster, const struct e
                        const struct server_key *key, bool may_pin);
 
 /* Any database account may call GET_LOCK. So the name of each lock on which Holdfast relies has a
- * secret part, which this function derives for a purpose. */
+ * secret part, which this function derives for a purpose. The names must not change when the
+ * cluster's secret does, so the first rotation stores the key that they come from. */
 void login_policy_lock_secret(const struct cluster *cluster, const char *purpose,
                               char secret[SEAL_WORD_SIZE]);
 

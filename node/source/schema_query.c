@@ -40,17 +40,21 @@ struct table_query {
     struct source_tables *tables;
     struct table_query *next;
     struct source_settings settings; /* as they were when the query came */
-    struct key_trust *trust;         /* for each address of `settings` */
+    struct table_login {
+        struct source_settings settings;
+        struct key_trust trust;
+    } * logins; /* for each address of `settings` */
+    size_t n_logins;
+    struct seal_key key;
     char *sql;
     source_told *done;
     void *arg;
 };
 
 struct source_tables {
-    /* The loop uses these fields. The thread reads only `thread` and `key`. */
+    /* The loop uses these fields. The thread reads only `thread`. */
     struct env *loop, *thread;
     struct cluster *cluster;
-    const struct seal_key *key;
     bool stopped;
     struct env_msg start_msg, stop_msg;
 
@@ -73,7 +77,10 @@ static void finish_query(struct table_query *q, struct source_answer answer)
     answer.user = q->settings.user;
     q->done(q->arg, &answer);
     mem_free(q->sql);
-    mem_free(q->trust);
+    if (q->logins) {
+        explicit_bzero(q->logins, q->n_logins * sizeof *q->logins);
+    }
+    mem_free(q->logins);
     explicit_bzero(q, sizeof *q); /* it has the password */
     mem_free(q);
 }
@@ -200,8 +207,9 @@ static void open_tables_client(struct source_tables *t)
             return;
         }
     }
-    t->client = client_open_with(t->thread, &t->settings, t->key, &t->first->trust[t->candidate],
-                                 &addr, 0, &tables_client_handler, t);
+    const struct table_login *login = &t->first->logins[t->candidate];
+    t->client = client_open_with(t->thread, &login->settings, &t->first->key, &login->trust, &addr,
+                                 0, &tables_client_handler, t);
 }
 
 static void send_next_query(struct source_tables *t)
@@ -269,11 +277,16 @@ void source_tables_ask(struct source_tables *t, const char *sql, source_told *do
     q->settings = cluster_state(t->cluster)->source;
     struct env_addr addr;
     for (size_t i = 0; source_candidate(&q->settings, i, &addr); i++) {
-        q->trust = mem_grow(q->trust, i + 1, sizeof *q->trust);
-        q->trust[i] = login_policy_trust(t->cluster, q->settings.user, &addr, false);
+        q->logins = mem_grow(q->logins, ++q->n_logins, sizeof *q->logins);
+        q->logins[i].settings = q->settings;
+        q->logins[i].trust = login_policy_trust(t->cluster, q->settings.user, &addr, false);
+        login_policy_resolve(cluster_state(t->cluster), &addr, &q->logins[i].settings);
     }
+    if (q->n_logins == 1) { /* so a new credential leads to a new connection */
+        q->settings = q->logins[0].settings;
+    }
+    q->key = *cluster_seal_key(t->cluster);
     if (!t->thread && !t->stopped && !env_spawn(t->loop, "schema", &t->thread)) {
-        t->key = cluster_seal_key(t->cluster);
         env_post_run(t->thread, &t->start_msg, tables_thread_starts);
     }
     if (t->thread) {

@@ -292,6 +292,19 @@ void source_settings_changed(struct source *s)
     }
 }
 
+/* The old account is about to be dropped, and its sessions to be ended. On MariaDB the next leader
+ * could not end a dump of another account, either. */
+void source_credential_changed(struct source *s)
+{
+    source_ready_close(s->ready);
+    if (s->status.phase != SOURCE_OFF && source_is_wanted(s)) {
+        env_log(s->loop, ENV_INFO, "source: reconnecting with a new account source=%s",
+                s->status.address);
+        source_reset_backoff(s);
+        source_prepare(s);
+    }
+}
+
 void source_leading(struct source *s, bool leading)
 {
     s->leading = leading;

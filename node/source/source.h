@@ -109,6 +109,7 @@ void source_reconnect(struct source *source);
  * on. */
 bool source_maybe_unprotected(const struct source *source, const struct gtid_set **held);
 void source_set_protected(struct source *source);
+void source_credential_changed(struct source *source);
 /* Reads the i-th address of settings->host ("db1,db2:3307,[::1]:3308"). False if there are no more,
  * or if it is invalid. */
 bool source_candidate(const struct source_settings *settings, size_t i, struct env_addr *addr);

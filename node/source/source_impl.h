@@ -398,6 +398,7 @@ void source_ready_free(struct source_ready *ready);
 /* Closes the connections if the source is not followed any more, or if its login has changed. True:
  * this node should keep some. */
 bool source_ready_look(struct source_ready *ready);
+void source_ready_close(struct source_ready *ready); /* new connections are opened soon */
 
 /* Takes an idle connection that was made with these settings to this one of their addresses. The
  * caller owns it. NULL: there is none. */

@@ -131,7 +131,7 @@ static bool this_node_is_voter(const struct source_ready *r)
     return false;
 }
 
-static void close_ready_connections(struct source_ready *r)
+void source_ready_close(struct source_ready *r)
 {
     for (size_t i = 0; i < READY_CONNECTIONS; i++) {
         close_ready_connection(&r->all[i]);
@@ -176,7 +176,7 @@ bool source_ready_look(struct source_ready *r)
     bool wanted = state->has_source && state->source.running && state->source.host[0] &&
                   this_node_is_voter(r);
     if (!wanted || !source_same_login(&r->settings, &state->source)) {
-        close_ready_connections(r);
+        source_ready_close(r);
         r->settings = state->source;
     }
     return wanted;

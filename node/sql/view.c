@@ -57,7 +57,7 @@ bool view_may_ask_password(const struct view *view)
 {
     for (size_t i = 0; i < view->n_users; i++) {
         const struct account_secret *secret = &view->users[i].secret;
-        bool unreadable = secret->seal.key && secret->seal.key != view->seal_key.id;
+        bool unreadable = !seal_can_open(&secret->seal, &view->seal_key);
         if (secret->cold || secret->native_only || secret->sha2_only || unreadable) {
             return true;
         }

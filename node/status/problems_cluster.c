@@ -13,6 +13,8 @@
 #include "node/replicas/roster.h"
 #include "node/serve/session.h"
 #include "raft/state/servers.h"
+#include "node/source/login_policy.h"
+#include "raft/core/message.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -634,6 +636,38 @@ static void find_stored_alarms(const struct state *state, struct problem_list *l
     }
 }
 
+/* In copy mode an account with Holdfast's name is the operator's. */
+static void find_account_problems(const struct control *control, struct problem_list *list)
+{
+    const struct state *state = cluster_state(control->cluster);
+    const struct record_failover_account *account = servers_account(state);
+    bool shares = login_policy_has_shared_password(state),
+         reads = own_account_meant_by(state->source.user) == OWN_REPLICATION,
+         watches = account && own_account_meant_by(account->user) == OWN_FAILOVER;
+    char address[MEMBER_ADDRESS_SIZE];
+    if (state_mode(state) == MODE_COPY || cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
+        return;
+    }
+    for (struct login_cursor at = {0}; login_policy_next_address(state, &at, address);) {
+        const struct record_credential *c = login_policy_credential(state, address);
+        bool is_listed = reads && login_policy_is_source(state, address);
+        const char *fault =
+            !c && shares
+                ? "still has the accounts that all servers share, so its host could control the others"
+            : (is_listed && !(c && c->logins[OWN_REPLICATION].user[0])) || (watches && !c)
+                ? "has no account with which the nodes could log in"
+            : c && c->has_old_accounts
+                ? "still has the accounts that its present ones have replaced"
+                : NULL;
+        if (fault) {
+            problem_advise(
+                problem_add(list, PROBLEM_server_account, address, "%s %s", address, fault),
+                "Give each server the accounts that it needs, and no others", "%s",
+                watches ? "holdfast source account --db-user USER" : OWN_ACCOUNT_REMEDY);
+        }
+    }
+}
+
 void problems_find_of_cluster(const struct control *control, struct problem_list *list)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -659,6 +693,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_failover_problems(control, list);
     find_change_problems(control, list);
     find_server_problems(control, list);
+    find_account_problems(control, list);
     problems_find_of_durability(control, list);
     find_read_only_source(control, &link, list);
     problems_find_of_replicas(control, list);

@@ -11,6 +11,8 @@
 #include "protocol/base/mem.h"
 #include "raft/state/settings.h"
 #include "storage/store.h"
+#include "raft/state/credentials.h"
+#include "node/source/login_policy.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -96,10 +98,8 @@ static void find_old_certificates(const struct control *control, const char *nod
     }
     p = find_old_certificate(control, node, "members", control->member_certificate_expires, list);
     if (p) {
-        problem_advise(p,
-                       "Replace the files of [raft] ssl_cert and ssl_key, then run on one node at "
-                       "a time",
-                       "holdfast restart");
+        problem_advise(p, "Replace the files of [raft] ssl_cert and ssl_key, then run",
+                       "holdfast rotate certificates");
     }
 }
 
@@ -109,10 +109,24 @@ static void find_unreadable_passwords(const struct control *control, const char 
     static const char why[] = "encrypted with a different [raft] secret_file";
     const struct state *state = cluster_state(control->cluster);
     const struct user_account *first = NULL;
-    uint32_t key = cluster_seal_key(control->cluster)->id;
+    const struct seal_key *key = cluster_seal_key(control->cluster);
     char subject[64];
     size_t n = 0;
-    if (state->source.seal.key && state->source.seal.key != key) {
+    const struct record_credential *c;
+    for (size_t at = 0; (c = credentials_next(state, &at));) {
+        if (login_policy_knows(state, c->address) &&
+            (!seal_can_open(&c->logins[OWN_REPLICATION].seal, key) ||
+             !seal_can_open(&c->logins[OWN_FAILOVER].seal, key))) {
+            snprintf(subject, sizeof subject, "%s servers", node);
+            problem_advise(problem_add(list, PROBLEM_password_unreadable, subject,
+                                       "the passwords for %s were %s, so %s cannot log in there",
+                                       c->address, why, node),
+                           "Restore the secret, or give the servers new accounts",
+                           "holdfast rotate accounts --db-user USER");
+            break;
+        }
+    }
+    if (!seal_can_open(&state->source.seal, key)) {
         snprintf(subject, sizeof subject, "%s source", node);
         problem_advise(problem_add(list, PROBLEM_password_unreadable, subject,
                                    "the password for the source was %s, so %s cannot log in there",
@@ -121,7 +135,7 @@ static void find_unreadable_passwords(const struct control *control, const char 
     }
     for (size_t i = 0; i < state->n_users; i++) {
         const struct seal *seal = &state->users[i].secret.seal;
-        if (seal->key && seal->key != key) {
+        if (!seal_can_open(seal, key)) {
             first = first ? first : &state->users[i];
             n++;
         }

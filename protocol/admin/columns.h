@@ -19,13 +19,16 @@
     A(CERTIFICATE, "SHOW CLUSTER CERTIFICATES") \
     A(CHANGE, "SHOW SOURCE CHANGES") \
     A(CONDITION, "SHOW SERVER CONDITIONS") \
+    A(CREDENTIAL, "SHOW CREDENTIALS") \
     A(CUT, "SHOW CUT ROWS") \
     A(DURABILITY, "SHOW DURABILITY") \
     A(EVENT, "SHOW BINLOG EVENTS") \
     A(EXTERNAL, "SHOW ARCHIVE BACKUPS") \
     A(FILE_CHECK, "CHECK BINARY LOGS") \
     A(FINDING, "SHOW SERVER FINDINGS") \
+    A(HASH, "SHOW CREDENTIAL HASHES") \
     A(HOLD, "ALTER DURABILITY HOLD") \
+    A(KEY, "SHOW CLUSTER KEYS", "ALTER CLUSTER SECRET", "ALTER CLUSTER CERTIFICATES") \
     A(LOCAL_REPLICA, "SHOW CLUSTER REPLICAS LOCAL") \
     A(LOG, "SHOW ALL BINARY LOGS") \
     A(LOGIN, "SHOW LOGIN POLICY") \
@@ -38,6 +41,7 @@
     A(PURGED, "SHOW PURGED GTIDS") \
     A(READINESS, "SHOW CLUSTER READINESS") \
     A(REPLICA, "SHOW CLUSTER REPLICAS") \
+    A(TRIED, "CHECK CREDENTIAL") \
     A(RESTORE, "SHOW BINLOG RESTORE") \
     A(SCHEDULE, "SHOW SOURCE EVENTS") \
     A(SERVER, "SHOW SERVERS", "SHOW LOCAL SERVERS") \
@@ -123,6 +127,20 @@
 #define COLUMNS_OF_LOG(C, O, a) \
     C(a, Era, NUMBER) C(a, Log_name, TEXT) C(a, File_size, NUMBER) C(a, State, TEXT) \
     C(a, Source, TEXT) C(a, Gtids, TEXT)
+#define COLUMNS_OF_CREDENTIAL(C, O, a) \
+    C(a, Address, TEXT) C(a, May_be_source, TEXT) C(a, Made_for, TEXT) C(a, Server_id, NUMBER) \
+    C(a, Replication_user, TEXT) C(a, Failover_user, TEXT) C(a, Limited, TEXT) \
+    C(a, Old_accounts, TEXT) C(a, Hosts, TEXT) C(a, Replication_password, TEXT) \
+    C(a, Failover_password, TEXT) C(a, Shared_password, TEXT)
+#define COLUMNS_OF_HASH(C, O, a) \
+    C(a, User, TEXT) C(a, Native, TEXT) C(a, Sha2, TEXT) C(a, Limited, TEXT) C(a, Hosts, TEXT) \
+    C(a, Tls_option, TEXT)
+#define COLUMNS_OF_TRIED(C, O, a) \
+    C(a, Node, NUMBER) C(a, Logged_in, TEXT) C(a, Code, NUMBER) C(a, Error, TEXT)
+#define COLUMNS_OF_KEY(C, O, a) \
+    C(a, Node, NUMBER) C(a, State, TEXT) C(a, Error, TEXT) C(a, Secret, NUMBER) \
+    C(a, Next_secret, NUMBER) C(a, Previous_secret, NUMBER) C(a, Old_passwords, NUMBER) \
+    C(a, Secret_file, TEXT) C(a, Certificate, TEXT) C(a, Certificate_readers, TEXT)
 #define COLUMNS_OF_LOGIN(C, O, a) \
     C(a, Known, TEXT) C(a, Uses_pins, TEXT) C(a, Tls_key, TEXT) C(a, Rsa_key, TEXT) \
     C(a, Ssl_mode, TEXT) C(a, Ssl_ca, TEXT) C(a, Lock_secret, TEXT)

@@ -113,7 +113,7 @@
     E(key_changed, "the server's key differs from the pinned one") \
     E(missing_privilege, "an account on the server is missing a privilege") \
     E(failover_account_unusable, "the leader cannot log in with the failover account") \
-    E(account_not_replicated, "a candidate has not received the new failover account") \
+    E(accounts_remain, "a database server still has accounts that were to be replaced") \
     E(server_unsupported, "the server does not have a feature that the command needs") \
     E(wrong_server_version, "the flavour or version does not match") \
     E(server_setting, "a setting of the server prevents the operation") \

@@ -26,7 +26,8 @@ enum limit_unit {
     L(CANDIDATES_MAX, 64, COUNT, "candidates, including the source", "another candidate is refused") \
     L(PINS_MAX, 512, COUNT, "pinned keys of database servers", "the oldest pin is dropped that no operator has set, and that belongs to no known server") /* FORMAT */ \
     L(SCHEDULED_EVENTS_MAX, 100000, COUNT, "scheduled events", "the check `events` warns in advance; a failover leaves the others disabled, and lists them") \
-    L(ACCOUNT_HOSTS_MAX, 64, COUNT, "host patterns of one of Holdfast's accounts on a database server", "the command fails before it changes the account") \
+    L(CREDENTIALS_MAX, 512, COUNT, "addresses of database servers for which the cluster stores passwords", "the oldest one is dropped that belongs to no known server") /* FORMAT */ \
+    L(ACCOUNT_HOSTS_SIZE, 2048, TEXT, "the host patterns of Holdfast's accounts on a database server", "the command fails before it changes the accounts; set `account_hosts`") /* FORMAT */ \
     L(PROXY_KNOWS_MAX, 8000, BYTES, "addresses of all servers and nodes in an HAProxy configuration", "`holdfast generate haproxy` fails") \
     L(STATE_ALARMS_MAX, 64, COUNT, "stored alarms", "the least important one is dropped; status counts those that were not dealt with") /* FORMAT */ \
     L(SOURCE_CHANGES_MAX, 64, COUNT, "source changes in the history", "an old one is dropped; a source that it has replaced then needs a full comparison to rejoin") /* FORMAT */ \

@@ -107,6 +107,7 @@ enum problem_scope {
     K(other_client, OTHER, CLUSTER, 0, "another semi-sync replica could send ACKs in place of the cluster; remains until acknowledged") \
     K(errant_replica, OTHER, CLUSTER, 0, "a replica has errant transactions; remains until acknowledged") \
     K(files_held, OTHER, CLUSTER, 0, "a lagging replica keeps more than replica_holds_most of binlog files beyond their retention; remains until acknowledged") \
+    K(server_account, OTHER, CLUSTER, 90, "a database server has no accounts for the nodes, or still has shared or replaced ones") \
     K(hold_at_risk, OTHER, CLUSTER, 0, "the files that an account holds for a reader will soon be released: half of the time has elapsed, three quarters of the size are used, or a disk is almost full") \
     K(hold_given_up, OTHER, CLUSTER, 0, "an account no longer holds files for one of its readers; remains until acknowledged") \
     K(archive_behind, OTHER, CLUSTER, 15, "the archive is missing transactions that are older than twice archive_interval and ten seconds") \

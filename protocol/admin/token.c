@@ -117,3 +117,11 @@ int token_answer_get(const struct buf *b, struct token_answer *answer)
                ? E_MALFORMED
                : rv;
 }
+
+bool token_is_host_account(const char *user)
+{
+    const char *number = strchr(user, '_');
+    return (!strncmp(user, "gate_", strlen("gate_")) ||
+            !strncmp(user, BACKUP_USER_PREFIX, strlen(BACKUP_USER_PREFIX))) &&
+           number[1] && !number[1 + strspn(number + 1, "0123456789")];
+}

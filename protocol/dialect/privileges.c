@@ -1,8 +1,7 @@
 /* privileges.c: the table of the failover account's privileges.
  *
- * GRANT is replicated, and stops a replica that does not know a privilege. So the list has only
- * names that all later versions know too. That is why MySQL gets SUPER: the privilege to name the
- * definer of an event is SET_USER_ID in 8.0 and SET_ANY_DEFINER in 8.4. */
+ * MySQL gets SUPER, because the privilege to name the definer of an event has another name in 8.0
+ * than in 8.4, and an account has to outlast an upgrade of its server. */
 #include "protocol/dialect/privileges.h"
 
 enum { NEVER = 999999 }; /* as a version */
@@ -34,14 +33,45 @@ static const struct privilege PRIVILEGES[] = {
     {"UPDATE", "`mysql`.`event`", NEVER, 0, NEEDED_BY_LEADER},
 };
 
-const struct privilege *dialect_privilege(const struct dialect *d, size_t n)
+static const struct privilege *privilege_at(const struct dialect *d, const struct privilege *table,
+                                            size_t rows, size_t n)
 {
-    for (size_t i = 0; i < sizeof PRIVILEGES / sizeof *PRIVILEGES; i++) {
-        const struct privilege *p = &PRIVILEGES[i];
+    for (const struct privilege *p = table; p < table + rows; p++) {
         unsigned since = d->flavour == FLAVOUR_MYSQL ? p->mysql_since : p->mariadb_since;
         if (d->version >= since && n-- == 0) {
             return p;
         }
     }
     return NULL;
+}
+
+const struct privilege *dialect_privilege(const struct dialect *d, size_t n)
+{
+    return privilege_at(d, PRIVILEGES, sizeof PRIVILEGES / sizeof *PRIVILEGES, n);
+}
+
+/* The nodes compare such a replica, read its errant transactions, and move and repair its channel.
+ */
+static const struct privilege WATCH_PRIVILEGES[] = {
+    {"SUPER", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH}, /* only where it has not been divided */
+    {"RELOAD", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"SELECT", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"PROCESS", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"EVENT", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"REPLICATION SLAVE", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"LOCK TABLES", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"SHOW VIEW", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"TRIGGER", ALL_OBJECTS, 0, 0, NEEDED_TO_WATCH},
+    {"REPLICATION CLIENT", ALL_OBJECTS, 80000, NEVER, NEEDED_TO_WATCH},
+    {"REPLICATION_SLAVE_ADMIN", ALL_OBJECTS, 80000, NEVER, NEEDED_TO_WATCH},
+    {"REPLICATION SLAVE ADMIN", ALL_OBJECTS, NEVER, 100502, NEEDED_TO_WATCH},
+    {"BINLOG MONITOR", ALL_OBJECTS, NEVER, 100502, NEEDED_TO_WATCH},
+    {"SLAVE MONITOR", ALL_OBJECTS, NEVER, 100509, NEEDED_TO_WATCH},
+};
+
+const struct privilege *dialect_watch_privilege(const struct dialect *d, size_t n)
+{
+    size_t first = d->has_dynamic_privileges || d->has_admin_privileges;
+    return privilege_at(d, WATCH_PRIVILEGES + first,
+                        sizeof WATCH_PRIVILEGES / sizeof *WATCH_PRIVILEGES - first, n);
 }

@@ -9,7 +9,8 @@
 enum privilege_need {
     NEEDED_TO_PROMOTE,
     NEEDED_TO_SWITCH,
-    NEEDED_BY_LEADER /* to compare a server, and to restore or disable scheduled events */
+    NEEDED_BY_LEADER, /* to compare a server, and to restore or disable scheduled events */
+    NEEDED_TO_WATCH   /* not a step of this scale: all that a replica needs that is no candidate */
 };
 
 struct privilege {
@@ -21,5 +22,7 @@ struct privilege {
 /* Returns privilege number `n` of those that this dialect needs, or NULL after the last. Privileges
  * on the same object are consecutive. */
 const struct privilege *dialect_privilege(const struct dialect *d, size_t n);
+/* The same for a replica that is no candidate. */
+const struct privilege *dialect_watch_privilege(const struct dialect *d, size_t n);
 
 #endif

@@ -67,7 +67,7 @@
     F(has_semi_sync_replica, "it has a semi-sync replica") \
     F(no_privilege, "the account $1 is missing $2 there") \
     F(faulty_account, "$1") \
-    F(login_fails, "the cluster cannot log in there: $1. Has its account been replicated yet?") \
+    F(login_fails, "the cluster cannot log in there: $1") \
     F(may_not_replicate, "the cluster's account $1 is missing REPLICATION SLAVE there") \
     F(no_node_address, "$1") \
     F(cannot_monitor, "the cluster's account could not check it as a source. It needs: GRANT REPLICATION CLIENT$1 ON *.* TO $2") \

@@ -11,6 +11,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
 #include "protocol/policy/grants.h"
+#include "protocol/admin/own_accounts.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -254,7 +255,10 @@ static void judge_grants(struct setting_checks *c, const struct setting_row *row
                      : "none");
     if (out->state != GRADE_OK) {
         const char *comma = "";
-        size_t n = (size_t)snprintf(out->statement, sizeof out->statement, "GRANT ");
+        /* The replicas do not have an account that Holdfast has made for this server. */
+        size_t n = (size_t)snprintf(
+            out->statement, sizeof out->statement, "%sGRANT ",
+            strstr(account, OWN_REPLICATION_PREFIX) ? "SET sql_log_bin = 0; " : "");
         const char *lacking[] = {slave ? NULL : "REPLICATION SLAVE",
                                  client ? NULL : "REPLICATION CLIENT",
                                  admin ? NULL : "REPLICATION MASTER ADMIN"};

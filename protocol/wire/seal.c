@@ -13,10 +13,18 @@ void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY])
 {
     static const unsigned char purpose[] = "holdfast passwords at rest", naming[] = "id";
     uint8_t name[SEAL_KEY];
+    *key = (struct seal_key){0};
     CHECK(HMAC(EVP_sha256(), secret, SEAL_KEY, purpose, sizeof purpose, key->bytes, NULL));
     CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, naming, sizeof naming, name, NULL));
     struct cur c = cur_of(name, sizeof name);
     key->id = cur_u32(&c) | 1; /* never 0, because the id 0 means "no key" */
+}
+
+struct seal_key seal_key_before_rotation(const struct seal_key *key)
+{
+    struct seal_key old = {.id = key->other_is_previous ? key->other_id : key->id};
+    memcpy(old.bytes, key->other_is_previous ? key->other_bytes : key->bytes, SEAL_KEY);
+    return old;
 }
 
 void seal_derive_word(const struct seal_key *key, const char *purpose, char word[SEAL_WORD_SIZE])
@@ -47,11 +55,14 @@ void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t non
 bool seal_open(struct seal *seal, const struct seal_key *key, void *text, size_t n)
 {
     int len;
-    if (!seal->key || seal->key != key->id) {
+    if (!seal->key || !seal_can_open(seal, key)) {
         return !seal->key;
     }
     EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
-    CHECK(ctx && EVP_DecryptInit_ex(ctx, EVP_aes_256_gcm(), NULL, key->bytes, seal->nonce) == 1 &&
+    CHECK(ctx &&
+          EVP_DecryptInit_ex(ctx, EVP_aes_256_gcm(), NULL,
+                             seal->key == key->id ? key->bytes : key->other_bytes,
+                             seal->nonce) == 1 &&
           EVP_DecryptUpdate(ctx, text, &len, text, (int)n) == 1 &&
           EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_GCM_SET_TAG, SEAL_TAG, seal->tag) == 1);
     bool whole = EVP_DecryptFinal_ex(ctx, text, &len) == 1;

@@ -15,6 +15,10 @@ enum { SEAL_KEY = 32, SEAL_NONCE = 12, SEAL_TAG = 16 };
 struct seal_key {
     uint32_t id; /* identifies the key; 0: there is no key */
     uint8_t bytes[SEAL_KEY];
+    /* During a rotation: the next or the previous key, which only decrypts. other_id 0: none. */
+    uint32_t other_id;
+    uint8_t other_bytes[SEAL_KEY];
+    bool other_is_previous;
 };
 
 /* Stored beside an encrypted text: all that is needed to decrypt it, except the key itself. */
@@ -30,6 +34,15 @@ void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY]);
 /* Derives a word that nobody can guess without the key, and that reveals nothing about it. */
 enum { SEAL_WORD_SIZE = 25 };
 void seal_derive_word(const struct seal_key *key, const char *purpose, char word[SEAL_WORD_SIZE]);
+
+/* Is the text unencrypted, or encrypted with one of these two keys? */
+static inline bool seal_can_open(const struct seal *seal, const struct seal_key *key)
+{
+    return !seal->key || seal->key == key->id || seal->key == key->other_id;
+}
+
+/* Returns the only key of `key` from before the rotation that is under way. */
+struct seal_key seal_key_before_rotation(const struct seal_key *key);
 
 /* Encrypts the text in place and fills in its seal. */
 void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t nonce[SEAL_NONCE],

@@ -29,7 +29,8 @@ struct tls_ctx {
     enum tls_mode mode;
     atomic_uint refs;
     uint8_t psk[TLS_PSK_BYTES];
-    char psk_identity[64]; /* name of `psk` in the handshake; "": no pre-shared key */
+    struct tls_psk named[2]; /* further keys that a server accepts, by their ids */
+    char psk_identity[64];   /* name of `psk` in the handshake; "": no pre-shared key */
     /* name that each peer's certificate must have (tls_ctx_require_peer), or NULL */
     char *peer_name;
 };
@@ -250,6 +251,7 @@ static struct tls_ctx *tls_ctx_from_ssl(SSL_CTX *ssl, enum tls_mode mode)
 /* ---- a key that both sides know ---- */
 
 static const char PSK_IDENTITY[] = "holdfast", GUEST_PREFIX[] = "guest-";
+#define NAMED_IDENTITY "holdfast-%08x"
 
 static unsigned psk_of_client(SSL *ssl, const char *hint, char *identity, unsigned max_identity,
                               unsigned char *psk, unsigned max)
@@ -276,6 +278,14 @@ static unsigned psk_of_server(SSL *ssl, const char *identity, unsigned char *psk
     if (!strcmp(identity, tls->ctx->psk_identity)) {
         memcpy(psk, tls->ctx->psk, TLS_PSK_BYTES);
         return TLS_PSK_BYTES;
+    }
+    for (const struct tls_psk *k = tls->ctx->named; k < tls->ctx->named + 2 && k->id; k++) {
+        char name[sizeof tls->ctx->psk_identity];
+        snprintf(name, sizeof name, NAMED_IDENTITY, (unsigned)k->id);
+        if (!strcmp(identity, name)) {
+            memcpy(psk, k->key, TLS_PSK_BYTES);
+            return TLS_PSK_BYTES;
+        }
     }
     if (!tls->find_guest || strncmp(identity, GUEST_PREFIX, prefix) != 0 || !identity[prefix] ||
         strlen(identity + prefix) >= sizeof tls->guest ||
@@ -312,6 +322,17 @@ struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struc
     struct tls_ctx *ctx = tls_ctx_from_ssl(ssl, TLS_REQUIRED);
     memcpy(ctx->psk, key, TLS_PSK_BYTES);
     memcpy(ctx->psk_identity, PSK_IDENTITY, sizeof PSK_IDENTITY);
+    return ctx;
+}
+
+struct tls_ctx *tls_members_ctx(bool server, const struct tls_psk keys[2], struct errmsg *em)
+{
+    struct tls_ctx *ctx = tls_psk_ctx(server, keys[0].key, em);
+    if (ctx && server) {
+        memcpy(ctx->named, keys, sizeof ctx->named);
+    } else if (ctx && keys[1].id) {
+        snprintf(ctx->psk_identity, sizeof ctx->psk_identity, NAMED_IDENTITY, (unsigned)keys[0].id);
+    }
     return ctx;
 }
 

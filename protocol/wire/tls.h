@@ -61,6 +61,14 @@ struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em)
 enum { TLS_PSK_BYTES = 32 };
 struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em);
 
+/* The same for members whose key may be in rotation. A client uses the first key, and a server
+ * accepts both. A client names its key only if it has two, because version 0.3 knows no names. */
+struct tls_psk {
+    uint32_t id; /* 0: there is no such key */
+    uint8_t key[TLS_PSK_BYTES];
+};
+struct tls_ctx *tls_members_ctx(bool server, const struct tls_psk keys[2], struct errmsg *em);
+
 /* A guest is a client with a key of its own, which the server looks up by the guest's name. As with
  * tls_psk_ctx, each side proves that it knows the key. tls_guest_ctx is for the guest. */
 enum { TLS_GUEST_NAME_SIZE = 32 };

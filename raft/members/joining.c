@@ -96,7 +96,13 @@ void cluster_join_open(struct cluster *c, const struct cluster_options *o)
             cluster_join_add(c, o->initial[i].address);
         }
     }
-    c->joining->tls = o->tls.client ? tls_ctx_ref(o->tls.client) : NULL;
+    cluster_join_use_tls(c, o->tls.client);
+}
+
+void cluster_join_use_tls(struct cluster *c, struct tls_ctx *tls)
+{
+    tls_ctx_free(c->joining->tls);
+    c->joining->tls = tls ? tls_ctx_ref(tls) : NULL;
 }
 
 void cluster_join_begin(struct cluster *c)

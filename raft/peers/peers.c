@@ -665,10 +665,25 @@ int peers_open(struct env *loop, const struct env_addr *listen, const struct pee
         mem_free(p);
         return err_wrap(em, rv, "cannot listen for other members ([raft] listen)");
     }
-    p->tls.server = tls->server ? tls_ctx_ref(tls->server) : NULL;
-    p->tls.client = tls->client ? tls_ctx_ref(tls->client) : NULL;
+    peers_use_tls(p, tls, false);
     *out = p;
     return 0;
+}
+
+void peers_use_tls(struct peers *p, const struct peers_tls *tls, bool reconnects)
+{
+    tls_ctx_free(p->tls.server);
+    tls_ctx_free(p->tls.client);
+    p->tls.server = tls->server ? tls_ctx_ref(tls->server) : NULL;
+    p->tls.client = tls->client ? tls_ctx_ref(tls->client) : NULL;
+    while (reconnects && p->incoming) {
+        conn_drop(p->incoming);
+    }
+    for (size_t i = 0; reconnects && i < p->n; i++) {
+        if (p->list[i]->out) {
+            conn_end(p->list[i]->out, E_CLOSED, "the keys have changed");
+        }
+    }
 }
 
 static void peer_free(struct peer *peer)

@@ -55,6 +55,9 @@ struct peers_tls {
     struct tls_ctx *server, *client;
 };
 
+/* New connections use these contexts. `reconnects`: the present ones are ended. */
+void peers_use_tls(struct peers *p, const struct peers_tls *tls, bool reconnects);
+
 int peers_open(struct env *loop, const struct env_addr *listen, const struct peers_tls *tls,
                const struct peers_handler *handler, void *owner, struct peers **peers,
                struct errmsg *em);

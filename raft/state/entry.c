@@ -396,14 +396,6 @@ void entry_source_get(struct cur *c, struct source_settings *s)
     }
 }
 
-void source_password_seal(struct source_settings *s, const struct seal_key *key,
-                          const uint8_t nonce[SEAL_NONCE])
-{
-    if (!s->seal.key && s->password[0]) {
-        seal_close(&s->seal, key, nonce, s->password, sizeof s->password);
-    }
-}
-
 int source_password(const struct source_settings *s, const struct seal_key *key,
                     char password[SOURCE_PASSWORD_SIZE], struct errmsg *em)
 {

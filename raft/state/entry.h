@@ -115,8 +115,6 @@ struct source_settings {
 
 /* The password is encrypted before it enters an entry, if this node has a key. It is decrypted when
  * a connection to the source is opened. */
-void source_password_seal(struct source_settings *s, const struct seal_key *key,
-                          const uint8_t nonce[SEAL_NONCE]);
 /* E_DENIED: the password was encrypted with another key. */
 int source_password(const struct source_settings *s, const struct seal_key *key,
                     char password[SOURCE_PASSWORD_SIZE], struct errmsg *em);

@@ -64,19 +64,19 @@ bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, u
 }
 
 /* The list of the source's addresses may omit ports, so any mention of the host counts. */
-static bool pins_is_in_use(const struct state *s, const struct record_pin *pin)
+bool pins_address_is_in_use(const struct state *s, const char *address)
 {
     const struct record_server *server;
     char host[MEMBER_ADDRESS_SIZE];
-    const char *name = pin->address + (pin->address[0] == '['), *port = strrchr(name, ':');
+    const char *name = address + (address[0] == '['), *port = strrchr(name, ':');
     size_t n = port ? (size_t)(port - name) : strlen(name);
     snprintf(host, sizeof host, "%.*s", (int)(n - (n && name[n - 1] == ']')), name);
     for (size_t at = 0; (server = servers_next(s, &at));) {
-        if (!strcmp(server->address, pin->address)) {
+        if (!strcmp(server->address, address)) {
             return true;
         }
     }
-    return pin->by_operator || strstr(s->source.host, host);
+    return strstr(s->source.host, host);
 }
 
 static bool is_pin_of(const struct record *record, const void *address)
@@ -88,8 +88,8 @@ static void pins_drop_oldest(struct state *s, const struct record_pin *newest)
 {
     for (size_t i = 0; i < s->records.n; i++) {
         const struct record *r = &s->records.all[i];
-        if (r->kind == RECORD_PIN && !is_pin_of(r, newest->address) &&
-            !pins_is_in_use(s, &r->pin)) {
+        if (r->kind == RECORD_PIN && !is_pin_of(r, newest->address) && !r->pin.by_operator &&
+            !pins_address_is_in_use(s, r->pin.address)) {
             struct record_pin oldest = r->pin;
             records_remove(&s->records, is_pin_of, oldest.address);
             return;

@@ -80,6 +80,17 @@ static const struct field record_failover_account_fields[] = {
     F(text, user), F(bytes, password), F(u32, seal.key), F(bytes, seal.nonce), F(bytes, seal.tag),
     F(text, ssl_mode), F(text, ssl_ca)};
 #undef F
+#define F(type, name) FIELD(type, struct record_credential, name)
+#define LOGIN(i) F(text, logins[i].user), F(bytes, logins[i].password), F(u32, logins[i].seal.key), \
+    F(bytes, logins[i].seal.nonce), F(bytes, logins[i].seal.tag)
+static const struct field record_credential_fields[] = {
+    F(text, address), F(u32, server_id), LOGIN(OWN_REPLICATION), LOGIN(OWN_FAILOVER), F(flag, is_limited),
+    F(flag, has_old_accounts), F(text, hosts), F(text, tls_option)};
+#undef LOGIN
+#undef F
+#define F(type, name) FIELD(type, struct record_lock_key, name)
+static const struct field record_lock_key_fields[] = {F(bytes, key), F(u32, seal.key), F(bytes, seal.nonce), F(bytes, seal.tag)};
+#undef F
 #define F(type, name) FIELD(type, struct record_trial, name)
 static const struct field record_trial_fields[] = {
     F(u64, id), F(u8, step), F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file),

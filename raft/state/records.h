@@ -14,6 +14,7 @@
 
 #include "protocol/admin/archiving.h"
 #include "protocol/admin/limits.h"
+#include "protocol/admin/own_accounts.h"
 #include "protocol/admin/states.h"
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
@@ -219,6 +220,29 @@ struct record_failover_account {
     char ssl_mode[24], ssl_ca[512];
 };
 
+struct stored_login {
+    char user[OWN_USER_SIZE];            /* "": there is no such account */
+    char password[SOURCE_PASSWORD_SIZE]; /* encrypted like that of the source */
+    struct seal seal;
+};
+
+/* The accounts of the database server at an address: see raft/state/credentials.h. */
+struct record_credential {
+    char address[MEMBER_ADDRESS_SIZE];
+    uint32_t server_id; /* as the server has claimed it */
+    struct stored_login logins[OWN_ACCOUNTS];
+    bool is_limited;                /* the failover account can watch and verify, but not promote */
+    bool has_old_accounts;          /* those that it has replaced may still be on the server */
+    char hosts[ACCOUNT_HOSTS_SIZE]; /* the host patterns of the accounts, separated by commas */
+    char tls_option[8];             /* what they REQUIRE: "", "SSL" or "X509" */
+};
+
+/* The key from which the names of locks are derived: see node/source/login_policy.h. */
+struct record_lock_key {
+    uint8_t key[SEAL_KEY];
+    struct seal seal;
+};
+
 /* The keys of the database server at an address: see raft/state/pins.h. */
 struct record_pin {
     char address[MEMBER_ADDRESS_SIZE];
@@ -263,7 +287,9 @@ struct record_durability {
     X(BASE_BACKUP, base_backup, base_backup, 1) \
     X(DURABILITY, durability, record_durability, 1) \
     X(EVENTS_PART, events_part, record_events_part, 1) \
-    X(HISTORY, history, binlog_history, 0)
+    X(HISTORY, history, binlog_history, 0) \
+    X(CREDENTIAL, credential, record_credential, 1) \
+    X(LOCK_KEY, lock_key, record_lock_key, 0)
 
 /* clang-format off */
 enum record_kind {

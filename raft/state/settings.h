@@ -84,6 +84,8 @@ enum setting_kind {
       "commit a test transaction on the source every three seconds, to prove that commits wait; auto: only in managed mode") \
     X(give_up_after, SETTING_SECONDS, 0, 4294967, NULL, "0", \
       "seconds after which a commit on a protected source returns without an ACK; 0: never") \
+    X(account_hosts, SETTING_TEXT, 0, 0, "PATTERN,...", "", \
+      "the hosts from which Holdfast's accounts on the database servers may log in, such as 10.1.%, for nodes whose addresses change; by default the addresses of the nodes. holdfast rotate accounts applies it") \
     X(administrators, SETTING_TEXT, 0, 0, "USER,...", "", \
       "accounts of operators on the database servers; only these may have the right to ignore read_only") \
     X(failover, SETTING_CHOICE, 0, 0, "off|auto", "off", \

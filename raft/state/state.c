@@ -12,6 +12,7 @@
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
 #include "raft/state/mode.h"
+#include "raft/state/credentials.h"
 #include "raft/state/pins.h"
 #include "raft/state/previous.h"
 #include "raft/state/schedule.h"
@@ -861,11 +862,18 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
         effect->status = E_CONTRADICTION;
         return 0;
     }
+    if (record.kind == RECORD_CREDENTIAL) {
+        bool is_new = credentials_apply(s, &record);
+        effect->new_credential = is_new ? credentials_find(s, record.credential.address) : NULL;
+        effect->configures = true;
+        return 0;
+    }
     records_set(&s->records, &record);
     if (record.kind == RECORD_PIN) {
         pins_apply(s, &record.pin, effect->head.level);
     }
-    effect->configures = record.kind == RECORD_SERVER || record.kind == RECORD_FAILOVER_ACCOUNT;
+    effect->configures = record.kind == RECORD_SERVER || record.kind == RECORD_FAILOVER_ACCOUNT ||
+                         record.kind == RECORD_LOCK_KEY;
     /* files that have expired in the archive leave the list */
     return record.kind == RECORD_ARCHIVE ? state_purge(s, filelist_first_local(s->files), effect)
                                          : 0;

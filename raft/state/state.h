@@ -118,6 +118,8 @@ struct state_effect {
     /* that step of the source change has stopped following the source, or has chosen another source
      */
     bool redirected;
+    /* the credential that has got another replication account, or NULL */
+    const struct record_credential *new_credential;
     /* The bytes to write, if events.n > 0. The caller must free events.unpacked. */
     struct entry_events events;
 };

@@ -20,7 +20,7 @@
 /* clang-format off */
 #define MSG_NODE_CANNOT_LOG_IN \
     "node %s cannot log in to the source. If it becomes the leader, commits stop.\n" \
-    "Allow its address on the source now: holdfast source protect HOST --db-user USER"
+    "Allow its address on the database servers now: holdfast source account --db-user USER (without a failover account: holdfast source protect HOST --db-user USER)"
 #define MSG_LEFT_ON_MACHINE \
     "Nothing was deleted. This is left on its machine: its service, its configuration file (the one with id = %s and the address %s), and the secret and the data directory that this file names.\n"
 /* clang-format on */

@@ -8,6 +8,7 @@
 
 #include "tools/ha/gate/rebuild.h"
 #include "tools/rows/verify/results.h"
+#include "tools/setup/rotate.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -184,6 +185,27 @@ int cmd_source_account(struct cli *cli)
         run_fail_usage(r, "source account: give only one of --renew, --existing and --remove");
     }
     set_failover_account(r, options);
+    return procedure_end(cli, r);
+}
+
+int cmd_rotate_secret(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    rotate_secret(r);
+    return procedure_end(cli, r);
+}
+
+int cmd_rotate_certificates(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    rotate_certificates(r);
+    return procedure_end(cli, r);
+}
+
+int cmd_rotate_accounts(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    rotate_accounts(r);
     return procedure_end(cli, r);
 }
 

@@ -349,7 +349,7 @@ int new_node_write_secret(struct new_node *n, struct span secret)
     if (n->detached && !n->options->dry_run && new_node_make_directory(home, 0700)) {
         return OUTCOME_FAILED;
     }
-    return new_node_write(n, n->secret, &text, n->uid, n->gid, 0400);
+    return new_node_write(n, n->secret, &text, n->uid, n->gid, 0600);
 }
 
 int new_node_write_first_start(struct new_node *n)

@@ -8,6 +8,8 @@
 #include "node/admin/gather.h"
 #include "node/admin/members/handlers.h"
 #include "node/admin/members/members.h"
+#include "protocol/base/word_list.h"
+#include "protocol/admin/token.h"
 
 enum { CERTIFICATE_MAX = 64 << 10 /* bytes of PEM text */ };
 
@@ -18,6 +20,12 @@ static void certificates_reply(struct sql_request *request, const struct gathere
                                     : table_without_optional(ANSWER_CERTIFICATE);
     for (size_t row = 0; row < table_rows(all->rows); row++) {
         table_copy_row(table, all->rows, row);
+    }
+    /* holdfast rotate certificates waits until each of these hosts has the next ones. */
+    struct buf *readers = &request->control->certificate_readers;
+    const char *user = request->statement->session.user;
+    if (!all->n_silent && token_is_host_account(user) && !list_has_word(buf_cstr(readers), user)) {
+        buf_printf(readers, "%s,", user);
     }
     for (size_t i = 0; i < all->n_silent; i++) {
         TABLE_ROW(table, all->silent[i].id, "", all->silent[i].why, "");
@@ -48,6 +56,7 @@ static struct table *certificates_own_row(const struct control *control, bool wi
     struct env_addr at = control->address, listens;
     nodes_own_address(control, address);
     bool has_one = tls_ctx_certificate(control->tls, &pem);
+    buf_str(&pem, has_one ? control->next_certificate : "");
     if (at.host[0] && nodes_find_http(control, &listens) == NODE_HTTPS) {
         at.port = listens.port;
         env_addr_format(&at, https, sizeof https);

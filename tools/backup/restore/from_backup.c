@@ -18,6 +18,7 @@
 #include "tools/common/client/progress.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/procedure/consent.h"
+#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -272,6 +273,10 @@ void restore_into(struct run *r, const struct restore_options *o)
         struct attempt attempt = run_attempt(r);
         events_disable_on_replica(r, b->x.server); /* a backup of the source has them enabled */
         run_recover(r, attempt, "start the server with event_scheduler = OFF");
+        server_accounts_restore(r, b->x.server, o->server_id);
+        if (b->x.server->conn) {
+            run_recover(r, attempt, "run holdfast source account when the server is a replica");
+        }
         if (!o->is_replacement) {
             restore_warn_of_leftovers(&b->x);
         }

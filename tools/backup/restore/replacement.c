@@ -37,7 +37,8 @@ bool replacement_restore(struct run *r, const struct local_server *s, const char
     restore_into(&restore, &(struct restore_options){.from = host.access,
                                                      .into = into,
                                                      .server_user = user,
-                                                     .is_replacement = true});
+                                                     .is_replacement = true,
+                                                     .server_id = s->server_id});
     r->failure = restore.failure;
     run_recover(&restore, attempt, NULL);
     run_end(&restore, &unused);

@@ -27,6 +27,7 @@ struct restore_options {
     const char *backup;      /* its id */
     const char *server_user, *server_program, *server_config;
     bool is_replacement; /* the caller starts the server: see replacement.h */
+    uint32_t server_id;  /* of that server, whose accounts the data gets; 0: there is none */
     bool is_rehearsal;   /* `backup verify --restore` */
 };
 

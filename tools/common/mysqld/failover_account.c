@@ -1,61 +1,27 @@
-/* failover_account.c: creates the account with which the nodes check and change the database
- * servers, and gives it to the cluster. `holdfast source manage` and `holdfast source account` do
- * that.
+/* failover_account.c: gives all known servers their accounts (server_accounts.h), and tells the
+ * cluster which accounts to use. `holdfast source manage`, `holdfast source account` and `holdfast
+ * rotate accounts` do that.
  *
- * An account is never altered. A new password, a missing privilege and a node in a new network all
- * lead to a new account under another name. So the cluster has a working account at every moment.
+ * Happy path: each server is dealt with on its own, the source last. When none needs a shared
+ * password any more, the cluster forgets it.
  *
- * Happy path: create the new account on the source. Wait until each candidate has replicated it.
- * Give it to the cluster, whose leader first tries the login. Drop the old account.
- *
- * Failure modes: until the cluster has the new account, an error or a signal drops it again. After
- * SIGKILL it stays on the servers, and its password is unknown; the next run names it. */
+ * Failure modes: a server that is down keeps the accounts that it has, and the cluster their
+ * passwords. The command can be repeated. */
 #include "tools/common/mysqld/failover_account.h"
 
 #include "protocol/base/mem.h"
-#include "protocol/binlog/probe.h"
-#include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/probe_account.h"
-#include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/server_accounts.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/revert.h"
+#include "tools/common/procedure/previous.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-/* clang-format off */
-#define MSG_CANDIDATES_NEED_ACCOUNT \
-    "%s\n" \
-    "Every candidate must receive the new failover account, or the cluster could no longer log in there. If one is permanently lost: holdfast replica remove HOST"
-/* clang-format on */
-
-enum {
-    ARRIVAL_S = 60,             /* timeout for a candidate to replicate the new account */
-    ER_NONEXISTING_GRANT = 1141 /* the answer to SHOW GRANTS for an unknown account */
-};
-
-/* The servers on which the account has to work. */
-struct account_servers {
-    struct server source, *replicas; /* with room for SERVERS_MAX */
-    size_t n;
-    struct buf unreachable; /* the errors of those that could not be opened */
-};
-
-char *failover_account_name(struct run *r, unsigned long n)
+static bool is_made_by_holdfast(const char *user)
 {
-    LOCAL_STR(first) = mem_printf("holdfast_failover_%.8s", run_status(r, STATUS_cluster_id));
-    return n < 2 ? mem_str(first) : mem_printf("%s_%lu", first, n);
-}
-
-/* Only such an account may be replaced and dropped. */
-static bool is_made_by_holdfast(struct run *r, const char *user)
-{
-    const char *last = strrchr(user, '_');
-    LOCAL_STR(first) = failover_account_name(r, 1);
-    LOCAL_STR(later) = failover_account_name(r, last ? strtoul(last + 1, NULL, 10) : 1);
-    return !strcmp(user, first) || !strcmp(user, later);
+    return own_account_meant_by(user) == OWN_FAILOVER;
 }
 
 static const char *operator_user(const struct run *r)
@@ -63,386 +29,267 @@ static const char *operator_user(const struct run *r)
     return r->options.user ? r->options.user : "root";
 }
 
-static char *account_name(const char *user, const char *host)
-{
-    LOCAL_BUF(name, RUN_TEXT_MAX);
-    sql_literal(&name, "", user);
-    sql_literal(&name, "@", host);
-    return mem_str(buf_cstr(&name));
-}
-
-static char *cluster_user_literal(struct run *r)
-{
-    LOCAL_BUF(literal, RUN_TEXT_MAX);
-    run_sql(r, "SHOW REPLICA STATUS");
-    sql_literal(&literal, "", run_either(r, &r->rows, "Source_User", "Master_User"));
-    return mem_str(buf_cstr(&literal));
-}
-
-/* The nodes' networks, and the hosts of the cluster's own account: only those show from where a
- * node behind NAT connects. "%" is taken only if nothing else is known. */
-static void account_find_hosts(struct run *r, struct server *s, struct account_hosts *hosts)
-{
-    struct account_hosts of_members = {.n = 0};
-    cluster_account_find_hosts(r, s, &of_members);
-    for (size_t i = 0; i < of_members.n; i++) {
-        if (strcmp(of_members.patterns[i], "%") != 0) {
-            cluster_account_add_host(r, hosts, of_members.patterns[i]);
-        }
-    }
-    LOCAL_STR(user) = cluster_user_literal(r);
-    server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND Host <> '%%'", user);
-    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        cluster_account_add_host(r, hosts, run_cell(r, i, "Host"));
-    }
-    if (!hosts->n) {
-        cluster_account_add_host(r, hosts, "%");
-    }
-}
-
-/* ---- what an account lacks ---- */
-
-/* `r->rows` has the answer to SHOW GRANTS. */
-static void put_missing_privileges(struct run *r, const struct server *version, const char *name,
-                                   struct buf *faults)
+/* The DBA's account may have roles, or host names. Only a login with it shows what it may do. */
+static void put_missing_privileges(struct run *r, struct server *s, struct buf *faults)
 {
     LOCAL_BUF(lines, RUN_TEXT_MAX);
-    privileges_put_missing(version, &r->rows, NEEDED_BY_LEADER, &lines);
+    server_ask(r, s, "SHOW GRANTS");
+    privileges_put_missing(s, &r->rows, NEEDED_BY_LEADER, &lines);
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
     for (char *rest = missing, *line; run_ok(r) && (line = strsep(&rest, "\n"))[0];) {
-        buf_printf(faults, "%sthe account %s is missing %s there", faults->len ? "; " : "", name,
-                   line);
+        buf_printf(faults, "%sthe account %s is missing %s there", faults->len ? "; " : "",
+                   operator_user(r), line);
     }
 }
 
-/* For an account that Holdfast has made. It needs the privileges of the server `version`. */
-static void put_faults_of(struct run *r, struct server *s, const struct server *version,
-                          const char *user, const struct account_hosts *hosts, struct buf *faults)
-{
-    for (size_t i = 0; i < hosts->n && run_ok(r) && !faults->len; i++) {
-        LOCAL_STR(name) = account_name(user, hosts->patterns[i]);
-        struct attempt attempt = run_attempt(r);
-        if (server_ask(r, s, "SHOW GRANTS FOR %s", name)) {
-            put_missing_privileges(r, version, name, faults);
-        } else if (r->failure.number == ER_NONEXISTING_GRANT) {
-            run_recover(r, attempt, NULL);
-            buf_printf(faults, "the account %s is missing there", name);
-        }
-    }
-}
-
-/* The DBA's account may have roles, or host names. Only a login with it shows what it may do. */
 bool failover_account_put_faults(struct run *r, struct server *s, struct buf *faults)
 {
-    LOCAL_STR(user) = mem_str(run_status(r, STATUS_failover_user));
-    struct account_hosts hosts = {.n = 0};
-    if (is_made_by_holdfast(r, user)) {
-        account_find_hosts(r, s, &hosts);
-        put_faults_of(r, s, s, user, &hosts, faults);
-    } else if (!strcmp(user, operator_user(r)) && server_ask(r, s, "SHOW GRANTS")) {
-        put_missing_privileges(r, s, user, faults);
+    const char *user = run_status(r, STATUS_failover_user);
+    if (!is_made_by_holdfast(user) && !strcmp(user, operator_user(r))) {
+        put_missing_privileges(r, s, faults);
     }
-    return run_ok(r);
+    return faults->len ? run_ok(r) : server_accounts_put_faults(r, s, faults);
 }
 
-/* ---- the servers ---- */
-
-static void servers_add(struct run *r, const char *address, void *arg)
-{
-    struct account_servers *all = arg;
-    if (all->n == SERVERS_MAX) {
-        run_fail(r, ERROR_limit_exceeded, "more than %d servers", SERVERS_MAX);
-    }
-    if (!run_ok(r)) {
-        return;
-    }
-    struct server *s = &all->replicas[all->n];
-    struct attempt attempt = run_attempt(r);
-    bool is_new = server_open(r, s, address) && !server_is_source(r, s);
-    for (size_t i = 0; i < all->n; i++) {
-        is_new = is_new && all->replicas[i].server_id != s->server_id;
-    }
-    if (!run_ok(r)) {
-        buf_printf(&all->unreachable, "%s%s", all->unreachable.len ? "\n" : "", r->failure.text);
-        run_recover(r, attempt, NULL);
-    }
-    if (is_new) {
-        all->n++;
-    } else {
-        server_close(s);
-    }
-}
-
-static void servers_open(struct run *r, struct server_list named, struct account_servers *all)
-{
-    if (server_open(r, &all->source, run_status(r, STATUS_source)) &&
-        !server_is_source(r, &all->source)) {
-        run_fail(r, ERROR_other_server,
-                 "from this machine, %s leads to a different server than from the nodes",
-                 all->source.name);
-    }
-    for (size_t i = 0; i < named.n; i++) {
-        servers_add(r, named.addresses[i], all);
-    }
-    for (size_t i = 0; i < known_servers_count(r); i++) {
-        if (r->servers[i].candidate && !known_server_is_source(r, &r->servers[i])) {
-            servers_add(r, r->servers[i].address, all);
-        }
-    }
-}
-
-static void servers_close(struct account_servers *all)
-{
-    server_close(&all->source);
-    for (size_t i = 0; i < all->n; i++) {
-        server_close(&all->replicas[i]);
-    }
-    mem_free(all->replicas);
-    buf_free(&all->unreachable);
-}
-
-#define LOCAL_SERVERS(name) \
-    __attribute__((cleanup(servers_close))) struct account_servers name = { \
-        .replicas = mem_array(SERVERS_MAX, sizeof(struct server)), \
-        .unreachable.max = RUN_TEXT_MAX}
-
-/* Appends the first server on which the account lacks something, and what that is. */
-static void servers_put_faults(struct run *r, struct account_servers *all, struct buf *faults)
-{
-    for (size_t i = 0; i <= all->n && !faults->len; i++) {
-        struct server *s = i ? &all->replicas[i - 1] : &all->source;
-        LOCAL_BUF(text, RUN_TEXT_MAX);
-        if (failover_account_put_faults(r, s, &text) && text.len) {
-            buf_printf(faults, "%s: %s", s->name, buf_cstr(&text));
-        }
-    }
-}
-
-/* ---- a new account ---- */
-
-static char *account_choose_user(struct run *r, struct server *source, const char *old)
-{
-    for (unsigned n = 1;; n++) {
-        char *user = failover_account_name(r, n);
-        bool is_old = !strcmp(user, old);
-        if (!is_old &&
-            !server_value(r, source, "SELECT 1 FROM mysql.user WHERE User = '%s'", user)[0]) {
-            return user;
-        }
-        if (!is_old) {
-            report_warn("%s has an account %s that this cluster does not use. If nothing else uses "
-                        "it, drop it",
-                        source->name, user);
-        }
-        mem_free(user);
-    }
-}
-
-/* `grants`: what the account has on `s` already; NULL: nothing. */
-static void account_grant(struct run *r, struct server *s, const char *name,
-                          const struct result *grants)
-{
-    LOCAL_BUF(lines, RUN_TEXT_MAX);
-    privileges_put_missing(s, grants, NEEDED_BY_LEADER, &lines);
-    LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
-    for (char *rest = missing, *line; run_ok(r) && (line = strsep(&rest, "\n"))[0];) {
-        if (!server_change(r, s, "GRANT %s TO %s", line, name) && r->failure.number) {
-            run_explain(r, "The account %s needs these privileges itself, WITH GRANT OPTION.",
-                        operator_user(r));
-        }
-    }
-}
-
-/* Returns the options for CREATE USER. The new failover account requires TLS if the previous
- * one did, or if the account with which the cluster reads the binlog does. */
-static char *account_options(struct run *r, struct server *s, const char *old)
-{
-    LOCAL_STR(cluster_user) = cluster_user_literal(r);
-    LOCAL_BUF(old_user, RUN_TEXT_MAX);
-    sql_literal(&old_user, "", old);
-    const char *tls = server_value(
-        r, s,
-        "SELECT IF(ssl_type = 'ANY', ' REQUIRE SSL', ' REQUIRE X509') AS r FROM mysql.user "
-        "WHERE User IN (%s, %s) AND User <> '' AND ssl_type <> '' ORDER BY r DESC",
-        cluster_user, buf_cstr(&old_user));
-    return mem_str(tls);
-}
-
-static void account_await(struct run *r, struct server *s, const struct server *source,
-                          const char *user, const struct account_hosts *hosts)
-{
-    struct waiting w = run_begin_wait(r, ARRIVAL_S);
-    LOCAL_BUF(faults, RUN_TEXT_MAX);
-    do {
-        buf_reset(&faults);
-        put_faults_of(r, s, dialect_is_older(&source->dialect, &s->dialect) ? source : s, user,
-                      hosts, &faults);
-    } while (faults.len && run_wait(r, &w, "%s has not replicated the new account", s->name));
-}
-
-/* A replica with a newer version needs privileges that the source does not know. They are granted
- * without the binlog, where they would be errant transactions. */
-static void account_complete_on_newer(struct run *r, struct server *s, const char *user,
-                                      const struct account_hosts *hosts)
-{
-    LOCAL_BUF(faults, RUN_TEXT_MAX);
-    put_faults_of(r, s, s, user, hosts, &faults);
-    if (!faults.len || !server_change(r, s, "SET SESSION sql_log_bin = OFF")) {
-        return;
-    }
-    read_only_admit_administrators(r, s);
-    for (size_t i = 0; i < hosts->n; i++) {
-        LOCAL_STR(name) = account_name(user, hosts->patterns[i]);
-        server_ask(r, s, "SHOW GRANTS FOR %s", name);
-        account_grant(r, s, name, &r->rows);
-    }
-    struct cleanup cleanup = run_cleanup_begin(r);
-    read_only_stop_administrators(r, s);
-    run_cleanup_end(r, &cleanup);
-}
-
-static bool account_store(struct run *r, const char *user, const char *password)
-{
-    LOCAL_SECRET(sql, RUN_TEXT_MAX);
-    sql_literal(&sql, "ALTER FAILOVER ACCOUNT ", user);
-    LOCAL_STR(shown) = mem_printf("%s IDENTIFIED BY '...'", buf_cstr(&sql));
-    sql_literal(&sql, " IDENTIFIED BY ", password);
-    run_change_secret(r, buf_cstr(&sql), shown);
-    if (r->may_have_run) { /* the cluster may be using the new account, so it must stay */
-        revert_forget(r);
-    }
-    return run_ok(r);
-}
-
-/* A source change that began with the old account may have to log in again. */
-static void account_drop_old(struct run *r, struct server *source, const char *old)
-{
-    LOCAL_BUF(sql, RUN_TEXT_MAX);
-    LOCAL_BUF(user, RUN_TEXT_MAX);
-    if (!run_ok(r) || !is_made_by_holdfast(r, old)) {
-        return;
-    }
-    sql_literal(&user, "", old);
-    char probe_user[PROBE_NAME_SIZE];
-    probe_account_name(old, probe_user);
-    server_ask(r, source,
-               "SELECT User, Host FROM mysql.user WHERE User IN (%s, '%s') ORDER BY User",
-               buf_cstr(&user), probe_user);
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        LOCAL_STR(name) = account_name(run_cell(r, i, "User"), run_cell(r, i, "Host"));
-        buf_printf(&sql, "%s%s", i ? ", " : "DROP USER IF EXISTS ", name);
-    }
-    if (run_read_changes(r) && run_read_status(r) &&
-        (changes_unfinished(run_changes(r)) || !server_is_source(r, source))) {
-        run_fail(r, ERROR_source_changing, "a source change has begun");
-    }
-    if (sql.len) {
-        server_change(r, source, "%s", buf_cstr(&sql));
-    }
-    run_explain(r, "The cluster has the new account. Drop the account %s on the source.", old);
-}
-
-static void account_replace(struct run *r, struct account_servers *all, const char *old)
-{
-    struct server *source = &all->source;
-    struct account_hosts hosts = {.n = 0};
-    char password[64] = "";
-    /* A server that comes back may need the leader before it replicates again. */
-    if (old[0] && all->unreachable.len) {
-        run_fail(r, ERROR_account_not_replicated, MSG_CANDIDATES_NEED_ACCOUNT,
-                 buf_cstr(&all->unreachable));
-    }
-    account_find_hosts(r, source, &hosts);
-    LOCAL_STR(user) = account_choose_user(r, source, old);
-    LOCAL_STR(options) = account_options(r, source, old);
-    cluster_account_check_commits_return(r, source);
-    if (password_make(password)) {
-        run_fail(r, ERROR_system_error,
-                 "cannot generate a password: no random numbers are available");
-    }
-    run_hold_signals();
-    revert_begin(r);
-    run_say(r, "Create a failover account:");
-    for (size_t i = 0; i < hosts.n; i++) {
-        LOCAL_STR(name) = account_name(user, hosts.patterns[i]);
-        cluster_account_create_user(r, source, "CREATE USER", name, password, options);
-        account_grant(r, source, name, NULL);
-        probe_account_create(r, source, user, hosts.patterns[i], password, options);
-    }
-    for (size_t i = 0; i < all->n && !r->options.dry_run; i++) {
-        account_await(r, &all->replicas[i], source, user, &hosts);
-        account_complete_on_newer(r, &all->replicas[i], user, &hosts);
-    }
-    account_store(r, user, password);
-    explicit_bzero(password, sizeof password);
-    revert_if_failed(r);
-    account_drop_old(r, source, old);
-}
-
-/* ---- the procedures ---- */
+/* ---- Holdfast's own accounts ---- */
 
 /* The leader's checks must not take the operator's account for an application's. */
-static void account_list_operator(struct run *r, const struct server *source)
+static void account_list_operator(struct run *r)
 {
     const char *user = operator_user(r), *listed = run_setting(r, "administrators");
     LOCAL_STR(all) = mem_printf(",%s,", listed);
     LOCAL_STR(item) = mem_printf(",%s,", user);
     LOCAL_STR(longer) = mem_printf("%s%s%s", listed, listed[0] ? "," : "", user);
-    if (!source->dialect.has_set_persist && !strstr(all, item)) {
+    if (!strstr(all, item)) {
         run_set(r, "administrators", longer);
     }
 }
 
-bool failover_account_provide(struct run *r, struct server_list named, bool renew)
+static bool server_is_named(struct server_list named, const char *address)
 {
-    LOCAL_SERVERS(all);
-    LOCAL_STR(old) = mem_str(run_status(r, STATUS_failover_user));
-    LOCAL_BUF(faults, RUN_TEXT_MAX);
+    struct env_addr addr;
+    char name[SERVER_NAME_SIZE] = "";
+    for (size_t i = 0; i < named.n && strcmp(name, address) != 0; i++) {
+        if (!env_addr_parse(named.addresses[i], SERVER_PORT, &addr, NULL)) {
+            env_addr_format(&addr, name, sizeof name);
+        }
+    }
+    return !strcmp(name, address);
+}
+
+static bool provide_at(struct run *r, const char *address, struct accounts_wish wish)
+{
+    LOCAL_SERVER(s);
+    server_connect(r, &s, address);
+    server_identify(r, &s);
+    if (run_ok(r) && !strcmp(address, run_status(r, STATUS_source)) &&
+        strcmp(run_status(r, STATUS_source_server_id), "0") != 0 && !server_is_source(r, &s)) {
+        run_fail(r, ERROR_other_server,
+                 "from this machine, %s leads to a different server than from the nodes", s.name);
+    }
+    if (run_ok(r) && !s.dialect.has_set_persist && server_is_source(r, &s)) {
+        account_list_operator(r);
+    }
+    return server_accounts_provide(r, &s, wish);
+}
+
+/* A failure at a server that is not named is only appended to `failures`. */
+static void provide_at_all(struct run *r, struct server_list named, struct accounts_wish wish,
+                           struct buf *failures)
+{
+    LOCAL_RESULT(all);
+    struct accounts_wish to_lead = wish;
+    to_lead.need = NEEDS_TO_LEAD;
+    if (run_ok(r) && node_try(r->node, "SHOW CREDENTIALS", &all)) {
+        run_fail_node(r, OUTCOME_FAILED);
+    }
+    for (size_t i = 0; i < named.n && run_ok(r); i++) {
+        provide_at(r, named.addresses[i], to_lead);
+    }
+    r->connect_quickly = true;
+    for (size_t i = all.nrows; i-- > 0 && run_check_interrupt(r);) {
+        const char *address = rows_text(&all, i, CREDENTIAL_Address);
+        struct attempt attempt = run_attempt(r);
+        if (!server_is_named(named, address) && !provide_at(r, address, wish) &&
+            r->failure.name != ERROR_interrupted &&
+            strcmp(address, rows_find(&r->status, "", STATUS_NAMES[STATUS_source])) != 0) {
+            buf_printf(failures, "\n%s", r->failure.text);
+            run_recover(r, attempt, NULL);
+        }
+    }
+}
+
+/* What the credentials of all servers allow. */
+struct coverage {
+    bool is_complete;            /* no server needs a shared password */
+    bool can_lead[OWN_ACCOUNTS]; /* the source and each candidate has such an account */
+    bool has_shared_password, has_old_accounts;
+};
+
+static struct coverage coverage_read(struct run *r)
+{
+    struct coverage c = {.is_complete = true, .can_lead = {true, true}};
+    run_sql(r, "SHOW CREDENTIALS");
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        bool leads = value_is_yes(rows_text(&r->rows, i, CREDENTIAL_May_be_source));
+        c.is_complete &= rows_text(&r->rows, i, CREDENTIAL_Made_for)[0] != 0;
+        c.can_lead[OWN_REPLICATION] &= !leads ||
+                                       rows_text(&r->rows, i, CREDENTIAL_Replication_user)[0];
+        c.can_lead[OWN_FAILOVER] &= !leads || rows_text(&r->rows, i, CREDENTIAL_Failover_user)[0];
+        c.has_shared_password |= value_is_yes(rows_text(&r->rows, i, CREDENTIAL_Shared_password));
+        c.has_old_accounts |= value_is_yes(rows_text(&r->rows, i, CREDENTIAL_Old_accounts));
+    }
+    return c;
+}
+
+/* Makes the cluster's settings name Holdfast's own accounts, without a password. */
+static void cluster_take_accounts(struct run *r, struct accounts_wish wish)
+{
+    struct coverage c = coverage_read(r);
+    LOCAL_STR(replication) = credential_configured_user(r);
+    LOCAL_STR(failover) = mem_str(run_status(r, STATUS_failover_user));
+    bool forgets = c.has_shared_password && c.is_complete;
+    bool has_own = own_account_meant_by(replication) == OWN_REPLICATION;
+    if (has_own ? forgets : wish.begins[OWN_REPLICATION] && c.can_lead[OWN_REPLICATION]) {
+        run_change(r, "CHANGE REPLICATION SOURCE TO SOURCE_USER='" OWN_REPLICATION_USER
+                      "', SOURCE_PASSWORD=''");
+        if (!has_own) {
+            run_say(r, "The cluster no longer uses the account %s. Drop it on the source.",
+                    replication);
+        }
+    }
+    has_own = is_made_by_holdfast(failover);
+    if (has_own ? forgets
+                : wish.begins[OWN_FAILOVER] && (!failover[0] || c.can_lead[OWN_FAILOVER])) {
+        LOCAL_STR(name) = has_own ? mem_str(failover) : server_accounts_failover_name(r);
+        run_change(r, "ALTER FAILOVER ACCOUNT '%s' IDENTIFIED BY ''", name);
+        if (failover[0] && !has_own) {
+            run_say(r, "The cluster no longer uses the account %s. Drop it on the source.",
+                    failover);
+        }
+    }
+    if (forgets) {
+        run_say(
+            r,
+            "No known server has the shared accounts any more. Replicas that the cluster does not know still have them; drop them there.");
+    }
+}
+
+static void accounts_provide(struct run *r, struct server_list named, struct accounts_wish wish,
+                             struct buf *failures)
+{
     run_check_no_change(r);
-    servers_open(r, named, &all);
-    account_list_operator(r, &all.source);
-    if (is_made_by_holdfast(r, old) && !renew) {
-        servers_put_faults(r, &all, &faults);
+    run_hold_signals();
+    if (run_ok(r) && previous_may_run(r)) {
+        if (wish.renews || !run_status(r, STATUS_failover_user)[0]) {
+            run_fail(r, ERROR_not_supported, "new accounts need all nodes to be upgraded");
+        }
+        return;
     }
-    if (faults.len) {
-        run_say(r, "%s.", buf_cstr(&faults));
+    provide_at_all(r, named, wish, failures);
+    cluster_take_accounts(r, wish);
+}
+
+static void accounts_provide_everywhere(struct run *r, struct accounts_wish wish)
+{
+    LOCAL_BUF(failures, RUN_TEXT_MAX);
+    wish.need = NEEDS_NO_MORE;
+    accounts_provide(r, (struct server_list){.n = 0}, wish, &failures);
+    if (failures.len) {
+        run_fail(r, ERROR_accounts_remain, "these servers keep the accounts that they have:");
+        run_explain(
+            r,
+            "%s\nRun this command again when they are back. If one is permanently lost: holdfast replica remove HOST",
+            buf_cstr(&failures) + 1);
+    } else if (run_ok(r) && !r->options.dry_run && !previous_may_run(r) &&
+               coverage_read(r).has_old_accounts) {
+        run_fail(r, ERROR_accounts_remain,
+                 "the new accounts are in use, but not all old ones were dropped");
     }
-    if (!old[0] || renew || faults.len) {
-        account_replace(r, &all, old);
-    } else if (run_ok(r) && !run_try(r, "CHECK FAILOVER ACCOUNT")) {
+}
+
+/* The operator's own account stays, and only needs its probe account. */
+static void existing_account_check(struct run *r, const char *user)
+{
+    LOCAL_SERVER(source);
+    if (run_ok(r) && !run_try(r, "CHECK FAILOVER ACCOUNT")) {
         run_fail(
             r, ERROR_failover_account_unusable,
             "the leader cannot log in to the source with its failover account: %s\nCorrect the account %s, or replace it: holdfast source account --renew",
-            r->node->error, old);
-    } else {
-        probe_account_provide(r, &all.source, old, false);
+            r->node->error, user);
+    }
+    server_open(r, &source, run_status(r, STATUS_source));
+    probe_account_provide(r, &source, user, false);
+}
+
+static struct accounts_wish wish_for_failover_account(struct run *r, bool renews)
+{
+    LOCAL_STR(user) = mem_str(run_status(r, STATUS_failover_user));
+    bool is_operators = user[0] && !is_made_by_holdfast(user) && !renews;
+    if (is_operators) {
+        existing_account_check(r, user);
+    }
+    return (struct accounts_wish){.begins[OWN_FAILOVER] = !is_operators, .renews = renews};
+}
+
+bool failover_account_provide(struct run *r, struct server_list named)
+{
+    LOCAL_BUF(failures, RUN_TEXT_MAX);
+    accounts_provide(r, named, wish_for_failover_account(r, false), &failures);
+    if (failures.len && run_ok(r)) {
+        report_warn("run holdfast source account when these servers are back:%s",
+                    buf_cstr(&failures));
     }
     return run_ok(r);
 }
 
+void rotate_accounts(struct run *r)
+{
+    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_changes(r) ||
+        !known_servers_read(r)) {
+        return;
+    }
+    if (!run_status(r, STATUS_source)[0]) {
+        run_fail(r, ERROR_no_source, "no source is set");
+    }
+    accounts_provide_everywhere(
+        r, (struct accounts_wish){.begins = {true, run_status(r, STATUS_failover_user)[0]},
+                                  .renews = true});
+    if (!r->options.dry_run) {
+        run_done(r, "Each known server has new accounts of its own, and the old ones are dropped.");
+    }
+}
+
+/* ---- an account of the operator ---- */
+
+static void existing_check_server(struct run *r, const char *address, void *arg)
+{
+    LOCAL_SERVER(s);
+    LOCAL_BUF(faults, RUN_TEXT_MAX);
+    (void)arg;
+    server_open(r, &s, address);
+    put_missing_privileges(r, &s, &faults);
+    if (faults.len) {
+        run_fail(r, ERROR_missing_privilege, "%s: %s", s.name, buf_cstr(&faults));
+    }
+}
+
 static void account_take_existing(struct run *r)
 {
-    LOCAL_SERVERS(all);
-    LOCAL_STR(old) = mem_str(run_status(r, STATUS_failover_user));
-    LOCAL_BUF(faults, RUN_TEXT_MAX);
+    LOCAL_SERVER(source);
+    LOCAL_SECRET(sql, RUN_TEXT_MAX);
+    bool had_own = is_made_by_holdfast(run_status(r, STATUS_failover_user));
     run_check_no_change(r);
-    servers_open(r, (struct server_list){.n = 0}, &all);
-    if (all.unreachable.len) {
-        run_fail(r, ERROR_server_unreachable, "%s", buf_cstr(&all.unreachable));
+    server_open(r, &source, run_status(r, STATUS_source));
+    existing_check_server(r, source.name, NULL);
+    known_candidates_each(r, (struct server_list){.n = 0}, existing_check_server, NULL);
+    sql_literal(&sql, "ALTER FAILOVER ACCOUNT ", operator_user(r));
+    LOCAL_STR(shown) = mem_printf("%s IDENTIFIED BY '...'", buf_cstr(&sql));
+    sql_literal(&sql, " IDENTIFIED BY ", r->password);
+    if (run_change_secret(r, buf_cstr(&sql), shown) && had_own) {
+        run_say(r, "To drop the accounts that it replaces, run holdfast source account.");
     }
-    for (size_t i = 0; i <= all.n && run_ok(r); i++) {
-        struct server *s = i ? &all.replicas[i - 1] : &all.source;
-        server_ask(r, s, "SHOW GRANTS");
-        put_missing_privileges(r, s, operator_user(r), &faults);
-        if (faults.len) {
-            run_fail(r, ERROR_missing_privilege, "%s: %s", s->name, buf_cstr(&faults));
-        }
-    }
-    if (account_store(r, operator_user(r), r->password) && is_made_by_holdfast(r, old) &&
-        strcmp(old, operator_user(r)) != 0) {
-        run_say(r, "The cluster no longer uses the account %s. Drop it on the source.", old);
-    }
-    probe_account_provide(r, &all.source, operator_user(r), true);
+    probe_account_provide(r, &source, operator_user(r), true);
 }
 
 void failover_account_say_left(struct run *r)
@@ -463,10 +310,10 @@ static void account_remove(struct run *r)
     run_read_status(r);
     const char *old = run_status(r, STATUS_failover_user);
     if (old[0] && run_change(r, "DROP FAILOVER ACCOUNT") && !r->options.dry_run) {
-        run_done(r,
-                 "The nodes no longer log in as %s. The account is still on the servers: drop it "
-                 "on the source, unless something else uses it.",
-                 old);
+        run_done(r, "The nodes no longer log in as %s. The account is still on the servers: %s.",
+                 old,
+                 is_made_by_holdfast(old) ? "holdfast rotate accounts drops it"
+                                          : "drop it on the source, unless something else uses it");
     } else if (!old[0]) {
         run_done(r, "The cluster has no failover account.");
     }
@@ -480,13 +327,14 @@ void set_failover_account(struct run *r, const struct account_options *options)
         if (options->existing) {
             account_take_existing(r);
         } else {
-            failover_account_provide(r, (struct server_list){.n = 0}, options->renew);
+            accounts_provide_everywhere(r, wish_for_failover_account(r, options->renew));
         }
     }
     run_read_status(r);
     const char *user = run_status(r, STATUS_failover_user);
     json_str(&r->json, "account", user[0] ? user : NULL);
     if (!options->remove && !r->options.dry_run) {
-        run_done(r, "The nodes log in to the servers as %s.", user);
+        run_done(r, "The nodes log in to the servers as %s%s.", user,
+                 is_made_by_holdfast(user) ? "_..., with another password for each" : "");
     }
 }

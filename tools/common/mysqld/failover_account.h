@@ -5,13 +5,9 @@
 
 #include "tools/common/procedure/server.h"
 
-/* Returns the n-th name for this cluster's account: holdfast_failover_1f0c9a2e, then the same with
- * _2, _3 and so on. The digits are from the cluster's id. A replica with several sources gets the
- * accounts of several clusters, and would stop at a name that it has already. */
-char *failover_account_name(struct run *r, unsigned long n);
-/* Gives the cluster an account that works on the source, on the candidates and on the `named`
- * servers. An account that does so already is kept, unless `renew` is true. */
-bool failover_account_provide(struct run *r, struct server_list named, bool renew);
+/* Gives the cluster a failover account, and each known server the accounts that it needs. The
+ * `named` servers are about to become candidates. Accounts that work are kept. */
+bool failover_account_provide(struct run *r, struct server_list named);
 /* Appends, as a clause about the server, what the cluster's present account lacks there. */
 bool failover_account_put_faults(struct run *r, struct server *s, struct buf *faults);
 /* Says how to remove the account, for a command after which the cluster does not need it. */
@@ -24,5 +20,6 @@ struct account_options {
 };
 
 void set_failover_account(struct run *r, const struct account_options *options);
+void rotate_accounts(struct run *r);
 
 #endif

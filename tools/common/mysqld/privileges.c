@@ -54,9 +54,12 @@ void privileges_put_missing(const struct server *s, const struct result *grants,
                             enum privilege_need need, struct buf *lines)
 {
     const struct privilege *p;
+    const struct privilege *(*nth)(const struct dialect *, size_t) = need == NEEDED_TO_WATCH
+                                                                         ? dialect_watch_privilege
+                                                                         : dialect_privilege;
     bool line_is_open = false;
-    for (size_t i = 0; (p = dialect_privilege(&s->dialect, i)); i++) {
-        const struct privilege *next = dialect_privilege(&s->dialect, i + 1);
+    for (size_t i = 0; (p = nth(&s->dialect, i)); i++) {
+        const struct privilege *next = nth(&s->dialect, i + 1);
         if (p->need <= need && !privilege_is_granted(grants, p)) {
             buf_printf(lines, "%s%s", line_is_open ? ", " : "", p->name);
             line_is_open = true;

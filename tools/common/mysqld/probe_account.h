@@ -6,13 +6,13 @@
 
 #include "tools/common/procedure/server.h"
 
-/* Both functions only warn if the source refuses, because a failover does not depend on probes. */
-
-/* For a failover account that has just been created with this password and these options. */
-void probe_account_create(struct run *r, struct server *source, const char *failover_user,
-                          const char *host, const char *password, const char *options);
-/* For an existing failover account: copies its password hash where the probe account is missing.
- * `renew`: the password may have changed. */
+/* Returns 'user'@'host' of the probe account that belongs to a failover account. */
+char *probe_account_literal(const char *failover_user, const char *host);
+/* Only warns if the server has refused a step since `attempt`, because a failover does not depend
+ * on probes. */
+void probe_account_grant(struct run *r, struct server *s, const char *name, struct attempt attempt);
+/* For a failover account that the operator has supplied: copies its password hash where the probe
+ * account is missing, through the binlog. `renew`: the password may have changed. */
 void probe_account_provide(struct run *r, struct server *source, const char *failover_user,
                            bool renew);
 

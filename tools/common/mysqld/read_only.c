@@ -5,6 +5,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/procedure/known_servers.h"
+#include "protocol/admin/own_accounts.h"
 
 #include <inttypes.h>
 #include <math.h>
@@ -102,8 +103,7 @@ bool read_only_release_commits(struct run *r, struct server *s)
     return r->options.dry_run ? run_ok(r) : kill_with(r, s, "KILL", &ids, INFINITY);
 }
 
-/* Kills the sessions that the last query has listed. `which` describes them for the output. */
-static bool kill_listed(struct run *r, struct server *s, const char *which)
+bool read_only_kill_listed(struct run *r, struct server *s, const char *which)
 {
     LOCAL_RESULT(ids);
     struct result unused = ids;
@@ -116,7 +116,7 @@ static bool kill_listed(struct run *r, struct server *s, const char *which)
 bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
 {
     server_ask(r, s, CLIENT_SESSIONS " AND TIME >= %u", seconds);
-    return kill_listed(r, s, "client");
+    return read_only_kill_listed(r, s, "client");
 }
 
 bool read_only_free_connections(struct run *r, struct server *s)
@@ -130,7 +130,8 @@ bool read_only_free_connections(struct run *r, struct server *s)
                    OTHER_ACCOUNTS " AND COMMAND = 'Sleep' AND TIME > 1 ORDER BY TIME DESC LIMIT %d",
                    NEEDED) &&
         r->rows.nrows) {
-        kill_listed(r, s, "of the longest idle clients, because a failover needs connections");
+        read_only_kill_listed(r, s,
+                              "of the longest idle clients, because a failover needs connections");
     }
     return run_ok(r);
 }
@@ -152,7 +153,7 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
     }
     run_recover(r, attempt, NULL);
     server_ask(r, s, OTHER_ACCOUNTS);
-    return kill_listed(r, s, "client, because the applier waits for a lock");
+    return read_only_kill_listed(r, s, "client, because the applier waits for a lock");
 }
 
 bool read_only_end_relays(struct run *r, struct server *s)
@@ -168,7 +169,7 @@ bool read_only_end_relays(struct run *r, struct server *s)
     if (names.len &&
         server_ask(r, s, OTHER_ACCOUNTS " AND CAST(USER AS BINARY) IN (%s)", buf_cstr(&names)) &&
         r->rows.nrows) {
-        kill_listed(r, s, "client of the relay");
+        read_only_kill_listed(r, s, "client of the relay");
     }
     run_recover(r, attempt, "a client of the relay may still hold a lock");
     return run_ok(r);
@@ -180,13 +181,13 @@ bool read_only_end_clients(struct run *r, struct server *s)
     server_ask(r, s,
                CLIENT_SESSIONS " AND USER <> '" GATE_LOCAL_USER
                                "' AND INSTR(USER, 'holdfast_failover') <> 1");
-    return kill_listed(r, s, "client");
+    return read_only_kill_listed(r, s, "client");
 }
 
 bool read_only_end_gate_sessions(struct run *r, struct server *s)
 {
     if (server_ask(r, s, CLIENT_SESSIONS " AND USER = '" GATE_LOCAL_USER "'") && r->rows.nrows) {
-        kill_listed(r, s, "session of the gate");
+        read_only_kill_listed(r, s, "session of the gate");
     }
     return run_ok(r);
 }
@@ -298,6 +299,10 @@ bool read_only_check_cluster_login(struct run *r, struct server *s, const char *
     sql_literal(&user, "", account);
     server_ask(r, s, "SELECT Host FROM mysql.user WHERE User = %s AND User != '' AND NOT (%s)",
                buf_cstr(&user), s->dialect.offline_login_test);
+    if (run_ok(r) && r->rows.nrows && own_account_has_tag(account)) {
+        buf_printf(remedy, "%s" OWN_ACCOUNT_REMEDY, separator);
+        return true;
+    }
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
         buf_printf(remedy, "%s%s %s", separator, s->dialect.offline_login_grant, buf_cstr(&user));
         sql_literal(remedy, "@", run_cell(r, i, "Host"));

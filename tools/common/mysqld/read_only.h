@@ -65,4 +65,7 @@ bool read_only_admit_clients(struct run *r, struct server *s);
 bool read_only_check_cluster_login(struct run *r, struct server *s, const char *account,
                                    const char *separator, struct buf *remedy);
 
+/* Kills the sessions that the last query has listed. `which` describes them for the output. */
+bool read_only_kill_listed(struct run *r, struct server *s, const char *which);
+
 #endif

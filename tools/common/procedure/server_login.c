@@ -14,6 +14,7 @@
 #include "protocol/wire/auth_hash.h"
 #include "tools/common/client/input.h"
 #include "tools/common/procedure/consent.h"
+#include "tools/common/procedure/credential.h"
 
 #include <openssl/evp.h>
 #include <openssl/sha.h>
@@ -23,6 +24,7 @@
 #include <string.h>
 
 enum { PASSWORD_FILE_MAX = 8192 }; /* bytes */
+enum { ER_PARSE_ERROR = 1064, ER_NOT_SUPPORTED = 1235 };
 enum { QUICK_CONNECT_MS = 2000, CA_MAX = 1 << 20 };
 
 struct login_target {
@@ -313,6 +315,27 @@ static void login_note_key(struct run *r, struct server *s, struct login_target 
     }
 }
 
+/* A node gives its jobs a name that stands for the account of whichever server is meant. */
+static const char *login_choose_account(struct run *r, const char *address, struct credential *c,
+                                        char password[PASSWORD_SIZE])
+{
+    const char *user = r->options.user ? r->options.user : "root";
+    enum own_account meant = own_account_meant_by(user);
+    if (r->options.unattended && r->has_login_policy && meant != OWN_ACCOUNTS) {
+        bool is_told = credential_try(r, address, c, meant, password) ||
+                       credential_try(r, address, c, meant, password);
+        /* Only a node of version 0.3 knows no credentials. A server that has one must never get the
+         * shared password. */
+        if (is_told ? c->hosts[0]
+                    : r->node->error_number != ER_PARSE_ERROR &&
+                          r->node->error_number != ER_NOT_SUPPORTED) {
+            return c->users[meant][0] ? c->users[meant] : user;
+        }
+    }
+    memcpy(password, r->password, PASSWORD_SIZE);
+    return user;
+}
+
 bool server_authenticate(struct run *r, struct server *s)
 {
     struct login_target *t = login_target(r, &s->addr);
@@ -329,10 +352,13 @@ bool server_authenticate(struct run *r, struct server *s)
                         s->name);
     }
     login_take_pin_of_alias(r, t, &s->addr);
+    struct credential credential;
+    char password[PASSWORD_SIZE] = "";
+    const char *user = login_choose_account(r, t->address, &credential, password);
     struct conn_opts opts = {
         .addr = s->addr,
-        .user = r->options.user ? r->options.user : "root",
-        .password = r->password,
+        .user = user,
+        .password = password,
         .ssl_cert = r->options.cert ? buf_cstr(&r->cert) : NULL,
         .ssl_key = r->options.key ? buf_cstr(&r->key) : NULL,
         .public_key = r->node->public_key,
@@ -351,10 +377,13 @@ bool server_authenticate(struct run *r, struct server *s)
             : refused   ? ERROR_login_refused
                         : ERROR_server_unreachable,
             refused && !has_new_key
-                ? "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
+                ? r->options.unattended
+                      ? "%s refused the login: %s. If its accounts were lost, run holdfast source account"
+                      : "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
                 : "cannot connect to %s: %s",
             s->name, em.text);
     }
+    explicit_bzero(password, sizeof password);
     s->tls_mode = opts.tls_mode;
     if (t->trust.rule == TRUST_PINNED) {
         login_note_key(r, s, t, &seen);
@@ -377,15 +406,15 @@ static bool login_is_proof(const char *answer, const char *nonce, const char *st
 /* An impostor accepts any login, but only a real server has the hash of our password. The hash
  * itself must not cross the network: together with a recorded login, it is as good as the password.
  */
-static bool login_server_knows_password(struct run *r, struct server *s)
+static bool login_server_knows_password(struct run *r, struct server *s, const char *password)
 {
     char nonce[PASSWORD_SIZE], native[2 * NATIVE_SIZE + 2] = "*", ed25519[2 * ED25519_KEY];
     struct account_secret secret;
     uint8_t key[ED25519_KEY];
-    if (password_make(nonce) || ed25519_public_key(r->password, strlen(r->password), key)) {
+    if (password_make(nonce) || ed25519_public_key(password, strlen(password), key)) {
         return false;
     }
-    account_secret_set(&secret, r->password, strlen(r->password));
+    account_secret_set(&secret, password, strlen(password));
     for (size_t i = 0; i < NATIVE_SIZE; i++) {
         snprintf(native + 1 + 2 * i, 3, "%02X", secret.native[i]);
     }
@@ -402,11 +431,19 @@ static bool login_server_knows_password(struct run *r, struct server *s)
  * that reads the whole binlog. An operator's account need not be able to read mysql.user. */
 bool server_check_identity(struct run *r, struct server *s)
 {
-    if (run_ok(r) && r->options.unattended && !s->dialect.has_server_key &&
-        s->tls_mode < TLS_VERIFY_CA && r->password[0] && !login_server_knows_password(r, s)) {
+    struct credential credential;
+    char password[PASSWORD_SIZE] = "";
+    if (!run_ok(r) || !r->options.unattended || s->dialect.has_server_key ||
+        s->tls_mode >= TLS_VERIFY_CA) {
+        return run_ok(r);
+    }
+    const char *user = login_choose_account(r, s->name, &credential, password);
+    bool has_password = password[0] || own_account_meant_by(user) != OWN_ACCOUNTS;
+    if (has_password && (!password[0] || !login_server_knows_password(r, s, password))) {
         run_fail(r, ERROR_server_unproven,
                  "%s cannot prove that it has the account %s, so it may be an impostor", s->name,
-                 r->options.user);
+                 user);
     }
+    explicit_bzero(password, sizeof password);
     return run_ok(r);
 }

@@ -30,6 +30,7 @@
 #include "tools/common/procedure/cluster_verdict.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/server/checks/release_mark.h"
+#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -329,7 +330,7 @@ static void change_tidy_up(struct change_runner *c)
     run_recover(r, attempt, "check the scheduled events on the new source");
     if (c->new.conn && !r->options.unattended && !c->planned) {
         /* The privileges that `source protect` added to an existing account were not replicated. */
-        cluster_account_complete_grants(r, &c->new, &(struct cluster_account){.is_new = false});
+        cluster_account_complete_grants(r, &c->new);
         run_recover(
             r, attempt,
             "cannot check the privileges of the cluster's account; run holdfast source protect");
@@ -546,6 +547,20 @@ static void change_choose_runner(struct run *r)
     }
 }
 
+/* A replica that was no candidate has got new accounts for its promotion. */
+static void change_drop_old_accounts(struct change_runner *c)
+{
+    struct run *r = c->r;
+    struct credential credential;
+    struct attempt attempt = run_attempt(r);
+    if (!r->options.unattended &&
+        c->new.conn &&credential_try(r, c->new.name, &credential, OWN_ACCOUNTS, NULL) &&
+        credential.has_old_accounts) {
+        server_accounts_provide(r, &c->new, (struct accounts_wish){.need = NEEDS_TO_LEAD});
+    }
+    run_recover(r, attempt, "the new source keeps its old accounts");
+}
+
 void change_runner_run(struct change_runner *c, enum source_change_kind kind, bool force)
 {
     struct run *r = c->r;
@@ -584,6 +599,7 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
     change_runner_drive(c);
     if (run_ok(r)) {
         change_runner_put_json(c);
+        change_drop_old_accounts(c);
     } else {
         change_runner_abandon(r);
     }

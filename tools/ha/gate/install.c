@@ -80,10 +80,9 @@ static bool install_check_cluster_account(struct run *r, struct server *session,
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
     read_only_check_cluster_login(r, session, user, "\n", &remedy);
     if (remedy.len) {
-        run_fail(
-            r, ERROR_missing_privilege,
-            "the cluster's account could not log in to an offline server. Run on the source:%s",
-            buf_cstr(&remedy));
+        run_fail(r, ERROR_missing_privilege,
+                 "the cluster's account could not log in to an offline server. It needs:%s",
+                 buf_cstr(&remedy));
     }
     return run_ok(r);
 }

@@ -32,6 +32,7 @@
 #include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/revert.h"
 #include "tools/server/checks/inspect.h"
+#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -724,6 +725,7 @@ static void moving_one(struct run *r, const char *address, bool to_source)
     }
     if (run_ok(r) && !to_source) {
         moving_clean_source(&m);
+        server_accounts_attend(r, &s);
     }
     if (run_ok(r)) {
         moving_report(&m);

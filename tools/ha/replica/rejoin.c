@@ -35,6 +35,7 @@
 #include "tools/rows/verify/compare.h"
 #include "tools/rows/verify/cut.h"
 #include "tools/rows/verify/results.h"
+#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -472,6 +473,7 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         rejoin_check_unattended(&j);
     }
     semi_sync_check_no_waiting(r, s);
+    server_accounts_attend(r, s); /* a copy has the accounts of its donor */
     LOCAL_GTIDS(errant) = rejoin_find_allowed(&j);
     j.errant = errant;
     rejoin_choose_scope(&j);

@@ -18,6 +18,7 @@
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/replica/procedures.h"
 #include "tools/ha/source/preflight.h"
+#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -161,7 +162,7 @@ static void manage_add_candidates(struct run *r, struct preflight *p,
     if (r->options.dry_run && !p->is_followed) {
         run_say(r, "Create the failover account, as holdfast source account does.");
     } else if (run_read_cluster(r)) {
-        failover_account_provide(r, options->named, false);
+        failover_account_provide(r, options->named);
     }
     run_say(r, "Prepare the servers for a source change:");
     for (size_t i = 0; i < p->n && run_ok(r); i++) {
@@ -249,6 +250,21 @@ void unmanage_source(struct run *r)
     }
 }
 
+static void manage_limit_accounts(struct run *r, const char *address)
+{
+    LOCAL_SERVER(s);
+    struct attempt attempt = run_attempt(r);
+    if (!r->options.user) {
+        run_say(r, "The nodes keep all their privileges on %s until holdfast source account runs.",
+                address);
+    } else if (server_prepare_login(r, (struct server_list){.n = 0}) &&
+               server_connect(r, &s, address) && server_identify(r, &s)) {
+        server_accounts_provide(r, &s, (struct accounts_wish){.need = NEEDS_NO_MORE});
+    }
+    run_recover(r, attempt,
+                "the nodes keep all their privileges there until holdfast source account runs");
+}
+
 /* Changes only the cluster's records, so it needs no login. `options` NULL: forgets the servers. */
 static void manage_alter_known(struct run *r, struct server_list named,
                                const struct manage_options *options)
@@ -269,6 +285,9 @@ static void manage_alter_known(struct run *r, struct server_list named,
         } else {
             manage_forget(r, k);
         }
+    }
+    for (size_t i = 0; options && options->no_candidate && i < named.n; i++) {
+        manage_limit_accounts(r, named.addresses[i]);
     }
     manage_say_candidates(r);
     json_str(&r->json, "gate_token", NULL);

@@ -33,6 +33,7 @@
 #include "tools/ha/source/direct_replicas.h"
 #include "tools/server/checks/promotion.h"
 #include "tools/server/checks/release_mark.h"
+#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -69,7 +70,8 @@ struct protection {
     struct server *s;
     unsigned long give_up_after;
     bool for_managed;
-    struct cluster_account account;
+    bool uses_own_account;   /* the cluster has none, or the server lacks the operator's */
+    bool has_other_user;     /* the cluster's settings do not name Holdfast's own account yet */
     struct result variables; /* SHOW GLOBAL VARIABLES, before semi-sync is switched on */
     bool durable;            /* set the variables of DURABILITY to 1 */
     bool is_relaxed;         /* leave them to the gate, because of durability=cluster */
@@ -161,7 +163,12 @@ static void protect_check_cluster(struct protection *p)
             "the cluster follows %s:%s. To protect %s instead, run holdfast source %s, and then this command again",
             host, port, p->s->name, value_is_yes(io) ? "release" : "stop");
     }
-    cluster_account_choose(r, p->s, user, &p->account);
+    LOCAL_BUF(name, RUN_TEXT_MAX);
+    sql_literal(&name, "", user);
+    p->has_other_user = own_account_meant_by(user) != OWN_REPLICATION;
+    p->uses_own_account = !p->has_other_user || !user[0] ||
+                          !server_value(r, p->s, "SELECT 1 FROM mysql.user WHERE User = %s",
+                                        buf_cstr(&name))[0];
 }
 
 /* After a promotion by another tool, this is the only command that sees the new source. */
@@ -263,16 +270,13 @@ static void protect_ask_durable(struct protection *p)
 static void protect_begin_following(struct protection *p)
 {
     struct run *r = p->r;
-    LOCAL_SECRET(sql, RUN_TEXT_MAX);
-    LOCAL_BUF(shown, RUN_TEXT_MAX);
+    LOCAL_BUF(sql, RUN_TEXT_MAX);
     sql_literal(&sql, "CHANGE REPLICATION SOURCE TO SOURCE_HOST=", p->s->addr.host);
     buf_printf(&sql, ", SOURCE_PORT=%u", (unsigned)p->s->addr.port);
     run_say(r, "Follow the source:");
-    if (p->account.is_new) {
-        sql_literal(&sql, ", SOURCE_USER=", p->account.user);
-        buf_printf(&shown, "%s, SOURCE_PASSWORD='...'", buf_cstr(&sql));
-        sql_literal(&sql, ", SOURCE_PASSWORD=", p->account.password);
-        run_change_secret(r, buf_cstr(&sql), buf_cstr(&shown));
+    if (p->uses_own_account && p->has_other_user) {
+        run_change(r, "%s, SOURCE_USER='" OWN_REPLICATION_USER "', SOURCE_PASSWORD=''",
+                   buf_cstr(&sql));
         revert_add(r, NULL, "RESET REPLICA ALL");
     } else {
         run_change(r, "%s", buf_cstr(&sql));
@@ -287,7 +291,6 @@ static void protect_await_caught_up(struct protection *p)
 {
     struct run *r = p->r;
     double began = clock_seconds(), failing_since = 0;
-    bool admitted = false;
     while (!r->options.dry_run && run_read_status(r)) {
         uint64_t clients = semi_sync_count(r, p->s).clients;
         enum source_phase phase = run_source_phase(r);
@@ -305,9 +308,6 @@ static void protect_await_caught_up(struct protection *p)
         }
         if (phase == SOURCE_REFUSED) {
             run_fail(r, ERROR_cannot_follow, "the cluster cannot follow %s: %s", p->s->name, error);
-        } else if (failing_since > 0 && !admitted &&
-                   cluster_account_admit_denied(r, p->s, &p->account, error)) {
-            admitted = true;
         } else if (failing_since > 0 && now - failing_since >= LOGIN_S) {
             run_fail(r, ERROR_server_unreachable, "the cluster cannot reach %s: %s", p->s->name,
                      error);
@@ -560,7 +560,6 @@ static void protect_run_steps(struct protection *p)
 {
     struct run *r = p->r;
     struct server *s = p->s;
-    struct account_hosts expiring = {.n = 0};
     if (p->replaces_source && run_ok(r)) {
         struct attempt attempt = run_attempt(r);
         replica_continue_numbers(r, s);
@@ -568,8 +567,14 @@ static void protect_run_steps(struct protection *p)
             r, attempt,
             "if RESET MASTER has run on this server, restart it before it writes to a GTID domain that its binlog is missing");
     }
-    cluster_account_end_expiry_here(r, s, &p->account, &expiring);
-    cluster_account_create(r, s, &p->account);
+    server_accounts_provide(r, s,
+                            (struct accounts_wish){.need = NEEDS_TO_LEAD,
+                                                   .begins[OWN_REPLICATION] = p->uses_own_account &&
+                                                                              p->has_other_user});
+    if (p->follows && p->uses_own_account && p->has_other_user) {
+        run_change(r, "CHANGE REPLICATION SOURCE TO SOURCE_USER='" OWN_REPLICATION_USER
+                      "', SOURCE_PASSWORD=''");
+    }
     if (!s->plugin) {
         run_say(r, "Install the semi-sync plugin, still disabled:");
         semi_sync_install(r, s);
@@ -578,10 +583,9 @@ static void protect_run_steps(struct protection *p)
         protect_begin_following(p);
     }
     protect_await_caught_up(p);
-    cluster_account_complete_grants(r, s, &p->account);
+    cluster_account_complete_grants(r, s);
     protect_switch_on(p);
     protect_watch_acks(p);
-    cluster_account_end_expiry(r, s, &expiring);
     struct semi_sync_settings final = semi_sync_protecting(s, p->give_up_after);
     protect_raise_timeout(p, &final);
     json_open(&r->json, "configuration", '{');
@@ -591,6 +595,18 @@ static void protect_run_steps(struct protection *p)
         protect_say_configuration(p, &final);
     }
     json_close(&r->json, '}');
+}
+
+/* After a failed first attempt the server has no use for them. */
+static void protect_withdraw_accounts(struct protection *p)
+{
+    struct run *r = p->r;
+    if (!run_ok(r) && !r->options.dry_run && !p->follows && p->uses_own_account &&
+        p->has_other_user) {
+        struct cleanup cleanup = run_cleanup_begin(r);
+        server_accounts_provide(r, p->s, (struct accounts_wish){.need = NEEDS_NOTHING});
+        run_cleanup_end(r, &cleanup);
+    }
 }
 
 void protect_source(struct run *r, const struct protect_options *options)
@@ -622,12 +638,13 @@ void protect_source(struct run *r, const struct protect_options *options)
         revert_begin(r);
         protect_run_steps(&p);
         revert_if_failed(r);
+        protect_withdraw_accounts(&p);
     }
     if (run_ok(r) && !r->options.dry_run) {
         /* On MariaDB the cluster's account now needs one more privilege. */
         r->must_finish = true;
         struct attempt attempt = run_attempt(r);
-        cluster_account_complete_grants(r, &s, &p.account);
+        cluster_account_complete_grants(r, &s);
         run_explain(r, "Run the last statement there with an account that may grant privileges");
         run_recover(r, attempt,
                     "the cluster cannot enable semi-sync after a restart of the source");
@@ -640,13 +657,13 @@ void protect_source(struct run *r, const struct protect_options *options)
                     "the mark of a release may remain, and prevent an automatic failover");
     }
     if (run_ok(r) && !p.for_managed) {
-        direct_replicas_offer_move(r, &s, p.account.user, &replicas);
+        LOCAL_STR(user) = credential_replication_user(r, &s);
+        direct_replicas_offer_move(r, &s, user, &replicas);
         if (r->options.dry_run) {
             json_str(&r->json, "protected", NULL);
         } else {
             protect_say_verdict(r, &replicas, semi_sync_count(r, &s).clients);
         }
     }
-    explicit_bzero(p.account.password, sizeof p.account.password);
     result_free(&p.variables);
 }

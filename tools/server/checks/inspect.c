@@ -32,6 +32,7 @@
 #include "tools/rows/verify/compare.h"
 #include "tools/server/checks/backup_obstacles.h"
 #include "tools/server/checks/release_mark.h"
+#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -471,10 +472,11 @@ bool inspect_has_semi_sync_replicas(struct run *r, struct server *s, uint64_t ex
 {
     uint64_t clients = semi_sync_count(r, s).clients;
     LOCAL_BUF(ours, RUN_TEXT_MAX);
-    if (clients <= expected || !run_sql(r, "SHOW REPLICA STATUS")) {
+    if (clients <= expected) {
         return false;
     }
-    sql_literal(&ours, "", run_either(r, &r->rows, "Source_User", "Master_User"));
+    LOCAL_STR(user) = credential_replication_user(r, s);
+    sql_literal(&ours, "", user);
     return value_is_yes(
         server_value(r, s,
                      "SELECT SUM(USER <> %s) > %" PRIu64 " AND SUM(USER = %s) < %" PRIu64
@@ -541,12 +543,25 @@ static void ask_failover_account(struct question *q)
     }
 }
 
+/* An operator's command creates the account before it makes the server a candidate or the source.
+ */
+static bool account_will_be_created(struct question *q)
+{
+    struct run *r = q->r;
+    struct credential c;
+    LOCAL_STR(user) = credential_configured_user(r);
+    return !r->options.unattended && !q->in->has_accounts &&
+           own_account_meant_by(user) == OWN_REPLICATION &&
+           credential_try(r, q->s->name, &c, OWN_ACCOUNTS, NULL) &&
+           (!c.may_be_source || !c.users[OWN_REPLICATION][0]);
+}
+
 static void ask_cluster_account(struct question *q)
 {
     struct run *r = q->r;
     struct env_addr node;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    if (q->in->source) {
+    if (q->in->source || account_will_be_created(q)) {
         return; /* the account does not exist yet */
     }
     sql_literal(&sql, "CHECK LOGIN AT ", q->s->name);
@@ -556,9 +571,9 @@ static void ask_cluster_account(struct question *q)
         found(q, FOUND_login_fails, r->node->error);
         return;
     }
-    run_sql(r, "SHOW REPLICA STATUS");
+    LOCAL_STR(user) = credential_replication_user(r, q->s);
     buf_reset(&sql);
-    sql_literal(&sql, "", run_either(r, &r->rows, "Source_User", "Master_User"));
+    sql_literal(&sql, "", user);
     if (!server_value(r, q->s, "SELECT 1 FROM mysql.user WHERE Repl_slave_priv = 'Y' AND User = %s",
                       buf_cstr(&sql))[0]) {
         found(q, FOUND_may_not_replicate, buf_cstr(&sql));
@@ -573,18 +588,21 @@ static void ask_cluster_account(struct question *q)
 static void ask_closed_login(struct question *q)
 {
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
-    if ((!known_server_has_gate(&q->known) && q->in->policy.mode != MODE_MANAGED) ||
-        !run_sql(q->r, "SHOW REPLICA STATUS")) {
+    if (!known_server_has_gate(&q->known) && q->in->policy.mode != MODE_MANAGED) {
         return;
     }
-    LOCAL_STR(account) = mem_str(run_either(q->r, &q->r->rows, "Source_User", "Master_User"));
+    LOCAL_STR(account) = credential_replication_user(q->r, q->s);
     LOCAL_BUF(user, RUN_TEXT_MAX);
     sql_literal(&user, "", account);
     const char *limited = server_value(
         q->r, q->s,
         "SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User = %s AND User <> '' AND Repl_client_priv = 'N'",
         buf_cstr(&user));
-    if (limited[0]) {
+    if (limited[0] && own_account_has_tag(account)) {
+        found(
+            q, FOUND_faulty_account,
+            "the cluster's account is missing REPLICATION CLIENT there. It needs: " OWN_ACCOUNT_REMEDY);
+    } else if (limited[0]) {
         found_two(q, FOUND_cannot_monitor, q->s->dialect.semi_sync_privilege, limited);
     }
     if (read_only_check_cluster_login(q->r, q->s, account, " ", &remedy) && remedy.len) {
@@ -951,9 +969,12 @@ static void ask_administrators(struct question *q)
                                     run_either(r, &r->rows, "Source_User", "Master_User"));
     buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
     put_administrators(q->s, true, &sql);
-    /* While the failover account is being replaced, there are two. */
-    LOCAL_STR(ours) = failover_account_name(r, 1);
-    sql_literal(&sql, ") a WHERE INSTR(User, ", ours);
+    /* While the accounts are being replaced, there are two of each. */
+    LOCAL_STR(ours) = server_accounts_failover_name(r);
+    sql_literal(&sql,
+                ") a WHERE INSTR(REPLACE(User, '" OWN_REPLICATION_PREFIX "', '" OWN_FAILOVER_PREFIX
+                "'), ",
+                ours);
     sql_literal(
         &sql,
         ") <> 1 AND BINARY Host NOT IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname)) AND NOT FIND_IN_SET(BINARY User, REPLACE(",

@@ -597,7 +597,7 @@ static void passwords_stay_encrypted(void)
     account_secret_set(&u.account.secret, "geheim", 6);
     for (int sealed = 0; sealed < 2; sealed++) {
         if (sealed) {
-            source_password_seal(&source, &key, nonce);
+            seal_close(&source.seal, &key, nonce, source.password, sizeof source.password);
             account_secret_seal(&u.account.secret, &key, nonce);
         }
         buf_init(&b, ENTRY_MAX);
