@@ -34,6 +34,17 @@
   run_once: true
   when: holdfast_mode == 'protected' and holdfast_status.mode == 'copy'
 
+- name: Let the database servers admit the new nodes
+  ansible.builtin.import_tasks: secret_command.yml
+  vars:
+    holdfast_step: source account
+    holdfast_argv: >-
+      {{ holdfast_cli + ['source', 'account'] + holdfast_login if holdfast_status.mode == 'managed' else holdfast_protect }}
+    holdfast_on: "{{ holdfast_first }}"
+    holdfast_password: "{{ holdfast_db_password }}"
+  run_once: true
+  when: holdfast_status.mode != 'copy' and holdfast_members is truthy and holdfast_node_hosts | difference(holdfast_members) is truthy
+
 - name: Enter managed mode, or add candidates
   ansible.builtin.import_tasks: secret_command.yml
   vars:
