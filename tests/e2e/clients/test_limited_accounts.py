@@ -323,7 +323,6 @@ def test_libraries_and_a_server_get_each_row_once_across_reconnects_and_a_failov
     if not topology.source.is_mariadb:
         jobs.append(Job(world, "@powersync/mysql-zongji@0.6", beginning))
     cluster, ids = topology.cluster, itertools.count(1)
-    topology.source.sql("GRANT REFERENCES ON *.* TO holdfast@'127.0.0.1'")
     for server in topology.servers:
         log_everything(server)
     add_account(cluster, "cdc", "--tables", TABLES, "--unpack")

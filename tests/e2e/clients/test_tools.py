@@ -25,9 +25,6 @@ class Desk:
         source.sql(f"""CREATE DATABASE shop;
                        CREATE TABLE shop.orders (id INT PRIMARY KEY, amount INT);
                        INSERT INTO shop.orders VALUES {','.join(f'({n}, {n})' for n in range(3000))}""")
-        # With this right the nodes show the source's tables, so a tool gets further there.
-        [(host,)] = source.sql("SELECT Host FROM mysql.user WHERE User = 'holdfast'")
-        source.sql(f"GRANT REFERENCES ON *.* TO holdfast@'{host}'")
         topology.cluster.add_user("dba", role)
         (world.dir / "desk").mkdir()
         world.file("desk/.my.cnf", f"[client]\nuser=dba\npassword={PASSWORD}\n")

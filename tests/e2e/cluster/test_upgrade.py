@@ -46,7 +46,7 @@ class Previous:
 
 @flavours(full=BOTH)
 def test_nodes_and_gates_are_upgraded_while_clients_write(world):
-    previous = Previous(world)
+    previous, world.gates_verify = Previous(world), True
     with previous.programs():
         topology = Unattended(world)
         cluster = topology.cluster
@@ -120,6 +120,23 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     assert cluster.variable("mode") == "managed"
     assert (stored(delayed, "Channel_delay"), stored(delayed, "Channel_standard")) == (7200, "yes")
     assert "sunday" in [kept["id"] for kept in cluster.json("backup", "list") if kept["state"] == "external"]
+
+    # One command on a node replaces the shared accounts, while the old gates are still there.
+    def with_shared_account():
+        return {problem["subject"] for problem in cluster.json("status")["problems"] if problem["kind"] == "server_account"}
+
+    assert with_shared_account() == {server.address for server in (*topology.servers, delayed)}
+    delayed.stop()
+    cluster.refused("accounts_remain", "rotate", "accounts", "--db-user", "ops")
+    assert with_shared_account() == {delayed.address}
+    delayed.start()
+    cluster.holdfast("rotate", "accounts", "--db-user", "ops")
+    assert not with_shared_account() and cluster.any().rows("SHOW CREDENTIALS")[0]["Shared_password"] == "no"
+    for server in (*topology.servers, delayed):
+        assert not server.sql(f"SELECT 1 FROM mysql.user WHERE User IN ('holdfast', '{topology.failover_user}')")
+    cluster.holdfast("rotate", "secret")
+    cluster.holdfast("rotate", "certificates", "--yes")
+    topology.wait_whole()
 
     # The gates come last. That of the source causes a switchover.
     assert all(map(previous.runs, topology.servers))

@@ -170,8 +170,6 @@ def test_without_the_relay_debezium_streams_from_its_first_start(world):
     topology = Topology(world).prepare()
     debezium, inventory = Debezium(world), Inventory(topology)
     topology.cluster.holdfast("user", "set", "debezium", "--no-relay")
-    [(host,)] = topology.source.sql("SELECT Host FROM mysql.user WHERE User = 'holdfast'")
-    topology.source.sql(f"GRANT REFERENCES ON *.* TO holdfast@'{host}'")
     debezium.start(topology.cluster[1], printed_file("change-data-capture.md", "snapshot.mode=no_data") +
                    printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
     wait_until(lambda: "Connected to binlog" in debezium.process.output)

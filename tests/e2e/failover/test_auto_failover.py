@@ -106,7 +106,7 @@ def check_no_failover_during(topology, session, error):
     """Ends the nodes' connections again and again, so that they only get the error."""
     before, began = topology.change(), now()
     while now() < began + TROUBLE_SECONDS:
-        for (number,) in session.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'holdfast'"):
+        for (number,) in session.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE USER LIKE 'holdfast_repl%'"):
             try:
                 session.sql(f"KILL {number}")
             except SqlError as failure:
@@ -120,9 +120,10 @@ def check_no_failover_during(topology, session, error):
 def test_no_failover_while_the_source_denies_access(topology):
     topology.enable_failover()
     with topology.source.connect() as session:
-        session.sql("SET sql_log_bin = 0; RENAME USER holdfast@'127.0.0.1' TO away")
+        account = topology.source.own_account()
+        session.sql(f"SET sql_log_bin = 0; RENAME USER {account} TO away")
         check_no_failover_during(topology, session, "Access denied")
-        session.sql("RENAME USER away TO holdfast@'127.0.0.1'")
+        session.sql(f"RENAME USER away TO {account}")
     topology.cluster.wait_protected()
 
 

@@ -617,8 +617,7 @@ def test_status_reports_a_source_change_that_the_leader_cannot_end(world, topolo
         return "change_unfinished" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]]
 
     def lock_cluster_account(word):
-        for (host,) in source.sql("SELECT Host FROM mysql.user WHERE User = 'holdfast'"):
-            source.locally(f"ALTER USER holdfast@'{host}' ACCOUNT {word}")
+        source.locally(f"ALTER USER {source.own_account()} ACCOUNT {word}")
 
     source = topology.source
     lock_cluster_account("LOCK")  # so the cluster cannot follow this source again

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES, SqlError,
+from harness import (ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
                      Topology, flavours, wait_for, wait_until)
 from harness.network import Place
 from harness.node import Node
@@ -34,11 +34,8 @@ def children(node):
             for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
 
 
-def password_of(node, user):
-    def find():
-        return next((re.search("HOLDFAST_DB_PASSWORD=([^\0]+)", environment)[1]
-                     for words, environment in children(node) if "\0watch" in words and f"\0{user}\0" in words), None)
-    return wait_until(find, what=f"{node} watches the replicas as {user}")
+def password_of(node, server):
+    return node.rows(f"SHOW CREDENTIALS FOR '{server.address}'")[0]["Failover_password"]
 
 
 def drill(topology):
@@ -63,29 +60,20 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
     cluster.holdfast("source", "protect", source.address, *ops)
     prepare = ["replica", "set", "--candidate", replica.address, *ops]
 
-    name = first_name(cluster)
-    assert f"CREATE USER '{name}'" in cluster.holdfast(*prepare, "--dry-run").out
+    assert f"CREATE USER '{first_name(cluster)}_" in cluster.holdfast(*prepare, "--dry-run").out
     assert (accounts(source), cluster.variable("failover_account")) == ([], "no")
     said = cluster.holdfast(*prepare).text
-    assert accounts(replica) == [f"{name}@127.0.0.1"]
-    password = password_of(cluster[1], name)
+    name, password = source.own_user("failover"), password_of(cluster[1], source)
+    assert accounts(source) == [f"{name}@127.0.0.1"] != accounts(replica)
     assert "CREATE USER" not in cluster.holdfast(*prepare).out
-    assert {password_of(node, name) for node in cluster} == {password}
+    assert {password_of(node, source) for node in cluster} == {password}
     assert not cluster.json("check", "--servers", *ops)["blocked"]  # so it is no errant transaction, either
 
     cluster[1].wait_files_equal(source)
-    assert password not in said + "".join(words for node in cluster for words, _ in children(node))
+    assert password not in said + "".join(words + environment for node in cluster for words, environment in children(node))
     files = [path for node in cluster for path in node.dir.rglob("*") if path.is_file()]
     assert [path for path in files if password.encode() in path.read_bytes()] == []
-    assert any(b"holdfast_failover" in path.read_bytes() for path in files if path.name.startswith("wal-"))
-
-    # MariaDB writes passwords to the binlog. None of them may work, for the cluster's own account either.
-    logged = b"".join(path.read_bytes() for path in source.binlogs()).decode(errors="replace")
-    leaks = re.findall(r"'(holdfast\w*)'@'[^']*' IDENTIFIED BY '([^']*)'", logged)
-    assert len(leaks) == (3 if source.is_mariadb else 0)
-    for user, leaked in leaks:
-        with pytest.raises(SqlError, match="denied"):
-            log_in(source, user, leaked)
+    assert not any(name.encode() in path.read_bytes() for path in source.binlogs())
 
     page = (SOURCES / "docs/accounts.md").read_text()
     documented = {name for cell in re.findall(r"^\| (`[A-Z].*?) \|", page, re.M) for name in re.findall("`(.*?)`", cell)}
@@ -113,7 +101,7 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
                "SET GLOBAL general_log = ON, GLOBAL slow_query_log = ON, GLOBAL long_query_time = 0")
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     user = cluster.json("source", "account", "--db-user", "ops")["account"]
-    ending = password_of(cluster[1], user)[-4:]  # all passwords that Holdfast makes end alike
+    ending = password_of(cluster[1], source)[-4:]  # all passwords that Holdfast makes end alike
     for text in (log.read_text(errors="replace") for log in logs):
         assert f"{ending}'" not in text
         assert re.search(f"GRANT .*{user}", text)  # the statements after them are logged again
@@ -123,34 +111,32 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
 def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()
-    cluster, name = topology.cluster, topology.failover_user
-    old_password = password_of(cluster[1], name)
+    cluster, source, third = topology.cluster, topology.source, topology.third
+    old_password, old_accounts = password_of(cluster[1], source), accounts(third)
 
-    topology.third.sql("STOP REPLICA SQL_THREAD")
-    topology.refused("timeout", "account", "--renew", "--wait", "7")
-    assert accounts(topology.source) == [f"{name}@127.0.0.1"]
-    topology.third.sql("START REPLICA SQL_THREAD")
-    topology.cables[topology.third].cut()
-    topology.refused("account_not_replicated", "account", "--renew", "--timeout", "2")
-    topology.cables[topology.third].mend()
+    topology.cables[third].cut()
+    topology.refused("accounts_remain", "account", "--renew", "--timeout", "2")
+    assert password_of(cluster[1], source) != old_password and accounts(third) == old_accounts
+    topology.cables[third].mend()
+    topology.wait_failover_ready()
 
     # Both accounts exist, and the cluster has the new one.
-    held = topology.cables[topology.source].hold(matching="DROP USER.*holdfast_failover", user="ops")
+    held = topology.cables[source].hold(matching="DROP USER.*holdfast_failover", user="ops")
     renewal = world.background(topology.ops, "account", "--renew", "--timeout", "100")
     wait_until(lambda: held.statement)
-    assert password_of(cluster[2], f"{name}_2") != old_password
+    assert len(accounts(source)) == 2
     assert not cluster.json("check", "--servers", "--db-user", "ops")["blocked"]
     topology.wait_failover_ready()
     held.release()
     renewal.result(60)
-    wait_for(lambda: accounts(topology.heir), [f"{name}_2@127.0.0.1"])
+    assert [len(accounts(server)) for server in topology.servers] == [1, 1, 1]
     drill(topology)
 
 
 @pytest.mark.background
 @flavours(full=MARIADB, soak=MYSQL)
 def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(world, topology):
-    cluster, heir, name = topology.cluster, topology.heir, topology.failover_user
+    cluster, heir, name = topology.cluster, topology.heir, topology.heir.own_user("failover")
     topology.enable_failover()
     heir.locally(f"REVOKE TRIGGER ON *.* FROM {name}@'127.0.0.1'")
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
@@ -168,7 +154,7 @@ def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(wo
     cluster.nodes.append(node)
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
     topology.ops("account")
-    assert accounts(heir) == [f"{name}@127.0.0.1", f"{name}@127.0.0.4"]
+    assert [account.split("@")[1] for account in accounts(heir)] == ["127.0.0.1", "127.0.0.4"]
     wait_until(lambda: cluster.holdfast("member", "lead", "4"))
     drill(topology)
 
@@ -181,12 +167,12 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
         replica.catch_up(source)
     cluster.refused("missing_privilege: weak .* RELOAD", "source", "account", "--existing", "--db-user", "weak")
     cluster.refused("login_refused", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
-    source.lock_failover_account()
-    topology.refused("failover_account_unusable", "account")
 
-    assert "Drop it on the source" in topology.ops("account", "--existing").out
+    topology.ops("account", "--existing")
+    topology.ops("account")
+    assert [accounts(server) for server in topology.servers] == [[], [], []]
     topology.enable_failover()
-    assert password_of(cluster[1], "ops") == PASSWORD
+    wait_until(lambda: any(f"={PASSWORD}\0" in environment for _, environment in children(cluster[1])))
     cluster.refused("failover_account_needed", "source", "account", "--remove")
     drill(topology)
     cluster.holdfast("source", "unmanage")
@@ -205,34 +191,8 @@ def test_the_account_of_a_dba_is_kept_although_its_name_begins_like_ours(world):
         cluster.holdfast("replica", "set", "--candidate", source.address, "--db-user", "ops")
         assert cluster.variable("failover_user") == name
     cluster.holdfast("source", "account", "--renew", "--db-user", "ops")
-    assert {account.split("@")[0] for account in accounts(source)} == {*names, first_name(cluster)}
-
-
-@flavours(full=[MARIADB, MYSQL_8_4])
-def test_a_replica_of_two_protected_sources_keeps_the_accounts_of_both_clusters(world):
-    replica, sites = world.server("report"), []
-    for n in (1, 2):
-        source = world.server(f"db{n}", options=[f"--gtid-domain-id={n}"] * replica.is_mariadb)
-        source.locally(f"CREATE USER ops IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON *.* TO ops WITH GRANT OPTION")
-        login = f"SOURCE_HOST = '{source.host}', SOURCE_PORT = {source.port}, SOURCE_USER = 'ops', SOURCE_PASSWORD = '{PASSWORD}'"
-        replica.sql(f"CHANGE MASTER 'c{n}' TO {login}, MASTER_USE_GTID = slave_pos; START SLAVE 'c{n}'" if replica.is_mariadb else
-                    f"CHANGE REPLICATION SOURCE TO {login}, SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1 FOR CHANNEL 'c{n}'; "
-                    f"START REPLICA FOR CHANNEL 'c{n}'")
-        host = world.host(n)
-        host.init(f"c{n}")
-        host.holdfast("source", "protect", source.address, "--db-user", "ops")
-        sites.append(host)
-
-    def give_account(host, *words):
-        return host.json("source", "account", *words, "--db-user", "ops")["account"]
-
-    def users():
-        return {account.split("@")[0] for account in accounts(replica)}
-
-    first, second = map(give_account, sites)
-    assert first != second
-    wait_for(users, {first, second})
-    wait_for(users, {give_account(sites[0], "--renew"), second})
+    assert {account.split("@")[0] for account in accounts(source)} > set(names)
+    assert cluster.variable("failover_user") == first_name(cluster)
 
 
 @flavours(full=MYSQL_8_4)
@@ -273,14 +233,18 @@ def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
 
     def is_encrypted():
         log = "".join(node.holdfast("debug", path, quiet=True).out for path in (node.dir / "data/raft").glob("wal-*"))
-        return re.search(r"record=failover_account .* seal.key=[1-9]", log)
+        return re.search(r"record=credential .*seal.key=[1-9]", log)
 
     assert not is_encrypted()
     restart_with(secret)
     wait_until(is_encrypted)
     node.sql("CHECK FAILOVER ACCOUNT")
     restart_with(world.file("another-secret", "x" * 40))
-    cluster.refused("password_unreadable", "sql", "CHECK FAILOVER ACCOUNT")
+    wait_until(lambda: "password_unreadable" in [problem["kind"] for problem in node.status()["problems"]])
+    assert node.variables()["failover"] != "ready"
+    cluster.holdfast("rotate", "accounts", "--db-user", "ops")
+    node.sql("CHECK FAILOVER ACCOUNT")
+    source.sql("CREATE DATABASE commits_go_on", timeout=30)
 
 
 @pytest.mark.background
@@ -289,6 +253,6 @@ def test_a_candidate_with_a_newer_version_gets_the_privileges_of_that_version(wo
     topology = Topology(world, flavours=(MYSQL_5_7, MYSQL_8_0, MYSQL_5_7))
     topology.heir.locally("GRANT ALL ON *.* TO ops WITH GRANT OPTION; SET GLOBAL super_read_only = ON")
     topology.ops("set", "--candidate", topology.heir)
-    assert "XA_RECOVER_ADMIN" in str(topology.heir.sql(f"SHOW GRANTS FOR {topology.failover_user}@'127.0.0.1'"))
+    assert "XA_RECOVER_ADMIN" in str(topology.heir.sql(f"SHOW GRANTS FOR {topology.heir.own_account('failover')}"))
     assert topology.heir.value("SELECT @@super_read_only") == 1
     assert not {"errant", "failover_account", "privileges"} & set(topology.conditions(topology.heir))

@@ -19,10 +19,6 @@ def test_a_source_is_protected_and_managed_whatever_the_global_settings_are(worl
 
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     manage = ["source", "manage", replica.address, "--db-user", "ops", "--wait", "20"]
-    if source.flavour == MYSQL_5_7:
-        cluster.refused("checks_failed: GRANT SUPER", *manage)
-        source.sql("GRANT SUPER ON *.* TO holdfast@'127.0.0.1'")
-        wait_until(lambda: "SUPER" in replica.value("SHOW GRANTS FOR holdfast@'127.0.0.1'"))
     assert "CREATE USER" in cluster.holdfast(*manage).out
     assert "CREATE USER" not in cluster.holdfast(*manage).out
 

@@ -87,8 +87,7 @@ def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world
 @flavours(full=MARIADB)
 def test_a_source_that_commits_where_the_nodes_cannot_see_it_is_not_replaced_silently(world):
     shop = Shop(world).protect()
-    for row in shop.source.rows("SELECT Host FROM mysql.user WHERE User = 'holdfast'"):
-        shop.source.sql(f"SET sql_log_bin = 0; ALTER USER holdfast@'{row['Host']}' ACCOUNT LOCK")
+    shop.source.locally(f"ALTER USER {shop.source.own_account()} ACCOUNT LOCK")
     shop.source.kill()
     shop.source.start()
     shop.source.sql("CREATE DATABASE only_here")

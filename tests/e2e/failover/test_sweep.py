@@ -25,7 +25,7 @@ class Sweep:
 
     def __init__(self, topology):
         self.topology, self.world, self.cluster = topology, topology.world, topology.cluster
-        self.users = ("ops", topology.failover_user)  # a person's commands, and the leader's
+        self.users = ("ops", *(s.own_user("failover") for s in topology.servers))  # a person's commands, and the leader's
         self.command = None
 
     def before(self):

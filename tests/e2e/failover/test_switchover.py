@@ -46,7 +46,7 @@ def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world, topology)
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology = Topology(world, gates=True)
-    source, heir, account = topology.source, topology.heir, "holdfast@'127.0.0.1'"
+    source, heir = topology.source, topology.heir
     topology.ops("manage", "--manual", topology.third)
     if not source.is_mariadb:
         topology.refused("plugin", "switchover", heir)
@@ -63,6 +63,7 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology.refused("replicates", "switchover", heir)
     heir.sql("START REPLICA")
 
+    account = heir.own_account()
     heir.locally(f"ALTER USER {account} ACCOUNT LOCK")
     topology.refused("cluster_account", "switchover", heir)
     heir.locally(f"ALTER USER {account} ACCOUNT UNLOCK")

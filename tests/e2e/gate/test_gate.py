@@ -27,8 +27,6 @@ def lone_source(world, **options):
     source.add_admin()
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     cluster.holdfast("source", "account", "--db-user", "ops")
-    if source.flavour == MYSQL_5_7:  # nothing less gets into a closed server there
-        source.sql("GRANT SUPER ON *.* TO holdfast@'127.0.0.1'")
     return cluster, source
 
 
@@ -391,12 +389,12 @@ def test_a_source_that_a_lock_keeps_writable_stops_in_order(world):
 @flavours(full=MARIADB)
 def test_status_says_if_the_cluster_could_not_open_a_crashed_source(world):
     cluster, source = lone_source(world)
-    source.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0")
+    source.locally(f"ALTER USER {source.own_account()} WITH MAX_USER_CONNECTIONS 0")
 
     def findings():
         return [row["Text"] for row in cluster.any().rows("SHOW SERVER CONDITIONS") if row["Name"] == "closed_login"]
 
-    source.sql(wait_until(findings, 20)[0].split("It needs:")[1])
+    cluster.holdfast(*wait_until(findings, 20)[0].split("It needs: holdfast")[1].replace("USER", "ops").split())
     wait_for(findings, [], 20)
 
 

@@ -147,6 +147,14 @@ def site(world):
         print(site.machine.journal())
 
 
+def own_account(site):
+    return site.value("SELECT CONCAT(User, '@', QUOTE(Host)) FROM mysql.user WHERE User LIKE 'holdfast_repl%'")
+
+
+def follow_advice(site, refusal):
+    site.holdfast(*refusal.err.splitlines()[-1].replace("USER", "ops").split()[1:])
+
+
 def install(site):
     machine = site.machine
     command = ["holdfast", "gate", "install", site.gate_token()]
@@ -156,10 +164,10 @@ def install(site):
     site.add_user("ops", "ALL ON *.*")
     wait_until(lambda: site.ops("protect", DB1))
     site.ops("account")
-    site.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0")
+    site.sql(f"ALTER USER {own_account(site)} WITH MAX_USER_CONNECTIONS 0")
     refused = machine.run(*command, check=False)
     assert refused.status == 1
-    site.sql(refused.err.splitlines()[-1])
+    follow_advice(site, refused)
     machine.run(*command, "--dry-run")
     assert not any(machine.path(path).exists() for path in GATE_FILES)
 
@@ -258,8 +266,8 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.ops("protect", DB1)
     site.ops("account")
     right = "SUPER" if site.world.flavour == MYSQL_5_7 else "CONNECTION_ADMIN"
-    site.sql(f"GRANT {right} ON *.* TO holdfast@'127.0.0.1'; REVOKE {right} ON *.* FROM holdfast@'127.0.0.1'")
-    site.sql(machine.run("holdfast", "gate", "install", token, check=False).err.splitlines()[-1])
+    site.sql(f"REVOKE {right} ON *.* FROM {own_account(site)}")
+    follow_advice(site, machine.run("holdfast", "gate", "install", token, check=False))
 
     site.sql("SET GLOBAL super_read_only = ON")  # as on a replica
     machine.run("holdfast", "gate", "install", token)

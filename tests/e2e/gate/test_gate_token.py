@@ -244,8 +244,8 @@ def test_a_gate_is_installed_only_on_a_server_that_the_cluster_knows_and_could_o
     site.refused("server_not_running", token, server=stranger, server_id=source.port)
     site.cluster.refused("invalid_argument", "sql", "CHECK SERVER 7 HAS LOCK 'a'')'")
 
-    source.sql("ALTER USER holdfast@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0" if source.is_mariadb else
-               "REVOKE CONNECTION_ADMIN ON *.* FROM holdfast@'127.0.0.1'")
+    source.locally(f"ALTER USER {source.own_account()} WITH MAX_USER_CONNECTIONS 0" if source.is_mariadb else
+                   f"REVOKE CONNECTION_ADMIN ON *.* FROM {source.own_account()}")
     site.refused("missing_privilege", token)
     assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
 

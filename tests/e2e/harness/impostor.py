@@ -23,11 +23,11 @@ def send(connection, number, data):
 
 
 class Impostor:
-    def __init__(self, world, server):
+    def __init__(self, world, server, certificate=None):
         """Kills the server, and takes its port."""
         self.world, self.visits, self.users, self.passwords = world, 0, [], {}
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        self.tls.load_cert_chain(*world.certificate("impostor"))
+        self.tls.load_cert_chain(*certificate or world.certificate("impostor"))
         server.kill()
         self.listener = socket.create_server((server.host, server.port))
         self.listener.settimeout(0.1)

@@ -120,6 +120,11 @@ class Server(SqlEndpoint):
         self.gate_file = self.world.file(f"{self}-gate.cnf", (
             f"[client]\nhost = {','.join(addresses or [node.address for node in cluster])}\n"
             f"user = gate_{self.port}\npassword = {PASSWORD}\n"))
+        if self.world.gates_verify:  # as after `gate install`
+            nodes = self.world.file(f"{self}-nodes.pem", (
+                "# The nodes of the cluster. holdfast gate guard keeps this file current.\n" + "".join(
+                    f"\n# node {n.id} {n.address}\n{(n.dir / 'data/server-cert.pem').read_text()}" for n in cluster)))
+            self.gate_file.write_text(f"{self.gate_file.read_text()}ssl-mode = verify_ca\nssl-ca = {nodes}\n")
 
     def gate_command(self, verb, *words):
         """The command line of `holdfast gate VERB` on this server's machine."""
@@ -216,6 +221,17 @@ class Server(SqlEndpoint):
         self.start()
         command = f"openssl pkey -in {self.dir}/data/server-key.pem -pubout -outform der | sha256sum"
         return "tls:" + self.world.run("sh", "-c", command).out.split()[0]
+
+    def own_user(self, kind="repl"):
+        """The name of the account that Holdfast has made on this server: "repl", "failover" or "probe"."""
+        [(user,)] = self.sql(f"SELECT DISTINCT User FROM mysql.user WHERE User LIKE 'holdfast\\_{kind}\\_%' "
+                             "AND User NOT LIKE 'holdfast_replica%'")
+        return user
+
+    def own_account(self, kind="repl"):
+        """The same with each of its hosts, for a statement."""
+        user = self.own_user(kind)
+        return ", ".join(f"{user}@'{host}'" for (host,) in self.sql(f"SELECT Host FROM mysql.user WHERE User = '{user}'"))
 
     def lock_failover_account(self, word="LOCK"):
         """The nodes cannot log in to this server any more, except to read its binlog. "UNLOCK" ends that."""

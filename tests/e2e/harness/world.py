@@ -46,6 +46,7 @@ class World:
         then also switches the probe and the background verification off.
         """
         self.flavour, self.quiet = flavour, quiet
+        self.gates_verify = False  # the gates know the nodes' certificates, and keep that list current
         self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e.", dir=scratch_parent(on_disk)))  # short, for Unix sockets
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
         # No test may find the cloud credentials of the machine that runs it.

@@ -14,8 +14,7 @@ def test_a_rejoin_that_fails_at_once_is_a_problem_but_one_whose_server_is_down_i
     topology = Topology(world, gates=True, http=False).prepare()
     cluster, old, subject = topology.cluster, topology.source, f"{topology.source.address} rejoin"
     topology.enable_failover()
-    hosts = [row[0] for row in old.sql(f"SELECT Host FROM mysql.user WHERE User = '{topology.failover_user}'")]
-    accounts = ", ".join(f"'{topology.failover_user}'@'{host}'" for host in hosts)
+    accounts = old.own_account("failover")
     old.locally(f"REVOKE SUPER, REPLICATION SLAVE ADMIN ON *.* FROM {accounts}")
     topology.load()
     old.kill()

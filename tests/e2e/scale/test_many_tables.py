@@ -170,8 +170,7 @@ def test_the_leader_names_a_pass_that_fails_or_crawls_and_shows_how_long_one_tak
     assert wait_until(lambda: problem(topology, "verification_stalled"))["subject"] == good.address
     topology.set("verify_rate=0")
 
-    accounts = broken.sql(f"SELECT User, Host FROM mysql.user WHERE User = '{topology.failover_user}'")
-    broken.locally("; ".join(f"REVOKE TRIGGER ON *.* FROM {user}@'{host}'" for user, host in accounts))
+    broken.locally(f"REVOKE TRIGGER ON *.* FROM {broken.own_account('failover')}")
     verify_continuously(topology)
     wait_listed(topology, good, "verified")
     assert not problem(topology, "verification_stalled") and listed(topology, good, "verify_seconds") is not None

@@ -14,8 +14,8 @@ def key_problems(cluster):
 
 @flavours(default=MARIADB, full=MYSQL)
 def test_an_impostor_on_the_port_of_a_replica_gets_no_password(world, protected):
-    impostor = Impostor(world, protected.third)
-    wait_until(lambda: impostor.users.count(protected.failover_user) > 1)
+    user, impostor = protected.third.own_user("failover"), Impostor(world, protected.third)
+    wait_until(lambda: impostor.users.count(user) > 1)
     check_servers(protected)
     protected.ops("check", f"localhost:{protected.third.port}", check=False)
     assert impostor.users.count("ops") > 1 and not impostor.passwords
@@ -49,14 +49,14 @@ def test_commands_verify_certificates_if_the_cluster_does(world):
 
 @flavours(default=MARIADB, full=MYSQL)
 def test_an_impostor_of_the_source_gets_at_most_the_replication_password_and_raises_an_alarm(world, protected):
-    impostor = Impostor(world, protected.source)
-    wait_until(lambda: impostor.users.count("holdfast") > 3)
+    user, impostor = protected.source.own_user(), Impostor(world, protected.source)
+    wait_until(lambda: impostor.users.count(user) > 3)
     if protected.source.is_mariadb:
         assert not impostor.passwords
     else:
         wait_for(lambda: list(key_problems(protected.cluster)), [protected.source.address])
     check_servers(protected)
-    assert set(impostor.passwords) <= {"holdfast"}
+    assert set(impostor.passwords) <= {user}
 
 
 @flavours(full=MYSQL)

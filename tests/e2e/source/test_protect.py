@@ -253,11 +253,11 @@ def test_the_cluster_registers_when_the_plugin_is_installed_later(world):
 @flavours(full=MARIADB, soak=ALL)
 def test_the_password_changes_while_the_source_is_followed(world):
     site = Site(world)
-    site.protect()
+    site.follow_by_hand(semi_sync=True)
     connections = site.node.log_text().count("source: connected")
     site.node.refused("login_refused", "source", "set", "password=-", input="wrong")
 
-    site.source.sql("ALTER USER 'holdfast'@'127.0.0.1' IDENTIFIED BY 'rotated'")
+    site.source.sql("ALTER USER follower IDENTIFIED BY 'rotated'")
     site.node.holdfast("source", "set", "password=-", input="rotated")
     site.commit(5)
     assert site.node.log_text().count("source: connected") == connections > 0
@@ -323,7 +323,7 @@ def test_protect_is_undone_over_a_new_connection_or_else_the_cluster_goes_on_ack
 
     cable.lose_answer(**raises_timeout)
     site.node.refused("server_unreachable", *site.protect_words())
-    assert source.sql("SELECT 1 FROM mysql.user WHERE User = 'holdfast'") == []
+    assert source.sql("SELECT 1 FROM mysql.user WHERE User LIKE 'holdfast%'") == []
     assert source.semi_sync().get("status") != "ON" and site.cluster.variable("source_phase") == "off"
 
     # Now the undo loses its connection, too. Commits wait without a timeout, so the cluster must not stop.
@@ -427,7 +427,8 @@ def test_release_ends_the_protection_for_good(world):
         # The cluster's own account may not set variables. The cluster must go on acknowledging.
         node.refused("server_error: --db-user", "source", "release")
         assert site.cluster.variable("source_phase") == "streaming"
-        source.sql("GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO 'holdfast'@'127.0.0.1'")
+        source.locally(f"GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO {source.own_account()}")
+        node.holdfast("rotate", "accounts", "--db-user", "ops")  # the new account gets that privilege too
     site.release()
     site.check_released()
 
@@ -556,14 +557,15 @@ def age_password(server, user):
 @flavours(full=MARIADB, soak=BOTH)  # MySQL refuses the login, MariaDB the statements after it
 def test_the_password_of_the_clusters_account_does_not_expire(world):
     site = Site(world)
-    source, account = site.source, "holdfast@'127.0.0.1'"
+    source = site.source
 
     def check():
         return next(row for row in site.node.rows("CHECK REPLICATION SOURCE") if row["Name"] == "password_expiry")
 
     source.sql("ALTER USER CURRENT_USER PASSWORD EXPIRE NEVER; SET GLOBAL default_password_lifetime = 90")
     site.protect()
-    age_password(source, "holdfast")
+    user, account = source.own_user(), source.own_account()
+    age_password(source, user)
     site.node.stop()
     site.node.start()
     site.commit(30)
@@ -573,7 +575,7 @@ def test_the_password_of_the_clusters_account_does_not_expire(world):
     source.sql("SET GLOBAL default_password_lifetime = 100")
     for lifetime in ("INTERVAL 200 DAY", "DEFAULT"):
         source.locally(f"ALTER USER {account} PASSWORD EXPIRE {lifetime}")
-        assert re.fullmatch("ALTER USER IF EXISTS .holdfast.@.127.0.0.1. PASSWORD EXPIRE NEVER", check()["Statement"])
+        assert re.fullmatch(f"ALTER USER IF EXISTS .{user}.@.127.0.0.1. PASSWORD EXPIRE NEVER", check()["Statement"])
     wait_until(lambda: "password_expiry" in str(site.problem("risky_setting")), 30)
 
     source.sql("SET GLOBAL default_password_lifetime = 90")
@@ -584,7 +586,6 @@ def test_the_password_of_the_clusters_account_does_not_expire(world):
     site.node.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
     waiting_commit.result(10)
     wait_until(lambda: check()["State"] == "ok")
-    assert "ALTER USER" in str(source.sql(f"SHOW BINLOG EVENTS IN '{source.position()[0]}'"))  # for the replicas
 
 
 @flavours(full=MARIADB)
@@ -596,12 +597,13 @@ def test_protect_names_both_relaxed_settings(world):
 
 
 @flavours(full=MARIADB)
-def test_protect_names_the_way_out_if_a_lost_cluster_has_left_its_account(world):
-    site = Site(world)
-    site.source.sql("CREATE USER holdfast@'10.0.0.%' IDENTIFIED BY 'lost', holdfast@'127.0.0.1' IDENTIFIED BY 'lost'")
-    refusal = site.node.holdfast(*site.protect_words(), check=False)
-    site.source.sql(re.search(r"DROP USER .*;", refusal.err)[0])
+def test_protect_leaves_the_accounts_of_another_cluster_alone(world):
+    site, theirs = Site(world), ["holdfast_failover_00000000_abcde", "holdfast_repl_00000000_abcde"]
+    for user in theirs:
+        site.source.add_user(user)
     site.protect()
+    site.node.holdfast("rotate", "accounts", "--db-user", "ops")
+    assert [row[0] for row in site.source.sql("SELECT User FROM mysql.user WHERE User LIKE '%_abcde' ORDER BY 1")] == theirs
 
 
 @flavours(full=BOTH, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST
@@ -611,7 +613,8 @@ def test_the_commands_of_the_manual_work(world):
     reader = Reader(node, {"10.0.0.%": "127.0.0.1", "db1": source})
     protect = printed("protect-a-source.md", "# Protect a source")
     reader.follow(printed("accounts.md", "## The operator account") + protect, source)
-    reader.follow(printed("emergencies.md", "GRANT SYSTEM_VARIABLES_ADMIN ON"), source)
+    Reader(node, {"'10.0.0.1'": "'127.0.0.1'", "holdfast_repl_1f0c9a2e_k3x9p": source.own_user()}).follow(
+        printed("emergencies.md", "GRANT SYSTEM_VARIABLES_ADMIN ON"), source)
     site.commit()
     site.check_acknowledged()
     wait_for(lambda: source.semi_sync()["clients"], 1, 10)

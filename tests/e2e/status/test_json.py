@@ -225,6 +225,7 @@ def check_verify(contract, topology):
 def check_source_changes(contract, topology):
     source, heir, third = topology.servers
     assert contract.ops("source account")["account"].startswith("holdfast_failover_")
+    contract.ops("rotate accounts", "--dry-run")
     assert sorted(contract.ops("source manage", heir, third, "--auto")["candidates"]) == sorted(
         server.address for server in topology.servers)
     assert {server["address"]: server["role"] for server in contract.check("server list") if server["role"] != "reader"} == {
@@ -298,6 +299,8 @@ def check_alarms_and_the_end(contract, topology, source):
 
 def check_members(contract, world, cluster):
     assert contract.check("member certificates")["pem"].count("BEGIN CERTIFICATE") == 3
+    contract.check("rotate secret")
+    contract.check("rotate certificates", "--dry-run")
     assert contract.check("member lead")["leader_id"] == cluster.leader().id
     assert contract.check_as("member --dry-run", "member", "set", "3", "--role=standby", "--dry-run")["steps"]
     assert contract.check("member set", "3", "--role=standby")["complete"]

@@ -415,6 +415,23 @@ def test_a_protection_that_is_weakened(world, outputs):
     holds_for(lambda: "ends" not in [call[0] for call in outputs.hook.calls() if call[1] == "unsafe_setting"], 10)
 
 
+@flavours(full=MARIADB)
+@raises("server_account")
+def test_a_listed_server_without_an_account(world, outputs):
+    """Commits would wait if another tool promoted it."""
+    cluster, source, other = outputs.new_cluster(), world.server("db1"), world.server("db2")
+    for server in (source, other):
+        server.add_admin()
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
+    cluster.holdfast("source", "stop", "--yes")
+    cluster.holdfast("source", "set", f"host={source.address},{other.address}")
+    cluster.holdfast("source", "start")
+    problem = outputs.expect("server_account", other.address, "holdfast rotate accounts")
+    cluster.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
+    outputs.expect_end("server_account")
+    cluster.any().sql(f"CHECK LOGIN AT '{other.address}'")
+
+
 @flavours(full=MYSQL, soak=BOTH)
 @raises("source_stopped", "source_login_refused", "source_disconnected", "source_unreachable")
 def test_a_source_that_is_not_followed(world, outputs):
