@@ -287,6 +287,7 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
         renew_view_later(d);
         break;
     case ENTRY_SCHEDULE:
+    case ENTRY_AUDIT:
     case ENTRY_NOOP:
     case ENTRY_ALARM:
     case ENTRY_PURGE:
@@ -324,7 +325,7 @@ static bool cluster_token_key(void *owner, const char *id, uint8_t key[TLS_PSK_B
     return !d->stopping && d->serve && tokens_find_key(&d->control, id, key);
 }
 
-static void cluster_redeem(void *owner, uint64_t ticket, const char *id,
+static void cluster_redeem(void *owner, uint64_t ticket, const char *id, const char *from,
                            const struct token_request *request)
 {
     struct daemon *d = owner;
@@ -332,7 +333,7 @@ static void cluster_redeem(void *owner, uint64_t ticket, const char *id,
         return;
     }
     struct view *view = new_view(d);
-    redeem_begin(&d->control, view, ticket, id, request);
+    redeem_begin(&d->control, view, ticket, id, from, request);
     view_unref(view);
 }
 

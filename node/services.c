@@ -3,6 +3,7 @@
 #include "node/services.h"
 
 #include "node/accounts/accounts.h"
+#include "node/admin/audit_trail.h"
 #include "node/admin/forward.h"
 #include "node/binlog/log_checks.h"
 #include "node/child/job_health.h"
@@ -21,6 +22,7 @@ void services_open(struct control *control)
     control->language = &SQL_LANGUAGE;
     control->job_health = job_health_new(control->loop);
     control->forward = forward_new(control);
+    control->audit = audit_trail_new(control);
     control->roster = roster_new();
     control->retention = retention_new(control);
     control->errant = errant_new(control);
@@ -46,7 +48,8 @@ int services_serve(struct control *control, struct store *store, struct view *vi
                                     .submit = control_submit,
                                     .judge = control->errant ? errant_replica : NULL,
                                     .judged_left = errant_left,
-                                    .lease = leases_request};
+                                    .lease = leases_request,
+                                    .read = audit_trail_read};
     int rv = *serve ? 0 : control_listen(control->loop, control->config, serve, em);
     return rv ? rv : serve_open(&host, store, view, serve, em);
 }
@@ -59,6 +62,7 @@ void services_renew(struct control *control)
     roster_renew(control);
     errant_renew(control);
     leases_renew(control->leases);
+    audit_trail_renew(control->audit);
 }
 
 void services_asked(struct control *control, struct view *view, uint64_t from, uint64_t ticket,
@@ -67,6 +71,7 @@ void services_asked(struct control *control, struct view *view, uint64_t from, u
     switch (cur_u8(body)) {
     case CONTROL_STATEMENT: forward_asked(control, view, from, ticket, body); break;
     case CONTROL_JUDGE: judge_asked(control, from, ticket, body); break;
+    case CONTROL_AUDIT: audit_trail_asked(control->audit, from, ticket, body); break;
     default: break; /* Unknown kind of question. Do not answer: the asking node has a time limit. */
     }
 }
@@ -104,5 +109,6 @@ void services_free(struct control *control)
     mem_free(control->retention);
     mem_free(control->roster);
     mem_free(control->forward);
+    audit_trail_free(control->audit);
     job_health_free(control->job_health);
 }

@@ -231,7 +231,7 @@ struct cluster_handler {
     /* For holders of tokens, as in struct peers_handler. Answer with cluster_answer_holder. Both
      * may be NULL. */
     tls_find_guest *token_key;
-    void (*redeem)(void *owner, uint64_t ticket, const char *id,
+    void (*redeem)(void *owner, uint64_t ticket, const char *id, const char *from,
                    const struct token_request *request);
 };
 

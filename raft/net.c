@@ -489,11 +489,11 @@ static bool net_find_token_key(void *owner, const char *id, uint8_t key[TLS_PSK_
     return c->handler->token_key && c->handler->token_key(c->owner, id, key);
 }
 
-static void net_on_redeem(void *owner, uint64_t ticket, const char *id,
+static void net_on_redeem(void *owner, uint64_t ticket, const char *id, const char *from,
                           const struct token_request *request)
 {
     struct cluster *c = owner;
-    c->handler->redeem(c->owner, ticket, id, request);
+    c->handler->redeem(c->owner, ticket, id, from, request);
 }
 
 void cluster_answer_holder(struct cluster *c, uint64_t ticket, struct buf *answer)

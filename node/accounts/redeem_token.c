@@ -36,6 +36,7 @@ struct redemption {
     struct view *view;
     uint64_t ticket;
     char id[TOKEN_ID_SIZE];
+    char from[AUDIT_ADDRESS_SIZE]; /* the holder's address */
     struct token_request request;
     unsigned step; /* number of statements that have succeeded */
 };
@@ -196,8 +197,14 @@ static void redeem_run_next(struct control *control, struct redemption *r)
         redeem_end(r);
         return;
     }
-    const struct sql_session node = {
-        .env = control->loop, .view = r->view, .by_socket = true, .roles = ROLE_ADMIN};
+    struct sql_session node = {
+        .env = control->loop,
+        .view = r->view,
+        .by_socket = true,
+        .roles = ROLE_ADMIN,
+        .author = {.origin = AUDIT_BY_TOKEN, .node = cluster_id(control->cluster)}};
+    snprintf(node.author.account, sizeof node.author.account, "%s", r->id);
+    memcpy(node.author.address, r->from, sizeof r->from);
     reply_free(&r->statement.reply);
     r->statement = (struct sql_request){
         .control = control, .worker = control->loop, .done = redeem_statement_done};
@@ -286,7 +293,7 @@ static int redeem_check(const struct control *control, const char *id,
 }
 
 void redeem_begin(struct control *control, struct view *view, uint64_t ticket, const char *id,
-                  const struct token_request *request)
+                  const char *from, const struct token_request *request)
 {
     struct token_answer answer;
     struct errmsg em;
@@ -304,6 +311,7 @@ void redeem_begin(struct control *control, struct view *view, uint64_t ticket, c
         struct redemption *r = MEM_NEW(struct redemption, .view = view_ref(view), .ticket = ticket,
                                        .request = *request);
         snprintf(r->id, sizeof r->id, "%s", id);
+        snprintf(r->from, sizeof r->from, "%s", from);
         control->accounts->redeeming++;
         redeem_run_next(control, r);
     }

@@ -38,7 +38,7 @@ void sql_alter_failover_account(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
     struct record_failover_account account = {.user = ""};
-    sql_read_text(call, "ACCOUNT", account.user, sizeof account.user);
+    sql_read_public(call, "ACCOUNT", account.user, sizeof account.user);
     sql_need_word(call, "IDENTIFIED");
     sql_need_word(call, "BY");
     sql_read_text(call, "IDENTIFIED BY", account.password, sizeof account.password);

@@ -19,7 +19,7 @@ static bool read_address(struct sql_call *call, char address[MEMBER_ADDRESS_SIZE
 static bool read_fingerprints(struct sql_call *call, struct server_key *key)
 {
     while (!call->failed && sql_take_word(call, "KEY")) {
-        const char *text = sql_take_string(call);
+        const char *text = sql_take_public(call);
         if (text && text[0] && !server_key_set(key, text)) {
             sql_fail(call, ERROR_invalid_argument,
                      "invalid fingerprint; expected tls: or rsa: and 64 hexadecimal digits");

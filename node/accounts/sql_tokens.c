@@ -216,7 +216,7 @@ static bool build_revoked_token(struct control *control, const void *what, struc
 void sql_drop_token(struct sql_call *call)
 {
     struct token_change change = {.id = ""};
-    if (sql_read_text(call, "the id", change.id, sizeof change.id) && sql_expect_end(call)) {
+    if (sql_read_public(call, "the id", change.id, sizeof change.id) && sql_expect_end(call)) {
         sql_propose(call, build_revoked_token, &change, sizeof change);
     }
 }
@@ -276,11 +276,12 @@ static bool build_used_token(struct control *control, const void *what, struct r
 void sql_use_token(struct sql_call *call)
 {
     struct token_change change = {.id = ""};
-    if (sql_read_text(call, "the id", change.id, sizeof change.id) && sql_need_word(call, "USE") &&
-        read_hex_string(call, change.use, sizeof change.use) && sql_match(call, "FOR MEMBER")) {
-        sql_read_text(call, "the address", change.address, sizeof change.address);
+    if (sql_read_public(call, "the id", change.id, sizeof change.id) &&
+        sql_need_word(call, "USE") && read_hex_string(call, change.use, sizeof change.use) &&
+        sql_match(call, "FOR MEMBER")) {
+        sql_read_public(call, "the address", change.address, sizeof change.address);
     } else if (!call->failed && sql_match(call, "FOR GATE")) {
-        sql_read_text(call, "the account", change.gate, sizeof change.gate);
+        sql_read_public(call, "the account", change.gate, sizeof change.gate);
     }
     change.finishes = sql_take_word(call, "FINISH");
     if (sql_expect_end(call)) {

@@ -436,7 +436,7 @@ static bool read_tables(struct sql_call *call, struct user_change *change)
     if (change->is_limited == TURN_OFF) {
         return true;
     }
-    const char *list = sql_take_string(call);
+    const char *list = sql_take_public(call);
     if (!list) {
         return false;
     }
@@ -532,7 +532,7 @@ static void read_accounts(struct sql_call *call, struct user_change *change)
 /* Reads 'ERA/FILE' position. */
 static void read_limit(struct sql_call *call, struct account_limit *limit)
 {
-    const char *name = sql_take_string(call);
+    const char *name = sql_take_public(call);
     const char *file = name ? store_split_name(name, &limit->era) : NULL;
     if (file && (!limit->era || !store_name_ok(file))) {
         sql_fail(call, ERROR_invalid_argument,

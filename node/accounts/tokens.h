@@ -19,6 +19,6 @@ int tokens_check_kind(const struct control *control, enum token_kind kind, struc
 /* Answers the holder of token `id` with cluster_answer_holder. `view` is this node's current view.
  */
 void redeem_begin(struct control *control, struct view *view, uint64_t ticket, const char *id,
-                  const struct token_request *request);
+                  const char *from, const struct token_request *request);
 
 #endif

@@ -78,7 +78,8 @@ struct control {
     struct env *thread; /* control_change.c: for slow work; NULL until it is needed */
     /* sql_run.c: statements that wait for a GTID or until a certain time */
     struct sql_waiting *waiting;
-    struct forward *forward; /* forward.c: statements that the leader runs for this node */
+    struct forward *forward;   /* forward.c: statements that the leader runs for this node */
+    struct audit_trail *audit; /* audit_trail.c; NULL in some tests: nothing is recorded */
 };
 
 /* Opens the listeners that `config` names. Their connections wait at least until services_serve is
@@ -97,8 +98,8 @@ const char *control_account(const struct sql_request *request);
 void control_close_requests(struct control *control);
 
 /* The first byte of a question to another node says what is asked: to run a statement (forward.h),
- * or to judge a replica (node/replicas/errant.h). */
-enum control_question { CONTROL_STATEMENT = 1, CONTROL_JUDGE };
+ * to judge a replica (node/replicas/errant.h), or to store notes (audit_trail.h). */
+enum control_question { CONTROL_STATEMENT = 1, CONTROL_JUDGE, CONTROL_AUDIT };
 
 /* ---- control_change.c: replies, and changes of the replicated state ---- */
 

@@ -15,7 +15,7 @@
  * which of the two has happened. When the node closes, all waiting clients get a reply immediately.
  * A change that is already proposed stays without its request until the cluster
  * reports the result. */
-#include "node/admin/handler.h"
+#include "node/admin/audit_trail.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
@@ -51,6 +51,9 @@ void control_reply(struct sql_request *request)
 {
     struct sql_statement *s = request->statement;
     struct reply *reply = &request->reply;
+    if (s && request->control->audit) {
+        audit_trail_replied(request->control->audit, s, reply);
+    }
     if (reply->loop_values || reply->work ||
         (reply->kind == REPLY_ROWS && s && ON_WHICH(s->row->where) == ON_BOTH)) {
         /* This reply contains only data. sql_finish_on_worker makes the final reply from it, on the
@@ -129,6 +132,7 @@ static void change_proposed(void *arg, int status)
     struct control_change *change = arg;
     struct control *control = change->control;
     CHECK(control->change == change);
+    audit_trail_change_ends(control->audit, status);
     if (change->request) {
         reply_change_status(control, &change->request->reply, status);
     }
@@ -141,7 +145,11 @@ static void change_proposed(void *arg, int status)
 static bool propose_change(struct control_change *change)
 {
     struct reply *reply = &change->request->reply;
+    struct sql_statement *s = change->request->statement; /* NULL: the node's own change */
     LOCAL_BUF(entry, ENTRY_MAX);
+    if (s) {
+        s->is_audited = true;
+    }
     if (!change->build(change->control, change->what, reply, &entry)) {
         return false;
     }
@@ -149,6 +157,9 @@ static bool propose_change(struct control_change *change)
         reply_free(reply);
         return reply_fail(reply, ERROR_limit_exceeded, "cannot make the change: %s",
                           err_text(entry.err));
+    }
+    if (s) {
+        audit_trail_change_begins(change->control->audit, s, &entry);
     }
     cluster_propose(change->control->cluster, &entry, change_proposed, change);
     return true;

@@ -18,6 +18,7 @@
 #include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "raft/core/message.h"
 
 /* seconds that a reply waits for this node to apply the leader's entries */
 enum { BEHIND_S = 2 };
@@ -125,6 +126,7 @@ static void leader_replied(void *arg, int status, struct cur *answer)
         if (moved) {
             request->move.until = env_now(f->control->loop) + LEADER_MOVE_S * ENV_S;
         }
+        request->statement->is_audited = false;
         sql_run(f->control, request);
         return;
     }
@@ -163,6 +165,10 @@ void forward_request(struct forward *f, struct sql_request *request)
     buf_u8(&b, CONTROL_STATEMENT);
     buf_lenenc_bytes(&b, request->statement->text, request->statement->n);
     sql_session_put(&request->statement->session, &b);
+    if (cluster_level(f->control->cluster) > LEVEL_PREVIOUS) {
+        audit_author_put(&b, &request->statement->session.author);
+    }
+    request->statement->is_audited = true; /* by the leader */
     cluster_ask(f->control->cluster, 0, &b, leader_replied, e);
 }
 
@@ -233,7 +239,7 @@ void forward_asked(struct control *control, struct view *view, uint64_t from, ui
 {
     size_t n;
     const uint8_t *text = cur_lenenc_bytes(body, &n);
-    struct sql_session session = {.env = control->loop, .view = view};
+    struct sql_session session = {.env = control->loop, .view = view, .author.node = from};
     sql_session_read(&session, body);
     if (!cur_done(body) || control->closing) {
         return; /* Do not answer: the asking node has a time limit. */

@@ -39,7 +39,13 @@ enum sql_where {
      * of a replica. */
     IF_LIMITED = 16,
     /* may be added, too: the leader may step down before it replies (node/admin/forward.c) */
-    MOVES_LEADER = 32
+    MOVES_LEADER = 32,
+    /* May be added, too: our own programs repeat the statement to report their progress. The audit
+     * trail only counts the repetitions (node/admin/audit_trail.h). */
+    ROUTINE = 64,
+    /* may be added, too: the answer has rows, statements or hashes, so the audit trail records it
+     */
+    READS_DATA = 128
 };
 #define ON_WHICH(where) ((where)&3) /* removes what may be added */
 
@@ -122,6 +128,8 @@ bool sql_read_server_address(struct sql_call *call, struct env_addr *addr);
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n);
 /* Reads the next token, a string, into `to`. If it is too long, the error names `option`. */
 bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size);
+/* The same for a string that is no secret: see sql_disclose. */
+bool sql_read_public(struct sql_call *call, const char *option, char *to, size_t size);
 enum { SQL_TIME_SIZE = 32 };
 /* Reads "2026-11-21 03:12:07" as UTC. *time: seconds since 1970. */
 bool sql_read_time(const char *text, uint32_t *time);

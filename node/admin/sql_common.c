@@ -81,7 +81,7 @@ bool sql_majority_confirms(struct sql_call *call)
 
 bool sql_read_server_address(struct sql_call *call, struct env_addr *addr)
 {
-    const char *text = sql_take_string(call);
+    const char *text = sql_take_public(call);
     *addr = (struct env_addr){0};
     return text &&
            ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
@@ -100,6 +100,13 @@ bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t s
     }
     snprintf(to, size, "%s", text);
     return true;
+}
+
+bool sql_read_public(struct sql_call *call, const char *option, char *to, size_t size)
+{
+    bool ok = sql_read_text(call, option, to, size);
+    sql_disclose(call);
+    return ok;
 }
 
 void sql_propose(struct sql_call *call, control_build *build, const void *what, size_t n)

@@ -64,6 +64,7 @@ static const struct sql_row *find_statement_row(struct sql_call *call)
             call->at = from;
         }
     }
+    call->statement->begins_at = call->at;
     for (size_t i = 0; i < n; i++) {
         if (sql_match(call, rows[i].words)) {
             return &rows[i];

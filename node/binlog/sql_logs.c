@@ -195,7 +195,7 @@ void sql_show_purged(struct sql_call *call)
 /* Reads SINCE 'time', if that comes next. */
 static bool take_since(struct sql_call *call, uint32_t *since)
 {
-    const char *text = sql_take_word(call, "SINCE") ? sql_take_string(call) : NULL;
+    const char *text = sql_take_word(call, "SINCE") ? sql_take_public(call) : NULL;
     if (text && !sql_read_time(text, since)) {
         sql_error(call, 1292, "22007", "Incorrect datetime value: '%.64s'", text);
     }
@@ -413,7 +413,7 @@ void sql_show_events(struct sql_call *call)
 {
     struct event_listing l = {.call = call};
     uint64_t position = EVENT_MAGIC_SIZE;
-    const char *file = sql_take_word(call, "IN") ? sql_take_string(call) : NULL;
+    const char *file = sql_take_word(call, "IN") ? sql_take_public(call) : NULL;
     if (sql_take_word(call, "FROM") && sql_read_number(call, &position) &&
         position < EVENT_MAGIC_SIZE) {
         position = EVENT_MAGIC_SIZE; /* servers accept a position below 4, too */
@@ -427,6 +427,7 @@ void sql_show_events(struct sql_call *call)
     if (!sql_expect_end(call) || (!is_first_only && !sql_require_role(call, SQL_READER))) {
         return;
     }
+    call->statement->is_audited |= is_first_only;
     if (call->session->files && !sql_ask(call, SQL_CURRENT)) {
         return;
     }

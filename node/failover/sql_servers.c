@@ -575,7 +575,7 @@ static void read_assignment(struct sql_call *call, struct server_change *change)
     void *member = (char *)&change->with + settable[i].at;
     change->set |= 1u << i;
     if (settable[i].type == FIELD_text) {
-        sql_read_text(call, settable[i].name, member, settable[i].size);
+        sql_read_public(call, settable[i].name, member, settable[i].size);
     } else if (read_u32(call, &number) && settable[i].type == FIELD_flag) {
         *(bool *)member = number != 0;
     } else if (!call->failed) {
@@ -588,7 +588,7 @@ static void read_findings(struct sql_call *call, struct check_findings *found)
 {
     do {
         struct finding f = {.code = ""};
-        if (sql_read_text(call, "FOUND", f.code, sizeof f.code) &&
+        if (sql_read_public(call, "FOUND", f.code, sizeof f.code) &&
             sql_read_text(call, "FOUND", f.values[0], sizeof f.values[0]) &&
             sql_read_text(call, "FOUND", f.values[1], sizeof f.values[1])) {
             check_findings_add(found, f);
@@ -600,7 +600,7 @@ static void read_check(struct sql_call *call, struct server_change *change)
 {
     struct record_check *c = &change->check;
     c->server_id = change->with.server_id;
-    if (!sql_read_text(call, "CONDITION", c->name, sizeof c->name)) {
+    if (!sql_read_public(call, "CONDITION", c->name, sizeof c->name)) {
         return;
     }
     if (!check_find(c->name)) {

@@ -82,7 +82,7 @@ static bool read_number_option(struct sql_call *call, const char *option, unsign
 
 static bool option_host(struct sql_call *call, const char *option, struct source_request *change)
 {
-    return sql_read_text(call, option, change->settings.host, sizeof change->settings.host) &&
+    return sql_read_public(call, option, change->settings.host, sizeof change->settings.host) &&
            (change->settings.host[0] ||
             sql_error(call, 1231, "42000",
                       "%s must not be empty; to forget the source: RESET REPLICA ALL", option));
@@ -120,7 +120,7 @@ static bool option_ssl_mode(struct sql_call *call, const char *option,
 {
     char text[64];
     enum tls_mode mode;
-    if (!sql_read_text(call, option, text, sizeof text)) {
+    if (!sql_read_public(call, option, text, sizeof text)) {
         return false;
     }
     if (tls_mode_parse(text, &mode)) {
@@ -255,7 +255,8 @@ static bool read_option_value(struct sql_call *call, const char *name,
     if (option->read) {
         return option->read(call, name, change);
     }
-    return sql_read_text(call, name, to, option->size) &&
+    bool is_public = option->is_path || option->bit == GIVEN_USER;
+    return (is_public ? sql_read_public : sql_read_text)(call, name, to, option->size) &&
            (!option->is_path || !to[0] || to[0] == '/' ||
             sql_error(call, 1231, "42000",
                       "%s must be the absolute path of a PEM file on each node, or '' for none",

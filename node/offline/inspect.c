@@ -194,9 +194,10 @@ static int print_server_events(struct cur *body, uint32_t level)
 
 static int print_entry(const uint8_t *data, size_t n)
 {
-    static const char *const names[] = {
-        "?",     "noop",   "file",  "events",        "source", "user",     "setting", "alarm",
-        "purge", "member", "reset", "source_change", "record", "imported", "server",  "schedule"};
+    static const char *const names[] = {"?",        "noop",          "file",   "events",   "source",
+                                        "user",     "setting",       "alarm",  "purge",    "member",
+                                        "reset",    "source_change", "record", "imported", "server",
+                                        "schedule", "audit"};
     struct entry_head head;
     struct cur body;
     int rv = entry_read(data, n, &head, &body);

@@ -13,6 +13,7 @@ void sql_report_archive(struct sql_call *call);
 
 /* sql_archive_alter.c */
 void sql_alter_trial(struct sql_call *call);
+void sql_archive_off(struct sql_call *call);
 void sql_alter_archive(struct sql_call *call);
 
 /* sql_backup_alter.c */

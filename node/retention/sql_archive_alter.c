@@ -162,8 +162,10 @@ void sql_alter_trial(struct sql_call *call)
     if (sql_take_word(call, "BEGIN")) {
         build = build_trial_begin;
         step = TRIAL_WRITE;
-        (void)(READ_TEXT(call, "the URL", t->url) &&
-               READ_TEXT(call, "the credentials file", t->credentials_file) &&
+        if (READ_TEXT(call, "the URL", t->url) && !strpbrk(t->url, "@?")) {
+            sql_disclose(call); /* it has no credentials */
+        }
+        (void)(READ_TEXT(call, "the credentials file", t->credentials_file) &&
                READ_TEXT(call, "the CA file", t->ca_file) &&
                READ_TEXT(call, "the key file", t->key_file));
     } else if (sql_take_word(call, "ACCEPT")) {
@@ -324,15 +326,14 @@ static bool build_archive_off(struct control *control, const void *what, struct 
     return true;
 }
 
+void sql_archive_off(struct sql_call *call)
+{
+    sql_propose(call, build_archive_off, "", 1);
+}
+
 void sql_alter_archive(struct sql_call *call)
 {
     struct archive_step step = {.request = call->request};
-    if (sql_take_word(call, "OFF")) {
-        if (sql_expect_end(call)) {
-            sql_propose(call, build_archive_off, "", 1);
-        }
-        return;
-    }
     sql_read_number(call, &step.epoch);
     step.apply = sql_take_word(call, "STORED")    ? apply_stored
                  : sql_take_word(call, "BEGINS")  ? apply_begins

@@ -397,7 +397,7 @@ static uint64_t backup_read_option(struct sql_call *call, const char *word, uint
 
 void sql_alter_backup(struct sql_call *call)
 {
-    struct backup_step step = {.id = sql_take_string(call),
+    struct backup_step step = {.id = sql_take_public(call),
                                .is_admin = call->session->roles & ROLE_ADMIN,
                                .own_server_id = inventory_server_of(call->session->user)};
     for (size_t i = 0; !step.verb && i < sizeof VERBS / sizeof *VERBS; i++) {

@@ -147,7 +147,7 @@ static bool build_keep(struct control *control, const void *what, struct reply *
 
 static bool read_backup_name(struct sql_call *call, struct record_backup *b)
 {
-    return sql_read_text(call, "the name", b->name, sizeof b->name) &&
+    return sql_read_public(call, "the name", b->name, sizeof b->name) &&
            (b->name[0] ||
             sql_fail(call, ERROR_invalid_argument, "the name of a base backup must not be empty"));
 }

@@ -212,7 +212,7 @@ void sql_purge_logs(struct sql_call *call)
         sql_read_number(call, &era);
     }
     if (era ? sql_need_word(call, "TO") : sql_take_word(call, "TO")) {
-        to = sql_take_string(call);
+        to = sql_take_public(call);
     } else if (sql_need_word(call, "BEFORE")) {
         read_purge_time(call, &time);
     }

@@ -399,6 +399,23 @@ void dump_answered(struct dump *d, const struct reply *reply)
     }
 }
 
+/* Any client can register as a replica. But replicas come and go all the time, so they are only in
+ * the log, and in the list of replicas. */
+static void audit_dump(const struct dump *d)
+{
+    if (d->is_search || !d->session->registered) {
+        LOCAL_BUF(text, 4 * AUDIT_TEXT_SIZE);
+        buf_str(&text, d->is_search ? "SEARCH BINLOG" : "DUMP BINLOG");
+        if (d->file[0]) {
+            buf_printf(&text, " IN '%s' FROM %llu", d->file, (unsigned long long)d->position);
+        }
+        if (d->search_tables) {
+            buf_printf(&text, " FOR TABLES '%.*s'", AUDIT_TEXT_SIZE, d->search_tables);
+        }
+        session_note_read(d->session, buf_cstr(&text));
+    }
+}
+
 void dump_begin(struct session *s, const struct packet *packet)
 {
     struct dump *d = dump_new(s, packet);
@@ -426,6 +443,7 @@ void dump_begin(struct session *s, const struct packet *packet)
         (unsigned long)s->sql.connection_id, session_name(s).text, (unsigned long)d->server_id,
         d->uuid[0] ? d->uuid : "-", d->mode == DUMP_BY_POSITION ? "position" : "gtid",
         d->file[0] ? d->file : "-", (unsigned long long)d->position, (int)d->semi_sync);
+    audit_dump(d);
     LIST_INSERT_HEAD(&s->worker->dumps, d, link);
     store_sub_pause(&s->worker->sub, false); /* dump_send_events checks for new bytes after this */
     dump_note(d, NOTE_DUMP_BEGINS, NULL);

@@ -506,6 +506,13 @@ static void serve_take_note(struct env_msg *msg)
         }
         mem_free(note->lease);
         break;
+    case NOTE_READ:
+        if (note->serve->anchor->serve && note->serve->host.read) {
+            note->serve->host.read(note->serve->host.control, &note->read->author,
+                                   note->read->text);
+        }
+        mem_free(note->read);
+        break;
     }
     mem_free(note);
 }

@@ -89,6 +89,8 @@ struct serve_host {
     void (*judged_left)(struct control *control, uint32_t connection_id);
     /* Takes a relay's request. The answer comes with serve_answer_lease. */
     void (*lease)(struct control *control, const struct lease_request *request);
+    /* Called when a client that is no replica begins to read the binlog. May be NULL. */
+    void (*read)(struct control *control, const struct audit_author *author, const char *text);
 };
 
 /* Opens the listeners when the node starts, before it can serve anybody. Connections are accepted

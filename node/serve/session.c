@@ -17,6 +17,7 @@
 #include "protocol/admin/replica_user.h"
 #include "protocol/admin/token.h"
 #include "protocol/base/check.h"
+#include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/auth_server.h"
 #include "protocol/wire/result.h"
@@ -164,6 +165,13 @@ static const struct user_account *session_account(const struct session *s)
                             : view_account(s->worker->view, s->sql.user, s->sql.account_host);
 }
 
+/* holdfast-watch logs in on behalf of its HTTP clients. Nobody else is believed. */
+static const char *client_address(const struct session *s)
+{
+    const char *named = server_auth_result(s->auth)->for_address;
+    return s->socket_roles && named[0] ? named : s->sql.host;
+}
+
 static bool adopt_account(struct session *s, const struct server_auth_result *r)
 {
     const struct user_account *account = r->by_socket ? NULL : find_login_account(s, r->user);
@@ -177,6 +185,13 @@ static bool adopt_account(struct session *s, const struct server_auth_result *r)
              s->sql.roles & ROLE_WATCH ? WATCH_USER : r->user);
     snprintf(s->sql.account_host, sizeof s->sql.account_host, "%s",
              r->by_socket ? "localhost" : account->host);
+    struct audit_author *author = &s->sql.author;
+    author->origin = r->by_socket && s->is_child ? AUDIT_BY_JOB : AUDIT_BY_ACCOUNT;
+    snprintf(author->address, sizeof author->address, "%.63s", client_address(s));
+    snprintf(author->system_user, sizeof author->system_user, "%.32s",
+             s->is_local ? r->os_user : "");
+    session_clean_name(author->address);
+    session_clean_name(author->system_user);
     return true;
 }
 
@@ -216,6 +231,32 @@ static size_t session_reserve(const struct session *s)
                                                                          : 0;
 }
 
+/* Gates, probes and monitoring systems log in all the time. So a client gets a limited number of
+ * lines in each period, and its further logins are counted in its next line. The node's own jobs
+ * are logged only at the debug level. */
+static void log_login(const struct session *s, const struct server_auth_result *r)
+{
+    enum { PERIOD_S = 600, LINES_OF_ADMIN = 20 };
+    struct audit_author author = sql_session_author(&s->sql);
+    struct author_text who = sql_author_text(&author);
+    uint32_t sum = crc32c_of(0, who.text, strlen(who.text));
+    struct logged_login *last = &s->worker->logged_logins[sum % WORKER_BUCKETS];
+    uint64_t now = env_now(s->env);
+    if (last->sum != sum || now - last->since >= PERIOD_S * ENV_S) {
+        *last = (struct logged_login){
+            .sum = sum, .unlogged = last->sum == sum ? last->unlogged : 0, .since = now};
+    }
+    uint32_t logins = last->unlogged + 1;
+    bool is_quiet = author.origin == AUDIT_BY_JOB ||
+                    last->lines >= (author.origin == AUDIT_BY_ADMIN ? LINES_OF_ADMIN : 1);
+    last->lines += !is_quiet;
+    last->unlogged = is_quiet ? logins : 0;
+    env_log(s->env, is_quiet ? ENV_DEBUG : ENV_INFO,
+            "login id=%lu %s program=%s plugin=%s tls=%s since_last_line=%lu",
+            (unsigned long)s->sql.connection_id, who.text, s->program, auth_plugin_name(r->plugin),
+            s->sql.tls_version ? s->sql.tls_version : "no", (unsigned long)logins);
+}
+
 static void session_logged_in(struct session *s)
 {
     const struct server_auth_result *r = server_auth_result(s->auth);
@@ -239,11 +280,7 @@ static void session_logged_in(struct session *s)
         s->sql.tls_version = tls_version(wire_tls(s->wire));
         s->sql.tls_cipher = tls_cipher(wire_tls(s->wire));
     }
-    env_log(s->env, ENV_DEBUG,
-            "login id=%lu who=%s account_host=%s roles=%lu program=%s plugin=%s tls=%s",
-            (unsigned long)s->sql.connection_id, session_name(s).text, s->sql.account_host,
-            (unsigned long)s->sql.roles, s->program, auth_plugin_name(r->plugin),
-            s->sql.tls_version ? s->sql.tls_version : "no");
+    log_login(s, r);
     session_enter(s, SESSION_READY);
     note_login(s, NOTE_SESSION_BEGINS, s->sql.user);
     if (session_account(s) && session_account(s)->relay.is_on) {
@@ -725,6 +762,9 @@ struct session *session_new(struct worker *worker, struct env_socket *socket,
     }
     s->peer = mem_str(peer.text);
     s->is_local = peer.is_local;
+    s->is_child = peer.is_child;
+    s->sql.author = (struct audit_author){
+        .node = worker->view->node_id, .has_uid = peer.is_local, .uid = peer.uid};
     if (peer.is_local && (peer.uid == 0 || peer.uid == worker->own_uid)) {
         s->socket_roles = ROLE_REPLICA | ROLE_MONITOR | ROLE_ADMIN;
     } else if (peer.is_local && peer.uid == worker->host->watch_uid) {

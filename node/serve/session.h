@@ -62,6 +62,7 @@ struct session {
     } held;
     bool is_local;         /* see struct server_auth_opts */
     uint32_t socket_roles; /* what a login as root gets without a password; 0: it is refused */
+    bool is_child;         /* see struct env_peer */
     uint32_t caps;
     uint16_t status; /* for the node's answers; with a relay, as the server has last sent them */
     bool many;       /* a command may have several statements */
@@ -135,6 +136,8 @@ struct session_name session_name(const struct session *session);
 void session_note(struct worker *worker, enum serve_note_kind kind, const struct serve_replica *who,
                   struct gtid_set *ahead);
 void session_note_lease(struct worker *worker, const struct lease_request *request);
+/* Tells the audit trail that the client reads the binlog. `text` says which part. */
+void session_note_read(const struct session *session, const char *text);
 
 /* ---- statements (session_statements.c) ---- */
 

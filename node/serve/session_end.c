@@ -10,6 +10,7 @@
 #include "node/serve/relay.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/text.h"
 #include "protocol/wire/auth_server.h"
 #include "protocol/wire/result.h"
 
@@ -48,6 +49,16 @@ void session_note_lease(struct worker *w, const struct lease_request *request)
 {
     struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
                                    .kind = NOTE_LEASE, .lease = mem_dup(request, sizeof *request));
+    env_post(w->loop, &n->msg);
+}
+
+void session_note_read(const struct session *s, const char *text)
+{
+    struct worker *w = s->worker;
+    struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
+                                   .kind = NOTE_READ);
+    n->read = MEM_NEW(struct audit_note, .author = sql_session_author(&s->sql));
+    text_shorten(n->read->text, sizeof n->read->text, text);
     env_post(w->loop, &n->msg);
 }
 

@@ -49,6 +49,11 @@ struct worker {
      * counted. */
     uint64_t login_logged_at;
     size_t logins_unlogged;
+    /* The clients whose logins were logged last, by a checksum of their names: see log_login. */
+    struct logged_login {
+        uint32_t sum, lines, unlogged;
+        uint64_t since;
+    } logged_logins[WORKER_BUCKETS];
     struct store_sub sub;
     struct session *sessions[WORKER_BUCKETS];
     size_t n_sessions;
@@ -129,7 +134,8 @@ enum serve_note_kind {
     NOTE_SESSION_BEGINS, /* a client has logged in */
     NOTE_SESSION_ENDED,
     NOTE_LOGIN_REFUSED, /* a login with an account for replicas was refused */
-    NOTE_LEASE
+    NOTE_LEASE,
+    NOTE_READ /* for the audit trail */
 };
 
 struct serve_note {
@@ -139,6 +145,7 @@ struct serve_note {
     struct serve_replica replica; /* connection_id is always set */
     struct gtid_set *ahead;       /* only for NOTE_DUMP_AHEAD; the loop frees the set */
     struct lease_request *lease;  /* only for NOTE_LEASE; the loop frees it */
+    struct audit_note *read;      /* only for NOTE_READ: its author and text; the loop frees it */
 };
 
 /* ---- for sessions, on the worker ---- */

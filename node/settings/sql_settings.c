@@ -127,6 +127,7 @@ static bool read_setting_value(struct sql_call *call, const struct setting *sett
         return sql_syntax(call);
     }
     sql_take(call);
+    sql_disclose(call); /* like SHOW SETTINGS */
     if (sql_is_word(token, "DEFAULT")) {
         return setting->standard[0] || setting->kind == SETTING_TEXT ||
                refuse_value(call, setting, "DEFAULT");
@@ -143,6 +144,7 @@ void sql_set_setting(struct sql_call *call)
     const struct setting *setting = setting_find(name);
     struct entry_setting s = {.name = ""};
     call->at = (size_t)(token - call->tokens->tokens) + 1;
+    sql_disclose(call);
     if (!setting) {
         sql_error(call, 1193, "HY000",
                   "Unknown system variable '%.64s'; SHOW SETTINGS lists those of Holdfast",

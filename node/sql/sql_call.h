@@ -85,7 +85,11 @@ bool sql_read_number(struct sql_call *call, uint64_t *number);
 const char *sql_take_either(struct sql_call *call, enum sql_token_kind a, enum sql_token_kind b);
 /* Takes a string. NULL and error 1064 if something else comes next. */
 const char *sql_take_string(struct sql_call *call);
-const char *sql_take_name(struct sql_call *call); /* like sql_take_string, for an identifier */
+/* Declares that the token which was taken last is no secret. The audit trail shows only such
+ * values (node/admin/audit_trail.h). */
+void sql_disclose(struct sql_call *call);
+const char *sql_take_public(struct sql_call *call); /* sql_take_string, and then sql_disclose */
+const char *sql_take_name(struct sql_call *call);   /* like sql_take_string, for an identifier */
 
 /* Takes the next tokens if they match `words`, such as "SHOW [GLOBAL|SESSION] STATUS": | separates
  * alternatives, and a word in brackets may be missing. Otherwise takes none and returns false. */

@@ -36,6 +36,7 @@ struct sql_token {
     enum sql_scope scope; /* only for TOKEN_SYSTEM */
     size_t at, end;       /* position in the statement's text: [at, end) */
     const char *text;     /* decoded: without quotes, escapes and @ */
+    bool is_public;       /* see sql_disclose */
 };
 
 struct sql_tokens {

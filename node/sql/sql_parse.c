@@ -207,6 +207,20 @@ const char *sql_take_string(struct sql_call *call)
     return sql_take_either(call, TOKEN_STRING, TOKEN_STRING);
 }
 
+void sql_disclose(struct sql_call *call)
+{
+    if (!call->failed && call->at) {
+        call->tokens->tokens[call->at - 1].is_public = true;
+    }
+}
+
+const char *sql_take_public(struct sql_call *call)
+{
+    const char *text = sql_take_string(call);
+    sql_disclose(call);
+    return text;
+}
+
 const char *sql_take_name(struct sql_call *call)
 {
     return sql_take_either(call, TOKEN_WORD, TOKEN_QUOTED);
@@ -307,6 +321,7 @@ static bool take_account_host(struct sql_call *call, struct sql_account_name *wh
             host);
     }
     snprintf(who->host, sizeof who->host, "%s", host);
+    sql_disclose(call);
     return true;
 }
 
@@ -317,6 +332,7 @@ bool sql_account(struct sql_call *call, struct sql_account_name *who)
         return sql_syntax(call);
     }
     sql_take(call);
+    sql_disclose(call);
     if (sql_is_word(token, "CURRENT_USER")) {
         sql_own_account(call, who);
         return !sql_take_mark(call, "(") || sql_need_mark(call, ")");

@@ -5,6 +5,8 @@
 
 #include "protocol/base/mem.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -76,6 +78,39 @@ void sql_session_free(struct sql_session *session)
     session->n_notes = 0;
 }
 
+struct audit_author sql_session_author(const struct sql_session *session)
+{
+    struct audit_author author = session->author;
+    if (author.origin == AUDIT_BY_ACCOUNT && session->roles & ROLE_ADMIN) {
+        author.origin = AUDIT_BY_ADMIN;
+    }
+    if (!author.account[0]) {
+        snprintf(author.account, sizeof author.account, "%s@%s", session->user,
+                 session->account_host);
+    }
+    if (!author.address[0]) {
+        snprintf(author.address, sizeof author.address, "%.63s", session->host);
+    }
+    return author;
+}
+
+struct author_text sql_author_text(const struct audit_author *author)
+{
+    struct author_text out;
+    char account[sizeof author->account], uid[24] = "";
+    for (size_t i = 0; i < sizeof account; i++) { /* a name must not pass for several facts */
+        char c = author->account[i];
+        account[i] = c && (unsigned char)c <= ' ' ? '?' : c;
+    }
+    if (author->has_uid) {
+        snprintf(uid, sizeof uid, " uid=%" PRIu32, author->uid);
+    }
+    snprintf(out.text, sizeof out.text, "account=%s address=%s%s%s%s node=%" PRIu64 " origin=%s",
+             account, author->address, uid, author->system_user[0] ? " system_user=" : "",
+             author->system_user, author->node, AUDIT_ORIGIN_NAMES[author->origin]);
+    return out;
+}
+
 /* This bit is set in the roles of a statement that the node itself sends, or that comes from root
  * on the local socket. In both cases there is no account. In all other cases the member that runs
  * the statement looks up the account's roles. */
@@ -103,6 +138,9 @@ void sql_session_read(struct sql_session *session, struct cur *c)
                      : account && !account->locked ? account->roles
                                                    : 0;
     session->connection_id = cur_u32(c);
+    if (cur_left(c)) {
+        audit_author_get(c, &session->author);
+    }
 }
 
 struct table_list sql_session_tables(const struct sql_session *session)

@@ -65,6 +65,7 @@ struct sql_session {
     char account_host[USER_HOST_SIZE]; /* the account is 'user'@'account_host' */
     /* the local socket has admitted the client by its uid, or it is the node itself; no account */
     bool by_socket;
+    struct audit_author author; /* read it with sql_session_author */
     bool greeted_without_files; /* so the version in the greeting was made up */
     bool autocommit_off;        /* it is only reported back: MariaDB's driver relies on that */
     bool is_percona_toolkit;    /* the client seems to be: see node/compat/tool_refusals.c */
@@ -99,10 +100,19 @@ void sql_session_free(struct sql_session *session); /* frees its variables and n
  * belongs to session->view otherwise. */
 struct table_list sql_session_tables(const struct sql_session *session);
 
+/* Who the audit trail names for the session's statements. */
+struct audit_author sql_session_author(const struct sql_session *session);
+/* For the log: "account=ops@% address=10.0.0.7 node=2 origin=admin". */
+struct author_text {
+    char text[400];
+};
+struct author_text sql_author_text(const struct audit_author *author);
+
 /* For a statement that another member runs for a client of this node. sql_session_put writes the
  * client's account. On the other member, sql_session_read looks up the roles of this account in
  * session->view. Only if there is no account (by_socket), it takes the roles that were sent. */
 void sql_session_put(const struct sql_session *session, struct buf *b);
+/* Also reads session->author, if audit_author_put has appended it. */
 void sql_session_read(struct sql_session *session, struct cur *c);
 
 void sql_put_name(struct buf *b, const char *name); /* puts the name in backquotes */
@@ -113,7 +123,8 @@ void sql_put_name(struct buf *b, const char *name); /* puts the name in backquot
 struct sql_statement {
     const struct sql_language *language;
     const struct sql_row *row;
-    size_t at; /* index of the first token after row->words */
+    size_t begins_at, at; /* index of the first token of row->words, and of the one after them */
+    bool is_audited;      /* the audit trail of this node has nothing more to record about it */
     char *text;
     size_t n;
     struct sql_tokens tokens;

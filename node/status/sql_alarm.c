@@ -70,7 +70,7 @@ void sql_report_loss(struct sql_call *call)
                             .alarm = {.kind = ALARM_LOSS_ACCEPTED, .since = now, .until = now}};
     const char *risk = sql_take_string(call);
     sql_need_word(call, "REASON");
-    const char *reason = sql_take_string(call);
+    const char *reason = sql_take_public(call);
     if (sql_expect_end(call)) {
         snprintf(e.alarm.source, sizeof e.alarm.source, "%s", call->session->user);
         snprintf(e.alarm.text, sizeof e.alarm.text, "%s accepted possible data loss (%.150s): %.*s",

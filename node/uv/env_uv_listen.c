@@ -25,6 +25,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 /* LISTEN_MAX: sockets of one listener. BACKLOG: connections that the kernel keeps for us.
@@ -60,6 +61,13 @@ const struct env_peer *socket_peer(struct env_socket *socket)
     return &socket->peer;
 }
 
+/* WNOWAIT leaves an ended child to its owner. */
+static bool is_own_child(pid_t pid)
+{
+    siginfo_t info;
+    return pid > 0 && !waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT);
+}
+
 static bool peer_of_path(int fd, struct env_peer *peer)
 {
     struct ucred cred;
@@ -69,6 +77,7 @@ static bool peer_of_path(int fd, struct env_peer *peer)
     }
     peer->is_local = true;
     peer->uid = cred.uid;
+    peer->is_child = cred.pid > 0 && (is_own_child(cred.pid) || is_own_child(getpgid(cred.pid)));
     snprintf(peer->host, sizeof peer->host, "localhost");
     snprintf(peer->text, sizeof peer->text, "unix:uid=%u", (unsigned)cred.uid);
     return true;

@@ -14,6 +14,7 @@
     A(ARCHIVE, "SHOW ARCHIVE") \
     A(ARCHIVED, "CHECK ARCHIVED GTIDS") \
     A(ARCHIVE_FILE, "SHOW ARCHIVE FILES") \
+    A(AUDIT, "SHOW AUDIT") \
     A(BACKUP, "SHOW BACKUPS") \
     A(CAPACITY, "CHECK CAPACITY") \
     A(CERTIFICATE, "SHOW CLUSTER CERTIFICATES") \
@@ -72,6 +73,10 @@
     C(a, Id, NUMBER) C(a, Kind, TEXT) C(a, State, TEXT) C(a, Acknowledged, TEXT) \
     C(a, Since, TEXT) C(a, Until, TEXT) C(a, Source, TEXT) C(a, From_gtid, TEXT) \
     C(a, To_gtid, TEXT) C(a, Text, TEXT)
+#define COLUMNS_OF_AUDIT(C, O, a) \
+    C(a, Number, NUMBER) C(a, Time, TEXT) C(a, Kind, TEXT) C(a, Origin, TEXT) \
+    C(a, Account, TEXT) C(a, Address, TEXT) C(a, Uid, NUMBER) C(a, System_user, TEXT) \
+    C(a, Node, NUMBER) C(a, Times, NUMBER) C(a, Last_time, TEXT) C(a, Statement, TEXT)
 #define COLUMNS_OF_ARCHIVE(C, O, a) \
     C(a, Url, TEXT) C(a, Cluster, TEXT) C(a, Credentials_file, TEXT) C(a, Ca_file, TEXT) \
     C(a, Key_file, TEXT) C(a, Key_id, TEXT) C(a, Running, TEXT) C(a, Oldest_file, TEXT) \

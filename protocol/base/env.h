@@ -77,6 +77,7 @@ struct env_peer {
     char host[256]; /* such as "10.0.0.7"; "localhost" for a local socket */
     bool is_local;  /* the connection came over a local socket, and the kernel vouches for `uid` */
     uint32_t uid;   /* user id of the peer's process */
+    bool is_child;  /* that process is a child of this one, or in the process group of a child */
 };
 
 /* All callbacks run on the stream's env. None follows after closed() or env_stream_close(). The

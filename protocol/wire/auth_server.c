@@ -306,6 +306,11 @@ static void read_attrs(struct server_auth *a, struct cur *c)
         if (is_program || (!named && key_is(key, nkey, "_client_name"))) {
             text_copy(program, sizeof(a->result.program_name), value, nvalue, false);
             named = is_program;
+        } else if (key_is(key, nkey, "os_sudouser") ||
+                   (key_is(key, nkey, "os_user") && !a->result.os_user[0])) {
+            text_copy(a->result.os_user, sizeof(a->result.os_user), value, nvalue, false);
+        } else if (key_is(key, nkey, "for_address")) {
+            text_copy(a->result.for_address, sizeof(a->result.for_address), value, nvalue, false);
         }
     }
     if (!cur_ok(&attrs)) {

@@ -92,6 +92,10 @@ struct server_auth_result {
     char db[AUTH_DB_MAX + 1];
     /* the client's attribute program_name, otherwise _client_name; "" if it has neither */
     char program_name[AUTH_PROGRAM_MAX + 1];
+    /* its attribute os_sudouser, otherwise os_user, as MySQL's client sends them; or "" */
+    char os_user[AUTH_USER_MAX + 1];
+    /* its attribute for_address: the address of the client on whose behalf it logs in; or "" */
+    char for_address[AUTH_PROGRAM_MAX + 1];
     uint32_t caps;       /* capabilities that both sides have */
     uint32_t max_packet; /* max bytes of a packet, as the client has announced */
     uint8_t charset;     /* the character set that the client asks for; may be 0 */

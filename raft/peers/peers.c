@@ -462,7 +462,8 @@ static void conn_take_token_request(struct conn *c)
     } else if (!rv && !c->ticket) {
         c->ticket = ++c->peers->ticket;
         env_timer_start(&c->timer, HOLDER_S * ENV_S);
-        c->peers->handler->redeem(c->peers->owner, c->ticket, tls_guest(c->tls), &request);
+        c->peers->handler->redeem(c->peers->owner, c->ticket, tls_guest(c->tls), c->from.host,
+                                  &request);
     }
 }
 

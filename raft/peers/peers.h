@@ -39,7 +39,7 @@ struct peers_handler {
     /* May be NULL. Finds the key of the token with this id, during a TLS handshake. */
     tls_find_guest *token_key;
     /* The holder of that token asks. Answer with peers_answer_holder, now or later. */
-    void (*redeem)(void *owner, uint64_t ticket, const char *id,
+    void (*redeem)(void *owner, uint64_t ticket, const char *id, const char *from,
                    const struct token_request *request);
     void (*refused)(void *owner, uint64_t id, const struct message_refusal *why);
     void (*message)(void *owner, uint64_t id, enum message_kind kind, struct cur *body);

@@ -99,6 +99,17 @@ void entry_end(struct buf *b)
     buf_put_u32(b, 4, (uint32_t)body);
 }
 
+void entry_end_attachment(struct buf *b, size_t from)
+{
+    size_t n = b->len - from;
+    CHECK(n <= UINT16_MAX);
+    buf_zero(b, (8 - b->len % 8) % 8);
+    if (!b->err) {
+        b->data[2] = (uint8_t)n;
+        b->data[3] = (uint8_t)(n >> 8);
+    }
+}
+
 void entry_own(struct buf *b, uint64_t node, uint64_t term, uint64_t seq)
 {
     buf_put_u64(b, 8, node);
@@ -134,16 +145,18 @@ int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *
     struct cur c = cur_of(data, n);
     uint8_t version = cur_u8(&c);
     uint8_t kind = cur_u8(&c);
-    cur_skip(&c, 2);
+    uint16_t attached = cur_u16(&c);
     uint32_t len = cur_u32(&c);
     head->node = cur_u64(&c);
     head->term = cur_u64(&c);
     head->seq = cur_u64(&c);
     *body = cur_sub(&c, len);
+    cur_skip(&c, attached ? (8 - len % 8) % 8 : 0);
+    head->attachment = cur_sub(&c, attached);
     if (!cur_ok(&c) || cur_left(&c) >= 8 || n % 8) {
         return E_MALFORMED;
     }
-    if (!version || version > FEATURE_LEVEL || kind < ENTRY_NOOP || kind > ENTRY_SCHEDULE) {
+    if (!version || version > FEATURE_LEVEL || kind < ENTRY_NOOP || kind > ENTRY_AUDIT) {
         return E_VERSION;
     }
     head->level = version;

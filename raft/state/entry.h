@@ -3,7 +3,8 @@
  *
  * An entry has a header (version, kind, length of the body, and the proposer: node, term,
  * sequence), a body, and zeros up to a multiple of 8, because libraft cannot read other lengths
- * back. It is built with entry_begin, the fields, and entry_end. raft/cluster_propose.c fills in
+ * back. It is built with entry_begin, the fields, and entry_end. An attachment may follow, padded
+ * in the same way: the note that names the author (audit.h). raft/cluster_propose.c fills in
  * the proposer. A node stops at a kind or version that its program does not know. So entries of a
  * new kind are written only when all members know it. */
 #ifndef HOLDFAST_RAFT_ENTRY_H
@@ -42,6 +43,7 @@ enum entry_kind {
     ENTRY_IMPORTED, /* GTIDs that a MySQL source has executed, but that are in none of its files */
     ENTRY_SERVER,   /* events that change the state of a database server: see servers.h */
     ENTRY_SCHEDULE, /* the list of the source's scheduled events: see schedule.h */
+    ENTRY_AUDIT,    /* notes for the audit trail that belong to no other entry: see audit.h */
 };
 
 struct entry_head {
@@ -50,6 +52,7 @@ struct entry_head {
     uint64_t node;
     uint64_t term;
     uint64_t seq;
+    struct cur attachment; /* usually empty */
 };
 
 /* The server from which a file comes. */
@@ -290,6 +293,8 @@ struct entry_member {
 void entry_begin(struct buf *b, enum entry_kind kind); /* b must be empty */
 /* Adds the padding and fills in the length. Errors stay in b->err. */
 void entry_end(struct buf *b);
+/* The same for an attachment, which has been appended to a complete entry of `from` bytes. */
+void entry_end_attachment(struct buf *b, size_t from);
 /* Fills in who has proposed the entry. */
 void entry_own(struct buf *b, uint64_t node, uint64_t term, uint64_t seq);
 /* An entry is built at the feature level of this program (raft/core/message.h). This rewrites it

@@ -54,6 +54,7 @@ void state_free(struct state *s)
     mem_free(s->alarms);
     mem_free(s->source_changes);
     state_members_free(&s->members);
+    audit_free(&s->audit);
     mem_free(s);
 }
 
@@ -965,20 +966,17 @@ static int state_apply_alarm(struct state *s, struct cur *body, struct state_eff
     return 0;
 }
 
-int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
-                struct state_effect *effect)
+static int state_apply_audit(struct state *s, struct cur body)
 {
-    struct cur body;
-    *effect = (struct state_effect){0};
-    int rv = entry_read(entry, n, &effect->head, &body);
-    if (rv) {
-        return rv;
+    if (!audit_notes_are_valid(body)) {
+        return E_MALFORMED;
     }
-    if (s->members.level < LEVEL_PREVIOUS && previous_is_obsolete(&effect->head, body)) {
-        return E_OBSOLETE;
-    }
-    CHECK(index > s->index);
-    s->index = index;
+    audit_add_all(&s->audit, body);
+    return 0;
+}
+
+static int state_apply_body(struct state *s, struct cur body, struct state_effect *effect)
+{
     enum entry_kind kind = effect->head.kind;
     effect->configures = kind == ENTRY_SOURCE || kind == ENTRY_USER || kind == ENTRY_SETTING ||
                          kind == ENTRY_SOURCE_CHANGE || kind == ENTRY_SERVER;
@@ -1003,8 +1001,27 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     case ENTRY_SERVER: return servers_apply(s, &body, effect->head.level, &effect->status);
     case ENTRY_SCHEDULE: return schedule_apply(s, &body);
     case ENTRY_MEMBER: return state_members_apply(&s->members, &body, &effect->status);
+    case ENTRY_AUDIT: return state_apply_audit(s, body);
     }
     return E_VERSION;
+}
+
+int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
+                struct state_effect *effect)
+{
+    struct cur body;
+    *effect = (struct state_effect){0};
+    int rv = entry_read(entry, n, &effect->head, &body);
+    if (rv) {
+        return rv;
+    }
+    if (s->members.level < LEVEL_PREVIOUS && previous_is_obsolete(&effect->head, body)) {
+        return E_OBSOLETE;
+    }
+    CHECK(index > s->index);
+    s->index = index;
+    rv = state_apply_body(s, body, effect);
+    return rv || effect->status ? rv : state_apply_audit(s, effect->head.attachment);
 }
 
 /* ---- the manifest ---- */
@@ -1063,6 +1080,9 @@ void state_encode(const struct state *s, struct buf *b)
     }
     records_encode(&s->records, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, b);
     source_changes_encode(s, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, b);
+    if (!is_previous) {
+        audit_encode(&s->audit, b);
+    }
     state_members_encode(&s->members, b);
 }
 
@@ -1136,6 +1156,9 @@ static int state_decode_rest(struct cur *c, bool is_previous, struct state *s)
         return rv;
     }
     source_changes_decode(c, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, s);
+    if (!is_previous) {
+        audit_decode(c, &s->audit);
+    }
     state_members_decode(c, &s->members);
     return !cur_done(c)                                       ? E_MALFORMED
            : is_previous && s->members.level < LEVEL_PREVIOUS ? E_OBSOLETE

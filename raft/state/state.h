@@ -8,6 +8,7 @@
 #define HOLDFAST_RAFT_STATE_H
 
 #include "protocol/admin/limits.h"
+#include "raft/state/audit.h"
 #include "raft/state/entry.h"
 #include "raft/state/records.h"
 #include "raft/state/source_change.h"
@@ -94,6 +95,7 @@ struct state {
     struct state_members members;
     struct source_change *source_changes; /* source changes, oldest first */
     size_t n_source_changes;
+    struct audit audit;
 };
 
 /* The work that an entry causes for storage. Pointers lead into the entry or into the state. */

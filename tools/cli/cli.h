@@ -44,6 +44,7 @@ enum { CLI_WORDS_MAX = SERVERS_MAX + 8, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ 
 struct command_options {
     bool all; /* all clusters of this machine */
     const char *listen;
+    bool audit; /* history */
     bool force_restart, outdated, drill, mdoc, markdown, spare_host;
     struct {
         bool source, servers;

@@ -1,6 +1,8 @@
-/* cmd_history.c: `holdfast history`: switchovers, failovers and accepted data losses. */
+/* cmd_history.c: `holdfast history`: switchovers, failovers, accepted data losses, and the
+ * audit trail. */
 #include "tools/cli/cli.h"
 
+#include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/common/client/grid.h"
 
@@ -56,8 +58,72 @@ static int history_print_losses(struct cli *cli)
     return rv;
 }
 
+static void history_put_author(struct grid *grid, const struct result *r, size_t i)
+{
+    const char *origin = rows_text(r, i, AUDIT_Origin), *uid = rows_text(r, i, AUDIT_Uid),
+               *system_user = rows_text(r, i, AUDIT_System_user),
+               *address = rows_text(r, i, AUDIT_Address);
+    if (!strcmp(origin, "job")) {
+        grid_add(grid, "(job)");
+    } else {
+        grid_printf(grid, "%s%s", strcmp(origin, "token") ? "" : "token ",
+                    rows_text(r, i, AUDIT_Account));
+    }
+    if (uid[0] && !strcmp(address, "localhost")) {
+        grid_printf(grid, "node %s, uid %s%s%s", rows_text(r, i, AUDIT_Node), uid,
+                    system_user[0] ? ", " : "", system_user);
+    } else {
+        grid_add(grid, address);
+    }
+}
+
+/* Prints the newest `most` notes. Returns whether there are more. */
+static bool history_print_audit(struct buf *b, const struct result *r, size_t most)
+{
+    static const char *const titles[] = {"time", "who", "from", "times", "statement"};
+    LOCAL_GRID(grid, titles);
+    for (size_t i = 0; i < r->nrows && i < most; i++) {
+        const char *times = rows_text(r, i, AUDIT_Times);
+        grid_add(&grid, rows_text(r, i, AUDIT_Time));
+        history_put_author(&grid, r, i);
+        grid_add(&grid, strcmp(times, "1") ? times : NULL);
+        grid_add(&grid, rows_text(r, i, AUDIT_Statement));
+    }
+    grid_print(b, &grid, 0);
+    return r->nrows > most;
+}
+
+static int history_list_audit(struct cli *cli)
+{
+    LOCAL_RESULT(r);
+    int rv = node_query(&cli->node, "SHOW AUDIT", &r);
+    if (!rv && r.nrows && !cli->json) {
+        history_print_audit(&cli->out, &r, SIZE_MAX);
+    } else if (!rv) {
+        cli_print_rows(cli, &r, "The audit trail is empty.");
+    }
+    return rv;
+}
+
+/* Prints nothing for an account without the role admin, or if the node is of version 0.3. */
+static void history_print_recent(struct cli *cli)
+{
+    enum { RECENT = 20 };
+    LOCAL_RESULT(r);
+    LOCAL_STR(sql) = mem_printf("SHOW AUDIT LIMIT %d", RECENT + 1);
+    if (!node_try(&cli->node, sql, &r) && r.nrows) {
+        buf_str(&cli->out, "\nRecent changes and reads:\n");
+        if (history_print_audit(&cli->out, &r, RECENT)) {
+            buf_str(&cli->out, "For older ones, run: holdfast history --audit\n");
+        }
+    }
+}
+
 int cmd_history(struct cli *cli)
 {
+    if (cli->options.audit) {
+        return history_list_audit(cli);
+    }
     LOCAL_RESULT(r);
     int rv = node_query(&cli->node, "SHOW SOURCE CHANGES", &r);
     if (!rv && r.nrows && !cli->json) {
@@ -65,5 +131,8 @@ int cmd_history(struct cli *cli)
     } else if (!rv) {
         cli_print_rows(cli, &r, "There has been no switchover and no failover.");
     }
-    return rv || cli->json ? rv : history_print_losses(cli);
+    if (!rv && !cli->json && !(rv = history_print_losses(cli))) {
+        history_print_recent(cli);
+    }
+    return rv;
 }

@@ -93,12 +93,14 @@ static bool file_admits(const char *user, const char *password)
  * tries a statement that needs the role monitor. The node sees a login from this machine and cannot
  * check where the HTTP client is. So an account that is allowed only from certain hosts is not
  * accepted. */
-static enum admission node_admits(const struct watch *watch, const char *user, const char *password)
+static enum admission node_admits(const struct watch *watch, const char *client, const char *user,
+                                  const char *password)
 {
     enum { LIMIT_MS = 4000 }; /* after wrong passwords, the node delays each answer by up to 3 s */
     struct conn_opts opts = {.addr = watch->cluster.socket,
                              .user = user,
                              .password = password,
+                             .for_address = client,
                              .connect_ms = LIMIT_MS,
                              .answer_ms = LIMIT_MS};
     struct conn *conn = NULL;
@@ -165,7 +167,7 @@ static int check_account(struct watch *watch, const char *client, const char *he
         return HTTP_UNAVAILABLE;
     }
     pthread_mutex_unlock(&logins->lock);
-    enum admission admission = node_admits(watch, user, password);
+    enum admission admission = node_admits(watch, client, user, password);
     pthread_mutex_lock(&logins->lock);
     if (try) {
         try->until = now + 1;

@@ -231,7 +231,7 @@ static bool read_member_address(struct sql_call *call, struct entry_member *wish
     if (!needed && sql_peek(call)->kind != TOKEN_STRING) {
         return true;
     }
-    const char *text = sql_take_string(call);
+    const char *text = sql_take_public(call);
     if (!text) {
         return false;
     }

@@ -270,6 +270,7 @@ def check_source_changes(contract, topology):
     assert contract.ops("replica rejoin", heir)["equal_tables"] == [{"database": "hf_load", "table": "commits"}]
     assert not contract.ops("check HOST", heir)["needs_rejoin"]
     assert len(contract.check("history")) == 2
+    assert contract.check("history --audit")
 
     assert contract.ops("replica move", heir, "--dry-run")["moved"]
 

@@ -25,6 +25,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -261,6 +262,13 @@ static int conn_log_in(struct conn *c, struct client_auth *auth, bool *refused, 
     return 0;
 }
 
+/* For a node's audit trail. After sudo, the node itself only sees the uid 0. */
+static const char *conn_system_user(void)
+{
+    const char *name = getenv("SUDO_USER");
+    return name ? name : getenv("LOGNAME");
+}
+
 static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool *refused,
                              struct errmsg *em)
 {
@@ -275,14 +283,20 @@ static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool 
         }
         tls_ctx_trust_each(tls); /* a gate knows the nodes' certificates, and not their CA */
     }
-    const struct client_auth_attr attrs[] = {{"program_name", "holdfast"},
-                                             {"_client_name", "holdfast"},
-                                             {"_client_version", HOLDFAST_VERSION}};
+    struct client_auth_attr attrs[4] = {{"program_name", "holdfast"},
+                                        {"_client_name", "holdfast"},
+                                        {"_client_version", HOLDFAST_VERSION}};
+    size_t nattrs = 3;
+    if (opts->for_address) {
+        attrs[nattrs++] = (struct client_auth_attr){"for_address", opts->for_address};
+    } else if (local && conn_system_user()) {
+        attrs[nattrs++] = (struct client_auth_attr){"os_user", conn_system_user()};
+    }
     struct client_auth_opts auth_opts = {
         .user = opts->user,
         .password = opts->password,
         .attrs = attrs,
-        .nattrs = sizeof attrs / sizeof attrs[0],
+        .nattrs = nattrs,
         .tls_mode = mode,
         .tls = tls,
         .server_name = local ? NULL : opts->addr.host,

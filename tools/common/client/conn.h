@@ -32,6 +32,7 @@ struct conn_opts {
     bool public_key;
     struct key_trust trust;
     struct server_key *seen; /* gets the server's keys, also after a failure; may be NULL */
+    const char *for_address; /* the client on whose behalf holdfast-watch logs in; may be NULL */
     unsigned connect_ms;     /* milliseconds for the connect and the login */
     unsigned answer_ms;      /* milliseconds for each answer */
 };

@@ -1,0 +1,331 @@
+/* audit_trail.c: makes the notes of the audit trail, logs them, and gets them into the replicated
+ * state; see audit_trail.h.
+ *
+ * Happy path: the note about a change of the state is a part of that change's entry. Any other note
+ * waits in the outbox of its node. At most twice a second, the leader stores the outbox in an
+ * entry.
+ *
+ * Failure modes: without a leader, or while a member runs the previous version, notes stay in the
+ * outbox. They are lost if the node ends meanwhile, so that only its log has them. If the leader's
+ * answer is lost, a note can be stored twice. */
+#include "node/admin/audit_trail.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/base/text.h"
+#include "raft/core/message.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    OUTBOX_MAX = 256,
+    OUTBOX_OF_ACCOUNT =
+        32, /* further notes of an account are only counted, unless it is an admin */
+    /* the values for audit_note.repeats_s */
+    ROUTINE_REPEATS_S = 86400,
+    JOB_REPEATS_S = 3600,
+    CLIENT_REPEATS_S = 60,
+    LOGGED_REPEATS = 10 /* of a client, within that time; the others are only counted */
+};
+
+struct audit_trail {
+    struct control *control;
+    struct audit_note change; /* of the entry that is being proposed; times 0: there is none */
+    bool change_is_logged, change_is_attached;
+    struct audit outbox, sent; /* `sent` is on its way to the leader, or must be sent again */
+    bool is_sending;
+    uint64_t next_send; /* the earliest time for that, by the loop's clock */
+};
+
+struct audit_trail *audit_trail_new(struct control *control)
+{
+    return MEM_NEW(struct audit_trail, .control = control);
+}
+
+void audit_trail_free(struct audit_trail *t)
+{
+    if (t) {
+        audit_free(&t->outbox);
+        audit_free(&t->sent);
+        mem_free(t);
+    }
+}
+
+static bool cluster_has_trail(const struct audit_trail *t)
+{
+    return cluster_level(t->control->cluster) > LEVEL_PREVIOUS;
+}
+
+/* ---- notes ---- */
+
+/* A hash can be written without quotes, as 0x2441..., which is a word too. */
+static bool is_keyword(const struct sql_token *token)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_";
+    return token->kind == TOKEN_WORD && !token->text[strspn(token->text, letters)];
+}
+
+/* The numbers of a ROUTINE statement are left out, so that its repetitions have the same text. */
+static void put_token(struct buf *b, const struct sql_token *token, bool is_routine)
+{
+    bool is_shown = token->is_public || token->kind == TOKEN_MARK || is_keyword(token) ||
+                    (token->kind == TOKEN_NUMBER && !is_routine);
+    bool has_quotes = token->kind != TOKEN_WORD && token->kind != TOKEN_NUMBER &&
+                      token->kind != TOKEN_MARK && token->kind != TOKEN_SYSTEM;
+    buf_str(b, token->kind == TOKEN_USER ? "@" : token->kind == TOKEN_SYSTEM ? "@@" : "");
+    buf_str(b, has_quotes ? "'" : "");
+    for (const char *c = is_shown ? token->text : "?"; *c && b->len < AUDIT_TEXT_SIZE; c++) {
+        buf_str(b, has_quotes && *c == '\'' ? "'" : "");
+        buf_u8(b, (uint8_t)*c);
+    }
+    buf_str(b, has_quotes ? "'" : "");
+}
+
+static void put_statement(struct buf *b, const struct sql_statement *s)
+{
+    const struct sql_token *tokens = s->tokens.tokens;
+    for (size_t i = s->begins_at; i < s->tokens.n && b->len < AUDIT_TEXT_SIZE; i++) {
+        buf_str(b, b->len && tokens[i].at > tokens[i - 1].end ? " " : "");
+        put_token(b, &tokens[i], s->row->where & ROUTINE);
+    }
+}
+
+static struct audit_note make_note(const struct audit_trail *t, enum audit_kind kind,
+                                   const struct audit_author *author, const char *text)
+{
+    uint64_t now = env_wall(t->control->loop);
+    struct audit_note note = {
+        .first = now, .last = now, .times = 1, .kind = kind, .author = *author};
+    note.repeats_s = author->origin == AUDIT_BY_JOB                           ? JOB_REPEATS_S
+                     : author->origin != AUDIT_BY_ADMIN || kind == AUDIT_READ ? CLIENT_REPEATS_S
+                                                                              : 0;
+    text_shorten(note.text, sizeof note.text, text);
+    return note;
+}
+
+static struct audit_note note_of_statement(const struct audit_trail *t, enum audit_kind kind,
+                                           const struct sql_statement *s)
+{
+    LOCAL_BUF(text, 2 * AUDIT_TEXT_SIZE);
+    struct audit_author author = sql_session_author(&s->session);
+    put_statement(&text, s);
+    struct audit_note note = make_note(t, kind, &author, buf_cstr(&text));
+    note.repeats_s = s->row->where & ROUTINE ? ROUTINE_REPEATS_S : note.repeats_s;
+    return note;
+}
+
+/* Repetitions must not drown the log. */
+static bool is_worth_a_line(const struct audit_trail *t, const struct audit_note *note)
+{
+    const struct audit *places[] = {&cluster_state(t->control->cluster)->audit, &t->sent,
+                                    &t->outbox};
+    uint64_t times = 0;
+    for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+        const struct audit_note *repeated = audit_find_repeated(places[i], note);
+        times += repeated ? repeated->times : 0;
+    }
+    return times < (note->repeats_s == CLIENT_REPEATS_S ? LOGGED_REPEATS : 1);
+}
+
+/* The statement comes last, so that nothing in it can pass for one of the other facts. */
+static void log_note(const struct audit_trail *t, const struct audit_note *note, const char *remark)
+{
+    env_log(t->control->loop, ENV_INFO, "audit: %s %s%s statement=%s", AUDIT_KIND_NAMES[note->kind],
+            sql_author_text(&note->author).text, remark, note->text);
+}
+
+/* ---- the outbox ---- */
+
+static void outbox_was_stored(void *arg, int status)
+{
+    struct audit_trail *t = arg;
+    t->is_sending = false;
+    if (!status) {
+        audit_free(&t->sent);
+    }
+}
+
+static void leader_answered(void *arg, int status, struct cur *answer)
+{
+    outbox_was_stored(arg, status ? status : cur_u8(answer) ? 0 : E_AGAIN);
+}
+
+static void propose_notes(struct cluster *cluster, const void *notes, size_t n,
+                          void (*done)(void *arg, int status), void *arg)
+{
+    LOCAL_BUF(entry, ENTRY_MAX);
+    entry_begin(&entry, ENTRY_AUDIT);
+    buf_bytes(&entry, notes, n);
+    entry_end(&entry);
+    cluster_propose(cluster, &entry, done, arg);
+}
+
+void audit_trail_renew(struct audit_trail *t)
+{
+    struct cluster *cluster = t->control->cluster;
+    uint64_t now = env_now(t->control->loop);
+    if (t->is_sending || now < t->next_send || !(t->sent.n + t->outbox.n) || t->control->closing ||
+        !cluster_has_trail(t)) {
+        return;
+    }
+    if (!t->sent.n) {
+        t->sent = t->outbox;
+        t->outbox = (struct audit){0};
+    }
+    LOCAL_BUF(question, ENTRY_MAX);
+    buf_u8(&question, CONTROL_AUDIT);
+    for (size_t i = 0; i < t->sent.n; i++) {
+        audit_note_put(&question, audit_at(&t->sent, i));
+    }
+    t->is_sending = true;
+    t->next_send = now + ENV_S / 2;
+    if (cluster_leading(cluster)) {
+        propose_notes(cluster, question.data + 1, question.len - 1, outbox_was_stored, t);
+    } else {
+        cluster_ask(cluster, 0, &question, leader_answered, t);
+    }
+}
+
+static void put_in_outbox(struct audit_trail *t, struct audit_note note)
+{
+    size_t own = 0;
+    for (size_t i = 0; i < t->outbox.n; i++) {
+        own += !strcmp(audit_at(&t->outbox, i)->author.account, note.author.account);
+    }
+    bool is_admin = note.author.origin == AUDIT_BY_ADMIN;
+    if (!audit_find_repeated(&t->outbox, &note) &&
+        own >= (is_admin ? OUTBOX_MAX / 2 : OUTBOX_OF_ACCOUNT)) {
+        snprintf(note.text, sizeof note.text,
+                 "(too many statements; see the log of node %" PRIu64 ")",
+                 cluster_id(t->control->cluster));
+        note.repeats_s = JOB_REPEATS_S;
+    }
+    if (t->outbox.n < (is_admin ? 2 * OUTBOX_MAX : OUTBOX_MAX) ||
+        audit_find_repeated(&t->outbox, &note)) {
+        audit_add(&t->outbox, &note);
+    }
+    audit_trail_renew(t);
+}
+
+static void record_note(struct audit_trail *t, struct audit_note note)
+{
+    if (is_worth_a_line(t, &note)) {
+        log_note(t, &note, "");
+    }
+    put_in_outbox(t, note);
+}
+
+struct asking_member {
+    struct cluster *cluster;
+    uint64_t id, ticket;
+};
+
+static void answer_member(void *arg, int status)
+{
+    struct asking_member *m = arg;
+    LOCAL_BUF(answer, 1);
+    buf_u8(&answer, !status);
+    cluster_answer(m->cluster, m->id, m->ticket, &answer);
+    mem_free(m);
+}
+
+void audit_trail_asked(struct audit_trail *t, uint64_t from, uint64_t ticket, struct cur *body)
+{
+    struct cluster *cluster = t->control->cluster;
+    size_t n;
+    if (audit_notes_are_valid(*body) && cluster_has_trail(t)) {
+        const uint8_t *notes = cur_rest(body, &n);
+        propose_notes(
+            cluster, notes, n, answer_member,
+            MEM_NEW(struct asking_member, .cluster = cluster, .id = from, .ticket = ticket));
+    }
+}
+
+/* ---- what is recorded ---- */
+
+void audit_trail_change_begins(struct audit_trail *t, const struct sql_statement *s,
+                               struct buf *entry)
+{
+    t->change = note_of_statement(t, AUDIT_CHANGE, s);
+    t->change_is_logged = is_worth_a_line(t, &t->change);
+    t->change_is_attached = cluster_has_trail(t);
+    if (t->change_is_attached) {
+        audit_attach(entry, &t->change);
+    }
+}
+
+void audit_trail_change_ends(struct audit_trail *t, int status)
+{
+    if (t->change.times && t->change_is_logged && (!status || status == E_CANCELED)) {
+        log_note(t, &t->change, status ? " outcome=unknown" : "");
+    }
+    if (t->change.times && !status && !t->change_is_attached) {
+        put_in_outbox(t, t->change);
+    }
+    t->change.times = 0;
+}
+
+static bool row_begins_with(const struct sql_row *row, const char *word)
+{
+    return !strncmp(row->words, word, strlen(word));
+}
+
+static bool is_dry_run(const struct sql_statement *s)
+{
+    const struct sql_token *end = s->tokens.tokens + s->tokens.n;
+    return strstr(s->row->rest, "DRY RUN") && s->tokens.n >= 2 && sql_is_word(end - 2, "DRY") &&
+           sql_is_word(end - 1, "RUN");
+}
+
+/* Does the statement do something, although it has not changed the replicated state? */
+static bool is_action(const struct sql_statement *s)
+{
+    const struct sql_row *row = s->row;
+    return ON_WHICH(row->where) == ON_LOOP && !(row->where & ROUTINE) &&
+           !row_begins_with(row, "SHOW") && !row_begins_with(row, "CHECK") &&
+           !row_begins_with(row, "REPORT") && !is_dry_run(s);
+}
+
+void audit_trail_replied(struct audit_trail *t, struct sql_statement *s, const struct reply *reply)
+{
+    if (s->is_audited || reply->kind == REPLY_ERROR) {
+        return;
+    }
+    s->is_audited = true;
+    if (s->row->where & READS_DATA) {
+        record_note(t, note_of_statement(t, AUDIT_READ, s));
+    } else if (is_action(s)) {
+        record_note(t, note_of_statement(t, AUDIT_CHANGE, s));
+    }
+}
+
+void audit_trail_read(struct control *control, const struct audit_author *author, const char *text)
+{
+    if (control->audit) {
+        record_note(control->audit, make_note(control->audit, AUDIT_READ, author, text));
+    }
+}
+
+void sql_show_audit(struct sql_call *call)
+{
+    const struct audit *audit = &cluster_state(call->control->cluster)->audit;
+    uint64_t from, count;
+    sql_read_range(call, &from, &count);
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    struct table *table = table_for(ANSWER_AUDIT);
+    for (uint64_t i = from; i < audit->n && i - from < count; i++) {
+        const struct audit_note *note = audit_at(audit, audit->n - 1 - (size_t)i);
+        const struct audit_author *by = &note->author;
+        char first[SQL_TIME_SIZE], last[SQL_TIME_SIZE], uid[16];
+        sql_time_text(note->first, first);
+        sql_time_text(note->last, last);
+        snprintf(uid, sizeof uid, "%" PRIu32, by->uid);
+        TABLE_ROW(table, note->number, first, AUDIT_KIND_NAMES[note->kind],
+                  AUDIT_ORIGIN_NAMES[by->origin], by->account, by->address,
+                  by->has_uid ? uid : NULL, by->system_user[0] ? by->system_user : NULL, by->node,
+                  note->times, last, note->text);
+    }
+    reply_rows(call->reply, table);
+}
