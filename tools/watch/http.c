@@ -12,6 +12,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/word_list.h"
 #include "tools/common/client/quote.h"
+#include "tools/watch/connections.h"
 
 #include <arpa/inet.h>
 #include <microhttpd.h>
@@ -21,8 +22,8 @@
 #include <strings.h>
 
 enum {
-    CONNECTIONS = 500,
-    CONNECTIONS_EACH = 100, /* connections from one address */
+    CONNECTIONS = 500,          /* beyond that, silent ones are closed: see connections.c */
+    CONNECTIONS_CLOSING = 2000, /* room for those whose threads have not ended yet */
     /* A machine allows 10x as many: one load balancer checks all its clusters, and the checks of a
      * frozen node stay open for seconds. */
     MACHINE_FACTOR = 10,
@@ -35,6 +36,7 @@ static const char SILENT[] = "the node does not answer\n";
 static struct {
     struct watch *only; /* NULL: all clusters of the machine are served */
     bool needs_login;
+    unsigned connections_max;
 } server;
 
 /* A path about all clusters, with its last answer. */
@@ -371,6 +373,9 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
     LOCAL_BUF(text, TEXT_MAX);
     LOCAL_BUF(converted, TEXT_MAX);
     struct response r = {.code = HTTP_OK, .type = TYPE_PLAIN, .text = &text};
+    struct connection *own =
+        MHD_get_connection_info(c, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+    connection_set_busy(own, true);
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
         respond(&r, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET is possible\n");
     } else if (server.only) {
@@ -385,7 +390,38 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
         r.text = &converted;
         r.type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     }
+    connection_set_busy(own, false);
     return send_response(c, &r);
+}
+
+static void note_connection(void *arg, struct MHD_Connection *c, void **own,
+                            enum MHD_ConnectionNotificationCode code)
+{
+    (void)arg;
+    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+        int fd = MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+        *own = connection_begins(
+            fd, MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr,
+            server.connections_max);
+    } else if (*own) {
+        connection_ends(*own);
+    }
+}
+
+/* libmicrohttpd reports each broken connection, so a flood would fill the journal. */
+__attribute__((format(printf, 2, 0))) static void log_library_error(void *arg, const char *fmt,
+                                                                    va_list ap)
+{
+    enum { LINES_A_MINUTE = 10 };
+    static atomic_uint minute, lines;
+    unsigned now = (unsigned)(clock_seconds() / 60);
+    (void)arg;
+    if (atomic_exchange(&minute, now) != now) {
+        lines = 0;
+    }
+    if (lines++ < LINES_A_MINUTE) {
+        vfprintf(stderr, fmt, ap);
+    }
 }
 
 bool http_is_public(const char *address)
@@ -415,7 +451,7 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
         pthread_mutex_init(&machine_paths[i].lock, NULL);
         buf_init(&machine_paths[i].answer.text, TEXT_MAX);
     }
-    unsigned factor = only ? 1 : MACHINE_FACTOR;
+    server.connections_max = CONNECTIONS * (only ? 1 : MACHINE_FACTOR);
     unsigned flags = MHD_USE_ERROR_LOG | MHD_USE_THREAD_PER_CONNECTION |
                      MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC |
                      (found->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0) |
@@ -424,10 +460,11 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
                                    {MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)(uintptr_t)key},
                                    {MHD_OPTION_END, 0, NULL}};
     struct MHD_Daemon *daemon = MHD_start_daemon(
-        flags, addr.port, NULL, NULL, handle_request, NULL, MHD_OPTION_SOCK_ADDR, found->ai_addr,
-        MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS * factor, MHD_OPTION_PER_IP_CONNECTION_LIMIT,
-        CONNECTIONS_EACH * factor, MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, MHD_OPTION_ARRAY,
-        cert ? tls : tls + 2, MHD_OPTION_END);
+        flags, addr.port, NULL, NULL, handle_request, NULL, MHD_OPTION_EXTERNAL_LOGGER,
+        log_library_error, NULL, MHD_OPTION_SOCK_ADDR, found->ai_addr, MHD_OPTION_CONNECTION_LIMIT,
+        server.connections_max + CONNECTIONS_CLOSING, MHD_OPTION_NOTIFY_CONNECTION, note_connection,
+        NULL, MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, MHD_OPTION_ARRAY, cert ? tls : tls + 2,
+        MHD_OPTION_END);
     freeaddrinfo(found);
     return daemon ? OUTCOME_OK : report_error(ERROR_cannot_listen, "cannot listen at %s", address);
 }
