@@ -744,6 +744,8 @@ int serve_listen(struct env *loop, const struct env_addr *tcp, const char *socke
     serve->anchor = mem_new(sizeof *serve->anchor);
     atomic_init(&serve->anchor->refs, 1);
     serve->anchor->serve = serve;
+    serve->anchor->throttle = throttle_new();
+    pthread_mutex_init(&serve->anchor->throttle_lock, NULL);
     serve->anchor->budget.connections_max = serve->sessions_max;
     serve_set_limits(serve, &(struct serve_limits){0});
     int rv = open_listeners(serve, tcp, socket, em);

@@ -9,7 +9,7 @@
 #define HOLDFAST_NODE_SERVE_SERVE_H
 
 #include "node/serve/lease.h"
-#include "node/serve/throttle.h"
+#include "node/serve/refused.h"
 #include "node/sql/sql_session.h"
 #include "raft/cluster.h"
 #include "storage/store.h"
@@ -52,8 +52,8 @@ enum serve_verdict {
 
 /* Counted on all workers, read on any thread. */
 struct serve_counters {
-    _Atomic uint64_t logins_failed;  /* refused: unknown account or wrong password */
-    _Atomic uint64_t logins_delayed; /* failed logins whose refusal was delayed (throttle.h) */
+    _Atomic uint64_t logins_failed;  /* a password was checked, and the client did not get in */
+    _Atomic uint64_t logins_delayed; /* they had to wait: see protocol/policy/throttle.h */
     _Atomic uint64_t questions;      /* statements from clients */
     /* when a dump was last seen that had been waiting for the archive for long, in ns; 0: never */
     _Atomic uint64_t starved_at;

@@ -9,7 +9,8 @@
  * Failure modes: an invalid command gets error 1835, an unknown one error 1047, and the session
  * continues. After a packet that is out of order or too large, the client gets an error and the
  * session ends. An invalid TLS record ends it with a TLS alert. A client that has not logged in
- * after LOGIN_LIMIT is disconnected. */
+ * after LOGIN_LIMIT is disconnected. That includes one whose password the throttle has not admitted
+ * by then: a replica tries again after a closed connection, but not after "Access denied". */
 #include "node/serve/session.h"
 
 #include "node/serve/dump.h"
@@ -37,6 +38,8 @@ enum {
     REPLICA_PACKET_MAX = 16 << 20
 };
 
+static void count_failed_login(struct session *s, const char *why);
+
 /* ---- the end ---- */
 
 static void session_run_end(struct env_msg *msg)
@@ -44,6 +47,9 @@ static void session_run_end(struct env_msg *msg)
     struct session *s = CONTAINER_OF(msg, struct session, end_msg);
     if (s->relay && !relay_free(s->relay)) {
         return;
+    }
+    if (s->login.is_open) {
+        count_failed_login(s, "the client did not complete the login");
     }
     worker_session_ended(s);
     dump_free(s->dump);
@@ -109,32 +115,39 @@ static void note_login(const struct session *s, enum serve_note_kind kind, const
     session_note(s->worker, kind, &who, NULL);
 }
 
-static void session_logged_in(struct session *s);
+static void count_failed_login(struct session *s, const char *why)
+{
+    atomic_fetch_add(&s->worker->host->counters->logins_failed, s->login.is_open);
+    s->login.is_open = false;
+    log_failed_login(s, why);
+}
+
+static void continue_login(struct session *s);
 static void update_paused(struct session *s);
 static void process_packets(struct session *s);
 
 static void login_timer_fired(struct env_timer *timer)
 {
     struct session *s = CONTAINER_OF(timer, struct session, timer);
-    if (s->held == HELD_RIGHT || s->held == HELD_TURN) {
-        bool right = s->held == HELD_RIGHT;
-        s->held = HELD_NOT;
-        if (right) {
-            session_logged_in(s);
-        } else {
-            env_timer_start(timer, LOGIN_LIMIT);
-        }
-        session_flush(s);
-        update_paused(s);
-        process_packets(s);
+    uint64_t spent = env_now(s->env) - s->login.since;
+    if (!s->held || spent >= LOGIN_LIMIT) {
+        count_failed_login(s, s->held ? "too many logins have failed" : "timed out");
+        session_end(s);
         return;
     }
-    if (s->held) {
-        session_flush(s);
-    } else {
-        log_failed_login(s, "timed out");
-    }
-    session_end(s);
+    s->held = HELD_NOT;
+    env_timer_start(timer, LOGIN_LIMIT - spent);
+    continue_login(s);
+    session_flush(s);
+    update_paused(s);
+    process_packets(s);
+}
+
+static void begin_login(struct session *s)
+{
+    s->login = (struct session_login){.since = env_now(s->env)};
+    env_timer_open(s->env, &s->timer, login_timer_fired);
+    env_timer_start(&s->timer, LOGIN_LIMIT);
 }
 
 /* Finds the account that the client names. NULL if it may not be used on this connection. */
@@ -216,19 +229,23 @@ static void session_use(struct session *s, const char *name)
     session_run(s, buf_cstr(&sql), sql.len, false);
 }
 
-/* The node's jobs and holdfast-watch use the local socket. Each database server has an account for
- * its replication and one for its gate, which are named after its server_id. */
-static size_t session_reserve(const struct session *s)
+/* Each database server has an account for its replication and one for its gate, which are named
+ * after its server_id. Returns that id, or 0 for any other name. */
+static uint32_t server_of_account(const char *user)
 {
-    enum { OF_SOCKET = 256, OF_SERVER = 8 };
-    const char *number = strrchr(s->sql.user, '_');
+    const char *number = strrchr(user, '_');
     uint32_t server_id = number ? (uint32_t)strtoul(number + 1, NULL, 10) : 0;
     char replica[32], gate[32];
     snprintf(replica, sizeof replica, REPLICA_USER_FORMAT, server_id);
     snprintf(gate, sizeof gate, GATE_USER_FORMAT, server_id);
-    return s->sql.by_socket                                              ? OF_SOCKET
-           : !strcmp(s->sql.user, replica) || !strcmp(s->sql.user, gate) ? OF_SERVER
-                                                                         : 0;
+    return !strcmp(user, replica) || !strcmp(user, gate) ? server_id : 0;
+}
+
+/* The node's jobs and holdfast-watch use the local socket. */
+static size_t session_reserve(const struct session *s)
+{
+    enum { OF_SOCKET = 256, OF_SERVER = 8 };
+    return s->sql.by_socket ? OF_SOCKET : server_of_account(s->sql.user) ? OF_SERVER : 0;
 }
 
 /* Gates, probes and monitoring systems log in all the time. So a client gets a limited number of
@@ -265,7 +282,6 @@ static void session_logged_in(struct session *s)
         return;
     }
     env_timer_close(&s->timer);
-    throttle_passed(s->worker->throttle, s->sql.user, s->sql.host, env_now(s->env));
     if (!budget_log_in(&s->worker->anchor->budget, &s->memory, s->sql.user, session_reserve(s))) {
         log_failed_login(s, "too many connections");
         session_refuse(s);
@@ -317,63 +333,105 @@ static void finish_login_with_database(struct session *s, struct reply *reply)
     }
 }
 
-/* Refuses a login. After some failures the reply is delayed (node/serve/throttle.h). */
-static void refuse_login(struct session *s, int code, const struct errmsg *em)
+static void refuse_login(struct session *s, int code, const char *why)
 {
-    const struct server_auth_result *r = server_auth_result(s->auth);
-    struct serve_counters *counters = s->worker->host->counters;
-    uint64_t wait = 0;
-    if (code == E_DENIED) {
-        wait = throttle_failed(s->worker->throttle, r->user, s->sql.host, env_now(s->env));
-        atomic_fetch_add(&counters->logins_failed, 1);
-        atomic_fetch_add(&counters->logins_delayed, wait > 0);
-        const struct user_account *account = view_user(s->worker->view, r->user, s->sql.host);
-        if (account && account->roles & ROLE_REPLICA) {
-            note_login(s, NOTE_LOGIN_REFUSED, r->user);
-        }
+    const char *user = server_auth_result(s->auth)->user;
+    const struct user_account *account = view_user(s->worker->view, user, s->sql.host);
+    if (code == E_DENIED && account && account->roles & ROLE_REPLICA) {
+        note_login(s, NOTE_LOGIN_REFUSED, user);
     }
-    log_failed_login(s, code == E_TLS ? em->text : err_text(code));
-    if (wait > 0) {
-        s->held = HELD_REFUSED; /* login_timer_fired continues */
-        env_timer_start(&s->timer, wait);
-    } else {
-        session_send_and_end(s);
-    }
+    count_failed_login(s, why);
+    session_send_and_end(s);
 }
 
-static void wait_for_password_turn(struct session *s)
+static enum guesser_trust trust_of_client(const struct session *s, const char *user)
 {
-    uint64_t wait = throttle_turn(s->worker->throttle, server_auth_result(s->auth)->user,
-                                  s->sql.host, env_now(s->env));
+    const struct user_account *account = find_login_account(s, user);
+    if (!account || !(account->roles & (ROLE_REPLICA | ROLE_GATE)) || account->roles & ROLE_ADMIN) {
+        return GUESSER_STRANGER;
+    }
+    struct record key = {.kind = RECORD_SERVER, .server.server_id = server_of_account(user)};
+    if (!key.server.server_id) {
+        return GUESSER_REPLICA;
+    }
+    const struct record *known = records_find(&s->worker->view->records, &key);
+    struct env_addr home;
+    return known && !s->is_local && !env_addr_parse(known->server.address, 0, &home, NULL) &&
+                   !strcmp(home.host, s->sql.host)
+               ? GUESSER_SERVER_AT_HOME
+               : GUESSER_SERVER;
+}
+
+/* On the local socket, each system user counts as an address. */
+static struct guesser guesser_of_client(const struct session *s)
+{
+    const char *user = server_auth_result(s->auth)->user, *address = client_address(s);
+    return guesser_of(user, s->is_local && address == s->sql.host ? s->peer : address,
+                      trust_of_client(s, user));
+}
+
+/* Charges the checks that the last packet has caused. Returns for how long the answer has to be
+ * held back; 0: not at all. The answer to a right password waits like any other, or its speed would
+ * be the verdict. */
+static uint64_t throttle_login(struct session *s)
+{
+    struct serve_anchor *all = s->worker->anchor;
+    struct session_login *l = &s->login;
+    uint64_t now = env_now(s->env), wait = 0;
+    pthread_mutex_lock(&all->throttle_lock);
+    if (!l->checks && !throttle_admits(all->throttle, &l->guesser, now)) {
+        /* Soon at first: the logins of a connection pool return their charges in a moment. */
+        wait = (20 + s->sql.connection_id % 20) * ENV_MS + (now - l->since) / 4;
+        s->held = HELD_VERDICT;
+    }
+    for (; !s->held && l->checks < server_auth_result(s->auth)->checks; l->checks++) {
+        throttle_charge(all->throttle, &l->guesser, now);
+    }
+    if (!s->held && l->verdict == SERVER_AUTH_DONE) {
+        throttle_passed(all->throttle, &l->guesser, now);
+    } else if (!s->held && !l->has_turn && server_auth_wants_password(s->auth)) {
+        l->has_turn = true;
+        wait = throttle_turn(all->throttle, &l->guesser, now);
+        s->held = wait ? HELD_TURN : HELD_NOT;
+    }
+    pthread_mutex_unlock(&all->throttle_lock);
+    return wait;
+}
+
+/* Acts on the verdict about the last packet, as soon as the throttle allows that. */
+static void continue_login(struct session *s)
+{
+    struct session_login *l = &s->login;
+    uint64_t wait = l->is_open ? throttle_login(s) : 0;
     if (wait == UINT64_MAX) {
-        log_failed_login(s, "too many logins are waiting for a password check");
+        count_failed_login(s, "too many logins are waiting for a password check");
         session_end(s);
-    } else if (wait > 0) {
-        s->held = HELD_TURN;
+    } else if (wait) {
+        atomic_fetch_add(&s->worker->host->counters->logins_delayed,
+                         s->held == HELD_VERDICT && !l->has_waited);
+        l->has_waited = true;
         env_timer_start(&s->timer, wait);
+    } else if (l->verdict == SERVER_AUTH_DONE) {
+        l->is_open = false;
+        session_logged_in(s);
+    } else if (l->verdict < 0) {
+        refuse_login(s, l->verdict, err_text(l->verdict));
     }
 }
 
 static void take_login_packet(struct session *s, const struct packet *p)
 {
     struct errmsg em = {""};
-    bool wanted = server_auth_wants_password(s->auth);
-    int rv = server_auth_packet(s->auth, s->wire, p, &em);
-    if (rv == SERVER_AUTH_DONE) {
-        const struct server_auth_result *r = server_auth_result(s->auth);
-        uint64_t wait = r->by_socket ? 0
-                                     : throttle_right(s->worker->throttle, r->user, s->sql.host,
-                                                      env_now(s->env));
-        if (wait > 0) {
-            s->held = HELD_RIGHT;
-            env_timer_start(&s->timer, wait);
-        } else {
-            session_logged_in(s);
-        }
-    } else if (rv < 0) {
-        refuse_login(s, rv, &em);
-    } else if (!wanted && server_auth_wants_password(s->auth)) {
-        wait_for_password_turn(s);
+    s->login.verdict = server_auth_packet(s->auth, s->wire, p, &em);
+    const struct server_auth_result *r = server_auth_result(s->auth);
+    if (r->checks && !r->by_socket && !s->login.is_open) {
+        s->login.is_open = true;
+        s->login.guesser = guesser_of_client(s);
+    }
+    if (s->login.verdict == E_TLS) {
+        refuse_login(s, E_TLS, em.text);
+    } else {
+        continue_login(s);
     }
 }
 
@@ -490,8 +548,7 @@ static void session_change_user(struct session *s, const struct packet *p)
 {
     struct errmsg em = {""};
     s->auth = new_server_auth(s);
-    env_timer_open(s->env, &s->timer, login_timer_fired);
-    env_timer_start(&s->timer, LOGIN_LIMIT);
+    begin_login(s);
     if (server_auth_change_user(s->auth, s->wire, p, s->caps, wire_tls(s->wire), &em) < 0) {
         session_send_and_end(s);
         return;
@@ -647,17 +704,13 @@ static void process_packets(struct session *s)
     while (!session_is_over(s) && !s->paused && s->state != SESSION_RELAYING &&
            (rv = wire_next(s->wire, &p, &em)) > 0) {
         session_take_packet(s, &p);
-        if (!s->held) {
-            session_flush(s);
-        }
+        session_flush(s);
         update_paused(s);
     }
     if (!session_is_over(s) && rv < 0) {
         end_after_bad_packet(s, rv, &em);
     }
-    if (!s->held) {
-        session_flush(s); /* a TLS handshake has output without packets */
-    }
+    session_flush(s); /* a TLS handshake has output without packets */
     if (!session_is_over(s)) {
         (void)session_may_use(s, 0);
     }
@@ -772,8 +825,7 @@ struct session *session_new(struct worker *worker, struct env_socket *socket,
     }
     snprintf(s->sql.host, sizeof s->sql.host, "%s", peer.host);
     s->wire = wire_new(LOGIN_PACKET_MAX);
-    env_timer_open(s->env, &s->timer, login_timer_fired);
-    env_timer_start(&s->timer, LOGIN_LIMIT);
+    begin_login(s);
     if (greets) {
         s->auth = new_server_auth(s);
         server_auth_start(s->auth, s->wire);

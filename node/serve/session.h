@@ -52,14 +52,22 @@ struct session {
     struct wire *wire;
     enum session_state state; /* changed only by session_enter */
     bool paused;              /* the socket is not read */
-    /* Which packet of the login is held back until `timer` fires, to slow down password guessing
-     * (throttle.h). The socket is not read meanwhile. */
+    /* Why the output of the login is held back, to slow down password guessing. The socket is not
+     * read meanwhile. If the session ends, that output is never sent. */
     enum {
         HELD_NOT,
-        HELD_REFUSED, /* the error for a failed login */
-        HELD_RIGHT,   /* the OK for a correct password */
-        HELD_TURN     /* the request to send the full password */
+        HELD_VERDICT, /* the throttle has not admitted the first check yet */
+        HELD_TURN     /* the request to send the full password waits for its turn */
     } held;
+    struct session_login {
+        uint64_t since;
+        unsigned checks; /* those of server_auth_result that have been dealt with */
+        int verdict;     /* of the last packet: the result of server_auth_packet */
+        bool has_waited, has_turn;
+        bool
+            is_open; /* a password was checked, and the login has neither passed nor been counted */
+        struct guesser guesser;
+    } login;
     bool is_local;         /* see struct server_auth_opts */
     uint32_t socket_roles; /* what a login as root gets without a password; 0: it is refused */
     bool is_child;         /* see struct env_peer */

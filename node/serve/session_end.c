@@ -120,7 +120,7 @@ void session_send_and_end(struct session *s)
 
 void session_flush(struct session *s)
 {
-    if (session_is_over(s)) {
+    if (session_is_over(s) || s->held) {
         return;
     }
     struct buf *out = wire_output(s->wire);

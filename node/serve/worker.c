@@ -72,7 +72,6 @@ static void worker_left_store(struct store_sub *sub)
     struct worker *w = sub->owner;
     env_timer_close(&w->reporting);
     env_timer_close(&w->finish_timer);
-    throttle_free(w->throttle);
     env_post_run(w->loop, &w->closed_msg, report_worker_closed);
 }
 
@@ -234,6 +233,8 @@ struct forwarded_statement {
 void serve_anchor_unref(struct serve_anchor *anchor)
 {
     if (atomic_fetch_sub(&anchor->refs, 1) == 1) {
+        pthread_mutex_destroy(&anchor->throttle_lock);
+        mem_free(anchor->throttle);
         mem_free(anchor);
     }
 }
@@ -276,7 +277,6 @@ static void worker_run_open(struct env_msg *msg)
     struct worker *w = CONTAINER_OF(msg, struct worker, open_msg);
     env_timer_open(w->env, &w->reporting, report_moved_dumps);
     env_timer_open(w->env, &w->finish_timer, finish_timer_fired);
-    w->throttle = throttle_new();
     w->sub.owner = w;
     store_subscribe(w->store, &w->sub, w->env, worker_store_changed);
     store_sub_pause(&w->sub, true);

@@ -10,9 +10,10 @@
 
 #include "node/serve/budget.h"
 #include "node/serve/serve.h"
-#include "node/serve/throttle.h"
+#include "protocol/policy/throttle.h"
 #include "storage/catalog.h"
 
+#include <pthread.h>
 #include <sys/queue.h>
 
 struct session;
@@ -27,6 +28,8 @@ struct serve_anchor {
     struct serve *serve;                  /* used on the loop; NULL after serve_close has begun */
     _Atomic size_t queue_each, queue_all; /* see struct serve_limits */
     struct budget budget;                 /* memory of all sessions, without the queues of dumps */
+    struct throttle *throttle;            /* for the logins on all workers */
+    pthread_mutex_t throttle_lock;
 };
 
 struct worker {
@@ -44,7 +47,6 @@ struct worker {
     void (*closed)(struct worker *worker);  /* called on the loop, at the very end */
 
     struct view *view;
-    struct throttle *throttle;
     /* Time of the last log line about a failed login. Failures in the second after it are only
      * counted. */
     uint64_t login_logged_at;

@@ -134,7 +134,7 @@
     V(replicas, "holdfast_replicas", false, "replicas that read from this node") \
     V(loop_turn_seconds, "holdfast_loop_turn_seconds", false, "longest time for which the node was unresponsive") \
     V(logins_failed, "holdfast_logins_failed_total", false, "refused logins of clients") \
-    V(logins_delayed, "", false, "refused logins whose answer was delayed")
+    V(logins_delayed, "", false, "logins that had to wait, because too many had failed")
 
 /* M(name, meaning): the metric holdfast_NAME, for which there is no variable Holdfast_NAME. */
 #define STATUS_METRICS(M) \

@@ -176,6 +176,7 @@ static int put_switch(struct server_auth *a, struct wire *w, enum auth_plugin pl
 
 static bool find_account(struct server_auth *a, struct account_secret *secret)
 {
+    a->result.checks++;
     account_secret_none(secret);
     bool known = a->opts.lookup && !a->user_cut &&
                  a->opts.lookup(a->opts.lookup_arg, a->result.user, secret) == 0;

@@ -100,7 +100,8 @@ struct server_auth_result {
     uint32_t max_packet; /* max bytes of a packet, as the client has announced */
     uint8_t charset;     /* the character set that the client asks for; may be 0 */
     bool tls;
-    bool by_socket; /* root on the local socket: needs no account */
+    unsigned checks; /* how many scrambles and passwords have been checked, at most 3 */
+    bool by_socket;  /* root on the local socket: needs no account */
     enum auth_plugin plugin;
 };
 

@@ -17,6 +17,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/throttle.h"
 #include "protocol/base/recent.h"
 
 #include <stdio.h>
@@ -52,7 +53,8 @@ struct conn {
     bool up;        /* hello and welcome were exchanged */
     bool neighbour; /* the connection comes from a member's address */
     struct env_peer from;
-    uint64_t ticket; /* number of the request of a token's holder; 0: there is none */
+    struct guesser guesser; /* if it has named a token */
+    uint64_t ticket;        /* number of the request of a token's holder; 0: there is none */
     /* Outgoing: the reports that were sent and answered. One at a time is timed: number `timed`. */
     uint64_t reports, answers, timed, timed_at;
     uint64_t bytes;   /* sent since the last report */
@@ -74,6 +76,7 @@ struct peer {
 };
 
 struct peers {
+    struct throttle *throttle; /* for tokens; NULL until a client names one */
     struct env *loop;
     const struct peers_handler *handler;
     void *owner;
@@ -129,6 +132,7 @@ static void peers_free_dead(struct env_msg *msg)
     if (p->closing) {
         void (*closed)(void *arg) = p->closed;
         void *arg = p->closed_arg;
+        mem_free(p->throttle);
         mem_free(p);
         closed(arg);
     }
@@ -453,6 +457,21 @@ static void conn_take_frames(struct conn *c)
 
 /* ---- holders of tokens ---- */
 
+/* A token has 128 random bits, so the throttle is only a second line of defence. The handshake
+ * checks the token after this function has returned its key. */
+static bool conn_find_token(void *arg, const char *id, uint8_t key[TLS_PSK_BYTES])
+{
+    struct conn *c = arg;
+    struct peers *p = c->peers;
+    p->throttle = p->throttle ? p->throttle : throttle_new();
+    c->guesser = guesser_of(id, c->from.host, GUESSER_STRANGER);
+    if (!throttle_admits(p->throttle, &c->guesser, env_now(p->loop))) {
+        return false;
+    }
+    throttle_charge(p->throttle, &c->guesser, env_now(p->loop));
+    return p->handler->token_key(p->owner, id, key);
+}
+
 static void conn_take_token_request(struct conn *c)
 {
     struct token_request request;
@@ -461,6 +480,7 @@ static void conn_take_token_request(struct conn *c)
         conn_end(c, rv, "invalid request from the holder of a token");
     } else if (!rv && !c->ticket) {
         c->ticket = ++c->peers->ticket;
+        throttle_passed(c->peers->throttle, &c->guesser, env_now(c->peers->loop));
         env_timer_start(&c->timer, HOLDER_S * ENV_S);
         c->peers->handler->redeem(c->peers->owner, c->ticket, tls_guest(c->tls), c->from.host,
                                   &request);
@@ -644,7 +664,7 @@ static void peers_on_accepted(void *owner, struct env_socket *socket)
         return;
     }
     if (c->tls && p->handler->token_key) {
-        tls_accept_guests(c->tls, p->handler->token_key, p->owner);
+        tls_accept_guests(c->tls, conn_find_token, c);
     }
     if (env_attach(p->loop, socket, &stream_handler, c, &c->stream)) {
         conn_free(c);

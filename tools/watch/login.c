@@ -3,26 +3,29 @@
  * An account of a cluster that has the role monitor may see that cluster. A login in the machine's
  * file may see all clusters, also while their nodes are down.
  *
- * Failure mode: the node does not answer. A new login with an account then gets 503. */
+ * Failure modes: a new login with an account gets 503 if the node does not answer. So does any
+ * login that the throttle does not admit, whether its password is right or not. */
 #include "tools/watch/watch.h"
 
-#include <math.h>
+#include "protocol/policy/throttle.h"
+
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
 
 enum {
-    REMEMBER_S = 60, /* seconds for which the login of an account is remembered */
-    /* Characters of a password in the file. Wrong tries are not slowed down there, so the password
-     * must be too long to guess. */
-    PASSWORD_MIN = 16,
+    REMEMBER_S = 60,   /* seconds for which the login of an account is remembered */
+    PASSWORD_MIN = 16, /* characters of a password in the file */
     FILE_MAX = 1 << 20 /* bytes */
 };
 
 enum admission { ADMISSION_NO, ADMISSION_YES, ADMISSION_UNKNOWN };
 
 static struct buf file_logins; /* lines USER:PASSWORD; read before any thread is started */
+
+static pthread_mutex_t throttle_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct throttle *throttle; /* for the file and all clusters; NULL until it is needed */
 
 /* Reads "Basic BASE64", where the encoded text is USER:PASSWORD. */
 static bool read_basic(const char *header, char *user, size_t size, const char **password)
@@ -96,7 +99,7 @@ static bool file_admits(const char *user, const char *password)
 static enum admission node_admits(const struct watch *watch, const char *client, const char *user,
                                   const char *password)
 {
-    enum { LIMIT_MS = 4000 }; /* after wrong passwords, the node delays each answer by up to 3 s */
+    enum { LIMIT_MS = 4000 }; /* the node's own throttle may hold the answer back */
     struct conn_opts opts = {.addr = watch->cluster.socket,
                              .user = user,
                              .password = password,
@@ -128,27 +131,8 @@ static struct login *find_login(struct logins *logins, const char *header)
     return NULL;
 }
 
-/* Returns a place in which to note the try. NULL: the client has to wait. */
-static struct login_try *begin_try(struct logins *logins, const char *client, double now)
-{
-    struct login_try *unused = NULL;
-    for (struct login_try *t = logins->tries; t < logins->tries + LOGIN_TRIES; t++) {
-        if (now >= t->until) {
-            unused = t;
-        } else if (!strcmp(t->client, client)) {
-            return NULL;
-        }
-    }
-    if (unused) {
-        snprintf(unused->client, sizeof unused->client, "%s", client);
-        unused->until = INFINITY;
-    }
-    return unused;
-}
-
-/* Each client address may try one new login at a time, and one a second. So somebody who tries
- * passwords does not keep out others. A login that is remembered is checked again after REMEMBER_S.
- * Only a refusal ends it; if the node does not answer, the login stays valid.
+/* A login that is remembered is checked again after REMEMBER_S. Only a refusal ends it; if the node
+ * does not answer, the login stays valid.
  *
  * The caller holds the lock. It is released while the node is asked. */
 static int check_account(struct watch *watch, const char *client, const char *header,
@@ -157,21 +141,15 @@ static int check_account(struct watch *watch, const char *client, const char *he
     struct logins *logins = &watch->logins;
     double now = clock_seconds();
     struct login *l = find_login(logins, header);
-    struct login_try *try = NULL;
     if (l && now < l->until) {
         return HTTP_OK;
     }
     if (l) {
         l->until = now + REMEMBER_S;
-    } else if (!(try = begin_try(logins, client, now))) {
-        return HTTP_UNAVAILABLE;
     }
     pthread_mutex_unlock(&logins->lock);
     enum admission admission = node_admits(watch, client, user, password);
     pthread_mutex_lock(&logins->lock);
-    if (try) {
-        try->until = now + 1;
-    }
     l = find_login(logins, header);
     if (admission == ADMISSION_NO) {
         if (l) {
@@ -188,6 +166,24 @@ static int check_account(struct watch *watch, const char *client, const char *he
     return HTTP_OK;
 }
 
+static uint64_t throttle_now(void)
+{
+    return (uint64_t)(clock_seconds() * (double)ENV_S);
+}
+
+/* Comparing a login with those that are remembered is a check of its password, too. */
+static bool charge_guess(struct guesser *guesser)
+{
+    pthread_mutex_lock(&throttle_lock);
+    throttle = throttle ? throttle : throttle_new();
+    bool is_admitted = throttle_admits(throttle, guesser, throttle_now());
+    if (is_admitted) {
+        throttle_charge(throttle, guesser, throttle_now());
+    }
+    pthread_mutex_unlock(&throttle_lock);
+    return is_admitted;
+}
+
 int login_check(struct watch *watch, const char *client, const char *header)
 {
     char user[LOGIN_SIZE];
@@ -195,11 +191,19 @@ int login_check(struct watch *watch, const char *client, const char *header)
     if (!header || !read_basic(header, user, sizeof user, &password)) {
         return HTTP_UNAUTHORIZED;
     }
-    int code = file_admits(user, password) ? HTTP_OK : HTTP_UNAUTHORIZED;
-    if (code != HTTP_OK && watch) {
+    struct guesser guesser = guesser_of(user, client, GUESSER_STRANGER);
+    int code = !charge_guess(&guesser)       ? HTTP_UNAVAILABLE
+               : file_admits(user, password) ? HTTP_OK
+                                             : HTTP_UNAUTHORIZED;
+    if (code == HTTP_UNAUTHORIZED && watch) {
         pthread_mutex_lock(&watch->logins.lock);
         code = check_account(watch, client, header, user, password);
         pthread_mutex_unlock(&watch->logins.lock);
+    }
+    if (code == HTTP_OK) {
+        pthread_mutex_lock(&throttle_lock);
+        throttle_passed(throttle, &guesser, throttle_now());
+        pthread_mutex_unlock(&throttle_lock);
     }
     OPENSSL_cleanse(user, sizeof user);
     return code;

@@ -94,8 +94,7 @@ struct answer {
 };
 
 enum { LOGINS = 16 /* that are remembered */, LOGIN_SIZE = 600 /* bytes of a header, at most */ };
-enum { LOGIN_TRIES = 64 /* client addresses that may try a new login at the same time */ };
-enum { CLIENT_SIZE = 64 /* bytes of such an address */ };
+enum { CLIENT_SIZE = 64 /* bytes of a client's address */ };
 
 /* The accounts of a cluster that have logged in lately. */
 struct logins {
@@ -105,10 +104,6 @@ struct logins {
         double until;
     } known[LOGINS];
     size_t next;
-    struct login_try {
-        char client[CLIENT_SIZE];
-        double until; /* the client may not try another new login before this time */
-    } tries[LOGIN_TRIES];
 };
 
 /* One node that is watched. */

@@ -206,8 +206,6 @@ def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
     tls.check_hostname = False
 
     def status_of(path, login=None):
-        if login and login.startswith("eye"):
-            time.sleep(1.1)  # a node is asked about one login a second
         return get(f"127.0.0.1:{port}", path, login, tls).status
 
     wait_for(lambda: status_of("/cluster/shop/readyz"), 200)
@@ -225,7 +223,7 @@ def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
 
     guessers = [world.background(guess) for _ in range(2)]
     try:
-        wait_until(lambda: len(refusals) > 1 and refusals[-1] - refusals[-2] > 2, 120)  # the node delays its answers
+        wait_until(lambda: len(refusals) > 1 and refusals[-1] - refusals[-2] > 2, 120)  # the throttle holds them up
         assert status_of("/cluster/shop/status.json", f"eye:{PASSWORD}") == 200
     finally:
         done.append(True)

@@ -159,8 +159,6 @@ def test_over_the_network_there_is_tls_and_a_login(world):
     trusting.check_hostname, trusting.verify_mode = False, ssl.CERT_NONE
 
     def status_of(path, login=None):
-        if login:
-            time.sleep(1.1)  # the node tries one login a second
         connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=trusting)
         try:
             connection.request("GET", path, headers={

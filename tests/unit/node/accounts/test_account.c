@@ -1,7 +1,7 @@
 /* test_account: which account a client gets; how failed logins are delayed; and that a change of an
  * account takes effect at once in its open sessions. */
-#include "node/serve/throttle.h"
 #include "node/sql/view.h"
+#include "protocol/policy/throttle.h"
 #include "tests/unit/node/serve/serve_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -116,73 +116,18 @@ static void the_narrowest_host_wins(void)
 
 /* ---- failed logins ---- */
 
-static void guessing_costs_time(void)
-{
-    struct throttle *t = throttle_new();
-    uint64_t now = 5 * ENV_S, last = 0;
-    for (unsigned i = 0; i < THROTTLE_FREE; i++) {
-        UNIT_UINT(throttle_failed(t, "repl", "10.0.0.7", now), 0);
-    }
-    for (unsigned i = 0; i < 20; i++) {
-        uint64_t wait = throttle_failed(t, "repl", "10.0.0.7", now);
-        UNIT_TRUE(wait > 0 && wait >= last && wait <= 3 * ENV_S);
-        last = wait;
-    }
-    UNIT_UINT(last, 3 * ENV_S);
-    UNIT_UINT(throttle_failed(t, "repl", "10.0.0.8", now), 0); /* another address is not delayed */
-    /* another account at the same address is delayed, too */
-    UNIT_UINT(throttle_failed(t, "other", "10.0.0.7", now), 3 * ENV_S);
-    throttle_passed(t, "repl", "10.0.0.8", now);
-    /* the answer to a right password is delayed as long as that to a wrong one */
-    UNIT_UINT(throttle_right(t, "repl", "10.0.0.7", now), 3 * ENV_S);
-    UNIT_UINT(throttle_right(t, "repl", "10.0.0.8", now), 0);
-    now += 600 * ENV_S;
-    UNIT_UINT(throttle_failed(t, "repl", "10.0.0.7", now), 0); /* old failures are forgotten */
-    for (unsigned i = 0; i < 10; i++) {
-        (void)throttle_failed(t, "a", "10.0.0.9", now);
-    }
-    UNIT_TRUE(throttle_right(t, "b", "10.0.0.9", now) > 0);
-    throttle_passed(t, "b", "10.0.0.9", now);
-    /* b has logged in from there before, so the failures of others at this address do not delay
-     * it */
-    UNIT_UINT(throttle_right(t, "b", "10.0.0.9", now), 0);
-    throttle_passed(t, "a", "10.0.0.9", now);
-    /* the failures of the address still count */
-    UNIT_TRUE(throttle_failed(t, "a", "10.0.0.9", now) > 0);
-    throttle_free(t);
-    throttle_free(NULL);
-}
-
-/* More clients guess than the table has entries. A client that goes on guessing must stay in the
- * table. Otherwise its delay would begin at zero again. */
-static void the_table_is_bounded(void)
-{
-    struct throttle *t = throttle_new();
-    char address[32];
-    uint64_t now = ENV_S, wait = 0;
-    for (unsigned i = 0; i < 10000; i++) {
-        snprintf(address, sizeof address, "10.0.%u.%u", i / 256, i % 256);
-        (void)throttle_failed(t, "x", address, now += ENV_MS);
-        if (i % 50 == 0) {
-            wait = throttle_failed(t, "x", "192.0.2.1", now += ENV_MS);
-        }
-    }
-    UNIT_UINT(wait, 3 * ENV_S);
-    throttle_free(t);
-}
-
 /* An attacker need not wait for a refusal. If a right password were answered at once, a short
  * silence would already mean that the guess is wrong. */
 static void a_right_guess_waits_like_a_wrong_one(void)
 {
     struct client guesser, right, eye;
     node_begin(FLAVOUR_MYSQL);
-    node.config.workers = 1;
+    node.config.workers = 2; /* they share the throttle */
     node_serve();
     client_login(&eye, "eye", "glass");
     UNIT_TRUE(eye.in);
     client_close(&eye);
-    for (unsigned i = 0; i < THROTTLE_FREE + 2; i++) {
+    for (unsigned i = 0; i < THROTTLE_BURST; i++) {
         client_login(&guesser, "repl", "guess");
         UNIT_TRUE(guesser.refused);
         UNIT_UINT(guesser.code, 1045);
@@ -204,15 +149,14 @@ static void a_right_guess_waits_like_a_wrong_one(void)
     (void)client_ready(&right);
     UNIT_UINT(client_query(&right, "SELECT 1"), 0);
     client_close(&right);
-    UNIT_UINT(atomic_load(&node.control.counters.logins_failed), THROTTLE_FREE + 3);
-    UNIT_UINT(atomic_load(&node.control.counters.logins_delayed), 3);
+    UNIT_UINT(atomic_load(&node.control.counters.logins_failed), THROTTLE_BURST + 1);
+    UNIT_UINT(atomic_load(&node.control.counters.logins_delayed), 2);
+    client_login(&guesser, "repl", "guess"); /* takes the turn that the right password has left */
+    client_close(&guesser);
     opts.password = "guess";
-    for (unsigned i = 0; i < THROTTLE_FREE + 2; i++) {
-        client_connect(&guesser, &opts, &addr);
-        /* the last refusal is still delayed when the node ends */
-        WAIT_FOR(i > THROTTLE_FREE || guesser.refused);
-        client_close(&guesser);
-    }
+    client_connect(&guesser, &opts, &addr); /* it still waits when the node ends */
+    WAIT_FOR(atomic_load(&node.control.counters.logins_delayed) == 3);
+    client_close(&guesser);
     node_end();
 }
 
@@ -279,23 +223,6 @@ static void accounts_are_encrypted(void)
     }
     UNIT_TRUE(env_now(env) - from >= 9 * 20 * ENV_MS);
     node_end();
-}
-
-static void strangers_take_turns(void)
-{
-    struct throttle *t = throttle_new();
-    uint64_t now = 100 * ENV_S, last = 0, wait;
-    unsigned n = 0;
-    for (; (wait = throttle_turn(t, "a", "10.0.0.9", now)) != UINT64_MAX; n++) {
-        UNIT_TRUE(n == 0 ? wait == 0 : wait > last);
-        last = wait;
-    }
-    UNIT_TRUE(n > 10 && n < 1000 && last <= 3 * ENV_S);
-    UNIT_UINT(throttle_turn(t, "b", "10.0.0.9", now), UINT64_MAX);
-    throttle_passed(t, "b", "10.0.0.9", now);
-    UNIT_UINT(throttle_turn(t, "b", "10.0.0.9", now), 0);
-    UNIT_UINT(throttle_turn(t, "a", "10.0.0.9", now + 10 * ENV_S), 0);
-    throttle_free(t);
 }
 
 /* ---- accounts change while sessions are open ---- */
@@ -431,9 +358,9 @@ static void warnings_are_shown_until_the_next_statement(void)
     node_end();
 }
 
-UNIT_MAIN("account", UNIT_TEST(accounts_are_encrypted), UNIT_TEST(strangers_take_turns),
-          UNIT_TEST(hosts_that_can_be), UNIT_TEST(hosts_match), UNIT_TEST(the_narrowest_host_wins),
-          UNIT_TEST(guessing_costs_time), UNIT_TEST(the_table_is_bounded),
+UNIT_MAIN("account", UNIT_TEST(accounts_are_encrypted), UNIT_TEST(hosts_that_can_be),
+          UNIT_TEST(hosts_match), UNIT_TEST(the_narrowest_host_wins),
+
           UNIT_TEST(a_right_guess_waits_like_a_wrong_one), UNIT_TEST(changes_are_felt_at_once),
           UNIT_TEST(the_processlist_shows_connections),
           UNIT_TEST(warnings_are_shown_until_the_next_statement))
