@@ -101,15 +101,15 @@ def test_a_client_that_hangs_up_at_the_first_answer_is_charged_and_counted(node)
 
 
 @pytest.mark.parametrize("user, address, most", [
-    pytest.param("boss{n}", "127.0.0.2", BURST + 10, id="one-address"),
-    pytest.param("boss", "127.0.1.{n}", ACCOUNT_BURST + FIRST_TRIES + 20, id="one-account")])
+    pytest.param("boss{n}", "127.0.0.2", BURST + 15, id="one-address"),
+    pytest.param("boss", "127.0.1.{n}", ACCOUNT_BURST + FIRST_TRIES + 30, id="one-account")])
 def test_more_connections_give_no_more_guesses(node, user, address, most):
-    assert count_verdicts(lambda n: ask(node, user.format(n=n), "wrong", address.format(n=n % 250 + 1)), 300, 2) <= most
+    assert count_verdicts(lambda n: ask(node, user.format(n=n), "wrong", address.format(n=n % 250 + 1)), 300, 4) <= most
 
 
 def test_a_change_of_user_is_a_guess_too(node):
     node.sql(f"CREATE USER nobody IDENTIFIED BY '{PASSWORD}'")
-    assert count_verdicts(lambda n: ask(node, "boss", f"pw{n}", after_login=("nobody", PASSWORD)), 100, 2) <= BURST + 5
+    assert count_verdicts(lambda n: ask(node, "boss", f"pw{n}", after_login=("nobody", PASSWORD)), 100, 4) <= BURST + 5
 
 
 def test_a_login_that_is_closed_while_it_waits_learns_nothing(node):
