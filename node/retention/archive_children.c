@@ -9,6 +9,7 @@
 #include "node/retention/archive_children.h"
 
 #include "protocol/base/crc.h"
+#include "protocol/base/mem.h"
 #include "raft/state/settings.h"
 
 #include <inttypes.h>
@@ -39,10 +40,11 @@ static bool is_passed_on(const char *variable)
     return false;
 }
 
-static void start_child(struct child *child, const struct command_line *line)
+/* `own` is one more variable; NULL: none. */
+static void start_child(struct child *child, const struct command_line *line, char *own)
 {
-    char *environment[VARIABLES_MAX + 1] = {NULL};
-    size_t n = 0;
+    char *environment[VARIABLES_MAX + 1] = {own};
+    size_t n = own != NULL;
     for (char **variable = environ; *variable && n < VARIABLES_MAX; variable++) {
         if (is_passed_on(*variable)) {
             environment[n++] = *variable;
@@ -68,7 +70,7 @@ static void tend_push(struct archive_children *c, const struct state *state)
         command_line_begin(&line, c->config->socket);
         command_line_add(&line, "archive", "push");
         command_line_add(&line, "--data-dir", c->config->data_dir);
-        start_child(&c->push, &line);
+        start_child(&c->push, &line, NULL);
     }
 }
 
@@ -87,7 +89,7 @@ static void tend_pull(struct archive_children *c, const struct state *state)
                                     {"--key-file", a->key_file},
                                     {"--", a->url}};
     struct command_line line;
-    uint32_t sum = 0;
+    uint32_t sum = crc32c_of(0, a->key_links, strlen(a->key_links));
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
         sum = crc32c_of(sum, words[i][1], strlen(words[i][1]) + 1);
     }
@@ -101,7 +103,8 @@ static void tend_pull(struct archive_children *c, const struct state *state)
             command_line_add(&line, words[i][0], words[i][1]);
         }
         c->pull_sum = sum;
-        start_child(&c->pull, &line);
+        LOCAL_STR(links) = mem_printf(ARCHIVE_LINKS_VARIABLE "=%s", a->key_links);
+        start_child(&c->pull, &line, links);
     }
 }
 

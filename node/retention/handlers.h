@@ -6,6 +6,7 @@
 
 /* sql_archive.c */
 void sql_show_archive(struct sql_call *call);
+void sql_show_archive_keys(struct sql_call *call);
 void sql_show_archive_files(struct sql_call *call);
 void sql_show_archive_members(struct sql_call *call);
 void sql_report_trial(struct sql_call *call);
@@ -14,6 +15,7 @@ void sql_report_archive(struct sql_call *call);
 /* sql_archive_alter.c */
 void sql_alter_trial(struct sql_call *call);
 void sql_archive_off(struct sql_call *call);
+void sql_alter_archive_key(struct sql_call *call);
 void sql_alter_archive(struct sql_call *call);
 
 /* sql_backup_alter.c */

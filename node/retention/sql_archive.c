@@ -62,6 +62,14 @@ void sql_show_archive(struct sql_call *call)
     reply_rows(call->reply, t);
 }
 
+void sql_show_archive_keys(struct sql_call *call)
+{
+    const struct record_archive *a = state_archive(cluster_state(call->control->cluster));
+    struct table *t = table_for(ANSWER_ARCHIVE_KEY);
+    TABLE_ROW(t, a->key_id, a->key_links);
+    reply_rows(call->reply, t);
+}
+
 /* ---- the files ---- */
 
 static void put_gtids(struct table *t, const struct gtid_set *set)
@@ -226,9 +234,14 @@ void sql_show_archive_members(struct sql_call *call)
     struct table *t = table_for(ANSWER_UPLOADER);
     for (size_t i = 0; i < n; i++) {
         const struct uploader *m = uploaders_find(control, infos[i].id);
+        enum uploader_state state = uploaders_state(control, infos[i].id);
+        if (state != UPLOADER_SILENT &&
+            m->epoch != state_archive(cluster_state(control->cluster))->epoch) {
+            state = UPLOADER_CHECKING; /* its report is about the previous location or key */
+        }
         if (infos[i].role != CLUSTER_INVITED) {
-            TABLE_ROW(t, infos[i].id, UPLOADER_STATE_NAMES[uploaders_state(control, infos[i].id)],
-                      m->error[0] ? m->error : NULL, infos[i].up ? "yes" : "no", trial->id,
+            TABLE_ROW(t, infos[i].id, UPLOADER_STATE_NAMES[state], m->error[0] ? m->error : NULL,
+                      infos[i].up ? "yes" : "no", trial->id,
                       m->trial.id == trial->id ? m->trial.step : 0, m->trial.error, m->trial.key_id,
                       m->trial.era, m->trial.file);
         }
@@ -271,6 +284,7 @@ void sql_report_archive(struct sql_call *call)
     uint64_t chosen =
         uploaders_report(call->control, node,
                          epoch == a->epoch ? (enum uploader_state)said : UPLOADER_CHECKING, error);
+    uploaders_slot(call->control, node)->epoch = epoch;
     struct table *t = table_for(ANSWER_ORDER);
     /* A backup may end with probes, which are not normally uploaded on their own. */
     bool hurries = env_now(call->env) < call->control->retention->backup_leases.hurry_until;
@@ -291,5 +305,6 @@ void sql_report_archive(struct sql_call *call)
         table_text(t, place[i]);
     }
     inventory_put_work(call->control, chosen == node, t);
+    TABLE_2(t, a->key_id, a->key_links);
     reply_rows(call->reply, t);
 }

@@ -14,6 +14,7 @@
 #include "node/retention/uploaders.h"
 
 #include "protocol/base/mem.h"
+#include "raft/core/message.h"
 #include "raft/state/settings.h"
 
 #include <inttypes.h>
@@ -40,6 +41,12 @@ static void set_position(uint64_t *era, char name[FILE_NAME_SIZE], const struct 
 static struct record archive_record(const struct state *state)
 {
     return (struct record){.kind = RECORD_ARCHIVE, .archive = *state_archive(state)};
+}
+
+static void keep_key_links(struct record_archive *a, const struct record_archive *old, bool keeps)
+{
+    COPY_TEXT(a->key_links, keeps ? old->key_links : "");
+    COPY_TEXT(a->linked_key_id, keeps ? old->linked_key_id : "");
 }
 
 /* ---- the trial ---- */
@@ -143,6 +150,8 @@ static bool build_trial_accept(struct control *control, const void *what, struct
     COPY_TEXT(a->ca_file, trial->ca_file);
     COPY_TEXT(a->key_file, trial->key_file);
     COPY_TEXT(a->key_id, change->key_id);
+    keep_key_links(a, state_archive(state),
+                   !strcmp(a->key_id, state_archive(state)->linked_key_id));
     a->next_offset = 0;
     a->running = true;
     a->epoch++;
@@ -183,6 +192,61 @@ void sql_alter_trial(struct sql_call *call)
     } else if (!call->failed) {
         t->step = (enum trial_step)step;
         sql_propose(call, build, &change, sizeof change);
+    }
+}
+
+/* ---- the key ---- */
+
+struct key_change {
+    char id[64], previous_id[64], link[ARCHIVE_LINK_LENGTH + 1];
+    bool dry_run;
+};
+
+/* The new epoch makes each member open the archive again. */
+static bool build_key_change(struct control *control, const void *what, struct reply *reply,
+                             struct buf *entry)
+{
+    const struct key_change *change = what;
+    struct record record = archive_record(cluster_state(control->cluster));
+    struct record_archive *a = &record.archive;
+    size_t used = strlen(a->key_links);
+    reply_ok(reply);
+    if (!strcmp(a->key_id, change->id)) { /* the answer to an earlier attempt was lost */
+        return false;
+    }
+    if (cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
+        return reply_fail(reply, ERROR_step_refused,
+                          "the archive key can be rotated only after all nodes have been upgraded");
+    }
+    if (strcmp(a->key_id, change->previous_id) != 0) {
+        return reply_fail(reply, ERROR_step_refused, "the archive was changed meanwhile");
+    }
+    if (sizeof change->link > sizeof a->key_links - used) {
+        return reply_fail(
+            reply, ERROR_limit_exceeded,
+            "the key was already rotated %d times; start a new archive with a new key: holdfast archive set --force",
+            ARCHIVE_ROTATIONS_MAX);
+    }
+    memcpy(a->key_links + used, change->link, sizeof change->link);
+    COPY_TEXT(a->key_id, change->id);
+    COPY_TEXT(a->linked_key_id, change->id);
+    a->epoch++;
+    entry_put_record(entry, &record);
+    return !change->dry_run;
+}
+
+void sql_alter_archive_key(struct sql_call *call)
+{
+    struct key_change change = {.dry_run = false};
+    (void)(READ_TEXT(call, "the key", change.id) && sql_need_word(call, "AFTER") &&
+           READ_TEXT(call, "the key", change.previous_id) && sql_need_word(call, "IDENTIFIED") &&
+           sql_need_word(call, "BY") && READ_TEXT(call, "the link", change.link));
+    change.dry_run = sql_match(call, "DRY RUN");
+    if (sql_expect_end(call) &&
+        (!change.id[0] || !change.previous_id[0] || strlen(change.link) != ARCHIVE_LINK_LENGTH)) {
+        sql_fail(call, ERROR_invalid_argument, "invalid key or link");
+    } else if (!call->failed) {
+        sql_propose(call, build_key_change, &change, sizeof change);
     }
 }
 
@@ -322,6 +386,7 @@ static bool build_archive_off(struct control *control, const void *what, struct 
     const struct record_archive *a = state_archive(cluster_state(control->cluster));
     struct record record = {.kind = RECORD_ARCHIVE, .archive.epoch = a->epoch + 1};
     COPY_TEXT(record.archive.cluster, a->cluster);
+    keep_key_links(&record.archive, a, true);
     entry_put_record(entry, &record);
     return true;
 }

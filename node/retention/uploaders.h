@@ -18,6 +18,7 @@ struct control;
 struct uploader {
     uint64_t id; /* of the member; 0: the slot is free */
     uint64_t reported_at;
+    uint64_t epoch; /* of the archive, in its last report */
     enum uploader_state state;
     /* its last failure */
     uint64_t failed_at;

@@ -3,6 +3,8 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_ARCHIVING_H
 #define HOLDFAST_PROTOCOL_ADMIN_ARCHIVING_H
 
+#include "protocol/admin/limits.h"
+
 /* The steps in which all members try a place. Each begins when all have done the one before. */
 enum trial_step {
     TRIAL_WRITE = 1, /* write a note */
@@ -24,5 +26,13 @@ enum uploader_state {
 };
 
 extern const char *const UPLOADER_STATE_NAMES[UPLOADER_STATE_COUNT];
+
+/* Each rotation of the key adds a link to one text: see tools/backup/archive/keyring.h. */
+enum {
+    ARCHIVE_LINK_LENGTH = 80,
+    ARCHIVE_LINKS_SIZE = ARCHIVE_ROTATIONS_MAX * ARCHIVE_LINK_LENGTH + 1
+};
+/* Gives that text to `holdfast archive pull`. Other users could read its command line. */
+#define ARCHIVE_LINKS_VARIABLE "HOLDFAST_KEY_LINKS"
 
 #endif

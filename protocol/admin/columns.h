@@ -15,6 +15,7 @@
     A(ARCHIVED, "CHECK ARCHIVED GTIDS") \
     A(ARCHIVE_FILE, "SHOW ARCHIVE FILES") \
     A(AUDIT, "SHOW AUDIT") \
+    A(ARCHIVE_KEY, "SHOW ARCHIVE KEYS") \
     A(BACKUP, "SHOW BACKUPS") \
     A(CAPACITY, "CHECK CAPACITY") \
     A(CERTIFICATE, "SHOW CLUSTER CERTIFICATES") \
@@ -89,6 +90,8 @@
     C(a, Closed, TEXT) C(a, Lost, TEXT) C(a, Size, NUMBER) C(a, Sum, NUMBER) C(a, Stored, NUMBER) \
     C(a, Flavour, NUMBER) C(a, Server_id, NUMBER) C(a, Server_uuid, TEXT) C(a, Before, BLOB) \
     C(a, After, BLOB)
+#define COLUMNS_OF_ARCHIVE_KEY(C, O, a) \
+    C(a, Id, TEXT) C(a, Links, TEXT)
 #define COLUMNS_OF_BACKUP(C, O, a) \
     C(a, Id, TEXT) C(a, State, TEXT) C(a, Server_id, NUMBER) C(a, Method, TEXT) \
     C(a, Reaches_present, TEXT) C(a, In_use, TEXT) C(a, Kept_for, TEXT) C(a, Error, TEXT) \
@@ -169,7 +172,8 @@
     C(a, Interval, NUMBER) C(a, Rate, NUMBER) C(a, Expire, NUMBER) C(a, Untimed_era, NUMBER) \
     C(a, Untimed_file, TEXT) C(a, Trial, NUMBER) C(a, Trial_step, NUMBER) C(a, Trial_url, TEXT) \
     C(a, Trial_cluster, TEXT) C(a, Trial_credentials_file, TEXT) C(a, Trial_ca_file, TEXT) \
-    C(a, Trial_key_file, TEXT) C(a, Backup_to_check, TEXT) C(a, Backup_to_delete, TEXT)
+    C(a, Trial_key_file, TEXT) C(a, Backup_to_check, TEXT) C(a, Backup_to_delete, TEXT) \
+    O(a, Key_id, TEXT) O(a, Key_links, TEXT)
 #define COLUMNS_OF_PROBLEM(C, O, a) \
     C(a, Kind, TEXT) C(a, Severity, TEXT) C(a, Subject, TEXT) C(a, Since, TEXT) C(a, Text, TEXT) \
     C(a, Action, TEXT) C(a, Command, TEXT) C(a, Node, NUMBER) C(a, Alarm, NUMBER) \

@@ -216,6 +216,7 @@
     E(archive_error, "the archive cannot be read or written") \
     E(archive_damaged, "the archive has a damaged or missing object") \
     E(key_mismatch, "the encryption key is not that of the archive") \
+    E(not_encrypted, "the archive has no encryption key") \
     E(no_backup, "the archive has no backup") \
     E(no_usable_backup, "none of the backups can be used; the causes say why") \
     E(backup_damaged, "the backup is damaged") \

@@ -64,6 +64,7 @@ enum limit_unit {
     L(SEARCHED_TABLES, 1000, COUNT, "tables that a rejoin searches for unlogged DDL, on MariaDB and MySQL 5.7", "the server replicates, but is suspect until it has been verified") \
     /* backups and recovery */ \
     L(BASE_BACKUPS_MAX, 1000, COUNT, "base backups", "another backup is refused; shorten `archive_expire`, or delete some") /* FORMAT */ \
+    L(ARCHIVE_ROTATIONS_MAX, 64, COUNT, "rotations of the archive key", "`holdfast rotate archive-key` fails; start a new archive with a new key") /* FORMAT */ \
     L(EXTERNAL_BACKUPS_MAX, 400, COUNT, "external backups", "`holdfast backup add` fails") \
     L(STRETCH_TABLES_MAX, 254, COUNT, "tables that the index lists for 64 KiB of binlog", "`log find` and `undo` cannot skip that part") /* FORMAT */ \
     L(UNDO_CHAIN_MAX, 20, COUNT, "conflicts in an undo that cause each other through constraints, in one chain", "the undo is refused")

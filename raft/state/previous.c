@@ -131,11 +131,35 @@ static int old_backup_get(struct cur *c, struct record *record)
     return 0;
 }
 
+/* ---- RECORD_ARCHIVE: the key is never rotated ---- */
+
+/* clang-format off */
+#define F(type, name) FIELD(type, struct record_archive, name)
+static const struct field old_archive_fields[] = {
+    F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file), F(text, key_file), F(flag, running),
+    F(u64, first_era), F(text, first_file), F(u64, next_era), F(text, next_file), F(u64, next_offset),
+    F(u64, epoch), F(text, key_id), F(u64, unbroken_era), F(text, unbroken_file), F(u32, first_time),
+    F(u32, last_time), F(text, expired)};
+#undef F
+/* clang-format on */
+
+static void old_archive_put(struct buf *b, const struct record *record)
+{
+    fields_put(b, &record->archive, FIELDS(old_archive_fields));
+}
+
+static int old_archive_get(struct cur *c, struct record *record)
+{
+    fields_get(c, &record->archive, FIELDS(old_archive_fields));
+    return 0;
+}
+
 /* ---- all kinds of records ---- */
 
 static const struct previous_layout LAYOUTS[RECORD_KIND_COUNT] = {
     [RECORD_SERVER] = {old_server_put, old_server_get},
     [RECORD_CHECK] = {old_check_put, old_check_get},
+    [RECORD_ARCHIVE] = {old_archive_put, old_archive_get},
     [RECORD_BASE_BACKUP] = {old_backup_put, old_backup_get},
 };
 

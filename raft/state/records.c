@@ -73,7 +73,7 @@ static const struct field record_archive_fields[] = {
     F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file), F(text, key_file), F(flag, running),
     F(u64, first_era), F(text, first_file), F(u64, next_era), F(text, next_file), F(u64, next_offset),
     F(u64, epoch), F(text, key_id), F(u64, unbroken_era), F(text, unbroken_file), F(u32, first_time),
-    F(u32, last_time), F(text, expired)};
+    F(u32, last_time), F(text, expired), F(text, key_links), F(text, linked_key_id)};
 #undef F
 #define F(type, name) FIELD(type, struct record_failover_account, name)
 static const struct field record_failover_account_fields[] = {

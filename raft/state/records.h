@@ -156,6 +156,10 @@ struct record_archive {
     uint32_t first_time, last_time;
     /* Files that have expired and may not be deleted yet: "ERA/NAME/ERA/NAME/". */
     char expired[2048];
+    /* What the rotations of the key have left (tools/backup/archive/keyring.h), and the key to
+     * which the last link leads. They outlast `archive off`, because the nodes' key files are
+     * older. */
+    char key_links[ARCHIVE_LINKS_SIZE], linked_key_id[64];
 };
 
 /* A place that all members try before it becomes the archive: see tools/backup/archive/trial.c. */

@@ -96,7 +96,7 @@ int main(int argc, char **argv)
         numbers[i - 3] = strtoull(argv[i], NULL, 10);
     }
     struct archive_access access = {argv[1], getenv("CREDENTIALS_FILE"), getenv("CA_FILE"),
-                                    getenv("KEY_FILE")};
+                                    .key_file = getenv("KEY_FILE")};
     struct archive *a;
     struct errmsg em;
     bool forges = argc == 6 && !strcmp(argv[2], "forge");

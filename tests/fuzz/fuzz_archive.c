@@ -10,7 +10,7 @@
 
 enum { CONTENT_MAX = 4 << 20 }; /* bytes */
 
-static const struct cipher CIPHERS[] = {{{0}, ""}, {{1}, "id"}};
+static const struct cipher CIPHERS[] = {{{0}, "", NULL}, {{1}, "id", NULL}};
 
 static int read_object(const struct cipher *cipher, struct span object, struct buf *content)
 {
@@ -178,7 +178,7 @@ static void put_files(struct archive *a)
 /* Adds arbitrary bytes, a copy of another object, or a valid object without the right key. */
 static void put_forgery(struct cur *in)
 {
-    static const struct cipher guessed = {{2}, "id"};
+    static const struct cipher guessed = {{2}, "id", NULL};
     struct layout_object object = {.kind = cur_u8(in) % LAYOUT_KINDS};
     uint8_t name = cur_u8(in), how = cur_u8(in);
     object.name.era = 1 + (name >> 7);

@@ -39,6 +39,7 @@ struct backup_host cli_use_backup_host(struct cli *cli)
     if (backup_host_load(cli->dir, &host) && !host.access.url && !names_node &&
         backup_host_use_account(cli->dir, &cli->node)) {
         backup_host_renew_nodes(&cli->node);
+        backup_host_renew_keys(cli->dir, &cli->node);
     }
     if (cli->options.run.user) { /* the stored password belongs to the stored account */
         host.db_password_file = cli->options.run.password_file;

@@ -1,11 +1,13 @@
 /* cmd_pull.c: holdfast archive pull, which a node runs. */
 #include "tools/cli/cli.h"
 
+#include "protocol/admin/archiving.h"
 #include "protocol/base/units.h"
 #include "tools/backup/archive/pull.h"
 #include "tools/common/client/parent.h"
 
 #include <signal.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 int cmd_archive_pull(struct cli *cli)
@@ -21,6 +23,7 @@ int cmd_archive_pull(struct cli *cli)
         end_with_node(SIGKILL);
     }
     access.url = cli->words[0];
+    access.key_links = getenv(ARCHIVE_LINKS_VARIABLE);
     (void)archive_pull(&access, cli->options.archive.cluster, data_dir, bytes, &em);
     return report_error(ERROR_archive_error, "%s", em.text);
 }

@@ -1,5 +1,8 @@
-/* cmd_upload.c: the commands of `holdfast archive …` that need a cluster. */
+/* cmd_upload.c: the commands of `holdfast archive …` that need a cluster, and `rotate archive-key`.
+ */
 #include "tools/cli/cli.h"
+
+#include "tools/backup/create/rotate_key.h"
 
 #include <stdio.h>
 
@@ -23,6 +26,13 @@ int cmd_archive_set(struct cli *cli)
         cli_done_with(cli, buf_cstr(&text), "dry_run", options->dry_run);
     }
     return rv;
+}
+
+int cmd_rotate_archive_key(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    rotate_archive_key(r, cli->options.archive.access.key_file, cli->words[0]);
+    return procedure_end(cli, r);
 }
 
 static void show_archive_json(struct buf *out, const struct result *archive,

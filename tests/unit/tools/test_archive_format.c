@@ -4,6 +4,7 @@
 #include "tests/unit/tools/made_archive.h"
 #include "tests/unit/unit.h"
 #include "tools/backup/archive/description.h"
+#include "tools/backup/archive/keyring.h"
 #include "tools/backup/archive/layout.h"
 #include "tools/backup/archive/object.h"
 #include "tools/backup/archive/s3_sign.h"
@@ -20,7 +21,7 @@
 #define KEY "9f2c41d07be85a3306c4f19d72ab58e0c3176d94fa2085be4d61c90a37e2b7f8"
 
 static struct errmsg em;
-static const struct cipher PLAIN, SECRET = {{1, 2, 3}, "0123456789abcdef"};
+static const struct cipher PLAIN, SECRET = {{1, 2, 3}, "0123456789abcdef", NULL};
 
 static struct span span_of(const struct buf *b)
 {
@@ -119,7 +120,9 @@ static int load_key(const char *text, struct cipher *cipher)
     FILE *file = fopen(path, "w");
     fputs(text, file);
     fclose(file);
-    int rv = cipher_load(path, cipher, &em);
+    LOCAL_KEYRING(keys);
+    int rv = keyring_load(path, &keys, &em);
+    *cipher = keys.all[0];
     unlink(path);
     return rv;
 }

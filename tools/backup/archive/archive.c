@@ -55,6 +55,26 @@ static int archive_find_cluster(struct archive *a, struct errmsg *em)
     return rv;
 }
 
+/* If the cluster's key is not among them, the caller finds that archive_key_id is another. */
+static int archive_load_keys(struct archive *a, const struct archive_access *access,
+                             struct errmsg *em)
+{
+    struct keyring *keys = &a->keys;
+    int rv = keyring_load(access->key_file, keys, em);
+    if (rv) {
+        return rv;
+    }
+    (void)keyring_follow(keys, access->key_links ? access->key_links : "");
+    for (size_t i = 1; i < keys->n; i++) {
+        keys->all[i].next = &keys->all[i - 1];
+    }
+    const struct cipher *newest = &keys->all[keys->n - 1];
+    const struct cipher *named = access->key_id ? keyring_find(keys, access->key_id) : NULL;
+    a->cipher = named ? *named : *newest;
+    a->cipher.next = newest;
+    return 0;
+}
+
 int archive_open(const struct archive_access *access, const char *cluster, struct archive **out,
                  struct errmsg *em)
 {
@@ -66,7 +86,7 @@ int archive_open(const struct archive_access *access, const char *cluster, struc
                                 .stored.max = OBJECT_MAX);
     int rv = remote_open(access, &a->remote, em);
     if (!rv && access->key_file && access->key_file[0]) {
-        rv = cipher_load(access->key_file, &a->cipher, em);
+        rv = archive_load_keys(a, access, em);
     }
     if (!rv && !cluster) {
         rv = archive_find_cluster(a, em);

@@ -74,7 +74,8 @@ int archive_open_beside(const struct archive *a, const struct archive_access *ac
 void archive_close(struct archive *a); /* NULL is allowed */
 const char *archive_cluster(const struct archive *a);
 struct remote *archive_remote(struct archive *a);
-/* A short text that identifies the key and does not reveal it; "": there is no encryption. */
+/* A short text that identifies the current key and does not reveal it; "": there is no encryption.
+ */
 const char *archive_key_id(const struct archive *a);
 
 /* ---- writing ---- */

@@ -2,13 +2,15 @@
 #ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_ARCHIVE_IMPL_H
 #define HOLDFAST_TOOLS_BACKUP_ARCHIVE_ARCHIVE_IMPL_H
 
+#include "tools/backup/archive/keyring.h"
 #include "tools/backup/archive/layout.h"
 #include "tools/backup/archive/object.h"
 
 struct archive {
     struct remote *remote;
     char *cluster;
-    struct cipher cipher;
+    struct cipher cipher; /* writes; it leads to all of `keys` */
+    struct keyring keys;
     struct buf stored; /* the object that was last read or written; its memory is reused */
 };
 

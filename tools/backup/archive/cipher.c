@@ -4,10 +4,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
-#include "tools/common/client/input.h"
 
-#include <ctype.h>
-#include <errno.h>
 #include <limits.h>
 #include <openssl/evp.h>
 #include <string.h>
@@ -15,7 +12,6 @@
 enum {
     NONCE_SIZE = 12,
     TAG_SIZE = 16,
-    KEY_FILE_MAX = 4 * READ_AT_ONCE,
     DIFFERENT_MIN = 16 /* of the 32 bytes of a key; a random one has about 30 different ones */
 };
 
@@ -41,33 +37,11 @@ static bool cipher_is_weak(const struct cipher *cipher)
     return bytes < DIFFERENT_MIN || steps < DIFFERENT_MIN;
 }
 
-int cipher_load(const char *path, struct cipher *cipher, struct errmsg *em)
+bool cipher_identify(struct cipher *cipher)
 {
-    LOCAL_SECRET(text, KEY_FILE_MAX);
-    int rv = input_read_path(path, &text);
-    if (rv == E_IO) {
-        return err_set(em, E_INVALID, "cannot read the key file %s: %s", path, strerror(errno));
-    }
-    struct cur c = cur_of(text.data, rv ? 0 : text.len);
-    for (size_t i = 0; i < sizeof cipher->key; i++) {
-        int high = hex_digit(cur_u8(&c)), low = hex_digit(cur_u8(&c));
-        if (high < 0 || low < 0) {
-            cur_fail(&c);
-        }
-        cipher->key[i] = (uint8_t)(high * 16 + low);
-    }
-    while (isspace(cur_peek_u8(&c))) {
-        cur_skip(&c, 1);
-    }
-    if (!cur_done(&c) || cipher_is_weak(cipher)) {
-        return err_set(em, E_INVALID,
-                       "invalid key file %s: a key is 64 random hexadecimal digits; make one with: "
-                       "(umask 077; openssl rand -hex 32 >FILE)",
-                       path);
-    }
     struct digest_text id = digest_text(cipher_derive(cipher, "id", ""));
     text_copy(cipher->id, sizeof cipher->id, id.hex, sizeof cipher->id - 1, true);
-    return 0;
+    return !cipher_is_weak(cipher);
 }
 
 /* Writes `tag` when it encrypts, and checks it when it decrypts. */

@@ -13,11 +13,12 @@ enum { CIPHER_ID_SIZE = 17 /* bytes, with the NUL */ };
 
 struct cipher {
     uint8_t key[32];
-    char id[CIPHER_ID_SIZE]; /* "": no encryption; the functions below then copy the bytes */
+    char id[CIPHER_ID_SIZE];   /* "": no encryption; the functions below then copy the bytes */
+    const struct cipher *next; /* another key with which objects may be read; NULL: none */
 };
 
-/* Reads a key file. E_INVALID: it cannot be read, is not a key, or the key is weak. */
-int cipher_load(const char *path, struct cipher *cipher, struct errmsg *em);
+/* Computes the id of cipher->key. False: the key is not random. */
+bool cipher_identify(struct cipher *cipher);
 /* Appends nonce:12, the encrypted bytes, tag:16. */
 void cipher_seal(const struct cipher *cipher, const char *object, struct span plain,
                  struct buf *out);

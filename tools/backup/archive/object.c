@@ -123,17 +123,23 @@ static struct cur object_cut_end(struct cur *c, uint64_t n)
     return end;
 }
 
-static int object_check_key(const struct cipher *cipher, const char *id, struct errmsg *em)
+static int object_choose_key(struct object_label *label, const char *id, struct errmsg *em)
 {
-    if (strcmp(id, cipher->id) == 0) {
-        return 0;
+    const struct cipher *cipher = label->cipher;
+    for (const struct cipher *key = cipher; key; key = key->next) {
+        if (strcmp(id, key->id) == 0) {
+            label->cipher = key;
+            return 0;
+        }
     }
     if (!id[0]) {
         return err_set(em, E_DENIED, "it is not encrypted, but a key file was given");
     }
     return cipher->id[0]
-               ? err_set(em, E_DENIED, "wrong key: it is encrypted with key %s, not %s", id,
-                         cipher->id)
+               ? err_set(
+                     em, E_DENIED,
+                     "wrong key: it is encrypted with key %s, not %s. After a rotation, use the new key file",
+                     id, cipher->id)
                : err_set(em, E_DENIED, "it is encrypted with key %s; give --key-file", id);
 }
 
@@ -162,7 +168,7 @@ static int object_open_label(struct cur c, struct object_label *label, struct er
         return err_set(em, E_CORRUPT, "it is misplaced: it was written as %s", name);
     }
     text_copy(id, sizeof id, id_bytes, id_len, true);
-    int rv = object_check_key(label->cipher, id, em);
+    int rv = object_choose_key(label, id, em);
     if (!rv && !cipher_open(label->cipher, label->name, sealed, &label->body)) {
         return err_set(em, E_CORRUPT, "its label fails authentication");
     }

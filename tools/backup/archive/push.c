@@ -31,7 +31,9 @@ struct archive_access place_access(const struct place *place)
     return (struct archive_access){.url = place->url,
                                    .credentials_file = place->credentials_file,
                                    .ca_file = place->ca_file,
-                                   .key_file = place->key_file};
+                                   .key_file = place->key_file,
+                                   .key_links = place->key_links,
+                                   .key_id = place->key_id};
 }
 
 int place_open(const struct place *place, struct archive **out, struct errmsg *em)
@@ -114,7 +116,12 @@ static void rest_after_failure(struct push *p, enum uploader_state state)
 int place_check(struct push *p)
 {
     LOCAL_BUF(note, NOTE_MAX);
+    const char *key_id = p->orders.place.key_id;
     int rv = archive_get_note(p->archive, PLACE_NOTE, &note, &p->em);
+    if (!rv && key_id[0] && strcmp(key_id, archive_key_id(p->archive)) != 0) {
+        return err_set(&p->em, E_DENIED, "wrong key: %s does not lead to the current key %s",
+                       p->orders.place.key_file, key_id);
+    }
     return rv != E_NOTFOUND
                ? rv
                : err_wrap(

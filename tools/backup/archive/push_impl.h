@@ -19,6 +19,7 @@ enum { NOTE_MAX = 4096 /* bytes */, AGES_MAX = 64 /* files, as in one answer of 
 
 struct place {
     char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
+    char key_links[ARCHIVE_LINKS_SIZE], key_id[64];
 };
 
 /* The leader's answer to the last report. */

@@ -18,6 +18,9 @@ struct archive_access {
     const char *credentials_file; /* s3_credentials.h lists the other sources */
     const char *ca_file;          /* certificates to trust instead of those of the system */
     const char *key_file;         /* for archive.h: the objects are encrypted */
+    /* From the cluster, if there is one: the links to newer keys than those of the file
+     * (keyring.h), and the key with which to write. Without an id, that is the newest one. */
+    const char *key_links, *key_id;
 };
 
 struct remote;

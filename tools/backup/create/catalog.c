@@ -63,38 +63,65 @@ static void catalog_default_file(const char **file, const char *of_nodes, char s
     }
 }
 
-bool catalog_find_place(struct run *r, const struct archive_access *given, const char *cluster,
+static bool catalog_read_keys(struct run *r, struct backup_place *place)
+{
+    enum { ER_PARSE_ERROR = 1064, NEEDS_PRIVILEGE = 1227 };
+    LOCAL_RESULT(rows);
+    struct attempt attempt = run_attempt(r);
+    if (catalog_query(r, "SHOW ARCHIVE KEYS", &rows)) {
+        snprintf(place->key_id, sizeof place->key_id, "%s", rows_text(&rows, 0, ARCHIVE_KEY_Id));
+        snprintf(place->key_links, sizeof place->key_links, "%s",
+                 rows_text(&rows, 0, ARCHIVE_KEY_Links));
+    } else if (r->failure.number == ER_PARSE_ERROR || r->failure.number == NEEDS_PRIVILEGE) {
+        run_recover(r, attempt, NULL); /* version 0.3, or a monitor: the key file has to suffice */
+    }
+    return run_ok(r);
+}
+
+bool catalog_read_place(struct run *r, const struct archive_access *given,
                         struct backup_place *place)
 {
     LOCAL_RESULT(rows);
-    struct archive *archive;
-    struct errmsg em;
-    *place = (struct backup_place){.access = *given, .cluster = cluster};
-    if (given->url || !catalog_query(r, "SHOW ARCHIVE", &rows)) {
-        return run_ok(r);
+    *place = (struct backup_place){.access = *given, .cluster = place->folder};
+    if (!catalog_query(r, "SHOW ARCHIVE", &rows)) {
+        return false;
     }
     snprintf(place->url, sizeof place->url, "%s", rows_text(&rows, 0, ARCHIVE_Url));
     snprintf(place->folder, sizeof place->folder, "%s", rows_text(&rows, 0, ARCHIVE_Cluster));
+    snprintf(place->key_id, sizeof place->key_id, "%s", rows_text(&rows, 0, ARCHIVE_Key_id));
     if (!place->url[0]) {
         return run_fail(r, ERROR_no_archive,
                         "the cluster has no archive; run holdfast archive set first");
     }
     place->access.url = place->url;
-    place->cluster = place->folder;
+    place->access.key_id = place->key_id;
+    place->access.key_links = place->key_links;
     catalog_default_file(&place->access.credentials_file,
                          rows_text(&rows, 0, ARCHIVE_Credentials_file), place->credentials_file);
     catalog_default_file(&place->access.ca_file, rows_text(&rows, 0, ARCHIVE_Ca_file),
                          place->ca_file);
     catalog_default_file(&place->access.key_file, rows_text(&rows, 0, ARCHIVE_Key_file),
                          place->key_file);
+    return !place->key_id[0] || catalog_read_keys(r, place);
+}
+
+bool catalog_find_place(struct run *r, const struct archive_access *given, const char *cluster,
+                        struct backup_place *place)
+{
+    struct archive *archive;
+    struct errmsg em;
+    *place = (struct backup_place){.access = *given, .cluster = cluster};
+    if (given->url || !catalog_read_place(r, given, place)) {
+        return run_ok(r);
+    }
     if (archive_open(&place->access, place->cluster, &archive, &em)) {
         return run_fail(r, ERROR_archive_error, "%s", em.text);
     }
-    const char *key = rows_text(&rows, 0, ARCHIVE_Key_id);
-    if (strcmp(key, archive_key_id(archive)) != 0) {
+    if (strcmp(place->key_id, archive_key_id(archive)) != 0) {
         run_fail(r, ERROR_key_mismatch, "key mismatch: %s",
-                 key[0] ? "the archive is encrypted; name a copy of the nodes' key with --key-file"
-                        : "the archive is not encrypted; omit --key-file");
+                 place->key_id[0]
+                     ? "the archive is encrypted; name a copy of the nodes' key with --key-file"
+                     : "the archive is not encrypted; omit --key-file");
     }
     archive_close(archive);
     return run_ok(r);

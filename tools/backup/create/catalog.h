@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_BACKUP_CREATE_CATALOG_H
 #define HOLDFAST_TOOLS_BACKUP_CREATE_CATALOG_H
 
+#include "protocol/admin/archiving.h"
 #include "tools/backup/archive/backup.h"
 #include "tools/common/procedure/run.h"
 
@@ -11,12 +12,17 @@ struct backup_place {
     struct archive_access access;
     const char *cluster; /* see archive_open */
     char url[512], folder[64], credentials_file[512], ca_file[512], key_file[512];
+    char key_id[64], key_links[ARCHIVE_LINKS_SIZE];
 };
 
 /* With given->url, no cluster is asked. Otherwise the URL and the folder are the cluster's, and the
- * key must be the cluster's too. A file that is not given is the nodes', if it is readable here.
- * The caller has already added this host's backup configuration to `given`. */
+ * key must lead to the cluster's (keyring.h). A file that is not given is the nodes', if it is
+ * readable here. The caller has already added this host's backup configuration to `given`. */
 bool catalog_find_place(struct run *r, const struct archive_access *given, const char *cluster,
+                        struct backup_place *place);
+
+/* The part of that which needs no access to the storage. It does not check the key. */
+bool catalog_read_place(struct run *r, const struct archive_access *given,
                         struct backup_place *place);
 
 /* ---- making a backup ---- */

@@ -2,6 +2,7 @@
 #include "tools/backup/create/host.h"
 
 #include "protocol/base/mem.h"
+#include "tools/backup/archive/keyring.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/local_clusters.h"
@@ -125,6 +126,24 @@ void backup_host_renew_nodes(struct node *node)
         node_list_addresses(buf_cstr(&next), addrs)) {
         node->naddrs = node_list_addresses(buf_cstr(&next), node->addrs);
         (void)file_replace_as_is(node->tls.ca, &next, 0600);
+    }
+}
+
+void backup_host_renew_keys(const char *dir, struct node *node)
+{
+    LOCAL_STR(path) = backup_host_path(dir, "key");
+    LOCAL_SECRET(text, RUN_TEXT_MAX);
+    LOCAL_KEYRING(keys);
+    LOCAL_RESULT(rows);
+    struct errmsg em;
+    if (keyring_load(path, &keys, &em) || node_try(node, "SHOW ARCHIVE KEYS", &rows)) {
+        return;
+    }
+    size_t before = keys.n;
+    (void)keyring_follow(&keys, rows_text(&rows, 0, ARCHIVE_KEY_Links));
+    keyring_print(&keys, &text);
+    if (keys.n > before && !text.err) {
+        (void)file_replace_as_is(path, &text, 0600);
     }
 }
 

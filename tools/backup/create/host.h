@@ -27,6 +27,9 @@ bool backup_host_load(const char *dir, struct backup_host *host);
 bool backup_host_use_account(const char *dir, struct node *node);
 /* After that: asks the cluster for its current nodes, and stores them. A failure is ignored. */
 void backup_host_renew_nodes(struct node *node);
+/* Likewise adds the keys of rotations to this host's key file, for a restore without the cluster.
+ */
+void backup_host_renew_keys(const char *dir, struct node *node);
 
 char *backup_host_path(const char *dir, const char *name); /* a new string; "": the directory */
 /* Copies the files, and writes the options. */

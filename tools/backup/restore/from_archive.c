@@ -306,6 +306,8 @@ static int write_seed(const struct restore *x, struct errmsg *em)
     gtid_set_free(gtid_unlogged_take(seed.after));
     snprintf(seed.server_uuid, sizeof seed.server_uuid, "%s", newest->server_uuid);
     snprintf(seed.server_version, sizeof seed.server_version, "%s", newest->server_version);
+    snprintf(seed.key_links, sizeof seed.key_links, "%s",
+             access->key_links ? access->key_links : "");
     snprintf(seed.url, sizeof seed.url, "%s", access->url);
     snprintf(seed.cluster, sizeof seed.cluster, "%s", archive_cluster(f->archive));
     int rv = copy_path(seed.credentials_file, access->credentials_file, em);
