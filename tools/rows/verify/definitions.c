@@ -113,6 +113,8 @@ struct listing {
     bool is_in_schema; /* a name begins with that of a schema */
     bool has_body;     /* the facts end with the text of a stored program */
     bool is_salted;
+    bool is_of_accounts;
+    bool finds_extra;       /* see definitions_compare_unshared_accounts */
     bool has_parts;         /* it lists schemas or tables */
     const char *schema;     /* of all its lines; NULL: it is a list of the whole server */
     struct lines *reported; /* the schemas and tables that one server lacks */
@@ -128,12 +130,28 @@ static bool definitions_have_one_version(const struct comparison *c)
 
 /* ---- reading a list ---- */
 
+/* Holdfast's own accounts differ between the servers on purpose. `user` may be followed by a host.
+ */
+static bool definitions_is_own_account(const char *user)
+{
+    return !strncmp(user, "holdfast", strlen("holdfast"));
+}
+
+/* Is it normal that each server has its own version of this account? `name` is USER.HOST, or
+ * 'USER'@'HOST'. The statements leave out root and the anonymous accounts of the second form. */
+static bool definitions_is_unshared_account(const struct listing *l, const char *name)
+{
+    return definitions_is_own_account(name + (name[0] == '\'')) ||
+           (l->finds_extra && (name[0] == '.' || !strncmp(name, "root.", strlen("root."))));
+}
+
 /* The parts of a missing table, such as its columns, are not reported again. */
 static bool definitions_is_wanted(const struct listing *l, const char *name)
 {
     const char *tables = l->c->pass->tables;
     if (!l->is_in_schema) {
-        return !tables;
+        return !tables &&
+               (!l->is_of_accounts || definitions_is_unshared_account(l, name) == l->finds_extra);
     }
     LOCAL_STR(schema) = mem_str(name);
     char *table = strchr(schema, '.');
@@ -431,6 +449,9 @@ static void definitions_compare_lines(struct listing *l)
             (complete ? lines_keep : lines_add_only_in)(&l->only_on[side], &lists[side],
                                                         &lists[side == SOURCE ? REPLICA : SOURCE]);
         }
+        if (l->finds_extra) {
+            lines_free(&l->only_on[SOURCE]);
+        }
         complete++;
         disagree = l->only_on[SOURCE].n || l->only_on[REPLICA].n;
         quiet += disagree && round && definitions_round_was_quiet(l, &begin);
@@ -463,6 +484,7 @@ struct part {
     struct comparison *c;
     const struct batch *batch; /* NULL: the whole server */
     struct lines *reported;
+    bool is_of_accounts, finds_extra; /* as in struct listing */
 };
 
 static void definitions_compare_list(const struct part *part, const struct catalog_list *list,
@@ -483,6 +505,8 @@ static void definitions_compare_list(const struct part *part, const struct catal
                         .is_in_schema = is_in_schema,
                         .has_body = strstr(list->version_facts, "_DEFINITION") ||
                                     strstr(list->version_facts, "_STATEMENT"),
+                        .is_of_accounts = part->is_of_accounts,
+                        .finds_extra = part->finds_extra,
                         .is_salted = list == &SALTED_PASSWORDS,
                         .has_parts = list == &TABLES || list == &SCHEMAS};
     definitions_compare_lines(&l);
@@ -647,7 +671,7 @@ static void definitions_compare_thoroughly(struct comparison *c, const struct ba
 void definitions_compare_batch(struct comparison *c, const struct batch *b, bool thoroughly)
 {
     LOCAL_LINES(reported);
-    struct part part = {c, b, &reported};
+    struct part part = {c, b, .reported = &reported};
     const struct catalog_list *list;
     definitions_compare_names(&part);
     for (size_t i = 0; i < sizeof OF_TABLES / sizeof *OF_TABLES; i++) {
@@ -670,9 +694,26 @@ void definitions_compare_batch(struct comparison *c, const struct batch *b, bool
     }
 }
 
+/* Each server may have its own password and privileges for root, and need not have that account at
+ * all. But one that only the replica has is a way in. MariaDB's installer makes accounts for the
+ * machine's own name, which are not remote. */
+static void definitions_compare_unshared_accounts(struct part part)
+{
+    static const struct catalog_list list = {
+        "the account", "User, Host", "''", "''",
+        "mysql.user WHERE Host NOT IN ('localhost', '127.0.0.1', '::1') AND User <> '" CLONE_USER
+        "'"};
+    LOCAL_BUF(condition, RUN_TEXT_MAX);
+    sql_literal(&condition, "LOWER(Host) <> ",
+                server_value(part.c->r, part.c->servers[REPLICA], "SELECT LOWER(@@hostname)"));
+    part.finds_extra = true;
+    definitions_compare_list(&part, &list, buf_cstr(&condition));
+}
+
 static void definitions_compare_accounts(const struct part *part)
 {
     const struct catalog_list *list;
+    definitions_compare_unshared_accounts(*part);
     for (size_t i = 0; i < sizeof OF_ACCOUNTS / sizeof *OF_ACCOUNTS; i++) {
         definitions_compare_list(part, &OF_ACCOUNTS[i], "TRUE");
     }
@@ -687,10 +728,11 @@ static void definitions_compare_accounts(const struct part *part)
 void definitions_compare_server(struct comparison *c)
 {
     LOCAL_LINES(reported);
-    struct part part = {c, NULL, &reported};
+    struct part part = {c, .reported = &reported};
     if (!c->pass->tables) {
         definitions_compare_list(&part, &SCHEMAS, "TRUE");
-        definitions_compare_accounts(&part);
+        definitions_compare_accounts(
+            &(struct part){c, .reported = &reported, .is_of_accounts = true});
     }
     definitions_compare_events(&part);
     if (!definitions_have_one_zone(c) &&
