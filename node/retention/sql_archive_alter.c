@@ -221,6 +221,11 @@ static bool build_key_change(struct control *control, const void *what, struct r
     if (strcmp(a->key_id, change->previous_id) != 0) {
         return reply_fail(reply, ERROR_step_refused, "the archive was changed meanwhile");
     }
+    /* The members of a trial have reported the present key, and its end would bring that back. */
+    if (records_get(&cluster_state(control->cluster)->records, RECORD_TRIAL)->trial.id) {
+        return reply_fail(reply, ERROR_step_refused,
+                          "holdfast archive set is running; wait until it has finished");
+    }
     if (sizeof change->link > sizeof a->key_links - used) {
         return reply_fail(
             reply, ERROR_limit_exceeded,
