@@ -143,6 +143,9 @@ struct inventory inventory_take(const struct control *control)
                 .needs_older_server = inventory_needs_older_server(state, b),
                 .lacks_version = b->state == BACKUP_GOOD && !b->version &&
                                  cluster_level(control->cluster) > LEVEL_PREVIOUS,
+                .has_extra_accounts =
+                    verification_has_extra_accounts(verifications_get(state, b->server_id)) &&
+                    cluster_level(control->cluster) > LEVEL_PREVIOUS,
                 .may_differ = verification_casts_doubt(verifications_get(state, b->server_id),
                                                        b->ended)};
         }
@@ -229,10 +232,10 @@ void inventory_put_work(const struct control *control, bool is_uploader, struct 
     table_text(table, to_delete);
 }
 
-void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t random)
+void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t server_id)
 {
     struct tm tm = {.tm_mday = 1};
     gmtime_r(&(time_t){(time_t)seconds}, &tm);
-    size_t n = strftime(id, BACKUP_ID_SIZE, "%Y%m%dT%H%M%SZ", &tm);
-    snprintf(id + n, BACKUP_ID_SIZE - n, "-%08" PRIx32, random);
+    strftime(id, BACKUP_ID_SIZE, "%Y%m%dT%H%M%SZ-", &tm);
+    backup_id_set_server(id, server_id);
 }

@@ -42,7 +42,7 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id,
                               struct finding_text *room);
 /* The server whose backups an account with this name may make; 0: none. */
 uint32_t inventory_server_of(const char *user);
-void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t random);
+void inventory_make_id(char id[BACKUP_ID_SIZE], uint64_t seconds, uint32_t server_id);
 /* Appends the cells with the uploader's next work. For other members they are empty. */
 void inventory_put_work(const struct control *control, bool is_uploader, struct table *table);
 

@@ -5,20 +5,23 @@
  * objects, and sends DELETED.
  *
  * Failure modes: every step may be repeated after a lost answer. A host is trusted only with the
- * unfinished backups of its own server. */
+ * backups of its own server: its verdict on any other is a warning. The hash of a backup is
+ * recorded once, so a host that replaces the objects later only makes the backup damaged. */
 #include "node/retention/handlers.h"
 #include "node/retention/inventory.h"
 #include "node/retention/retention_impl.h"
 
 #include "raft/core/message.h"
 #include "raft/state/servers.h"
+#include "raft/state/verifications.h"
 
 enum { ID_AGE_MAX_S = 300 };
 
 /* The strings belong to the statement, which lives until the reply. */
 struct backup_step {
     const struct backup_verb *verb;
-    const char *id, *text;
+    const char *id, *text, *hash;
+    char account[sizeof((struct base_backup *)0)->warned_by];
     uint64_t epoch, server_id, reader, time, method, size, stored, version;
     bool if_due, is_outdated, force, dry_run;
     bool is_admin;
@@ -81,6 +84,13 @@ static bool backup_new_record(struct backup_change *c)
         return reply_fail(c->reply, ERROR_invalid_argument,
                           "the id of a new backup must begin with the current time");
     }
+    inventory_make_id(latest, 0, (uint32_t)c->step->server_id);
+    if (!c->step->is_admin &&
+        strcmp(c->step->id + BACKUP_ID_SERVER_AT, latest + BACKUP_ID_SERVER_AT) != 0) {
+        return reply_fail(c->reply, ERROR_other_server,
+                          "the id of a backup of this server must end with %s",
+                          latest + BACKUP_ID_SERVER_AT);
+    }
     *c->b = (struct base_backup){.state = BACKUP_RUNNING,
                                  .server_id = (uint32_t)c->step->server_id,
                                  .started = set->now,
@@ -107,13 +117,20 @@ static bool backup_check_server(struct backup_change *c, uint32_t server_id)
                               "cannot back up server %" PRIu32 ": %.400s", server_id, why);
 }
 
+static bool backup_is_second_choice(const struct state *state, uint32_t server_id)
+{
+    return server_id == servers_source_id(state) ||
+           verification_has_extra_accounts(verifications_get(state, server_id));
+}
+
 static bool backup_expects_replica(const struct backup_change *c)
 {
     struct finding_text room;
     for (size_t i = 0; i < c->state->n_users; i++) {
         uint32_t id = inventory_server_of(c->state->users[i].name);
-        if (id && id != servers_source_id(c->state) && c->state->users[i].roles & ROLE_BACKUP &&
-            !inventory_refusal(c->control, id, &room) && !backup_last_failure(c->set, id)) {
+        if (id && !backup_is_second_choice(c->state, id) &&
+            c->state->users[i].roles & ROLE_BACKUP && !inventory_refusal(c->control, id, &room) &&
+            !backup_last_failure(c->set, id)) {
             return true;
         }
     }
@@ -130,7 +147,7 @@ static bool backup_apply_start(struct backup_change *c)
     if (!sql_archive_is_running(c->state, c->reply) || !backup_check_server(c, server_id)) {
         return false;
     }
-    bool is_last_resort = server_id == servers_source_id(c->state) && backup_expects_replica(c);
+    bool is_last_resort = backup_is_second_choice(c->state, server_id) && backup_expects_replica(c);
     if (c->step->if_due && !decide_backup_turn(c->set, server_id, is_last_resort)) {
         return reply_fail(c->reply, ERROR_step_refused, "no backup of this server is due");
     }
@@ -173,6 +190,7 @@ static bool backup_apply_finish(struct backup_change *c)
     if (backup_is_complete(c->b) || !backup_check_running(c)) {
         return false;
     }
+    snprintf(c->b->hash, sizeof c->b->hash, "%s", c->step->text); /* version 0.3 sends none */
     c->b->state = BACKUP_UPLOADED;
     c->b->ended = c->set->now;
     return true;
@@ -232,8 +250,16 @@ static bool backup_apply_test(struct backup_change *c, enum backup_test test)
     if (!backup_is_complete(c->b)) {
         return false;
     }
-    backup_note_test(c->b, test, c->step->text);
-    if (!c->step->text[0]) {
+    const struct backup_step *step = c->step;
+    if (step->is_admin || (step->own_server_id && step->own_server_id == c->b->server_id)) {
+        backup_note_test(c->b, test, step->text);
+    } else {
+        backup_note_foreign_test(c->b, test, step->text, step->account);
+    }
+    if (!step->text[0] && step->is_admin) {
+        backup_clear_warning(c->b, test);
+    }
+    if (!step->text[0]) {
         c->b->verified = c->set->now;
         c->b->rehearsed = test == BACKUP_TEST_RESTORE ? c->set->now : c->b->rehearsed;
     }
@@ -261,6 +287,7 @@ static bool backup_store_check(struct backup_change *c, const char *damage)
             c->b, BACKUP_TEST_COMPARISON,
             "its server was found to differ from the source, and may have differed already");
     }
+    c->b->has_extra_accounts |= c->old && c->old->has_extra_accounts;
     c->b->epoch = c->set->epoch;
     c->b->checked = c->step->time < c->set->now ? c->step->time : c->set->now;
     return c->plan.checks;
@@ -270,7 +297,12 @@ static bool backup_apply_found(struct backup_change *c)
 {
     const struct backup_step *step = c->step;
     struct reply why = {.kind = REPLY_OK};
-    if (step->server_id != c->b->server_id) {
+    if (!c->b->hash[0]) {
+        snprintf(c->b->hash, sizeof c->b->hash, "%s", step->hash);
+    }
+    if (step->hash[0] && strcmp(step->hash, c->b->hash) != 0) {
+        reply_fail(&why, ERROR_step_refused, "its manifest does not have the recorded hash");
+    } else if (step->server_id != c->b->server_id) {
         reply_fail(&why, ERROR_other_server, "its manifest names another server");
     } else if (!c->b->size && backup_pin_binlog(c, true, &why)) {
         c->b->method = (enum backup_method)step->method;
@@ -414,6 +446,8 @@ void sql_alter_backup(struct sql_call *call)
     step.size = backup_read_option(call, "SIZE", UINT64_MAX);
     step.stored = backup_read_option(call, "STORED", UINT64_MAX);
     step.version = backup_read_option(call, "VERSION", UINT32_MAX);
+    step.hash = sql_take_word(call, "HASH") ? sql_take_string(call) : "";
+    snprintf(step.account, sizeof step.account, "%s", call->session->user);
     step.epoch = backup_read_option(call, "EPOCH", UINT64_MAX);
     step.time = backup_read_option(call, "TIME", UINT32_MAX);
     step.if_due = sql_match(call, "IF DUE");

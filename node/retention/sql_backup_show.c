@@ -21,6 +21,7 @@ static void put_external_backup(struct table *t, const struct state *state,
     TABLE_2(t, NULL, NULL);
     table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
     table_text(t, b->gtids);
+    TABLE_3(t, NULL, NULL, "no");
 }
 
 void sql_show_base_backups(struct sql_call *call)
@@ -46,7 +47,8 @@ void sql_show_base_backups(struct sql_call *call)
         } else {
             table_text(t, NULL);
         }
-        table_text(t, NULL);
+        TABLE_4(t, NULL, b->hash[0] ? b->hash : NULL, b->warning[0] ? b->warning : NULL,
+                b->has_extra_accounts || facts->has_extra_accounts ? "yes" : "no");
     }
     /* These come last, because a name may equal an id, and a host takes the first row with it. */
     const struct state *state = cluster_state(call->control->cluster);
@@ -63,9 +65,12 @@ void sql_show_backup_id(struct sql_call *call)
 {
     struct table *t = table_for(ANSWER_NEW_BACKUP);
     char id[BACKUP_ID_SIZE];
-    uint32_t random;
-    env_random(call->env, &random, sizeof random);
-    inventory_make_id(id, env_wall(call->env) / 1000000, random);
+    /* The command of version 0.3 does not put its server into the id. */
+    uint32_t server_id = inventory_server_of(call->session->user);
+    if (!server_id) {
+        env_random(call->env, &server_id, sizeof server_id);
+    }
+    inventory_make_id(id, env_wall(call->env) / 1000000, server_id);
     TABLE_ROW(t, id);
     reply_rows(call->reply, t);
 }

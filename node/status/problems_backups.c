@@ -46,7 +46,7 @@ static void report_overdue_backup(const struct backup_set *set, struct problem_l
 void problems_find_of_backups(const struct control *control, struct problem_list *list)
 {
     const struct state *state = cluster_state(control->cluster);
-    const struct base_backup *failed = NULL, *damaged = NULL;
+    const struct base_backup *failed = NULL, *damaged = NULL, *warned = NULL;
     size_t n_damaged = 0;
     if (!state_archive(state)->running) {
         return;
@@ -55,6 +55,7 @@ void problems_find_of_backups(const struct control *control, struct problem_list
     for (size_t i = 0; i < inventory.set.n; i++) {
         const struct base_backup *b = inventory.set.all[i].record;
         failed = inventory.plans[i].keeping == KEEP_FAILURE ? b : failed;
+        warned = b->state == BACKUP_GOOD && b->warning[0] ? b : warned;
         if (b->state == BACKUP_DAMAGED) {
             damaged = b;
             n_damaged++;
@@ -78,5 +79,12 @@ void problems_find_of_backups(const struct control *control, struct problem_list
                                    damaged->error),
                        "Make sure that there is a good backup, and then delete this one",
                        "holdfast backup delete %s", damaged->id);
+    } else if (warned) {
+        problem_advise(problem_add(list, PROBLEM_backup_damaged, SUBJECT,
+                                   "backup %s may be damaged, but restores still use it; %s",
+                                   warned->id, warned->warning),
+                       "Repeat the test with an administrator's account, whose verdict counts",
+                       "holdfast backup verify %s%s", warned->id,
+                       warned->warned_test == BACKUP_TEST_RESTORE ? " --restore" : "");
     }
 }

@@ -96,7 +96,8 @@
     C(a, Id, TEXT) C(a, State, TEXT) C(a, Server_id, NUMBER) C(a, Method, TEXT) \
     C(a, Reaches_present, TEXT) C(a, In_use, TEXT) C(a, Kept_for, TEXT) C(a, Error, TEXT) \
     C(a, Size, NUMBER) C(a, Stored, NUMBER) C(a, Started, TEXT) C(a, Finished, TEXT) \
-    C(a, Verified, TEXT) C(a, Rehearsed, TEXT) O(a, Needs_from, TEXT) O(a, Gtids, TEXT)
+    C(a, Verified, TEXT) C(a, Rehearsed, TEXT) O(a, Needs_from, TEXT) O(a, Gtids, TEXT) \
+    O(a, Hash, TEXT) O(a, Warning, TEXT) O(a, Extra_accounts, TEXT)
 #define COLUMNS_OF_CAPACITY(C, O, a) \
     C(a, Name, TEXT) C(a, State, TEXT) C(a, Text, TEXT)
 #define COLUMNS_OF_CERTIFICATE(C, O, a) \

@@ -115,7 +115,7 @@ enum problem_scope {
     K(archive_unreachable, OTHER, CLUSTER, 15, "a member cannot read the archive, so it can neither upload nor serve files that are only there") \
     K(backup_overdue, OTHER, CLUSTER, 15, "the cluster uses base backups, but has no usable one from the last 1.5 times backup_interval") \
     K(backup_failed, OTHER, CLUSTER, 0, "a base backup has failed, and none has succeeded since") \
-    K(backup_damaged, OTHER, CLUSTER, 0, "a base backup is missing from the archive, or has failed a verification or a rehearsal") \
+    K(backup_damaged, OTHER, CLUSTER, 0, "a base backup is missing from the archive, or has failed a verification or a rehearsal; if only the host of another server says so, restores still use it") \
     K(member_fetching, OTHER, CLUSTER, 15, "a member was down for a long time, and is copying binlog files from the others") \
     K(member_awaited, OTHER, CLUSTER, 60, "a member was added or is being replaced, and its node has not joined") \
     K(member_drained, OTHER, CLUSTER, 15, "a member's machine is drained for maintenance, so no other machine may go down") \

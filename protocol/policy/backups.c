@@ -52,6 +52,30 @@ void backup_note_test(struct base_backup *b, enum backup_test test, const char *
     snprintf(b->error, sizeof b->error, "%s", damage);
 }
 
+void backup_clear_warning(struct base_backup *b, enum backup_test test)
+{
+    if (test >= b->warned_test) {
+        b->warned_by[0] = b->warning[0] = '\0';
+    }
+}
+
+void backup_note_foreign_test(struct base_backup *b, enum backup_test test, const char *damage,
+                              const char *account)
+{
+    bool is_own_warning = !strcmp(b->warned_by, account);
+    if (damage[0] && (!b->warning[0] || (is_own_warning && test >= b->warned_test))) {
+        snprintf(b->warned_by, sizeof b->warned_by, "%s", account);
+        snprintf(b->warning, sizeof b->warning, "%s reports damage: %s", account, damage);
+        b->warned_test = test;
+        b->epoch = 0; /* a node looks for the objects */
+    } else if (!damage[0] && is_own_warning) {
+        backup_clear_warning(b, test);
+    }
+    if (!damage[0] && b->state == BACKUP_DAMAGED && b->failed_test == BACKUP_TEST_OBJECTS) {
+        b->epoch = 0; /* they may be back */
+    }
+}
+
 struct backup_summary backup_summarize(const struct backup_set *set)
 {
     struct backup_summary s = {.oldest = NULL};
@@ -173,7 +197,8 @@ bool decide_backup_overdue(const struct backup_set *set, bool has_hosts)
 /* The anchor is the newest sound backup that ended before the window of archive_expire. Every
  * second of the window can be restored from it, if necessary with an older server, so only backups
  * before it may expire. A node must
- * have found its objects after it reached that age; this also takes a second clock to agree. */
+ * have found its objects after it reached that age; this also takes a second clock to agree. A
+ * backup with a warning displaces no other, because the warning may be right. */
 void decide_backup_retention(const struct backup_set *set, struct backup_plan *plans)
 {
     bool has_good = false, has_rehearsed = false, has_anchor = false;
@@ -196,16 +221,17 @@ void decide_backup_retention(const struct backup_set *set, struct backup_plan *p
                                                                 : KEEP_NOT;
             plan->checks = plan->keeping &&
                            (b->epoch != set->epoch || facts->lacks_version ||
+                            (facts->has_extra_accounts && !b->has_extra_accounts) ||
                             (facts->may_differ && b->failed_test != BACKUP_TEST_COMPARISON));
         }
         plan->deletes = !plan->keeping || (state == BACKUP_FAILED && !b->is_swept);
-        if (i && !has_anchor && backup_is_sound(facts) && set->expire &&
+        if (i && !has_anchor && backup_is_sound(facts) && !b->warning[0] && set->expire &&
             b->ended + set->expire < set->now) {
             has_anchor = b->epoch == set->epoch && b->ended + set->expire < b->checked;
             plan->checks = !has_anchor;
         }
         has_good |= state == BACKUP_GOOD;
-        has_rehearsed |= state == BACKUP_GOOD && b->rehearsed;
+        has_rehearsed |= state == BACKUP_GOOD && b->rehearsed && !b->warning[0];
     }
 }
 
@@ -213,7 +239,8 @@ bool decide_backup_is_last(const struct backup_set *set, const struct base_backu
 {
     for (size_t i = 0; i < set->n; i++) {
         const struct backup_facts *other = &set->all[i];
-        if (other->record != b && backup_is_usable(other) && other->record->epoch == set->epoch) {
+        if (other->record != b && backup_is_usable(other) && !other->record->warning[0] &&
+            other->record->epoch == set->epoch) {
             return false;
         }
     }

@@ -57,13 +57,22 @@ struct base_backup {
     bool is_swept;    /* it has failed, and its parts are deleted */
     enum backup_test failed_test;
     char error[400];
+    /* Of its manifest, which has the hash of its stream. "": version 0.3 has made it, and no node
+     * of this version has read it. */
+    char hash[BACKUP_HASH_SIZE];
+    /* Another server's host has reported damage: its account, the test, and both in a sentence. */
+    char warned_by[97];
+    enum backup_test warned_test;
+    char warning[400];
+    bool has_extra_accounts; /* see backup_facts; this outlasts the repair of the server */
 };
 
 struct backup_facts {
     const struct base_backup *record;
-    bool has_lease;  /* its writer or a reader has reported recently */
-    bool has_binlog; /* without a gap, up to the present */
-    bool may_differ; /* its server has since been found to differ from the source */
+    bool has_lease;          /* its writer or a reader has reported recently */
+    bool has_binlog;         /* without a gap, up to the present */
+    bool may_differ;         /* its server has since been found to differ from the source */
+    bool has_extra_accounts; /* its server has accounts or privileges that the source does not */
     /* The source has a later release series, whose server cannot open the backup. */
     bool needs_older_server;
     bool lacks_version; /* a node of version 0.3 has recorded it, and all nodes are upgraded */
@@ -87,6 +96,12 @@ bool backup_is_usable(const struct backup_facts *b);
 bool backup_needs_binlog(const struct base_backup *b);
 /* Records the result of a test of a complete backup. `damage` is "" if the test passed. */
 void backup_note_test(struct base_backup *b, enum backup_test test, const char *damage);
+/* The same for a test by the host of another server, which may be lying. It can raise a warning and
+ * withdraw its own, but never changes the state. */
+void backup_note_foreign_test(struct base_backup *b, enum backup_test test, const char *damage,
+                              const char *account);
+/* Ends a warning that this successful test refutes. */
+void backup_clear_warning(struct base_backup *b, enum backup_test test);
 
 struct backup_summary {
     const struct base_backup *oldest, *newest; /* of the usable ones; NULL: none */
@@ -102,8 +117,8 @@ const struct base_backup *backup_last_failure(const struct backup_set *set, uint
 /* Returns why a server must not be copied; NULL: it may be. */
 const char *decide_backup_donor(struct server_status status, bool allows_source);
 bool decide_backup_due(const struct backup_set *set);
-/* Does this server start a scheduled backup now? `is_last_resort`: it is the source, and a replica
- * is expected to make the backup. */
+/* Does this server start a scheduled backup now? `is_last_resort`: it is the source or has extra
+ * accounts, and another replica is expected to make the backup. */
 bool decide_backup_turn(const struct backup_set *set, uint32_t server_id, bool is_last_resort);
 /* `has_hosts`: holdfast backup install was run for a server. */
 bool decide_backup_overdue(const struct backup_set *set, bool has_hosts);

@@ -72,6 +72,16 @@ bool verification_is_harmless(const struct verification *v)
     return is_harmless;
 }
 
+bool verification_has_extra_accounts(const struct verification *v)
+{
+    bool has = false;
+    for (const struct differing_object *o = v->objects.all; o < v->objects.all + v->objects.n;
+         o++) {
+        has |= o->known.is_harmless && o->known.blame != BLAME_SOURCE;
+    }
+    return has;
+}
+
 enum server_match verification_match(const struct verification *v)
 {
     enum server_match worst = v->objects.n    ? MATCH_SOURCE_ODD

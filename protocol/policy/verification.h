@@ -92,6 +92,8 @@ bool verification_read_hex(const char *text, struct verification *v);
 enum server_match verification_match(const struct verification *v);
 /* Does the server differ at most by such things as an account that only it has? */
 bool verification_is_harmless(const struct verification *v);
+bool verification_has_extra_accounts(
+    const struct verification *v); /* is one difference of that kind? */
 enum server_match differing_match(const struct differing_object *o);
 /* May a copy of the server from that time have one of its present faults? */
 bool verification_casts_doubt(const struct verification *v, uint64_t copied_at);

@@ -109,7 +109,7 @@ static int old_check_get(struct cur *c, struct record *record)
     return 0;
 }
 
-/* ---- RECORD_BASE_BACKUP: the version is missing ---- */
+/* ---- RECORD_BASE_BACKUP: it ends before the version ---- */
 
 /* clang-format off */
 #define F(type, name) FIELD(type, struct base_backup, name)

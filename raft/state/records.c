@@ -118,7 +118,7 @@ static const struct field base_backup_fields[] = {
     F(u32, slot), F(u8, state), F(text, id), F(u64, number), F(u32, server_id), F(u64, era), F(text, file),
     F(u64, started), F(u64, ended), F(u64, verified), F(u64, rehearsed), F(u64, checked), F(u64, epoch),
     F(u8, method), F(u64, size), F(u64, stored), F(u64, reader), F(flag, is_swept), F(u8, failed_test), F(text, error),
-    F(u32, version)};
+    F(u32, version), F(text, hash), F(text, warned_by), F(u8, warned_test), F(text, warning), F(flag, has_extra_accounts)};
 #undef F
 /* clang-format on */
 

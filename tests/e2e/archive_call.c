@@ -7,7 +7,7 @@
  *     archive_call URL expire FIRST LAST
  *     archive_call URL close FILE SIZE           writes the file, and deletes all pieces
  *     archive_call URL forge CLUSTER ID NEW_ID   copies a backup, with the GTIDS, SETTINGS or
- * METHOD of the environment
+ * METHOD of the environment. FLIP changes a bit of each part.
  *
  * The environment may have CREDENTIALS_FILE, CA_FILE, KEY_FILE and RATE. */
 #include "protocol/base/mem.h"
@@ -52,6 +52,9 @@ static int forge_backup(struct archive *a, const char *id, const char *new_id, s
         uint64_t left = m.stream.size - part * BACKUP_PART, stored = 0;
         LOCAL_BUF(bytes, SIZE_MAX);
         rv = backup_get_part(a, id, part, left < BACKUP_PART ? left : BACKUP_PART, &bytes, em);
+        if (!rv && getenv("FLIP")) {
+            bytes.data[bytes.len / 2] ^= 1;
+        }
         rv = rv ? rv
                 : backup_put_part(a, new_id, part, (struct span){bytes.data, bytes.len}, &stored,
                                   em);

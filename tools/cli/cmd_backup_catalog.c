@@ -86,6 +86,14 @@ static void put_recorded_backup(struct buf *b, struct row_reader *in)
     if (error[0]) {
         out_text(b, "  ", error, "\n");
     }
+    const char *warning = rows_optional(in->rows, in->row, BACKUP_Warning),
+               *has_extra = rows_optional(in->rows, in->row, BACKUP_Extra_accounts);
+    if (warning && warning[0]) {
+        out_text(b, "  warning: ", warning, "\n");
+    }
+    if (has_extra && value_is_yes(has_extra)) {
+        buf_str(b, "  its server had accounts that the source does not, so restores try it last\n");
+    }
     /* A node of version 0.3 lists no external backups here, and does not send this column. */
     const char *needs_from = rows_optional(in->rows, in->row, BACKUP_Needs_from);
     if (is_external && needs_from) {
@@ -157,6 +165,7 @@ static void put_manifest(struct cli *cli, struct json *j, const char *id,
         json_u64(j, "stored", m->stream.stored);
         json_str(j, "started", description_time((uint32_t)m->started).text);
         json_str(j, "finished", description_time((uint32_t)m->finished).text);
+        json_str(j, "hash", m->hash.hex);
         json_str(j, "server_version", m->server_version);
         json_str(j, "gtids", buf_cstr(&gtids));
     }

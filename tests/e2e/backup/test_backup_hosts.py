@@ -39,7 +39,8 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     key = ["--key-file", world.file("key", secrets.token_hex(32))]
     uploads = Uploads(world, cluster, s3, key).set()
     policy = printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [').replace(
-        "/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}").replace(":::backups", f":::{BUCKET}")
+        "/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}").replace(":::backups", f":::{BUCKET}").replace(
+        "SERVER", f"{replica.port:08x}")
     limited = world.file("limited", "[default]\n" + s3.temporary_credentials(policy))
     cluster.refused("archive_error: AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run")
 
@@ -76,6 +77,10 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     assert not list(differences(status, list(promised("status"))))
     assert [backup["id"] for backup in checked(spare, "list", "--from", s3.url)] == [first]
     assert first in spare.holdfast("backup", "list", "--from", s3.url).out
+
+    cluster.holdfast("setting", "set", "backup_from_source=on")
+    db1.refused("archive_error: AccessDenied", "backup", "create")  # it has the credentials of db2
+    cluster.holdfast("setting", "set", "backup_from_source=off")
 
     second = checked(db2, "create")["id"]
     db2.refused("usage", "backup", "delete", first, "--yes")

@@ -62,6 +62,21 @@ static void the_whole_window_stays_recoverable(void)
     UNIT_STR(plan(), "dddk");
 }
 
+static void a_backup_with_a_warning_displaces_no_other(void)
+{
+    begin_with_four();
+    backup_note_foreign_test(&records[2], BACKUP_TEST_RESTORE, "corrupt", "backup_3");
+    records[2].epoch = 1;
+    UNIT_TRUE(backup_is_usable(&facts[2]));
+    UNIT_STR(plan(), "dkkk");
+    backup_note_foreign_test(&records[2], BACKUP_TEST_RESTORE, "corrupt", "backup_4");
+    backup_note_foreign_test(&records[2], BACKUP_TEST_RESTORE, "", "backup_4");
+    backup_note_foreign_test(&records[2], BACKUP_TEST_CHECKSUMS, "", "backup_3");
+    UNIT_STR(plan(), "dkkk");
+    backup_note_foreign_test(&records[2], BACKUP_TEST_RESTORE, "", "backup_3");
+    UNIT_STR(plan(), "ddkk");
+}
+
 static void backups_of_an_older_series_do_not_count_but_still_expire(void)
 {
     begin_with_four();
@@ -233,6 +248,7 @@ static void a_lost_server_is_changed_only_if_the_cluster_has_all_its_commits(voi
 
 UNIT_MAIN("backups", UNIT_TEST(a_lost_server_is_changed_only_if_the_cluster_has_all_its_commits),
           UNIT_TEST(a_rebuild_needs_every_condition), UNIT_TEST(the_whole_window_stays_recoverable),
+          UNIT_TEST(a_backup_with_a_warning_displaces_no_other),
           UNIT_TEST(backups_of_an_older_series_do_not_count_but_still_expire),
           UNIT_TEST(only_a_confirmed_and_usable_backup_displaces_others),
           UNIT_TEST(a_rehearsed_backup_and_one_in_use_stay),

@@ -1,7 +1,8 @@
 /* backup.c: writes, reads, lists and deletes the objects of base backups.
  *
  * Each object authenticates its own key, and the manifest has the size of the stream. So a missing,
- * truncated, reordered or foreign part is noticed without a list of parts. */
+ * truncated, reordered or foreign part is noticed without a list of parts. Whoever has the
+ * key can replace a part, so the manifest also has the hash of the stream. */
 #include "tools/backup/archive/backup.h"
 
 #include "protocol/base/check.h"
@@ -26,8 +27,9 @@ static const struct field MANIFEST[] = {
     F(u64, stream.size),  F(u64, stream.stored), F(u64, restored_size),   F(u64, era),
     F(u32, server_id),    F(flag, is_of_source), F(text, server_version), F(text, settings),
     F(flag, is_encrypted)};
-/* These follow the GTIDs, and only if the backup has excluded tables. */
+/* These follow the GTIDs. Version 0.3 wrote the first only if there are excluded tables. */
 static const struct field MANIFEST_EXCLUDED[] = {F(text, excluded)};
+static const struct field MANIFEST_HASH[] = {F(bytes, stream.hash.bytes)};
 #undef F
 
 static char *backup_manifest_key(const struct archive *a, const char *id)
@@ -65,9 +67,8 @@ void backup_manifest_encode(const struct backup_manifest *m, struct buf *out)
 {
     fields_put(out, m, FIELDS(MANIFEST));
     description_put_set(out, m->gtids);
-    if (m->excluded[0]) {
-        fields_put(out, m, FIELDS(MANIFEST_EXCLUDED));
-    }
+    fields_put(out, m, FIELDS(MANIFEST_EXCLUDED));
+    fields_put(out, m, FIELDS(MANIFEST_HASH));
 }
 
 int backup_manifest_decode(struct span bytes, struct backup_manifest *m)
@@ -78,6 +79,9 @@ int backup_manifest_decode(struct span bytes, struct backup_manifest *m)
     m->gtids = description_get_set(&c);
     if (cur_left(&c)) {
         fields_get(&c, m, FIELDS(MANIFEST_EXCLUDED));
+    }
+    if (cur_left(&c)) {
+        fields_get(&c, m, FIELDS(MANIFEST_HASH));
     }
     bool is_valid = cur_ok(&c) && m->gtids && backup_id_is_valid(m->id) && m->stream.size &&
                     m->stream.size <= STREAM_MAX && m->restored_size <= STREAM_MAX &&
@@ -104,7 +108,13 @@ static void backup_manifest_print(const struct backup_manifest *m, struct buf *o
     buf_str(out, m->settings);
 }
 
-int backup_put_manifest(struct archive *a, const struct backup_manifest *m, struct errmsg *em)
+static struct digest_text backup_manifest_hash(const struct buf *text, const struct buf *record)
+{
+    return digest_text(digest_join(digest_of((struct span){text->data, text->len}),
+                                   digest_of((struct span){record->data, record->len})));
+}
+
+int backup_put_manifest(struct archive *a, struct backup_manifest *m, struct errmsg *em)
 {
     LOCAL_STR(key) = backup_manifest_key(a, m->id);
     LOCAL_BUF(text, MANIFEST_MAX);
@@ -117,6 +127,7 @@ int backup_put_manifest(struct archive *a, const struct backup_manifest *m, stru
     if (rv) {
         return rv;
     }
+    m->hash = backup_manifest_hash(&text, &record);
     AS_OWNER(writer);
     return archive_put_key(a, key, (struct span){text.data, text.len},
                            (struct span){record.data, record.len}, NULL, em);
@@ -145,6 +156,7 @@ int backup_get_manifest(struct archive *a, const char *id, struct backup_manifes
         return err_set(em, E_CORRUPT, "%s/%s is damaged: invalid manifest", remote_url(a->remote),
                        key);
     }
+    m->hash = backup_manifest_hash(&text, &record);
     return 0;
 }
 

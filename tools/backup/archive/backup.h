@@ -11,11 +11,15 @@
 #include "node/os/owner.h"
 #include "protocol/admin/backups.h"
 #include "tools/backup/archive/archive.h"
+#include "tools/backup/archive/digest.h"
 
 enum { BACKUP_PART = ARCHIVE_SEGMENT };
 
 struct backup_stream {
     uint64_t size, stored; /* bytes before and after compression */
+    /* Begins as zeros; each part replaces it with the digest of itself and that part's digest. It
+     * is zeros in a manifest of version 0.3. */
+    struct digest hash;
 };
 
 /* Whoever can write to an unencrypted archive can forge a manifest, so it is untrusted input. */
@@ -38,6 +42,8 @@ struct backup_manifest {
     bool is_encrypted; /* it has encrypted tables or logs, and needs the server's keyring */
     /* The tables that it has without their rows, as DATABASE.TABLE with commas between them. */
     char excluded[2048];
+    /* Not stored: the hash of the manifest as it was written or read, which the cluster records. */
+    struct digest_text hash;
 };
 
 /* The variables that a server needs to open the data, and to apply the binlog like the original. */
@@ -61,7 +67,7 @@ void backup_manifest_free(struct backup_manifest *m);
 void backup_manifest_encode(const struct backup_manifest *m, struct buf *out);
 int backup_manifest_decode(struct span bytes, struct backup_manifest *m);
 
-int backup_put_manifest(struct archive *a, const struct backup_manifest *m, struct errmsg *em);
+int backup_put_manifest(struct archive *a, struct backup_manifest *m, struct errmsg *em);
 /* E_NOTFOUND: there is no such backup. */
 int backup_get_manifest(struct archive *a, const char *id, struct backup_manifest *m,
                         struct errmsg *em);

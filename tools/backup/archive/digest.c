@@ -15,6 +15,12 @@ struct digest digest_of(struct span bytes)
     return digest;
 }
 
+struct digest digest_join(struct digest first, struct digest second)
+{
+    const struct digest both[] = {first, second};
+    return digest_of((struct span){(const uint8_t *)both, sizeof both});
+}
+
 struct digest digest_keyed(struct span key, struct span bytes)
 {
     struct digest digest;

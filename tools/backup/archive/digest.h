@@ -15,6 +15,7 @@ struct digest_text {
 };
 
 struct digest digest_of(struct span bytes);
+struct digest digest_join(struct digest first, struct digest second); /* the digest of both */
 struct digest digest_keyed(struct span key, struct span bytes);
 struct digest_text digest_text(struct digest digest);
 /* Is `expected`, which has DIGEST_SIZE bytes, the digest of `bytes`? */

@@ -129,18 +129,39 @@ bool catalog_find_place(struct run *r, const struct archive_access *given, const
 
 /* ---- making a backup ---- */
 
-/* Ids order the backups when no cluster is left, so they do not depend on the hosts' clocks. */
-static bool catalog_new_id(struct run *r, char id[BACKUP_ID_SIZE])
+/* Returns rows->nrows if the answer of SHOW BACKUPS has no such backup of ours. */
+static size_t catalog_find_row(const struct result *rows, const char *id)
 {
+    size_t row = 0;
+    while (row < rows->nrows && (strcmp(rows_text(rows, row, BACKUP_Id), id) != 0 ||
+                                 !strcmp(rows_text(rows, row, BACKUP_State), BACKUP_EXTERNAL))) {
+        row++;
+    }
+    return row;
+}
+
+/* Ids order the backups when no cluster is left, so they do not depend on the hosts' clocks. A
+ * server has one id for each second. */
+static bool catalog_new_id(struct run *r, uint32_t server_id, char id[BACKUP_ID_SIZE])
+{
+    enum { ATTEMPTS = 20, PAUSE_MS = 250 };
     LOCAL_RESULT(rows);
-    if (!catalog_query(r, "SHOW NEW BACKUP ID", &rows) && r->failure.number == 1064) {
-        run_explain(r, "Backups are possible only after all nodes have been upgraded.");
+    for (int i = 0; i < ATTEMPTS; i++) {
+        if (!catalog_query(r, "SHOW NEW BACKUP ID", &rows) && r->failure.number == 1064) {
+            run_explain(r, "Backups are possible only after all nodes have been upgraded.");
+        }
+        snprintf(id, BACKUP_ID_SIZE, "%s", rows_text(&rows, 0, NEW_BACKUP_Id));
+        if (!backup_id_is_valid(id)) {
+            return run_fail_version(r, "the id of the backup");
+        }
+        backup_id_set_server(id, server_id);
+        if (!catalog_query(r, "SHOW BACKUPS", &rows) || catalog_find_row(&rows, id) == rows.nrows) {
+            return run_ok(r);
+        }
+        clock_sleep(PAUSE_MS);
     }
-    snprintf(id, BACKUP_ID_SIZE, "%s", rows_text(&rows, 0, NEW_BACKUP_Id));
-    if (!backup_id_is_valid(id)) {
-        run_fail_version(r, "the id of the backup");
-    }
-    return run_ok(r);
+    return run_fail(r, ERROR_already_exists,
+                    "backup %s exists already; was the leader's clock set back?", id);
 }
 
 static void catalog_supersede(struct run *r, uint32_t server_id)
@@ -163,7 +184,7 @@ bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has
                                     !if_due       ? ""
                                     : is_outdated ? " IF DUE OUTDATED"
                                                   : " IF DUE");
-    if (catalog_new_id(r, id)) {
+    if (catalog_new_id(r, server_id, id)) {
         gtid_set_print_position(has, &gtids);
         catalog_supersede(r, server_id);
     }
@@ -259,11 +280,8 @@ bool catalog_await_archive(struct run *r, const char *id, const struct gtid_set 
 static bool catalog_is_confirmed(struct run *r, const char *id)
 {
     LOCAL_RESULT(rows);
-    size_t row = 0;
     catalog_query(r, "SHOW BACKUPS", &rows);
-    while (row < rows.nrows && strcmp(rows_text(&rows, row, BACKUP_Id), id) != 0) {
-        row++;
-    }
+    size_t row = catalog_find_row(&rows, id);
     int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES,
                                 rows_text(&rows, row, BACKUP_State));
     if (state != BACKUP_GOOD && state != BACKUP_UPLOADED) {
@@ -278,7 +296,7 @@ bool catalog_finish(struct run *r, const struct backup_manifest *m)
     LOCAL_STR(options) = mem_printf("SERVER %" PRIu32, m->server_id);
     struct waiting w = {.began = clock_seconds(), .timeout = CONFIRM_S};
     lease.id[0] = '\0';
-    catalog_alter(r, m->id, "FINISH", "", options);
+    catalog_alter(r, m->id, "FINISH", m->hash.hex, options);
     while (run_ok(r) && !catalog_is_confirmed(r, m->id)) {
         clock_nap();
         run_wait(r, &w, "the backup is uploaded, but no node has read its manifest yet");
@@ -286,9 +304,9 @@ bool catalog_finish(struct run *r, const struct backup_manifest *m)
     return run_ok(r);
 }
 
-/* Sends a step whether or not the run has failed. id "": a new one. */
-static void catalog_report(struct run *r, const char *id, const char *step, const char *text,
-                           const char *options)
+/* Sends a step whether or not the run has failed. id "": a new one of this server. */
+static void catalog_report(struct run *r, const char *id, uint32_t server_id, const char *step,
+                           const char *text, const char *options)
 {
     char new_id[BACKUP_ID_SIZE];
     LOCAL_STR(line) = mem_printf("%.*s", ERROR_MAX, text);
@@ -297,7 +315,7 @@ static void catalog_report(struct run *r, const char *id, const char *step, cons
     }
     struct cleanup cleanup = run_cleanup_begin(r);
     struct attempt attempt = run_attempt(r);
-    if (id[0] || catalog_new_id(r, new_id)) {
+    if (id[0] || catalog_new_id(r, server_id, new_id)) {
         catalog_alter(r, id[0] ? id : new_id, step, line, options);
     }
     run_recover(r, attempt, id[0] ? "cannot update the cluster's record of the backup" : NULL);
@@ -309,41 +327,98 @@ void catalog_fail(struct run *r, uint32_t server_id, const char *id)
     LOCAL_STR(options) = mem_printf("SERVER %" PRIu32, server_id);
     lease.id[0] = '\0';
     if (server_id) {
-        catalog_report(r, id, id[0] ? "FAIL" : "REFUSE", r->failure.text, options);
+        catalog_report(r, id, server_id, id[0] ? "FAIL" : "REFUSE", r->failure.text, options);
     }
 }
 
 /* ---- reading a backup ---- */
 
-size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n)
+static bool catalog_has_extra_accounts(const struct result *rows, size_t row)
+{
+    const char *value = rows_optional(rows, row, BACKUP_Extra_accounts);
+    return value && value_is_yes(value);
+}
+
+size_t catalog_keep_recorded(struct run *r, struct backup_id *ids, size_t n)
 {
     LOCAL_RESULT(rows);
-    size_t recorded = 0;
-    catalog_query(r, "SHOW BACKUPS", &rows);
+    size_t kept = 0;
+    if (!catalog_query(r, "SHOW BACKUPS", &rows)) {
+        return 0;
+    }
     for (size_t i = 0; i < n; i++) {
-        struct backup_id id = ids[i];
-        for (size_t row = 0; row < rows.nrows; row++) {
-            if (!strcmp(rows_text(&rows, row, BACKUP_Id), id.text) &&
-                strcmp(rows_text(&rows, row, BACKUP_State), BACKUP_EXTERNAL) != 0) {
-                memmove(ids + recorded + 1, ids + recorded, (i - recorded) * sizeof id);
-                ids[recorded++] = id;
-                break;
-            }
+        size_t row = catalog_find_row(&rows, ids[i].text);
+        int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES,
+                                    rows_text(&rows, row, BACKUP_State));
+        if (state == BACKUP_UPLOADED || state == BACKUP_GOOD || state == BACKUP_DAMAGED) {
+            ids[kept++] = ids[i];
         }
     }
-    return recorded;
+    return kept;
+}
+
+bool catalog_put_doubtful_last(struct run *r, struct backup_id *ids, size_t n)
+{
+    LOCAL_RESULT(rows);
+    catalog_query(r, "SHOW BACKUPS", &rows);
+    for (size_t i = 0, first = 0; run_ok(r) && i < n; i++) {
+        struct backup_id id = ids[i];
+        if (!catalog_has_extra_accounts(&rows, catalog_find_row(&rows, id.text))) {
+            memmove(ids + first + 1, ids + first, (i - first) * sizeof id);
+            ids[first++] = id;
+        } else if (!i && n > 1) {
+            run_say(
+                r,
+                "Backup %s is tried last, because its server has accounts that the source does not.",
+                id.text);
+        }
+    }
+    return run_ok(r);
+}
+
+bool catalog_check_manifest(struct run *r, const struct backup_manifest *m, bool is_named)
+{
+    LOCAL_RESULT(rows);
+    if (!catalog_query(r, "SHOW BACKUPS", &rows)) {
+        return false;
+    }
+    size_t row = catalog_find_row(&rows, m->id);
+    if (row == rows.nrows && !is_named) {
+        return run_fail(r, ERROR_unknown_backup, "backup %s was deleted meanwhile", m->id);
+    }
+    if (row == rows.nrows) {
+        report_warn(
+            "the cluster has no record of backup %s, so anybody who can write to the archive may have made it",
+            m->id);
+        return true;
+    }
+    const char *hash = rows_optional(&rows, row, BACKUP_Hash),
+               *warning = rows_optional(&rows, row, BACKUP_Warning);
+    if (hash && hash[0] && strcmp(hash, m->hash.hex) != 0) {
+        return run_fail(
+            r, ERROR_backup_damaged,
+            "backup %s was replaced: it does not have the hash that the cluster has recorded",
+            m->id);
+    }
+    if (warning && warning[0]) {
+        report_warn("backup %s: %s", m->id, warning);
+    }
+    if (catalog_has_extra_accounts(&rows, row)) {
+        report_warn(
+            "backup %s may have accounts or privileges that the source does not; check them before you open the server",
+            m->id);
+    }
+    return true;
 }
 
 bool catalog_check_undamaged(struct run *r, const char *id)
 {
     LOCAL_RESULT(rows);
     catalog_query(r, "SHOW BACKUPS", &rows);
-    for (size_t i = 0; i < rows.nrows; i++) {
-        if (!strcmp(rows_text(&rows, i, BACKUP_Id), id) &&
-            !strcmp(rows_text(&rows, i, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
-            run_fail(r, ERROR_backup_damaged, "backup %s is recorded as damaged: %s", id,
-                     rows_text(&rows, i, BACKUP_Error));
-        }
+    size_t row = catalog_find_row(&rows, id);
+    if (!strcmp(rows_text(&rows, row, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
+        run_fail(r, ERROR_backup_damaged, "backup %s is recorded as damaged: %s", id,
+                 rows_text(&rows, row, BACKUP_Error));
     }
     return run_ok(r);
 }
@@ -366,13 +441,13 @@ void catalog_release(struct run *r, const char *id)
     LOCAL_STR(options) = mem_printf("READER %" PRIu64, lease.reader);
     if (id[0] && !strcmp(id, lease.id)) {
         lease.id[0] = '\0';
-        catalog_report(r, id, "RELEASE", "", options);
+        catalog_report(r, id, 0, "RELEASE", "", options);
     }
 }
 
 void catalog_verified(struct run *r, const char *id, bool restored, const char *damage)
 {
-    catalog_report(r, id, restored ? "REHEARSED" : "VERIFIED",
+    catalog_report(r, id, 0, restored ? "REHEARSED" : "VERIFIED",
                    !damage     ? ""
                    : damage[0] ? damage
                                : "unknown damage",

@@ -55,9 +55,14 @@ void catalog_fail(struct run *r, uint32_t server_id, const char *id);
 
 /* ---- reading a backup; only with a cluster ---- */
 
-/* Moves the backups of which the cluster has no record to the end, and keeps the order otherwise.
- * Returns the number of the recorded ones. */
-size_t catalog_put_recorded_first(struct run *r, struct backup_id *ids, size_t n);
+/* Removes the ids that the cluster has not recorded as finished backups. Returns how many are left.
+ */
+size_t catalog_keep_recorded(struct run *r, struct backup_id *ids, size_t n);
+/* Moves the backups of servers with extra accounts to the end, and keeps the order otherwise. */
+bool catalog_put_doubtful_last(struct run *r, struct backup_id *ids, size_t n);
+/* Fails unless the manifest has the recorded hash. One without a record passes only if the operator
+ * has named it. Prints the warnings of the record. */
+bool catalog_check_manifest(struct run *r, const struct backup_manifest *m, bool is_named);
 bool catalog_check_undamaged(struct run *r, const char *id);
 /* Keeps the backup and the binlog after it. Fails if it is being deleted. A backup of which the
  * cluster has no record needs no lease. A process uses one backup at a time. */

@@ -230,7 +230,8 @@ static bool create_is_outdated(struct creation *c)
     bool has_backup = catalog_find_place(r, &c->options->access, NULL, &c->place) &&
                       create_describe_server(c) &&
                       !archive_open(&c->place.access, c->place.cluster, &archive, &em) &&
-                      !backup_list(archive, &ids, &n, &em) && n &&
+                      !backup_list(archive, &ids, &n, &em) &&
+                      (n = catalog_keep_recorded(r, ids, n)) &&
                       !backup_get_manifest(archive, ids[n - 1].text, &newest, &em);
     bool is_own = newest.server_id == c->server.server_id;
     struct dialect then = dialect_of_greeting(newest.server_version);

@@ -23,6 +23,7 @@ enum { THREADS_MIN = 4, THREADS_MAX = 8, PIPE_BYTES = 1 << 20, POLL_US = 5000 };
 /* In memory that both processes share. */
 struct transfer_report {
     _Atomic uint64_t rate, bytes, stored;
+    struct digest hash;
     bool is_damaged;
     struct errmsg error;
 };
@@ -42,8 +43,10 @@ struct transfer_job {
 
     pthread_mutex_t mutex;
     pthread_cond_t turn_changed;
-    uint64_t turn;   /* the part whose thread may use the descriptor, */
-    double paid_for; /* and this: when the rate limit allows more bytes */
+    uint64_t turn;          /* the part whose thread may use the descriptor, */
+    double paid_for;        /* and this: when the rate limit allows more bytes */
+    uint64_t hashed;        /* the parts that report->hash covers */
+    struct digest expected; /* of a download */
 };
 
 struct transfer_thread {
@@ -107,6 +110,28 @@ static size_t transfer_take_turn(struct transfer_job *job, uint64_t part, uint8_
     return done;
 }
 
+/* A download of the last part fails unless the stream has the hash that the manifest states. */
+static void transfer_hash_part(struct transfer_job *job, uint64_t part, struct span bytes)
+{
+    static const struct digest none;
+    struct digest digest = digest_of(bytes);
+    struct errmsg em;
+    pthread_mutex_lock(&job->mutex);
+    while (job->hashed != part) {
+        pthread_cond_wait(&job->turn_changed, &job->mutex);
+    }
+    digest = job->report->hash = digest_join(job->report->hash, digest);
+    job->hashed++;
+    pthread_cond_broadcast(&job->turn_changed);
+    pthread_mutex_unlock(&job->mutex);
+    if (part * BACKUP_PART + bytes.len == job->size &&
+        memcmp(&job->expected, &none, sizeof none) != 0 &&
+        memcmp(&job->expected, &digest, sizeof digest) != 0) {
+        err_set(&em, E_CORRUPT, "its parts do not have the hash that its manifest states");
+        transfer_die(job, &em, true);
+    }
+}
+
 static void *transfer_upload_parts(void *arg)
 {
     struct transfer_thread *t = arg;
@@ -117,6 +142,9 @@ static void *transfer_upload_parts(void *arg)
         uint64_t stored = 0;
         struct errmsg em;
         n = transfer_take_turn(job, part, bytes, BACKUP_PART);
+        if (n) {
+            transfer_hash_part(job, part, (struct span){bytes, n});
+        }
         if (n &&
             backup_put_part(t->archive, job->id, part, (struct span){bytes, n}, &stored, &em)) {
             transfer_die(job, &em, false);
@@ -141,6 +169,7 @@ static void *transfer_download_parts(void *arg)
         if (rv) {
             transfer_die(job, &em, rv == E_CORRUPT || rv == E_NOTFOUND || rv == E_TOOBIG);
         }
+        transfer_hash_part(job, part, (struct span){bytes.data, bytes.len});
         transfer_take_turn(job, part, bytes.data, bytes.len);
     }
     return NULL;
@@ -222,8 +251,8 @@ struct transfer *transfer_download(struct run *r, const struct archive_access *a
                                    const char *cluster, const struct backup_manifest *m, int fd)
 {
     CHECK(m->stream.size || !run_ok(r));
-    return transfer_start(r,
-                          (struct transfer_job){access, cluster, m->id, m->stream.size, .fd = fd});
+    return transfer_start(r, (struct transfer_job){access, cluster, m->id, m->stream.size, .fd = fd,
+                                                   .expected = m->stream.hash});
 }
 
 void transfer_limit(struct transfer *t, uint64_t rate)
@@ -259,7 +288,7 @@ uint64_t transfer_bytes(const struct transfer *t)
 
 struct backup_stream transfer_result(const struct transfer *t)
 {
-    return (struct backup_stream){t->report->bytes, t->report->stored};
+    return (struct backup_stream){t->report->bytes, t->report->stored, t->report->hash};
 }
 
 bool transfer_found_damage(const struct transfer *t)

@@ -12,6 +12,11 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
+/* clang-format off */
+#define MSG_NONE_RECORDED \
+    "the cluster has recorded none of the backups in the archive. holdfast backup list --from URL shows them; if you trust one, name its id"
+/* clang-format on */
+
 enum {
     SERVER_SPACE = 200 << 20, /* bytes for the redo log and temporary files */
     SPACE_MIN = 8 << 20,      /* bytes; with less, the disk counts as full */
@@ -56,6 +61,18 @@ static bool unpack_take_lease(struct run *r, struct unpack_lease *l, const char 
     } else {
         r->failure = l->cluster.failure;
         run_recover(&l->cluster, attempt, NULL);
+    }
+    return run_ok(r);
+}
+
+static bool unpack_check_manifest(struct run *r, struct unpacked *u, bool is_named)
+{
+    struct run *cluster = &u->lease->cluster;
+    struct attempt attempt = run_attempt(cluster);
+    if (!catalog_check_manifest(cluster, &u->manifest, is_named)) {
+        r->failure = cluster->failure;
+        u->is_damaged = u->has_bad_object = r->failure.name == ERROR_backup_damaged;
+        run_recover(cluster, attempt, NULL);
     }
     return run_ok(r);
 }
@@ -226,7 +243,8 @@ static bool unpack_try(struct run *r, const struct unpack_options *o, struct arc
         run_fail(r, ERROR_archive_error, "%s", em.text);
         return u->is_damaged || rv == E_NOTFOUND || rv == E_VERSION;
     }
-    if ((o->has_cluster && !unpack_check_record(r, u->lease, id, o->id)) ||
+    if ((o->has_cluster && !unpack_check_manifest(r, u, o->id)) ||
+        (o->has_cluster && !unpack_check_record(r, u->lease, id, o->id)) ||
         (o->has_cluster && !r->options.dry_run && !unpack_take_lease(r, u->lease, id)) ||
         (o->accept && !o->accept(r, m, o->arg))) {
         return outcome_of(r->failure.name) == OUTCOME_FAILED;
@@ -236,7 +254,8 @@ static bool unpack_try(struct run *r, const struct unpack_options *o, struct arc
 
 /* ---- the choice ---- */
 
-size_t unpack_list(struct run *r, struct archive *archive, const char *id, struct backup_id **ids)
+size_t unpack_list(struct run *r, struct archive *archive, const char *id, bool has_cluster,
+                   struct backup_id **ids)
 {
     struct errmsg em;
     size_t n = 0;
@@ -255,6 +274,8 @@ size_t unpack_list(struct run *r, struct archive *archive, const char *id, struc
                  id);
     } else if (!n) {
         run_fail(r, ERROR_no_backup, "the archive has no backup; holdfast backup create makes one");
+    } else if (has_cluster && !(n = catalog_keep_recorded(r, *ids, n))) {
+        run_fail(r, ERROR_no_backup, MSG_NONE_RECORDED);
     }
     return id ? 0 : n;
 }
@@ -273,20 +294,18 @@ static size_t unpack_count_until(const struct backup_id *ids, size_t n, uint64_t
     return n;
 }
 
-/* Sorts the backups into the order in which they are tried. Any writer to the archive can add one
- * with a future id, so those that the cluster has recorded come first. Returns their number. */
-static size_t unpack_sort(struct run *cluster, const struct unpack_options *o,
-                          struct backup_id *ids, size_t n)
+/* Sorts the backups into the order in which they are tried. */
+static void unpack_sort(struct run *r, const struct unpack_options *o, struct backup_id *ids,
+                        size_t n)
 {
     for (size_t i = 0, end = unpack_count_until(ids, n, o->before); i + 1 < end; i++) {
         struct backup_id older = ids[i];
         ids[i] = ids[--end];
         ids[end] = older;
     }
-    struct attempt attempt = run_attempt(cluster);
-    size_t recorded = o->has_cluster && !o->id ? catalog_put_recorded_first(cluster, ids, n) : n;
-    run_recover(cluster, attempt, "cannot read the cluster's list of backups");
-    return recorded;
+    if (o->has_cluster) {
+        catalog_put_doubtful_last(r, ids, n);
+    }
 }
 
 bool unpack_backup(struct run *r, const struct unpack_options *o, const char *dir,
@@ -307,14 +326,11 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
     run_begin(&u->lease->cluster, r->node, &(struct run_options){.json = false});
     r->tick = unpack_tick;
     r->tick_arg = u;
-    size_t n = unpack_list(r, archive, o->id, &ids);
+    size_t n = unpack_list(r, archive, o->id, o->has_cluster, &ids);
     struct causes causes = {.n = 0};
-    size_t recorded = unpack_sort(&u->lease->cluster, o, ids, n);
+    unpack_sort(r, o, ids, n);
     for (size_t i = 0; i < n && run_check_interrupt(r); i++) {
         const char *id = ids[i].text;
-        if (i >= recorded) {
-            report_warn("trying backup %s, of which the cluster has no record", id);
-        }
         struct attempt attempt = run_attempt(r);
         bool try_next = unpack_try(r, o, archive, id, dir, u);
         progress_clear();

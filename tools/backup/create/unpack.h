@@ -13,7 +13,7 @@ struct unpack_options {
     bool has_cluster;    /* take a lease through r->node, and report damage there */
     struct private_server_options server;
 
-    const char *id;  /* NULL: the newest backup that is accepted and undamaged */
+    const char *id;  /* NULL: the newest recorded backup that is accepted and undamaged */
     uint64_t before; /* a hint: backups that began after this time are tried last; 0: none */
     /* Called before each download; may be NULL. To reject a backup, it fails the run with the
      * reason. The next backup is then tried, unless that is a usage error. */
@@ -38,8 +38,10 @@ struct unpacked {
  * only sets u->manifest and does the checks, and `dir` may be any path in the same file system. */
 bool unpack_backup(struct run *r, const struct unpack_options *options, const char *dir,
                    struct unpacked *u);
-/* Lists all backups, oldest first, or only `id`. Fails if there is none. The caller frees *ids. */
-size_t unpack_list(struct run *r, struct archive *archive, const char *id, struct backup_id **ids);
+/* Lists the backups, oldest first, or only `id`. Any writer to the archive can add one, so with a
+ * cluster only the recorded ones are listed. Fails if there is none. The caller frees *ids. */
+size_t unpack_list(struct run *r, struct archive *archive, const char *id, bool has_cluster,
+                   struct backup_id **ids);
 bool unpack_sync(struct run *r, const char *dir, struct owner owner); /* makes its files durable */
 /* Kills the server if it still runs, and releases the lease. Call it before run_end. */
 void unpack_free(struct unpacked *u);

@@ -46,6 +46,9 @@ static bool rehearsal_read(struct run *r, const struct backup_place *place,
 {
     json_str(&r->json, "backup", m->id);
     run_hold_signals();
+    if (has_cluster && !catalog_check_manifest(r, m, true)) { /* unpack_list has chosen it */
+        return r->failure.name == ERROR_backup_damaged;
+    }
     if (has_cluster && !catalog_use(r, m->id)) {
         return false;
     }
@@ -104,7 +107,7 @@ void restore_verify_backup(struct run *r, const struct restore_options *given)
         archive_open(&place.access, place.cluster, &archive, &em)) {
         run_fail(r, ERROR_archive_error, "%s", em.text);
     }
-    size_t n = run_ok(r) ? unpack_list(r, archive, o.backup, &ids) : 0;
+    size_t n = run_ok(r) ? unpack_list(r, archive, o.backup, !o.from.url, &ids) : 0;
     if (n) {
         o.backup = ids[n - 1].text;
         rehearsal_run(r, &o, &place, archive);

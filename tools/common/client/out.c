@@ -332,10 +332,10 @@ static bool json_is_number(const char *text)
 /* Is this one of the columns that contain only yes and no? */
 static bool json_is_yes_no_column(const char *key)
 {
-    static const char *const keys[] = {"acknowledged", "candidate", "known",          "lag_exact",
-                                       "locked",       "refused",   "require_ssl",    "running",
-                                       "scheduler",    "self",      "stops_old",      "unpack",
-                                       "relay",        "in_use",    "reaches_present"};
+    static const char *const keys[] = {
+        "acknowledged", "candidate", "known",           "lag_exact",     "locked",    "refused",
+        "require_ssl",  "running",   "scheduler",       "self",          "stops_old", "unpack",
+        "relay",        "in_use",    "reaches_present", "extra_accounts"};
     size_t i = 0;
     while (i < sizeof keys / sizeof *keys && (!key || strcmp(key, keys[i]))) {
         i++;
