@@ -215,7 +215,7 @@ static void fuzz_forgeries(struct cur *in)
         .put = memory_put, .get = memory_get, .list = memory_list};
     char cluster[] = "c";
     struct remote remote = {.kind = &memory, .url = cluster, .meter = &remote.own_meter};
-    struct archive a = {&remote, cluster, CIPHERS[1], {.max = CONTENT_MAX}};
+    struct archive a = {&remote, cluster, CIPHERS[1], .stored.max = CONTENT_MAX};
     struct archive_name *names;
     struct errmsg em;
     if (!n_objects) {

@@ -80,7 +80,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
 
     cluster.holdfast("setting", "set", "backup_from_source=on")
     db1.refused("archive_error: AccessDenied", "backup", "create")  # it has the credentials of db2
-    cluster.holdfast("setting", "set", "backup_from_source=off")
+    cluster.holdfast("backup", "delete", cluster.json("backup", "list")[-1]["id"], "--yes")
 
     second = checked(db2, "create")["id"]
     db2.refused("usage", "backup", "delete", first, "--yes")

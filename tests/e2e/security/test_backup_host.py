@@ -126,6 +126,13 @@ def test_a_planted_root_account_is_reported_and_not_restored(world):
     assert result.status == 1 and "root.%" in result.out and "holdfast_spy" in result.out
     planted = site.backup(hostile)
 
+    # The schedule prefers another replica. OUTDATED makes a backup due.
+    site.node.sql(f"CREATE USER backup_{honest.port} IDENTIFIED BY '{PASSWORD}'; GRANT SERVER_BACKUP ON *.* TO backup_{honest.port}")
+    start = f"ALTER BACKUP '{new_id()}' START '{site.source.gtids()}' SERVER {{}} IF DUE OUTDATED DRY RUN"
+    site.node.sql(start.format(honest.port))
+    with pytest.raises(SqlError, match="is due"):
+        site.node.sql(start.format(hostile.port))
+
     hostile.locally("DROP USER root@'%', holdfast_spy")
     assert verify(hostile).status == 0
     assert site.restore("--dry-run", "--backup", planted) == planted

@@ -16,6 +16,7 @@ GATE = {"gate run", "gate leave", "gate override", "gate install", "gate uninsta
 # test_damage.py, test_replica_add.py, test_setup.py and test_many_clusters.py compare these
 ELSEWHERE = GATE | {"member accept-loss", "replica add", "init", "join", "drain", "undrain", "restart", "balance"}
 ELSEWHERE |= {f"backup {verb}" for verb in ("install", "create", "verify")}  # test_backup_hosts.py
+ELSEWHERE |= {"rotate archive-key"}  # test_archive_key.py
 
 
 def read_page():

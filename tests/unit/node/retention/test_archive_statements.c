@@ -100,9 +100,9 @@ static void a_backup_must_reach_the_archive(void)
         {"ALTER ARCHIVE KEEP 'b' '" CONTROL_UUID ":1-9'", "OK"},
         {"ALTER ARCHIVE FORGET 'a'", "OK"},
         {"ALTER ARCHIVE FORGET 'a'", "50048 unknown base backup"},
-        {"SHOW BACKUPS", "*Needs_from,Gtids|b,external,"},
+        {"SHOW BACKUPS", "*Needs_from,Gtids,Hash,Warning,Extra_accounts|b,external,"},
         {"ALTER ARCHIVE KEEP 'c' '" CONTROL_UUID ":1-9'", "OK"},
-        {"SHOW BACKUPS", "*:1-9|b,"},
+        {"SHOW BACKUPS", "*:1-9,~,~,no|b,"},
     };
     static const char *const mariadb[][2] = {
         SET_ARCHIVE,
