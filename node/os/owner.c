@@ -15,12 +15,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
 enum { LINKS_MAX = 40 /* in one path, as in the kernel */, NO_GROUP = 65534 };
+enum { READER_ID = 65529 }; /* neither the distributions nor systemd allocate 65520 to 65533 */
 
 /* ---- who controls a path ---- */
 
@@ -201,6 +203,20 @@ int owner_become_of(const char *path, struct errmsg *em)
     struct owner owner;
     int rv = owner_find(path, &owner, em);
     return rv ? rv : owner_become(owner, em);
+}
+
+struct owner owner_of_readers(void)
+{
+    struct owner reader = {READER_ID, READER_ID};
+    while (getpwuid(reader.uid) || getgrgid(reader.gid)) {
+        reader.uid = --reader.gid;
+    }
+    int probe = geteuid() ? -1 : memfd_create("probe", MFD_CLOEXEC);
+    bool is_possible = probe >= 0 && !fchown(probe, reader.uid, reader.gid);
+    if (probe >= 0) {
+        close(probe);
+    }
+    return is_possible ? reader : (struct owner){geteuid(), getegid()};
 }
 
 /* What the end of a block restores. An inner block does nothing, so one copy is enough. */

@@ -31,6 +31,12 @@ int owner_find(const char *path, struct owner *owner, struct errmsg *em);
 int owner_become(struct owner owner, struct errmsg *em);
 int owner_become_of(const char *path, struct errmsg *em); /* owner_find and owner_become */
 
+/* The user as whom root reads an archive. It has no entry in the user database, so that it owns no
+ * file, and no other process can trace a reader and learn the archive's key. The result is the
+ * present user if that is not root, or if a user namespace or a missing capability prevents the
+ * change. */
+struct owner owner_of_readers(void);
+
 /* Has that user's privileges until the end of the block. This is only for commands that need root
  * again afterwards, for example to write to /etc. The end of the block preserves errno. */
 #define AS_OWNER(owner) \
