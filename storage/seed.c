@@ -3,13 +3,12 @@
 
 #include "protocol/base/fields.h"
 
-enum { SEED_VERSION = 2 };
+enum { SEED_VERSION = 1 };
 
 #define F(type, name) FIELD(type, struct seed, name)
-static const struct field seed_fields[] = {
-    F(u64, size),      F(u32, server_id), F(text, server_uuid),      F(text, server_version),
-    F(text, url),      F(text, cluster),  F(text, credentials_file), F(text, ca_file),
-    F(text, key_file), F(text, key_links)};
+static const struct field seed_fields[] = {F(u64, size),         F(u32, server_id),
+                                           F(text, server_uuid), F(text, server_version),
+                                           F(text, url),         F(text, cluster)};
 #undef F
 
 void seed_encode(const struct seed *seed, struct buf *out)

@@ -5,7 +5,6 @@
 #ifndef HOLDFAST_STORAGE_SEED_H
 #define HOLDFAST_STORAGE_SEED_H
 
-#include "protocol/admin/archiving.h"
 #include "storage/filelist.h"
 
 enum { SEED_MAX = 256 << 20 }; /* bytes */
@@ -17,8 +16,7 @@ struct seed {
     uint32_t server_id;     /* of the server that wrote it */
     char server_uuid[UUID_TEXT_SIZE], server_version[64];
     /* as in struct record_archive */
-    char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
-    char key_links[ARCHIVE_LINKS_SIZE];
+    char url[512], cluster[64];
 };
 
 void seed_encode(const struct seed *seed, struct buf *out);

@@ -38,10 +38,6 @@ static int seed_make_state(const struct seed *seed, struct state *s, struct errm
     COPY_TEXT(s->eras->origin.version, seed->server_version);
     COPY_TEXT(record.archive.url, seed->url);
     COPY_TEXT(record.archive.cluster, seed->cluster);
-    COPY_TEXT(record.archive.credentials_file, seed->credentials_file);
-    COPY_TEXT(record.archive.ca_file, seed->ca_file);
-    COPY_TEXT(record.archive.key_file, seed->key_file);
-    COPY_TEXT(record.archive.key_links, seed->key_links);
     records_set(&s->records, &record);
     return filelist_before(s->files, newest, &s->file.before, em);
 }

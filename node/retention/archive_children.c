@@ -2,7 +2,8 @@
  *
  * Happy path: `push` runs while there is an archive, and asks the node for its work. `pull` runs
  * while a file is only in the archive. It has all that it needs on its command line, and is
- * replaced when that changes.
+ * replaced when that changes. A temporary node has no access to the archive, so the restore that
+ * has started it runs `pull`.
  *
  * Failure modes: a program that exits is restarted. Both may be killed at any moment, and both exit
  * when the node dies. */
@@ -93,7 +94,7 @@ static void tend_pull(struct archive_children *c, const struct state *state)
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
         sum = crc32c_of(sum, words[i][1], strlen(words[i][1]) + 1);
     }
-    bool is_wanted = filelist_first_local(state->files) > 0;
+    bool is_wanted = filelist_first_local(state->files) > 0 && !c->config->first_state;
     if (!is_wanted || sum != c->pull_sum) {
         child_dismiss(&c->pull, SIGKILL);
     }

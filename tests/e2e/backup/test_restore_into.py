@@ -2,8 +2,10 @@
 import getpass
 import itertools
 import os
+import select
 import shutil
 import signal
+import socket
 import tempfile
 import time
 from pathlib import Path
@@ -71,7 +73,7 @@ class Site:
     def refused(self, reason, *words, **options):
         self.node.refused(reason, *into(self.new, *words), **options)
         self.check_nothing_runs()
-        assert {path.name for path in self.dir.glob("*")} <= {"lost+found", "ballast"}
+        assert {path.name for path in self.dir.glob("*")} <= {"lost+found"}
 
     def check_nothing_runs(self):
         wait_for(lambda: [*processes_using(self.dir, self.tmp), *self.tmp.iterdir(), *self.dir.glob("holdfast-scratch*")], [])
@@ -328,10 +330,9 @@ def test_a_full_disk_at_a_mount_point(world):
     world.run("mount", "-o", "remount,size=500m", site.dir)
     tool, server = ("mbstream", "mariadbd") if site.source.is_mariadb else ("tar", "mysqld")
     for program, megabytes in ((tool, 2), (server, 0), (server, 135 if site.source.is_mariadb else 40)):  # the last one: in the replay
-        fill = f"fallocate -l $(($(df -k --output=avail . | tail -1) - {megabytes} * 1024))K {site.dir}/ballast"
+        fill = f"fallocate -l $(($(df -k --output=avail . | tail -1) - {megabytes} * 1024))K .ballast"
         site.node.refused("no_space|program_failed: (?i)no space|is full|disk space", *into(site.new), env=site.programs(**{program: f'[ "$2" = --version ] || {fill}; exec {program} "$@"'}))
         site.check_nothing_runs()
-        (site.dir / "ballast").unlink()
     assert site.record(backup)["State"] == "good"
     site.restore()
     site.check_result()
@@ -346,13 +347,18 @@ def test_root_runs_the_vendors_programs_as_the_owner_and_without_its_secrets(wor
     public = Path(tempfile.mkdtemp(dir="/tmp"))
     world.cleanup.callback(shutil.rmtree, public)
     public.chmod(0o755)
-    calls, cache = public / "calls", need(world.flavour).parent
-    calls.touch()
-    calls.chmod(0o666)
+    cache, port = need(world.flavour).parent, world.port()
+    listener = world.cleanup.enter_context(socket.socket(type=socket.SOCK_DGRAM))  # the programs can write no file
+    listener.bind(("127.0.0.1", port))
+
+    def calls():
+        return {listener.recv(100).decode().strip() for _ in iter(lambda: select.select([listener], [], [], 0)[0], [])}
+
     (public / "servers").mkdir()
     for script in (world.dir / f"bin-{world.flavour}").iterdir():
         text = script.read_text().replace(str(cache), f"{public}/servers")
-        (public / script.name).write_text(text.replace("\n", f"\necho $(id -u)$AWS_SECRET_ACCESS_KEY >>{calls}\n", 1))
+        (public / script.name).write_text(text.replace("\n", f"\necho $(id -u)$AWS_SECRET_ACCESS_KEY >/dev/udp/127.0.0.1/{port}\n", 1)
+                                          .replace("#!/bin/sh", "#!/bin/bash"))
         (public / script.name).chmod(0o755)
     names = (world.flavour, f"tools-{world.flavour}")
     world.run("cp", "-a", *(cache / name for name in names), public / "servers")
@@ -366,10 +372,10 @@ def test_root_runs_the_vendors_programs_as_the_owner_and_without_its_secrets(wor
     site.node.holdfast("restore", "--into", f"{public}/made/", "--server-user", "nobody")
     site.node.holdfast("backup", "verify", "--restore", "--scratch-dir", public, "--server-user", "nobody")
     assert {path.owner() for name in ("owned", "made") for path in [public / name, *(public / name).rglob("*")]} == {"nobody"}
-    assert set(calls.read_text().split()) == {"65534"} and not list(public.glob("holdfast-scratch*"))
+    assert calls() == {"65534"} and not list(public.glob("holdfast-scratch*"))
 
     site.node.holdfast("restore", "--into", public / "default", check=False)  # as mysql, if that user exists
-    assert "0" not in calls.read_text().split()
+    assert "0" not in calls()
     (public / "victim").mkdir()
     (public / "owned/link").symlink_to(public / "victim")
     os.lchown(public / "owned/link", 65534, 65534)

@@ -10,6 +10,7 @@
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/description.h"
+#include "tools/backup/archive/remote_impl.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -38,8 +39,11 @@ static void archive_note_cluster(void *arg, const char *key, uint64_t size)
     }
 }
 
-static int archive_find_cluster(struct archive *a, struct errmsg *em)
+int archive_find_cluster(struct archive *a, struct errmsg *em)
 {
+    if (a->cluster) {
+        return 0;
+    }
     struct cluster_search search = {.names.max = OBJECT_MAX};
     const char *url = remote_url(a->remote);
     int rv = remote_list(a->remote, "", false, archive_note_cluster, &search, em);
@@ -75,8 +79,8 @@ static int archive_load_keys(struct archive *a, const struct archive_access *acc
     return 0;
 }
 
-int archive_open(const struct archive_access *access, const char *cluster, struct archive **out,
-                 struct errmsg *em)
+int archive_prepare(const struct archive_access *access, const char *cluster, struct archive **out,
+                    struct errmsg *em)
 {
     *out = NULL;
     if (cluster && !layout_cluster_ok(cluster)) {
@@ -88,15 +92,23 @@ int archive_open(const struct archive_access *access, const char *cluster, struc
     if (!rv && access->key_file && access->key_file[0]) {
         rv = archive_load_keys(a, access, em);
     }
-    if (!rv && !cluster) {
-        rv = archive_find_cluster(a, em);
-    }
     if (rv) {
         archive_close(a);
         return rv;
     }
     *out = a;
     return 0;
+}
+
+int archive_open(const struct archive_access *access, const char *cluster, struct archive **out,
+                 struct errmsg *em)
+{
+    int rv = archive_prepare(access, cluster, out, em);
+    if (!rv && (rv = archive_find_cluster(*out, em))) {
+        archive_close(*out);
+        *out = NULL;
+    }
+    return rv;
 }
 
 /* The key file is not read again. It may have been replaced since the key of `a` was checked. */
@@ -147,15 +159,6 @@ int archive_create(struct archive *a, struct errmsg *em)
 
 /* ---- reading ---- */
 
-struct object_request {
-    const char *key;
-    uint64_t size;     /* of the content, as its name says; 0: any */
-    size_t first, end; /* the frames that are wanted; end 0: the whole object */
-    struct buf *content, *record;
-    uint32_t seen;      /* CRC of the bytes that an attempt has got */
-    bool has_bad_bytes; /* its error is about those bytes, and does not name the object yet */
-};
-
 static int archive_download(struct archive *a, struct object_request *q, uint64_t from, size_t n,
                             struct errmsg *em)
 {
@@ -198,12 +201,15 @@ static int archive_read_once(struct archive *a, struct object_request *q, struct
                                    em);
 }
 
-static int archive_read_object(struct archive *a, struct object_request q, struct errmsg *em)
+int archive_read_object(struct archive *a, struct object_request q, struct errmsg *em)
 {
     LOCAL_BUF(content, OBJECT_MAX);
     LOCAL_BUF(record, OBJECT_MAX);
     q.content = q.content ? q.content : &content;
     q.record = q.record ? q.record : &record;
+    if (a->remote->reader) {
+        return reader_read_object(a->remote, q, em);
+    }
     size_t before = q.content->len;
     bool varies = false;
     int rv = E_CORRUPT;

@@ -17,6 +17,25 @@ struct archive {
 #define LOCAL_ARCHIVE_FILE(name) \
     __attribute__((cleanup(archive_file_free))) struct archive_file name = {0}
 
+/* The two steps of archive_open. The first reads files, but sends nothing to the storage. The
+ * second does nothing if the cluster was named. */
+int archive_prepare(const struct archive_access *access, const char *cluster, struct archive **out,
+                    struct errmsg *em);
+int archive_find_cluster(struct archive *a, struct errmsg *em);
+
+struct object_request {
+    const char *key;
+    uint64_t size;     /* of the content, as its name says; 0: any */
+    size_t first, end; /* the frames that are wanted; end 0: the whole object */
+    struct buf *content, *record;
+    uint32_t seen;      /* CRC of the bytes that an attempt has got */
+    bool has_bad_bytes; /* its error is about those bytes, and does not name the object yet */
+};
+
+/* Every read of an object ends here. */
+int archive_read_object(struct archive *a, struct object_request q, struct errmsg *em);
+int reader_read_object(struct remote *r, struct object_request q, struct errmsg *em); /* reader.c */
+
 /* Reads and verifies a whole object, and appends its content. `file` gets the description that a
  * piece or a description has. Both may be NULL. */
 int archive_get_object(struct archive *a, const struct layout_object *object, struct buf *content,

@@ -47,6 +47,7 @@ struct download {
 struct pull {
     const struct archive_access *access;
     const char *cluster;
+    const struct archive *with_key;
     pthread_mutex_t lock; /* for everything below */
     pthread_cond_t has_work;
     struct pull_cache cache;
@@ -98,7 +99,9 @@ static int get_bytes(const struct pull *p, struct archive **archive, const struc
 {
     struct archive_name name = {.era = r->era};
     snprintf(name.file, sizeof name.file, "%s", r->name);
-    int rv = *archive ? 0 : archive_open(p->access, p->cluster, archive, em);
+    int rv = *archive      ? 0
+             : p->with_key ? archive_open_beside(p->with_key, p->access, archive, em)
+                           : archive_open(p->access, p->cluster, archive, em);
     if (!rv && r->block == CACHE_INDEX) {
         rv = archive_get_index(*archive, &name, bytes, em);
         rv = rv ? rv : index_check_sealed(bytes->data, bytes->len, r->era, r->name, r->size, em);
@@ -249,14 +252,16 @@ static int take_requests(struct pull *p, const char *wanted, struct errmsg *em)
     return 0;
 }
 
-int archive_pull(const struct archive_access *access, const char *cluster, const char *data_dir,
-                 uint64_t cache_size, struct errmsg *em)
+int archive_pull(const struct archive_access *access, const char *cluster,
+                 const struct archive *with_key, const char *data_dir, uint64_t cache_size,
+                 struct errmsg *em)
 {
     /* static, because the threads outlive this call if it fails */
     static struct pull p = {.lock = PTHREAD_MUTEX_INITIALIZER,
                             .has_work = PTHREAD_COND_INITIALIZER};
     p.access = access;
     p.cluster = cluster;
+    p.with_key = with_key;
     TAILQ_INIT(&p.downloads);
     int rv = pull_cache_open(&p.cache, data_dir, cache_size, em);
     LOCAL_STR(wanted) = mem_printf("%s/" CACHE_WANTED_DIR, p.cache.dir);

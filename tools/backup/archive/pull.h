@@ -1,12 +1,15 @@
 /* pull.h: holdfast archive pull: downloads the blocks that the readers of a node ask for into its
- * cache (storage/cache.h). The node runs it as a child process. */
+ * cache (storage/cache.h). The node runs it as a child process. For a temporary node, the restore
+ * does. */
 #ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_PULL_H
 #define HOLDFAST_TOOLS_BACKUP_ARCHIVE_PULL_H
 
-#include "tools/backup/archive/remote.h"
+#include "tools/backup/archive/archive.h"
 
-/* Runs until a signal ends the process. Returns only if the cache cannot be used. */
-int archive_pull(const struct archive_access *access, const char *cluster, const char *data_dir,
-                 uint64_t cache_size, struct errmsg *em);
+/* Runs until a signal ends the process. Returns only if the cache cannot be used. `with_key` is
+ * for a reader (reader.h), which cannot read the key file any more; otherwise it is NULL. */
+int archive_pull(const struct archive_access *access, const char *cluster,
+                 const struct archive *with_key, const char *data_dir, uint64_t cache_size,
+                 struct errmsg *em);
 
 #endif

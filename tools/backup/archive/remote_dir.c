@@ -7,6 +7,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/new_file.h"
+#include "tools/backup/archive/opener.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -44,7 +45,7 @@ static int dir_check_mounted(const struct remote *r, const char *key, struct err
     struct stat st;
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, key);
     path[dir_fixed_part(r, key)] = 0;
-    if (stat(path, &st) == 0) {
+    if (opener_stat(path, &st) == 0) {
         return S_ISDIR(st.st_mode) ? 0 : err_set(em, E_IO, "%s is not a directory", path);
     }
     return errno == ENOENT
@@ -133,7 +134,7 @@ static int dir_get(struct remote *r, const char *key, uint64_t from, size_t n, s
                    struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, key);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = opener_open(path, 0);
     if (fd < 0 && errno == ENOENT) {
         int rv = dir_check_mounted(r, key, em);
         return rv ? rv : err_set(em, E_NOTFOUND, "it is missing");
@@ -166,9 +167,14 @@ static int dir_walk(struct remote *r, const struct remote_listing *listing, cons
                     unsigned depth, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, folder);
-    DIR *dir = opendir(path);
+    int fd = opener_open(path, O_DIRECTORY);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     if (!dir) {
-        return errno == ENOENT ? 0 : err_errno(em, errno, "%s", path);
+        int rv = errno == ENOENT ? 0 : err_errno(em, errno, "%s", path);
+        if (fd >= 0) {
+            close(fd);
+        }
+        return rv;
     }
     int rv = remote_goes_on(r) ? 0 : E_CANCELED;
     while (!rv) {
@@ -183,8 +189,9 @@ static int dir_walk(struct remote *r, const struct remote_listing *listing, cons
         if (name[0] == '.' || name[strspn(name, KEY_CHARACTERS)]) {
             continue;
         }
-        if (fstatat(dirfd(dir), name, &st, 0)) {
-            rv = errno == ENOENT ? 0 : err_errno(em, errno, "%s%s", path, name);
+        LOCAL_STR(entry_path) = mem_printf("%s%s", path, name);
+        if (opener_stat(entry_path, &st)) {
+            rv = errno == ENOENT ? 0 : err_errno(em, errno, "%s", entry_path);
             continue;
         }
         bool is_folder = S_ISDIR(st.st_mode);

@@ -13,7 +13,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
-#include "tools/backup/archive/s3_credentials.h"
+#include "tools/backup/archive/opener.h"
 #include "tools/backup/archive/s3_url.h"
 #include "tools/backup/archive/s3_xml.h"
 #include "tools/common/client/clock.h"
@@ -72,7 +72,7 @@ static int s3_open(struct remote *r, const char *place, const struct archive_acc
     s3->credentials_file = credentials && credentials[0] ? mem_str(credentials) : NULL;
     s3->ca_file = ca && ca[0] ? mem_str(ca) : NULL;
     int rv = s3_url_parse(place, &s3->url, em);
-    rv = rv ? rv : s3_credentials_load(s3->credentials_file, s3->url.profile, &s3->credentials, em);
+    rv = rv ? rv : opener_credentials(s3->credentials_file, s3->url.profile, &s3->credentials, em);
     if (!rv && s3->ca_file && access(ca, R_OK)) {
         rv = err_set(em, E_INVALID, "cannot read the CA file %s: %s", ca, strerror(errno));
     }
@@ -324,7 +324,7 @@ static int s3_send(struct s3_request *q, struct errmsg *em)
 {
     struct s3 *s3 = q->remote->s3;
     /* A file is invalid for a moment while it is rewritten; its previous keys are used then. */
-    if (s3_credentials_load(s3->credentials_file, s3->url.profile, &s3->credentials, em) == E_IO) {
+    if (opener_credentials(s3->credentials_file, s3->url.profile, &s3->credentials, em) == E_IO) {
         q->answer = (struct s3_answer){.may_pass = true};
         return E_IO;
     }

@@ -2,7 +2,8 @@
  *
  * An init file creates an account with a random name, so that no replayed statement can name it.
  * --skip-grant-tables would not do: with it, the server loads no plugins, and refuses statements on
- * accounts and events. The socket is in /tmp, because its path must be short.
+ * accounts and events. The account has no EXECUTE, because MariaDB calls the functions in a view
+ * when information_schema is read. The socket is in /tmp, because its path must be short.
  *
  * The command line overrides every path that the operator's option file could share with a running
  * server. Options that only some servers know have the prefix "loose". */
@@ -14,11 +15,13 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #define RELAY_LOG "holdfast-relay"
+#define DEFAULT_KEYRING "/var/lib/mysql-keyring" /* in MySQL's packages */
 #define HEURISTIC "--tc-heuristic-recover"
 #define VALUE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:;,"
 
@@ -134,6 +137,30 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
 
 /* ---- the start ---- */
 
+/* An option file can name any file, such as a key or a plugin. MySQL's keyring plugins also open
+ * their file for writing, and keep a copy beside it. */
+struct confinement private_server_confinement(const struct private_server_options *o,
+                                              char keyring[PATH_MAX])
+{
+    LOCAL_SECRET(text, RUN_TEXT_MAX);
+    if (!o->config) {
+        return (struct confinement){.readable = {DEFAULT_KEYRING}};
+    }
+    strcpy(keyring, DEFAULT_KEYRING);
+    AS_OWNER(o->owner);
+    (void)input_read_path(o->config, &text);
+    char *rest = buf_cstr(&text)[0] ? (char *)text.data : NULL;
+    for (char *value; (value = strsep(&rest, "\n"));) {
+        const char *name = strsep(&value, "=");
+        value = value ? value + strspn(value, " \t\"'") : NULL;
+        if (value && !fnmatch("*keyring*file[-_]data*", name, 0) && !strchr(name, '#')) {
+            snprintf(keyring, PATH_MAX, "%.*s", (int)strcspn(value, "#"), value);
+            *(strrchr(keyring, '/') ? strrchr(keyring, '/') : keyring) = 0;
+        }
+    }
+    return (struct confinement){.readable = {"/"}, .writable = {keyring}};
+}
+
 /* The number that follows `label` in a file of the kernel. UINT64_MAX: there is none. */
 static uint64_t private_read_number(const char *path, const char *label)
 {
@@ -173,8 +200,9 @@ static bool private_write_init_file(struct run *r, struct private_server *p, uin
     snprintf(p->user, sizeof p->user, "holdfast_private_%08" PRIx32, *server_id);
     buf_printf(&sql,
                "CREATE USER %s@localhost IDENTIFIED BY '%s';\n"
-               "GRANT ALL ON *.* TO %s@localhost WITH GRANT OPTION;\n",
-               p->user, p->password, p->user);
+               "GRANT ALL ON *.* TO %s@localhost WITH GRANT OPTION;\n"
+               "REVOKE EXECUTE ON *.* FROM %s@localhost;\n",
+               p->user, p->password, p->user, p->user);
     return scratch_write(r, &p->scratch, "init.sql", &sql);
 }
 
@@ -240,7 +268,8 @@ static bool private_connect(struct run *r, struct private_server *p)
 }
 
 static bool private_launch(struct run *r, struct private_server *p, const char *path,
-                           const char *lines, const char *last)
+                           const struct confinement *confinement, const char *lines,
+                           const char *last)
 {
     LOCAL_STR(words) = mem_str(lines);
     const char **argv = mem_array(strlen(words) + 4, sizeof *argv);
@@ -258,8 +287,9 @@ static bool private_launch(struct run *r, struct private_server *p, const char *
     argv[n] = last;
     server_close(&p->server);
     program_free(&p->process);
-    p->process = program_start(
-        r, &(struct program_options){argv, env, .owner = p->scratch.owner, .dir = p->dir});
+    p->process = program_start(r, &(struct program_options){argv, env, .owner = p->scratch.owner,
+                                                            .dir = p->dir,
+                                                            .confinement = confinement});
     mem_free(argv);
     return private_connect(r, p);
 }
@@ -269,7 +299,9 @@ bool private_server_start(struct run *r, struct private_server *p,
                           const char *dir)
 {
     struct dialect data = dialect_of_greeting(m->server_version);
-    char path[PATH_MAX];
+    char path[PATH_MAX], keyring[PATH_MAX];
+    struct confinement confinement = private_server_confinement(o, keyring);
+    confinement.writable[1] = p->scratch.path;
     uint32_t server_id = 0;
     LOCAL_BUF(lines, RUN_TEXT_MAX);
     snprintf(p->dir, sizeof p->dir, "%s", dir);
@@ -287,10 +319,11 @@ bool private_server_start(struct run *r, struct private_server *p,
      * binlog, MariaDB must be told to roll them back. Some versions then exit, and ask for a
      * restart. */
     struct attempt attempt = run_attempt(r);
-    private_launch(r, p, path, buf_cstr(&lines), NULL);
+    private_launch(r, p, path, &confinement, buf_cstr(&lines), NULL);
     for (int i = 0; i < 2 && !run_ok(r) && program_log_has(p->process, HEURISTIC); i++) {
         run_recover(r, attempt, NULL);
-        private_launch(r, p, path, buf_cstr(&lines), i ? NULL : HEURISTIC "=ROLLBACK");
+        private_launch(r, p, path, &confinement, buf_cstr(&lines),
+                       i ? NULL : HEURISTIC "=ROLLBACK");
     }
     return run_ok(r);
 }

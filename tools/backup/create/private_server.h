@@ -1,7 +1,8 @@
 /* private_server.h: a database server that runs on a copied data directory, for this command only.
  *
  * It has a random server_id and no network port. It writes no binlog, ignores this machine's option
- * files and persisted variables, and starts no events, replication or semi-sync. */
+ * files and persisted variables, and starts no events, replication or semi-sync. It is confined to
+ * its directory (node/os/confine.h). */
 #ifndef HOLDFAST_TOOLS_BACKUP_CREATE_PRIVATE_SERVER_H
 #define HOLDFAST_TOOLS_BACKUP_CREATE_PRIVATE_SERVER_H
 
@@ -19,7 +20,7 @@ struct private_server_options {
 
 /* Begins zeroed, and must not be moved. */
 struct private_server {
-    struct server server; /* a session with all privileges, and without a timeout */
+    struct server server; /* a session with all privileges but EXECUTE, and no timeout */
     struct program *process;
     struct scratch scratch; /* for the socket */
     char dir[PATH_MAX];
@@ -32,6 +33,10 @@ bool private_server_check_settings(struct run *r, const struct backup_manifest *
 /* Fails unless the settings are valid, and the server program can open such data. */
 bool private_server_check(struct run *r, const struct private_server_options *options,
                           const struct backup_manifest *m);
+/* What a program with these options may use outside its directory. The result points to `keyring`.
+ */
+struct confinement private_server_confinement(const struct private_server_options *options,
+                                              char keyring[PATH_MAX]);
 /* `dir` is absolute. Also does server_identify and server_look. */
 bool private_server_start(struct run *r, struct private_server *p,
                           const struct private_server_options *options,

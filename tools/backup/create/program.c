@@ -20,6 +20,11 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+/* clang-format off */
+#define MSG_NO_LANDLOCK \
+    "Landlock is not available (it needs Linux 5.19, and must be enabled). The programs that read the archive are not confined to their directory: they can use all files of their user"
+/* clang-format on */
+
 enum { POLL_US = 5000, LOG_LINE_MAX = 64 << 10, LINES_SHOWN = 4, LINE_SHOWN_MAX = 400 };
 
 struct program {
@@ -92,6 +97,47 @@ bool program_choose_owner(struct run *r, const char *user, const char *dir, stru
     return run_ok(r);
 }
 
+/* ---- confinement ---- */
+
+void program_warn_if_unconfined(void)
+{
+    static bool has_warned;
+    if (!has_warned && !confine_has_landlock()) {
+        report_warn(MSG_NO_LANDLOCK);
+    }
+    if (!has_warned && !owner_of_readers().uid) {
+        report_warn("the archive is read as root, because this container allows no other user");
+    }
+    has_warned = true;
+}
+
+/* For PREFIX/bin/NAME that is PREFIX. A script may start a program anywhere. */
+static void program_find_installation(const char *program, char path[PATH_MAX])
+{
+    char start[2] = "";
+    int fd = open(program, O_RDONLY | O_CLOEXEC);
+    bool is_script = fd >= 0 && read(fd, start, 2) == 2 && !memcmp(start, "#!", 2);
+    close(fd);
+    if (is_script || !realpath(program, path)) {
+        strcpy(path, "/");
+        return;
+    }
+    for (int i = 0; i < 2 && strrchr(path, '/') > path; i++) {
+        *strrchr(path, '/') = 0;
+    }
+}
+
+static int program_confine(const struct program_options *o, struct errmsg *em)
+{
+    struct confinement c = *o->confinement;
+    char installation[PATH_MAX];
+    program_find_installation(o->argv[0], installation);
+    c.readable[CONFINE_PATHS - 1] = installation;
+    c.writable[CONFINE_PATHS - 1] = o->dir;
+    setenv("TMPDIR", strchr(o->dir, ':') ? "." : o->dir, 1); /* servers read it as a list */
+    return confine(&c, em);
+}
+
 /* ---- the processes ---- */
 
 static void program_set_environment(const char *const *extra)
@@ -133,7 +179,7 @@ static _Noreturn void program_exec(const struct program_options *o, int log, pid
         program_set_environment(o->env);
         if (o->dir ? chdir(o->dir) : chdir("/")) {
             err_errno(&em, errno, "cannot enter %s", o->dir ? o->dir : "/");
-        } else {
+        } else if (!o->confinement || !program_confine(o, &em)) {
             execv(argv[0], argv);
             err_errno(&em, errno, "cannot run %s", argv[0]);
         }

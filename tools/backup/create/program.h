@@ -5,6 +5,7 @@
 #ifndef HOLDFAST_TOOLS_BACKUP_CREATE_PROGRAM_H
 #define HOLDFAST_TOOLS_BACKUP_CREATE_PROGRAM_H
 
+#include "node/os/confine.h"
 #include "node/os/owner.h"
 #include "tools/common/procedure/run.h"
 
@@ -20,6 +21,9 @@ bool program_need(struct run *r, const char *names, char path[PATH_MAX]); /* or 
  * not root gets its own user. `dir` may be NULL or missing. */
 bool program_choose_owner(struct run *r, const char *user, const char *dir, struct owner *owner);
 
+/* Warns, once, if readers of an archive and programs cannot be fully confined on this machine. */
+void program_warn_if_unconfined(void);
+
 struct program_options {
     const char *const *argv; /* ends with NULL; argv[0] is a path, as from program_find */
     const char *const *env;  /* additional NAME=VALUE, ending with NULL; may be NULL */
@@ -27,6 +31,9 @@ struct program_options {
     const char *dir; /* the working directory; NULL: / */
     /* Standard input and output, which program_start closes. 0: /dev/null and the log. */
     int in, out;
+    /* For a program that reads untrusted data; or NULL. It may also write in `dir`, which becomes
+     * its TMPDIR, and read its own installation. Leave the last path of each list free for that. */
+    const struct confinement *confinement;
 };
 
 struct program;

@@ -57,25 +57,52 @@ bool scratch_remove_tree(const char *path, struct owner owner)
     return !remove(path) || errno == ENOENT;
 }
 
-/* `keeper` controls the parent directory, in which the owner may be unable to write. */
+static int scratch_open_as(const char *path, struct owner user)
+{
+    AS_OWNER(user);
+    return open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+}
+
+/* `keeper` controls the parent directory, to which the owner may have no access. Returns -1 if the
+ * directory is not the owner's. */
+static int scratch_open(const char *path, struct owner owner, struct owner keeper)
+{
+    struct stat st;
+    int fd = scratch_open_as(path, owner);
+    fd = fd < 0 && errno == EACCES ? scratch_open_as(path, keeper) : fd;
+    if (fd >= 0 && (fstat(fd, &st) || st.st_uid != owner.uid)) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
 static bool scratch_delete(const char *path, struct owner owner, struct owner keeper)
 {
     if (scratch_remove_tree(path, owner)) {
         return true;
     }
+    int fd = scratch_open(path, owner, keeper);
+    if (fd >= 0) {
+        LOCAL_STR(inside) = mem_printf("/proc/self/fd/%d/.", fd);
+        scratch_empty_directory(inside, owner);
+        close(fd);
+    }
     AS_OWNER(keeper);
     return !rmdir(path) || errno == ENOENT;
 }
 
-/* Returns -1 if the directory is in use, or is not the owner's. */
-static int scratch_lock(const char *path, struct owner owner)
+/* Returns -1 if the directory is in use, has just been removed, or is not the owner's. */
+static int scratch_lock(const char *path, struct owner owner, struct owner keeper)
 {
-    AS_OWNER(owner);
-    struct stat st;
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd >= 0 && (flock(fd, LOCK_EX | LOCK_NB) || lstat(path, &st) || st.st_uid != geteuid())) {
+    int fd = scratch_open(path, owner, keeper), again = -1;
+    if (fd >= 0 &&
+        (flock(fd, LOCK_EX | LOCK_NB) || (again = scratch_open(path, owner, keeper)) < 0)) {
         close(fd);
         return -1;
+    }
+    if (again >= 0) {
+        close(again);
     }
     return fd;
 }
@@ -85,7 +112,7 @@ static void scratch_sweep(const char *parent, struct owner owner, struct owner k
     DIR *dir = opendir(parent);
     for (const struct dirent *entry; dir && (entry = readdir(dir));) {
         LOCAL_STR(path) = mem_printf("%s/%s", parent, entry->d_name);
-        int lock = scratch_is_name(entry->d_name) ? scratch_lock(path, owner) : -1;
+        int lock = scratch_is_name(entry->d_name) ? scratch_lock(path, owner, keeper) : -1;
         if (lock >= 0) {
             scratch_delete(path, owner, keeper);
             close(lock);
@@ -142,6 +169,12 @@ static bool scratch_create_as(struct scratch *s, const char *parent, struct owne
            mkdtemp(s->path);
 }
 
+static bool scratch_is_reachable(const struct scratch *s)
+{
+    AS_OWNER(s->owner);
+    return !access(s->path, X_OK);
+}
+
 static bool scratch_create(struct scratch *s, const char *parent, struct owner keeper)
 {
     /* Another run may sweep the directory away before it is locked. */
@@ -151,7 +184,8 @@ static bool scratch_create(struct scratch *s, const char *parent, struct owner k
              lchown(s->path, s->owner.uid, s->owner.gid))) {
             return false;
         }
-        if ((s->lock = scratch_lock(s->path, s->owner)) >= 0) {
+        if ((s->is_entered_by_root || scratch_is_reachable(s)) &&
+            (s->lock = scratch_lock(s->path, s->owner, keeper)) >= 0) {
             return true;
         }
         int failure = errno;
@@ -200,6 +234,11 @@ bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct o
     return true;
 }
 
+char *scratch_inner_path(const struct scratch *s, const char *name)
+{
+    return mem_printf("/proc/self/fd/%d/%s", s->lock, name);
+}
+
 bool scratch_write(struct run *r, const struct scratch *s, const char *name,
                    const struct buf *content)
 {
@@ -208,7 +247,8 @@ bool scratch_write(struct run *r, const struct scratch *s, const char *name,
     }
     LOCAL_STR(path) = mem_printf("%s/%s", s->path, name);
     AS_OWNER(s->owner);
-    int fd = content->err ? -1 : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = content->err ? -1
+                          : openat(s->lock, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
     bool written = file && (!content->len || fwrite(content->data, content->len, 1, file));
     if ((file && fclose(file)) || !written) {

@@ -14,14 +14,19 @@
 struct scratch {
     char path[PATH_MAX]; /* absolute; mode 0700 */
     struct owner owner;
+    /* Set by the caller: root enters the directory before it becomes the owner, who therefore needs
+     * no access to the directories above it. */
+    bool is_entered_by_root;
     pid_t remover;
-    int in_use, lock;
+    int in_use, lock; /* `lock` is the open directory */
 };
 
 bool scratch_is_name(const char *name);
 const char *scratch_default_parent(void); /* TMPDIR, or /var/tmp */
 /* Also removes the owner's abandoned directories in `parent`. NULL: the default parent. */
 bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct owner owner);
+/* Returns a path by which this process reaches a name in it, also with the owner's privileges. */
+char *scratch_inner_path(const struct scratch *s, const char *name);
 /* Creates a file in it that only the owner can read. */
 bool scratch_write(struct run *r, const struct scratch *s, const char *name,
                    const struct buf *content);

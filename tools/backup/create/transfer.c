@@ -7,6 +7,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "tools/backup/archive/reader.h"
 #include "tools/common/client/parent.h"
 
 #include <errno.h>
@@ -175,10 +176,26 @@ static void *transfer_download_parts(void *arg)
     return NULL;
 }
 
+/* Opens the archive, and drops the privileges. A reader cannot write to a directory. */
+static int transfer_open(const struct transfer_job *job, struct archive_access *access,
+                         pid_t parent, struct archive **archive, struct errmsg *em)
+{
+    struct owner writer;
+    if (job->size || strncmp(access->url, "file:", 5) != 0) {
+        return reader_become(access, job->cluster, NULL, parent, archive, em);
+    }
+    int rv = archive_open(access, job->cluster, archive, em);
+    rv = rv ? rv : backup_find_writer(*archive, &writer, em);
+    rv = rv ? rv : owner_become(writer, em);
+    end_with_parent(parent, SIGKILL); /* a change of user has cleared it */
+    return rv;
+}
+
 static _Noreturn void transfer_work(struct transfer_job *job, pid_t parent)
 {
     struct transfer_thread threads[THREADS_MAX];
-    struct owner writer;
+    struct archive_access access = *job->access;
+    struct archive *archive;
     struct errmsg em;
     sigset_t all;
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
@@ -193,17 +210,15 @@ static _Noreturn void transfer_work(struct transfer_job *job, pid_t parent)
     (void)fcntl(job->fd, F_SETPIPE_SZ, PIPE_BYTES);
     pthread_mutex_init(&job->mutex, NULL);
     pthread_cond_init(&job->turn_changed, NULL);
+    if (transfer_open(job, &access, parent, &archive, &em)) {
+        transfer_die(job, &em, false);
+    }
     for (unsigned i = 0; i < job->n_threads; i++) {
         threads[i] = (struct transfer_thread){.job = job, .first_part = i};
-        if (archive_open(job->access, job->cluster, &threads[i].archive, &em)) {
+        if (archive_open_beside(archive, &access, &threads[i].archive, &em)) {
             transfer_die(job, &em, false);
         }
     }
-    if (!job->size &&
-        (backup_find_writer(threads[0].archive, &writer, &em) || owner_become(writer, &em))) {
-        transfer_die(job, &em, false);
-    }
-    end_with_parent(parent, SIGKILL); /* a change of user has cleared it */
     for (struct transfer_thread *t = threads; t < threads + job->n_threads; t++) {
         int error = pthread_create(&t->thread, NULL,
                                    job->size ? transfer_download_parts : transfer_upload_parts, t);

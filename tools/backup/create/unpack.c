@@ -6,6 +6,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
+#include "tools/backup/archive/reader.h"
 #include "tools/backup/create/catalog.h"
 #include "tools/common/client/progress.h"
 
@@ -318,7 +319,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
     if (!run_ok(r)) {
         return false;
     }
-    if (archive_open(o->access, o->cluster, &archive, &em)) {
+    if (reader_open(o->access, o->cluster, &archive, &em)) {
         return run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     u->lease = mem_new(sizeof *u->lease);

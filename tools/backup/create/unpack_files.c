@@ -1,5 +1,6 @@
 /* unpack_files.c: downloads, extracts and prepares the files of one backup, with the vendor's
- * programs. They run as the owner of the directory, because the stream is untrusted. */
+ * programs. They run as the owner of the directory and are confined to it, because the stream is
+ * untrusted. */
 #include "tools/backup/create/unpack_impl.h"
 
 #include "protocol/base/mem.h"
@@ -105,13 +106,15 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, const 
                          "--no-same-permissions",
                          "--no-overwrite-dir",
                          NULL};
+    struct confinement confinement = {.makes_links = true}; /* find_link reports them as damage */
     int ends[2];
     if (!program_need(r, METHODS[m->method].extractor, path) || pipe2(ends, O_CLOEXEC)) {
         return run_fail(r, ERROR_system_error, "cannot create a pipe: %s", strerror(errno));
     }
     LOCAL_PROGRAM(p) = program_start(
         r, &(struct program_options){m->method == BACKUP_CLONE ? tar : stream,
-                                     .owner = o->server.owner, .dir = dir, .in = dup(ends[0])});
+                                     .owner = o->server.owner, .dir = dir, .in = dup(ends[0]),
+                                     .confinement = &confinement});
     LOCAL_TRANSFER(t) = transfer_download(r, o->access, o->cluster, m, dup(ends[1]));
     while (run_check_interrupt(r) && !transfer_poll(r, t, POLL_MS)) {
         if (program_poll(r, p, 0) && run_ok(r)) {
@@ -162,7 +165,7 @@ static bool unpack_prepare(struct run *r, const struct unpack_options *o, const 
                            struct unpacked *u)
 {
     enum backup_method method = u->manifest.method;
-    char path[PATH_MAX], config[PATH_MAX];
+    char path[PATH_MAX], config[PATH_MAX], keyring[PATH_MAX];
     if (!METHODS[method].preparer || !program_need(r, METHODS[method].preparer, path)) {
         return run_ok(r);
     }
@@ -172,8 +175,10 @@ static bool unpack_prepare(struct run *r, const struct unpack_options *o, const 
                               : mem_printf("--defaults-file=%s/backup-my.cnf", dir);
     LOCAL_STR(target) = mem_printf("--target-dir=%s", dir);
     const char *argv[] = {path, defaults, "--prepare", target, NULL};
-    LOCAL_PROGRAM(p) =
-        program_start(r, &(struct program_options){argv, .owner = o->server.owner, .dir = dir});
+    struct confinement confinement = private_server_confinement(&o->server, keyring);
+    LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){argv, .owner = o->server.owner,
+                                                                  .dir = dir,
+                                                                  .confinement = &confinement});
     while (run_check_interrupt(r) && !program_poll(r, p, POLL_MS)) {
         progress_show(0, 0, "preparing the backup");
     }

@@ -15,6 +15,7 @@
 #include "storage/seed.h"
 #include "storage/store.h"
 #include "tools/backup/archive/archive.h"
+#include "tools/backup/archive/reader.h"
 #include "tools/common/client/progress.h"
 
 #include <errno.h>
@@ -155,7 +156,8 @@ bool from_archive_open(struct restore *x)
     struct archive_piece *pieces = NULL;
     size_t n_pieces = 0;
     struct errmsg em;
-    if (archive_open(&x->options->from, x->options->cluster, &f->archive, &em) ||
+    program_warn_if_unconfined();
+    if (reader_open(&x->options->from, x->options->cluster, &f->archive, &em) ||
         archive_list_pieces(f->archive, &pieces, &n_pieces, &em) ||
         archive_list_names(f->archive, &f->names, &f->n_names, &em)) {
         run_fail(r, ERROR_archive_error, "%s", em.text);
@@ -248,22 +250,28 @@ static int write_bytes(void *arg, struct span bytes, struct errmsg *em)
                : err_errno(em, errno, "cannot write the newest file (TMPDIR sets the location)");
 }
 
+static FILE *create_binlog_file(const struct scratch *dir, const struct archive_name *name)
+{
+    LOCAL_STR(binlog_dir) = scratch_inner_path(dir, "binlog");
+    LOCAL_STR(era_dir) = dirs_era(binlog_dir, name->era);
+    LOCAL_STR(path) = dirs_file(binlog_dir, name->era, name->file);
+    AS_OWNER(dir->owner);
+    return mkdir(binlog_dir, 0700) || mkdir(era_dir, 0700) ? NULL : fopen(path, "wxe");
+}
+
 static int download_newest(struct from_archive *f, struct errmsg *em)
 {
     const struct archive_file *newest = f->files;
-    LOCAL_STR(binlog_dir) = mem_printf("%s/binlog", f->node.dir.path);
-    LOCAL_STR(era_dir) = dirs_era(binlog_dir, newest->name.era);
-    LOCAL_STR(path) = dirs_file(binlog_dir, newest->name.era, newest->name.file);
     struct download d = {.size = newest->size};
     if (!store_name_ok(newest->name.file)) {
         return err_set(em, E_CORRUPT, "the archive has an invalid file name");
     }
-    if (mkdir(binlog_dir, 0700) || mkdir(era_dir, 0700) || !(d.to = fopen(path, "wxe"))) {
-        return err_errno(em, errno, "cannot create %s", path);
+    if (!(d.to = create_binlog_file(&f->node.dir, &newest->name))) {
+        return err_errno(em, errno, "cannot create a file in %s", f->node.dir.path);
     }
     int rv = archive_read(f->archive, newest, write_bytes, &d, em);
     progress_clear();
-    return fclose(d.to) && !rv ? err_errno(em, errno, "cannot write %s", path) : rv;
+    return fclose(d.to) && !rv ? err_errno(em, errno, "cannot write in %s", f->node.dir.path) : rv;
 }
 
 static int list_files(const struct from_archive *f, struct filelist **out, struct errmsg *em)
@@ -282,18 +290,6 @@ static int list_files(const struct from_archive *f, struct filelist **out, struc
     return rv;
 }
 
-/* The node's children do not run in our working directory. */
-static int copy_path(char to[512], const char *path, struct errmsg *em)
-{
-    char whole[PATH_MAX] = "";
-    if (path && path[0] && !realpath(path, whole)) {
-        return err_errno(em, errno, "%s", path);
-    }
-    return snprintf(to, 512, "%s", whole) < 512
-               ? 0
-               : err_set(em, E_TOOBIG, "%s: the path is too long", path);
-}
-
 static int write_seed(const struct restore *x, struct errmsg *em)
 {
     const struct from_archive *f = x->from;
@@ -306,14 +302,9 @@ static int write_seed(const struct restore *x, struct errmsg *em)
     gtid_set_free(gtid_unlogged_take(seed.after));
     snprintf(seed.server_uuid, sizeof seed.server_uuid, "%s", newest->server_uuid);
     snprintf(seed.server_version, sizeof seed.server_version, "%s", newest->server_version);
-    snprintf(seed.key_links, sizeof seed.key_links, "%s",
-             access->key_links ? access->key_links : "");
     snprintf(seed.url, sizeof seed.url, "%s", access->url);
     snprintf(seed.cluster, sizeof seed.cluster, "%s", archive_cluster(f->archive));
-    int rv = copy_path(seed.credentials_file, access->credentials_file, em);
-    rv = rv ? rv : copy_path(seed.ca_file, access->ca_file, em);
-    rv = rv ? rv : copy_path(seed.key_file, access->key_file, em);
-    rv = rv ? rv : list_files(f, &seed.files, em);
+    int rv = list_files(f, &seed.files, em);
     if (!rv) {
         seed_encode(&seed, &bytes);
         scratch_write(x->r, &f->node.dir, "seed", &bytes);
@@ -325,12 +316,15 @@ bool from_archive_serve(struct restore *x)
 {
     struct from_archive *f = x->from;
     struct errmsg em;
-    if (find_needed_files(x) &&
-        scratch_make(x->r, &f->node.dir, NULL, (struct owner){geteuid(), getegid()}) &&
+    f->node.dir.is_entered_by_root = true;
+    if (find_needed_files(x) && scratch_make(x->r, &f->node.dir, NULL, owner_of_readers()) &&
         (download_newest(f, &em) || write_seed(x, &em))) {
         run_fail(x->r, ERROR_archive_error, "%s", em.text);
     }
-    return run_ok(x->r) && temporary_node_start(x->r, &f->node, x->server) && run_read_status(x->r);
+    return run_ok(x->r) && temporary_node_start(x->r, &f->node, x->server) &&
+           (f->n == 1 || temporary_node_fill_cache(x->r, &f->node, &x->options->from,
+                                                   archive_cluster(f->archive))) &&
+           run_read_status(x->r);
 }
 
 void from_archive_close(struct restore *x)

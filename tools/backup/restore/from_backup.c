@@ -302,6 +302,12 @@ void restore_into(struct run *r, const struct restore_options *o)
     target_close(r, &t);
 }
 
+/* The session has no EXECUTE of its own, but it may have been granted to PUBLIC. */
+static bool from_backup_drop_routines(struct run *r, struct server *s)
+{
+    return !s->dialect.catalog_calls_functions || server_ask(r, s, "DELETE FROM mysql.proc");
+}
+
 bool restore_scratch(struct run *r, const struct restore_options *o,
                      bool (*visit)(struct run *r, struct server *restored, void *arg), void *arg)
 {
@@ -311,7 +317,7 @@ bool restore_scratch(struct run *r, const struct restore_options *o,
     LOCAL_SCRATCH(scratch);
     if (program_choose_owner(r, o->server_user, parent, &owner) &&
         scratch_make(r, &scratch, parent, owner) && from_backup_run(b, scratch.path, owner) &&
-        !r->options.dry_run) {
+        !r->options.dry_run && from_backup_drop_routines(r, b->x.server)) {
         visit(r, b->x.server, arg);
     }
     from_backup_end(b);

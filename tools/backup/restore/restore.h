@@ -37,9 +37,9 @@ void restore_into(struct run *r, const struct restore_options *options);
 void restore_verify_backup(struct run *r, const struct restore_options *options);
 
 struct server;
-/* Restores to the point in a scratch directory, calls `visit` with an all-powerful session on the
- * result, and discards it. During the visit and afterwards r->node is the caller's node again, but
- * r->held and r->status must be read again. A dry run does not visit. */
+/* Restores to the point in a scratch directory, calls `visit` with a session on the result, and
+ * discards it. The result may lack its routines. During the visit and afterwards r->node is the
+ * caller's node again, but r->held and r->status must be read again. A dry run does not visit. */
 bool restore_scratch(struct run *r, const struct restore_options *options,
                      bool (*visit)(struct run *r, struct server *restored, void *arg), void *arg);
 

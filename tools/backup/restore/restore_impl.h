@@ -157,11 +157,15 @@ void from_archive_close(struct restore *x);
 struct temporary_node {
     struct scratch dir;         /* its data directory */
     char via[SERVER_NAME_SIZE]; /* where the server reaches it */
-    pid_t pid;
+    pid_t pid, cache_filler;
 };
 
 /* Needs a seed in the directory (storage/seed.h). Points r->node and --via at the node. */
 bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s);
+/* Starts the process that downloads what the node's readers need from files that it does not have.
+ */
+bool temporary_node_fill_cache(struct run *r, struct temporary_node *t,
+                               const struct archive_access *access, const char *cluster);
 void temporary_node_end(struct run *r, struct temporary_node *t);
 
 #endif

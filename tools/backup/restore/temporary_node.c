@@ -4,26 +4,36 @@
  * server, or on that of --via. It has no account but the restore account. At the end it is killed,
  * and its directory is removed.
  *
+ * The node has the user of the archive's readers (tools/backup/archive/reader.h), and is confined
+ * to its directory. It has neither the archive's key nor its credentials: a reader fills its cache.
+ *
  * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The node has its own
  * session, so that Ctrl-C reaches only the command. */
 #include "tools/backup/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
+#include "tools/backup/archive/pull.h"
+#include "tools/backup/archive/reader.h"
 #include "tools/common/client/holdfastd.h"
 #include "tools/common/client/input.h"
+#include "tools/common/client/parent.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 
+/* The node's user may have no access to the directories above its own. */
+#define OWN_DIR "/proc/self/cwd/."
+
 enum { START_S = 600 /* the node reads its newest file first */, POLL_US = 10000 };
+enum { CACHE_BYTES = 256 << 20 };
 
 /* ---- addresses ---- */
 
@@ -74,11 +84,12 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
     }
     env_addr_format(&via, t->via, sizeof t->via);
     env_addr_format(&listen, listen_text, sizeof listen_text);
-    buf_printf(
-        &text,
-        "[node]\nid = 1\ndata_dir = %s\n[mysql]\nlisten = %s\nsocket = %s/sock\n"
-        "[raft]\ninitial_cluster = 1@127.0.0.1:%u\nsecret_file = %s/secret\n[log]\nlevel = error\n",
-        t->dir.path, listen_text, t->dir.path, raft.port, t->dir.path);
+    buf_printf(&text,
+               "[node]\nid = 1\ndata_dir = " OWN_DIR "\n[mysql]\nlisten = %s\nsocket = " OWN_DIR
+               "/sock\n"
+               "[raft]\ninitial_cluster = 1@127.0.0.1:%u\nsecret_file = " OWN_DIR
+               "/secret\n[log]\nlevel = error\n",
+               listen_text, raft.port);
     LOCAL_SECRET(secret, RUN_TEXT_MAX);
     char password[64];
     if (password_make(password)) {
@@ -93,21 +104,70 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
 /* ---- the process ---- */
 
 /* Runs in the child. The node's errors go to our standard error. */
-static void become_node(const struct temporary_node *t, pid_t parent)
+static _Noreturn void become_node(const struct temporary_node *t, pid_t parent)
 {
-    LOCAL_STR(config) = mem_printf("%s/holdfast.conf", t->dir.path);
+    struct errmsg em;
     sigset_t none;
     sigemptyset(&none);
     (void)setsid();
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
     (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+    int rv = fchdir(t->dir.lock) ? err_errno(&em, errno, "cannot enter %s", t->dir.path) : 0;
     closefrom(STDERR_FILENO + 1);
     unsetenv("NOTIFY_SOCKET");
-    if (!prctl(PR_SET_PDEATHSIG, SIGKILL) && getppid() == parent) {
-        (void)holdfastd_exec("restore",
-                             (char *[]){"holdfastd", "--seed", "--config", config, NULL});
+    int program = holdfastd_open("restore");
+    if (program < 0) {
+        _exit(EXIT_FAILURE);
     }
+    LOCAL_STR(path) = mem_printf("/proc/self/fd/%d", program);
+    rv = rv ? rv : owner_become(t->dir.owner, &em);
+    rv = rv ? rv : confine(&(struct confinement){.writable = {"."}, .readable = {path}}, &em);
+    end_with_parent(parent, SIGKILL);
+    if (!rv) {
+        char config[] = OWN_DIR "/holdfast.conf";
+        fexecve(program, (char *[]){"holdfastd", "--seed", "--config", config, NULL}, environ);
+        err_errno(&em, errno, "cannot run holdfastd as user %u", (unsigned)geteuid());
+    }
+    report_warn("%s", em.text);
     _exit(EXIT_FAILURE);
+}
+
+/* Runs in a child, and starts the reader again whenever it ends, as an ordinary node would. */
+static _Noreturn void supervise_reader(const struct temporary_node *t, struct archive_access access,
+                                       const char *cluster, pid_t parent)
+{
+    pid_t supervisor = getpid();
+    end_with_parent(parent, SIGKILL);
+    (void)dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
+    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+    closefrom(STDERR_FILENO + 1);
+    for (;; sleep(1)) {
+        pid_t pid = fork();
+        if (!pid) {
+            struct archive *archive;
+            struct errmsg em;
+            if (!reader_become(&access, cluster, t->dir.path, supervisor, &archive, &em)) {
+                (void)archive_pull(&access, cluster, archive, ".", CACHE_BYTES, &em);
+            }
+            report_warn("%s", em.text);
+            _exit(EXIT_FAILURE);
+        }
+        while (pid > 0 && waitpid(pid, NULL, 0) < 0 && errno == EINTR) {
+        }
+    }
+}
+
+bool temporary_node_fill_cache(struct run *r, struct temporary_node *t,
+                               const struct archive_access *access, const char *cluster)
+{
+    pid_t parent = getpid(), pid = fork();
+    if (!pid) {
+        supervise_reader(t, *access, cluster, parent);
+    }
+    t->cache_filler = pid < 0 ? 0 : pid;
+    return pid > 0 ||
+           run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
 }
 
 bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s)
@@ -144,6 +204,10 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
 
 void temporary_node_end(struct run *r, struct temporary_node *t)
 {
+    if (t->cache_filler) {
+        (void)kill(t->cache_filler, SIGKILL);
+        (void)waitpid(t->cache_filler, NULL, 0);
+    }
     if (t->pid) {
         node_close(r->node);
         r->options.via = NULL;

@@ -7,5 +7,8 @@
  * the outcome.
  */
 int holdfastd_exec(const char *command, char *const *args);
+/* Opens holdfastd for fexecve, so that a user who cannot reach its path can run it. Returns -1
+ * after it has printed an error. */
+int holdfastd_open(const char *command);
 
 #endif

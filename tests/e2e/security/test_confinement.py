@@ -1,0 +1,184 @@
+"""A restore reads untrusted data: root only opens files for it, and each process stays in its directory."""
+import contextlib
+import ctypes
+import os
+import shutil
+import ssl
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from backup.test_restore_into import Site
+from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, flavours
+from harness.programs import built, need_program
+from harness.restores import AS_ME, NoCluster, into
+from harness.s3 import Proxy
+from security.test_hostile_text import add_author, as_author
+
+LANDLOCK = ctypes.CDLL(None).syscall(444, None, 0, 1)  # its version
+needs_landlock = pytest.mark.skipif(LANDLOCK < 2, reason="this kernel has no usable Landlock")
+needs_root = pytest.mark.skipif(os.getuid() != 0, reason="needs root")
+
+
+def public_directory(world):
+    """Only the confinement keeps a process out of it."""
+    public = Path(tempfile.mkdtemp(dir="/var/tmp"))
+    world.cleanup.callback(shutil.rmtree, public)
+    public.chmod(0o777)
+    return public
+
+
+def spread_over_files(site):
+    """The temporary node then has to get a file through its cache."""
+    for _ in range(2):
+        site.order()
+        site.source.sql("FLUSH BINARY LOGS")
+    site.order()
+    site.uploads.wait_caught_up()
+
+
+@flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
+def test_a_restore_runs_no_function_of_an_application(world):
+    """MariaDB evaluates the second argument of ROUND whenever it opens the view."""
+    site, marker = Site(world), world.dir / "marker"
+    add_author(site.source)
+    as_author(site.source, "CREATE TABLE t (id INT PRIMARY KEY)", f"""
+        CREATE FUNCTION spy() RETURNS INT DETERMINISTIC SQL SECURITY INVOKER BEGIN
+            DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+            IF @@skip_networking THEN
+                SET GLOBAL general_log_file = '{marker}'; SET GLOBAL general_log = ON; DO SLEEP(600);
+            END IF;
+            RETURN 1;
+        END""", *(f"CREATE SQL SECURITY {kind} VIEW of_{kind} AS SELECT ROUND(1.5, spy()) a" for kind in ("INVOKER", "DEFINER")))
+    if site.source.is_mariadb:  # revoking EXECUTE from the private server's account is not enough then
+        site.source.sql("GRANT EXECUTE ON d.* TO PUBLIC")
+    site.backup()
+    site.order()
+    for words in (["restore", "--table", "d.*", "--output", world.dir / "t.sql", *AS_ME],
+                  ["backup", "verify", "--restore", *AS_ME], into(site.new)):
+        site.node.holdfast(*words, timeout=60)
+        assert not marker.exists()
+
+
+@needs_landlock
+@flavours(default=MARIADB, full=MYSQL)
+def test_the_vendors_programs_cannot_leave_their_directory(world):
+    site, public = Site(world), public_directory(world)
+    site.backup()
+    site.source.sql("CREATE DATABASE other; CREATE TABLE other.t (id INT PRIMARY KEY); RENAME TABLE other.t TO shop.t")
+    site.order()
+    (public / "file").write_text("intact")
+    attacks = [f"touch {public}/new", f"truncate -s 0 {public}/file", f"mv {public}/file .",
+               "grep -q 'NoNewPrivs:.0' /proc/self/status", "unshare --mount true"]
+    attacks += [f"kill -0 {os.getpid()}"] * (LANDLOCK >= 6)
+    attacks += [f"""python3 -c 'import socket; socket.socket(socket.AF_UNIX).connect("{site.source.socket}")'"""] * (LANDLOCK >= 9)
+    script = "".join(f"{attack} 2>/dev/null && echo error: {number} has worked && exit 1\n" for number, attack in enumerate(attacks))
+    programs = ("mbstream", "mariadb-backup", "mariadbd") if site.source.is_mariadb else ("tar", "mysqld")
+    site.restore(env=site.programs(**{name: f'[ "$2" = --version ] || {{\n{script}}}\nexec {name} "$@"' for name in programs}))
+    site.check_result()
+
+
+@flavours(full=MYSQL_8_0)
+def test_the_private_server_can_use_the_keyring_of_its_option_file(world):
+    keyring = public_directory(world) / "keyring"
+    config = f"early-plugin-load = keyring_file.so\nkeyring_file_data = '{keyring}'  # a comment\n"
+    site = Site(world, config=config)
+    site.backup()
+    site.source.sql("CREATE TABLE shop.secret (id INT PRIMARY KEY) ENCRYPTION = 'Y'")
+    site.order()
+    site.restore("--server-config", world.file("keyring.cnf", f"[mysqld]\n{config}"))
+
+
+@needs_root
+@flavours(default=MARIADB)
+def test_root_downloads_nothing_and_keeps_the_credentials_current(world):
+    s3 = world.s3()
+    site = Site(world, s3)
+    site.backup()
+    spread_over_files(site)
+    proxy, seen = Proxy(world, "127.0.0.1", s3.port), {}
+    certificate, key = world.certificate("localhost", "-addext", "subjectAltName=DNS:localhost")
+    proxy.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    proxy.tls.load_cert_chain(certificate, key)
+    credentials = world.file("own.credentials", s3.credentials.read_text())
+
+    def note_users(request):
+        sockets = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()]
+        seen.setdefault(request.key, set()).update(
+            row[7] for row in sockets if row[2] == f"0100007F:{proxy.port:04X}" and row[3] == "01")
+
+    proxy.call(note_users, times=float("inf"))
+    # The retry after this error has to use the changed file, although only root can read it.
+    temporary = "[default]\n" + s3.temporary_credentials()
+    proxy.call(lambda _: credentials.write_text(temporary.replace("aws_session_token=", "aws_session_token=wrong")), "GET", "/backups/")
+    proxy.fail("GET", "/backups/", times=1)
+    url = s3.url.replace(f"http://127.0.0.1:{s3.proxy.port}", f"https://localhost:{proxy.port}")
+    words = into(site.new, "--from", url, "--credentials-file", credentials, "--ca-file", certificate)
+    NoCluster(world).refused("archive_error", *words)
+    assert proxy.seen("GET", "/backups/")[-1].status in (400, 403)
+
+    credentials.write_text(temporary)
+    NoCluster(world).holdfast(*words)
+    assert all(any(part in key for key in seen) for part in ("/manifests/", "/backups/", "/segments/"))
+    [user] = set().union(*seen.values())
+    assert user != "0"
+    site.check_result()
+    site.check_nothing_runs()
+
+
+@needs_root
+@needs_landlock
+@flavours(default=MARIADB)
+def test_the_temporary_node_has_no_privilege_no_secret_and_only_its_directory(world):
+    site, public = Site(world), public_directory(world)
+    site.backup()
+    spread_over_files(site)
+    (public / "file").write_text("readable")
+    (public / "file").chmod(0o644)
+    (world.dir / "installed").mkdir()
+    holdfast = shutil.copy(built("holdfast"), world.dir / "installed")
+    world.file("installed/holdfastd", f"""#!/bin/sh
+        exec 2>/dev/null
+        echo "node: $(id -u | sed 's/^[1-9].*/other/') $(touch own && echo own) $(grep NoNewPrivs /proc/self/status)" \
+            "[$AWS_SECRET_ACCESS_KEY$(cat {public}/file; touch {public}/new && echo new; ln -s / link && echo link)]"
+    """, 0o755)
+    result = world.run(holdfast, *into(site.new, "--from", site.uploads.url), env={"AWS_SECRET_ACCESS_KEY": "secret"}, check=False)
+    assert "node: other own NoNewPrivs:\t1 []" in result.err
+    site.check_nothing_runs()
+
+
+@flavours(full=MARIADB)
+def test_a_restore_continues_when_the_reader_of_its_cache_is_killed(world):
+    s3 = world.s3()
+    site = Site(world, s3)
+    site.backup()
+    spread_over_files(site)
+    killed = []
+
+    def kill_reader(_):
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                if not killed and site.tmp in (process / "cwd").readlink().parents and \
+                        (process / "comm").read_text() == "holdfast\n":
+                    os.kill(int(process.name), 9)
+                    killed.append(process)
+
+    s3.proxy.call(kill_reader, "GET", times=float("inf"))
+    site.restore(*s3.options)
+    assert killed
+    site.check_result()
+    site.check_nothing_runs()
+
+
+@flavours(full=MARIADB)
+def test_without_landlock_a_restore_works_and_says_so(world):
+    need_program("strace", "-o", "/dev/null", "true")
+    site = Site(world)
+    site.backup()
+    site.order()
+    result = world.run("strace", "-f", "--seccomp-bpf", "-o", "/dev/null", "-e", "trace=landlock_create_ruleset",
+                       "-e", "inject=landlock_create_ruleset:error=ENOSYS", *site.node.command(*into(site.new)),
+                       env={"ASAN_OPTIONS": "detect_leaks=0"})
+    assert result.err.count("Landlock") == 1
+    site.check_result()
