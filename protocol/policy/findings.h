@@ -50,6 +50,7 @@
     F(old_errant, "it has errant transactions ($1): holdfast check $H lists them. Only if they are the load of a dump, give --allow-errant") \
     F(errant_unread, "what they change is unknown: $1") \
     F(harmless_errant, "it has errant transactions that change no data ($1)") \
+    F(unusual_errant, "it has errant transactions that change no data ($1). They are not filled in automatically, because they would permanently enlarge the source's GTID set or are not its own. Find out where they came from before you fill them in") \
     F(relaxed, "its innodb_flush_log_at_trx_commit is not 1, so after a crash it is not a candidate") \
     F(relaxed_restart, "it was restarted, and its innodb_flush_log_at_trx_commit was not 1, so it may be missing rows (holdfast replica rejoin $H compares it)") \
     F(relaxed_unwatched, "the cluster has not watched it, and its innodb_flush_log_at_trx_commit is not 1, so it may be missing rows if it has crashed") \

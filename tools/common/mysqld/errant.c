@@ -17,6 +17,7 @@
 #include "protocol/binlog/harmless.h"
 #include "protocol/binlog/probe.h"
 #include "protocol/binlog/txn.h"
+#include "tools/common/procedure/known_servers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -24,8 +25,9 @@
 #include <unistd.h>
 
 enum {
-    SILENT_S = 10,      /* a server that sends nothing for this long is taken to hang */
-    SET_MAX = 64 << 20, /* max bytes of a GTID set, or of the statements that fill it in */
+    SILENT_S = 10,       /* a server that sends nothing for this long is taken to hang */
+    SET_MAX = 64 << 20,  /* max bytes of a GTID set, or of the statements that fill it in */
+    FILL_AT_ONCE = 1000, /* transactions, so that the checks of other servers are not held up */
     /* our server_id in the dump; a part of the process id is added */
     SERVER_ID = 4000000000u >> 1
 };
@@ -336,6 +338,33 @@ enum errant_kind errant_classify(struct run *r, struct server *s, const struct g
 }
 
 /* ---- filling in ---- */
+
+/* A server can invent GTIDs, and nothing removes one from the source's set. Ordinary maintenance
+ * only continues one interval of the server's own UUID. That UUID is a claim too, so the bound is
+ * on the cluster's set: it then holds across rounds, restarts, leaders and servers. */
+struct gtid_set *errant_next_to_fill(const struct run *r, const struct server *s,
+                                     const struct gtid_set *own)
+{
+    LOCAL_GTIDS(local) = server_own_gtids(s); /* without tags */
+    LOCAL_GTIDS(next) = gtid_set_copy(own);
+    struct gtid first;
+    gtid_set_cut(next, 1);
+    if (!gtid_set_subset(own, local) || known_server_with_same_uuid(r, s) ||
+        !gtid_set_pick(next, &first)) {
+        return NULL;
+    }
+    uint64_t n = gtid_set_count(next);
+    first.gno -= n - 1;
+    gtid_set_clear(next);
+    (void)gtid_set_add_range(next, &first, n < FILL_AT_ONCE ? n : FILL_AT_ONCE);
+
+    (void)gtid_set_intersect(local, r->held);
+    size_t before = gtid_set_intervals(local);
+    size_t allowed = before ? before : gtid_set_intervals(r->held) < FILL_INTERVALS_MAX;
+    return !gtid_set_union(local, next) && gtid_set_intervals(local) <= allowed
+               ? gtid_set_copy(next)
+               : NULL;
+}
 
 void errant_put_fill(const struct gtid_set *gtids, struct buf *sql)
 {

@@ -22,7 +22,11 @@ enum errant_kind errant_classify(struct run *r, struct server *s, const struct g
 /* Commits an empty transaction for each GTID on a MySQL source, over a connection of its own. Then
  * they are not errant any more. Does nothing on MariaDB, whose replicas need no such GTIDs. */
 bool errant_fill(struct run *r, struct server *source, const struct gtid_set *gtids);
-/* Appends the statements of that step, each with a newline. */
+/* MySQL: returns the part of the harmless transactions `own` that the cluster may fill in next,
+ * without an operator. NULL: none. Needs run_read_cluster. */
+struct gtid_set *errant_next_to_fill(const struct run *r, const struct server *s,
+                                     const struct gtid_set *own);
+/* Appends the statements of errant_fill, each with a newline. */
 void errant_put_fill(const struct gtid_set *gtids, struct buf *sql);
 
 /* Returns the GTIDs that the server has generated itself. Needs server_look. */

@@ -72,19 +72,22 @@ static void check_settle_harmless(struct run *r, struct server *s, struct check_
     LOCAL_SERVER(source);
     struct attempt attempt = run_attempt(r);
     LOCAL_GTIDS(own) = inspect_errant(r, s);
+    LOCAL_GTIDS(next) = NULL;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     if (s->dialect.has_gtid_domains) { /* its replicas never ask for them */
         gtid_set_print(own, &text);
         if (strcmp(buf_cstr(&text), known_server_find(r, s->server_id).accepted) != 0) {
             known_server_alter_text(r, s->server_id, "SET accepted =", buf_cstr(&text));
         }
-    } else if (!r->options.unattended || run_mode(r) != MODE_MANAGED) {
+    } else if (!r->options.unattended || run_mode(r) != MODE_MANAGED ||
+               !(next = errant_next_to_fill(r, s, own))) {
         return;
     } else if (server_open(r, &source, run_status(r, STATUS_source)) &&
                server_is_source(r, &source)) {
-        errant_fill(r, &source, own);
+        errant_fill(r, &source, next);
     }
-    if (!run_recover(r, attempt, "cannot settle the harmless transactions")) {
+    if (!run_recover(r, attempt, "cannot settle the harmless transactions") &&
+        (!next || gtid_set_equal(next, own))) {
         check_report_drop(report, CHECK_harmless_errant);
     }
 }

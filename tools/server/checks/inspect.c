@@ -296,8 +296,10 @@ static void ask_errant(struct question *q)
                                 ? ERRANT_CHANGES_DATA
                                 : errant_classify(r, s, own, accepted, &why);
     if (kind == ERRANT_HARMLESS) {
+        LOCAL_GTIDS(next) = s->dialect.has_gtid_sets ? errant_next_to_fill(r, s, own) : NULL;
+        code = next || !s->dialect.has_gtid_sets ? FOUND_harmless_errant : FOUND_unusual_errant;
         check_report_add(&q->in->found, CHECK_harmless_errant,
-                         finding_of(FOUND_harmless_errant, buf_cstr(&named), ""));
+                         finding_of(code, buf_cstr(&named), ""));
     } else {
         found(q, code, buf_cstr(&named));
         if (kind == ERRANT_UNKNOWN) {
