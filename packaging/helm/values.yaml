@@ -34,6 +34,13 @@ external:
   sourceRanges: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16] # the clients that a load balancer admits
   annotations: {}
 
+# Closes the members' port to all but the nodes. Each list has the peers of a NetworkPolicy, such as
+# {ipBlock: {cidr: 10.1.0.0/16}}; an empty one admits everybody.
+networkPolicy:
+  enabled: true
+  clients: [] # port 3307: include every database host, for its replication, its gate and its backups
+  monitoring: [] # port 8307: the status page, the metrics, and the health checks of proxies
+
 placement:
   onePerHost: true
   # DoNotSchedule enforces an even spread, and requires a zone label on the hosts.

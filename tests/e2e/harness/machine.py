@@ -134,8 +134,8 @@ class Machine:
                        env={"DPKG_DEB_COMPRESSOR_TYPE": "none"}, quiet=True)
         shutil.rmtree(tree)
         if b"__asan_init" in built("holdfastd").read_bytes():  # the sanitizers need more than the units allow
-            for unit in SOURCES.glob("packaging/system/*.service"):
-                self.write(f"/etc/systemd/system/{unit.name}.d/sanitizers.conf",
+            for unit in ("holdfast", "holdfast@", "holdfast-"):  # the last is a prefix, also of generated units
+                self.write(f"/etc/systemd/system/{unit}.service.d/sanitizers.conf",
                            "[Service]\nSystemCallFilter=\nMemoryDenyWriteExecute=no\n")
 
     def install_holdfast(self):

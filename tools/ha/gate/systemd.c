@@ -30,6 +30,28 @@ enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
 #define SERVICE ".service"
 #define HEADING "# Written by holdfast gate install. To remove it: holdfast gate uninstall\n"
 
+/* The server's files and socket may be anywhere, also in /home or /tmp. The guard reads /sys and
+ * /proc/sys, and the server's entry in /proc. A denied system call fails instead of killing the
+ * process. holdfast-backup.service has the same lines. */
+static const char RESTRICTIONS[] =
+    "LockPersonality=yes\nNoNewPrivileges=yes\nPrivateDevices=yes\nProtectClock=yes\n"
+    "ProtectControlGroups=yes\nProtectKernelLogs=yes\nProtectKernelModules=yes\n"
+    "ProtectKernelTunables=yes\nProtectSystem=full\n"
+    "RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK\nRestrictNamespaces=yes\n"
+    "RestrictRealtime=yes\nSystemCallArchitectures=native\nSystemCallErrorNumber=EPERM\n"
+    "SystemCallFilter=@system-service pidfd_open pidfd_send_signal\n";
+
+static const char GUARD_RESTRICTIONS[] =
+    "CapabilityBoundingSet=\nMemoryDenyWriteExecute=yes\nRestrictSUIDSGID=yes\n";
+
+/* Root opens files of other users, and starts and ends processes as these users. MySQL's packages
+ * give mysqld CAP_SYS_NICE, and MariaDB's may give it CAP_IPC_LOCK. The kernel refuses to start
+ * such a program if the capability is not in this set. */
+static const char REBUILD_RESTRICTIONS[] =
+    "CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID\n"
+    "CapabilityBoundingSet=CAP_IPC_LOCK CAP_SYS_NICE\n"
+    "SystemCallFilter=landlock_create_ruleset landlock_add_rule landlock_restrict_self\n";
+
 #define FIELD(key, member) \
     { \
         key "=", offsetof(struct installation, member), sizeof(((struct installation *)0)->member) \
@@ -329,6 +351,15 @@ static void systemd_put_command(struct run *r, const struct installation *in, co
                in->server_config[0] ? " --server-config " : "", in->server_config);
 }
 
+static void systemd_put_restrictions(const struct installation *in, const char *own,
+                                     struct buf *text)
+{
+    buf_printf(text, "%s%s", RESTRICTIONS, own);
+    if (!strncmp(in->data_dir, "/usr/", strlen("/usr/"))) { /* as in /usr/local/mysql/data */
+        buf_printf(text, "ReadWritePaths=-%s\n", in->data_dir);
+    }
+}
+
 /* Returns the path of a unit for the rebuild. */
 static char *systemd_rebuild_path(const struct installation *in, const char *type)
 {
@@ -358,6 +389,7 @@ static void systemd_add_rebuild_units(struct run *r, struct installation in)
     buf_printf(&text, "EnvironmentFile=-%s\n", environment);
     in.credentials[0] = 0; /* root must not obey a file of the server's user */
     systemd_put_command(r, &in, "ExecStart=", "rebuild", &text);
+    systemd_put_restrictions(&in, REBUILD_RESTRICTIONS, &text);
     systemd_write(r, service, &text);
 }
 
@@ -387,10 +419,10 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     buf_printf(&text,
                HEADING "[Unit]\nDescription=Holdfast's guard of %s\nDocumentation=man:holdfast(1)\n"
                        "PartOf=%s\nStartLimitIntervalSec=0\n\n"
-                       "[Service]\nUser=%u\nGroup=%u\nRestart=always\nRestartSec=1\n"
-                       "NoNewPrivileges=yes\nProtectSystem=full\n",
+                       "[Service]\nUser=%u\nGroup=%u\nRestart=always\nRestartSec=1\n",
                in->unit, in->unit, (unsigned)s->user.uid, (unsigned)s->user.gid);
     systemd_put_command(r, in, "ExecStart=", "guard", &text);
+    systemd_put_restrictions(in, GUARD_RESTRICTIONS, &text);
     systemd_write(r, guard_path, &text);
 
     LOCAL_STR(watcher) = systemd_rebuild_path(in, "path");

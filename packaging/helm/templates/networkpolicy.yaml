@@ -1,0 +1,26 @@
+{{- /* Only incoming connections are restricted: the servers, the archive and the hooks' targets may be anywhere. */}}
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $.Release.Name }}
+  labels: {{- include "holdfast.labels" $ | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "holdfast.labels" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    # The nodes reach each other at all ports. Nobody else reaches the members' port.
+    - from:
+        - podSelector:
+            matchLabels: {{- include "holdfast.labels" . | nindent 14 }}
+      ports: [{port: 3307}, {port: 4307}, {port: 8307}]
+    - ports: [{port: 3307}]
+      {{- with .Values.networkPolicy.clients }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    - ports: [{port: 8307}]
+      {{- with .Values.networkPolicy.monitoring }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}
