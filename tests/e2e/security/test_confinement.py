@@ -109,22 +109,19 @@ def test_root_downloads_nothing_and_keeps_the_credentials_current(world):
             row[7] for row in sockets if row[2] == f"0100007F:{proxy.port:04X}" and row[3] == "01")
 
     proxy.call(note_users, times=float("inf"))
-    # The retry after this error has to use the changed file, although only root can read it.
-    temporary = "[default]\n" + s3.temporary_credentials()
-    proxy.call(lambda _: credentials.write_text(temporary.replace("aws_session_token=", "aws_session_token=wrong")), "GET", "/backups/")
-    proxy.fail("GET", "/backups/", times=1)
     url = s3.url.replace(f"http://127.0.0.1:{s3.proxy.port}", f"https://localhost:{proxy.port}")
-    words = into(site.new, "--from", url, "--credentials-file", credentials, "--ca-file", certificate)
-    NoCluster(world).refused("archive_error", *words)
-    assert proxy.seen("GET", "/backups/")[-1].status in (400, 403)
-
-    credentials.write_text(temporary)
-    NoCluster(world).holdfast(*words)
+    words = ["--from", url, "--credentials-file", credentials, "--ca-file", certificate]
+    NoCluster(world).holdfast(*into(site.new, *words))
     assert all(any(part in key for key in seen) for part in ("/manifests/", "/backups/", "/segments/"))
-    [user] = set().union(*seen.values())
-    assert user != "0"
+    assert all(users and "0" not in users for users in seen.values())
     site.check_result()
     site.check_nothing_runs()
+
+    # The retry after this error has to use the changed file, although only root can read it.
+    proxy.call(lambda _: credentials.write_text(credentials.read_text().replace("s3cret", "wrong")), "GET", "/backups/")
+    proxy.fail("GET", "/backups/", times=1)
+    NoCluster(world).refused("archive_error", "backup", "verify", *words)
+    assert proxy.seen("GET", "/backups/")[-1].status == 403
 
 
 @needs_root
@@ -181,4 +178,15 @@ def test_without_landlock_a_restore_works_and_says_so(world):
                        "-e", "inject=landlock_create_ruleset:error=ENOSYS", *site.node.command(*into(site.new)),
                        env={"ASAN_OPTIONS": "detect_leaks=0"})
     assert result.err.count("Landlock") == 1
+    site.check_result()
+
+
+@needs_root
+@flavours(full=MARIADB)
+def test_in_a_container_without_other_users_a_restore_works_and_says_so(world):
+    need_program("unshare", "--map-root-user", "true")
+    site = Site(world)
+    site.backup()
+    spread_over_files(site)
+    assert world.run("unshare", "--map-root-user", *site.node.command(*into(site.new))).err.count("as root") == 1
     site.check_result()
