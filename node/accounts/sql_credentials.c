@@ -198,7 +198,8 @@ static void read_credential(struct sql_call *call, struct record_credential *c)
 {
     uint64_t id = 0;
     (void)(sql_need_word(call, "SERVER") && sql_read_number(call, &id) &&
-           sql_need_word(call, "HOSTS") && sql_read_text(call, "HOSTS", c->hosts, sizeof c->hosts));
+           sql_need_word(call, "HOSTS") &&
+           sql_read_public(call, "HOSTS", c->hosts, sizeof c->hosts));
     c->server_id = (uint32_t)id;
     c->is_limited = sql_take_word(call, "LIMITED");
     snprintf(c->tls_option, sizeof c->tls_option, "%s",
@@ -208,7 +209,7 @@ static void read_credential(struct sql_call *call, struct record_credential *c)
     for (size_t i = 0; i < OWN_ACCOUNTS && !call->failed; i++) {
         struct stored_login *l = &c->logins[i];
         if (sql_take_word(call, LOGIN_WORDS[i]) &&
-            sql_read_text(call, LOGIN_WORDS[i], l->user, sizeof l->user) &&
+            sql_read_public(call, LOGIN_WORDS[i], l->user, sizeof l->user) &&
             sql_need_word(call, "IDENTIFIED") && sql_need_word(call, "BY") &&
             sql_read_text(call, "IDENTIFIED BY", l->password, sizeof l->password) &&
             !own_account_has_tag(l->user)) {

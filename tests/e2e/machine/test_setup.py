@@ -143,7 +143,7 @@ def test_three_commands_make_a_cluster(world):
     assert [(row["role"], row["site"]) for row in three.json("member", "list")] == [
         ("voter", "a"), ("voter", "b"), ("voter", "c")]
     assert retention(three) == 30 * 86400
-    assert secret(one) == secret(three) != token and (three.dir / "shop/secret").stat().st_mode & 0o777 == 0o400
+    assert secret(one) == secret(three) != token and (three.dir / "shop/secret").stat().st_mode & 0o777 == 0o600
     wait_until(lambda: b'"shop"' in urllib.request.urlopen(third["page"] + "clusters.json").read())
     key = key_of({"token": token})
     for host in (one, two, three):

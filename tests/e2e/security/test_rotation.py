@@ -48,6 +48,8 @@ def test_the_old_secret_and_the_tokens_are_refused_after_a_rotation(world):
     cluster.holdfast("rotate", "secret")
     [new] = secrets(cluster)
     assert old not in new and not cluster.json("token", "list") and cluster.lock_name("role") == lock
+    trail = wait_until(lambda: "FINISH" in (text := cluster.holdfast("history", "--audit").out) and text)
+    assert new not in trail + cluster.log_text()
     for node in cluster:
         node.kill()
     cluster[1].start()  # without a majority it has only its snapshot
@@ -189,7 +191,7 @@ def test_all_secrets_are_rotated_under_load(world, kills, slack):
     leader_change = max(pause_of(replace_leader) for _ in range(3))
     pauses = {}
     for words, middle in ((["secret"], "SWITCH"), (["accounts", "--db-user", "ops"], "ALTER CREDENTIAL"),
-                          (["certificates", "--yes"], "PREPARE")):
+                          (["certificates", "--yes"], "PREPARE"), (["archive-key", world.dir / "new.key"], "ALTER ARCHIVE")):
         topology.wait_whole()
         pauses[words[0]] = pause_of(lambda: rotate(words, middle))
     print("RESULT", world.flavour, f"{kills=} leader change {leader_change:.2f} s;",

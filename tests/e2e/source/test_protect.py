@@ -614,7 +614,7 @@ def test_the_commands_of_the_manual_work(world):
     protect = printed("protect-a-source.md", "# Protect a source")
     reader.follow(printed("accounts.md", "## The operator account") + protect, source)
     Reader(node, {"'10.0.0.1'": "'127.0.0.1'", "holdfast_repl_1f0c9a2e_k3x9p": source.own_user()}).follow(
-        printed("emergencies.md", "GRANT SYSTEM_VARIABLES_ADMIN ON"), source)
+        printed("emergencies.md", "SET sql_log_bin = 0; GRANT"), source)
     site.commit()
     site.check_acknowledged()
     wait_for(lambda: source.semi_sync()["clients"], 1, 10)
@@ -638,7 +638,7 @@ def test_the_commands_of_the_manual_work(world):
         reader.follow([way_out])
         site.check_released()
         reader.follow(protect)
-    reader.follow(printed("emergencies.md", "SET "), source)
+    reader.follow(printed("emergencies.md", "SET PERSIST", "SET GLOBAL"), source)
     assert source.semi_sync()["status"] == "OFF"
     reader.follow(protect)
     leave(site)

@@ -195,38 +195,46 @@ static void accounts_create(struct run *r, struct server *s, const struct accoun
 
 /* ---- dropping ---- */
 
-/* Which of Holdfast's accounts on a server are to go. */
+#define NO_CLUSTER "-" /* only the named accounts */
+
+/* Some of Holdfast's accounts on a server. */
 struct selection {
-    const char *cluster; /* the digits in the names; "": those of any cluster */
+    const char *cluster; /* the digits in the names; "": those of any cluster; NO_CLUSTER */
     const char *kept;    /* names, each followed by a comma */
-    const char *named;   /* more names that go, in the same form */
+    const char *named;   /* more names that are taken, in the same form */
 };
 
-static bool selection_takes(const struct selection *which, const char *user)
+/* In this order a probe account comes after the failover account that it belongs to. */
+#define OWN_ACCOUNTS_QUERY \
+    "SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast%%' ORDER BY User"
+
+/* Also takes the probe account of each name that it has taken, which it notes in `probes`. */
+static bool selection_takes(const struct selection *which, const char *user, struct buf *probes)
 {
-    return !list_has_word(which->kept, user) &&
-           (list_has_word(which->named, user) ||
-            ((own_account_has_tag(user) ||
-              (which->cluster[0] && own_account_meant_by(user) == OWN_FAILOVER)) &&
-             strstr(user, which->cluster)));
+    char probe[PROBE_NAME_SIZE];
+    bool is_of_cluster = (own_account_has_tag(user) ||
+                          (which->cluster[0] && own_account_meant_by(user) == OWN_FAILOVER)) &&
+                         strstr(user, which->cluster);
+    if (list_has_word(which->kept, user) || !(is_of_cluster || list_has_word(which->named, user))) {
+        return list_has_word(buf_cstr(probes), user);
+    }
+    probe_account_name(user, probe);
+    buf_printf(probes, "%s,", probe);
+    return true;
 }
 
-/* Appends the selected accounts with their probe accounts, and their names as literals. */
+/* Appends the selected accounts, and their names as literals. */
 static void accounts_list(struct run *r, struct server *s, const struct selection *which,
                           struct buf *accounts, struct buf *users)
 {
     LOCAL_BUF(probes, RUN_TEXT_MAX);
-    server_ask(r, s,
-               "SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast%%' ORDER BY User");
-    for (size_t i = 0; i < r->rows.nrows; i++) { /* a probe account comes after its original */
+    server_ask(r, s, OWN_ACCOUNTS_QUERY);
+    for (size_t i = 0; i < r->rows.nrows; i++) {
         const char *user = run_cell(r, i, "User");
-        char probe[PROBE_NAME_SIZE];
-        if (selection_takes(which, user) || list_has_word(buf_cstr(&probes), user)) {
+        if (selection_takes(which, user, &probes)) {
             LOCAL_STR(name) = account_literal(user, run_cell(r, i, "Host"));
             buf_printf(accounts, "%s%s", accounts->len ? ", " : "", name);
             sql_literal(users, users->len ? ", " : "", user);
-            probe_account_name(user, probe);
-            buf_printf(&probes, "%s,", probe);
         }
     }
 }
@@ -450,8 +458,35 @@ bool server_accounts_put_faults(struct run *r, struct server *s, struct buf *fau
     if (!faults->len && !c.has_old_accounts) { /* otherwise status names the server already */
         accounts_list_old(r, s, &c, "", &old, &users);
     }
-    if (old.len && r->options.unattended) { /* an operator's command may just be creating them */
-        buf_printf(faults, server_is_claimed(r, s) ? "" : "it has accounts that are not its own");
+    if (old.len && !server_is_claimed(r, s)) { /* an operator's command may just be creating them */
+        buf_str(faults, "it has accounts of Holdfast that are not its own");
+    }
+    return run_ok(r);
+}
+
+/* While a server has old accounts or none of its own, or may be getting new ones, it can have
+ * others than those of its credential. Status reports the first two. */
+bool server_accounts_put_expected(struct run *r, struct server *s, struct buf *names)
+{
+    struct credential c;
+    LOCAL_BUF(users, RUN_TEXT_MAX);
+    LOCAL_STR(known) = mem_str(r->asked_servers ? known_server_find(r, s->server_id).address : "");
+    if (!r->has_login_policy || !credential_read(r, known[0] ? known : s->name, &c)) {
+        return run_ok(r);
+    }
+    bool is_exact = c.exists && !c.has_old_accounts && !server_is_claimed(r, s);
+    LOCAL_STR(cluster) = mem_printf("%.8s", run_status(r, STATUS_cluster_id));
+    LOCAL_STR(shared) = shared_names(r);
+    put_used_names(r, s, &c, &users);
+    struct selection ours = {is_exact ? NO_CLUSTER : cluster, "",
+                             is_exact ? buf_cstr(&users) : shared};
+    LOCAL_BUF(probes, RUN_TEXT_MAX);
+    server_ask(r, s, OWN_ACCOUNTS_QUERY);
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        const char *user = run_cell(r, i, "User"), *host = run_cell(r, i, "Host");
+        if (selection_takes(&ours, user, &probes) && (!is_exact || list_has_word(c.hosts, host))) {
+            buf_printf(names, "%s.%s,", user, host);
+        }
     }
     return run_ok(r);
 }
@@ -584,7 +619,7 @@ static void accounts_replace(struct run *r, struct server *s, const struct crede
         LOCAL_STR(named) = mem_printf("%s,%s,", set.users[OWN_REPLICATION],
                                       set.users[OWN_FAILOVER]);
         struct cleanup cleanup = run_cleanup_begin(r);
-        accounts_drop(r, s, &(struct selection){"-", "", named});
+        accounts_drop(r, s, &(struct selection){NO_CLUSTER, "", named});
         run_cleanup_end(r, &cleanup);
     }
     explicit_bzero(&set, sizeof set);
@@ -697,9 +732,7 @@ bool server_accounts_provide(struct run *r, struct server *s, struct accounts_wi
         has[i] &= wish.need != NEEDS_NOTHING && (leads || i == OWN_FAILOVER);
     }
     /* A failover does not wait for the replacement of a shared account that still works. */
-    bool keeps_shared = wish.is_urgent && !c.exists && run_sql(r, "SHOW CREDENTIALS") &&
-                        value_is_yes(rows_text(&r->rows, 0, CREDENTIAL_Shared_password));
-    if ((!is_used && !c.exists) || keeps_shared) {
+    if ((!is_used && !c.exists) || (wish.is_urgent && c.shares)) {
         return run_ok(r);
     }
     if (!accounts_suffice(r, s, &c, wish, has, leads, &why) && run_ok(r)) {
@@ -769,9 +802,6 @@ bool server_accounts_restore(struct run *r, struct server *s, uint32_t server_id
                 : mem_str("");
     server_ask(r, s, "SET SESSION sql_log_bin = OFF");
     accounts_drop(r, s, &(struct selection){"", "", shared});
-    if (has_own && s->dialect.validates_hashes) {
-        server_ask(r, s, "SET GLOBAL strict_password_validation = OFF");
-    }
     accounts_create(r, s, &set, buf_cstr(&hosts));
     return run_ok(r);
 }

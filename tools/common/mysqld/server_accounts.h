@@ -31,6 +31,8 @@ bool server_accounts_provide(struct run *r, struct server *s, struct accounts_wi
 void server_accounts_attend(struct run *r, struct server *s);
 /* Appends, as a clause about the server, what is wrong with its accounts. */
 bool server_accounts_put_faults(struct run *r, struct server *s, struct buf *faults);
+/* Appends those of Holdfast's accounts that belong on the server, each as USER.HOST and a comma. */
+bool server_accounts_put_expected(struct run *r, struct server *s, struct buf *names);
 
 /* The name that stands for this cluster's failover accounts; the caller frees it. */
 char *server_accounts_failover_name(struct run *r);

@@ -10,6 +10,7 @@ struct credential {
     bool exists;        /* it was made for this very address */
     bool may_be_source; /* the server is the source or a candidate */
     bool is_limited, has_old_accounts;
+    bool shares; /* it has no credential, and the nodes use the shared accounts of version 0.3 */
     char users[OWN_ACCOUNTS][OWN_USER_SIZE]; /* "": there is no such account */
     char hosts[ACCOUNT_HOSTS_SIZE];
 };

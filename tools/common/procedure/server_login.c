@@ -23,6 +23,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_JOB_REFUSED "%s refused the login: %s. If its accounts were lost, run holdfast source account"
+#define MSG_OPERATOR_REFUSED \
+    "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
+/* clang-format on */
+
 enum { PASSWORD_FILE_MAX = 8192 }; /* bytes */
 enum { ER_PARSE_ERROR = 1064, ER_NOT_SUPPORTED = 1235 };
 enum { QUICK_CONNECT_MS = 2000, CA_MAX = 1 << 20 };
@@ -371,17 +377,14 @@ bool server_authenticate(struct run *r, struct server *s)
     if (run_ok(r) && login_choose_tls(r, t, &opts, &ca) &&
         conn_open(&opts, &s->conn, &refused, &em)) {
         bool has_new_key = server_key_changed(&t->trust.pin, &seen);
-        run_fail(
-            r,
-            has_new_key ? ERROR_key_changed
-            : refused   ? ERROR_login_refused
-                        : ERROR_server_unreachable,
-            refused && !has_new_key
-                ? r->options.unattended
-                      ? "%s refused the login: %s. If its accounts were lost, run holdfast source account"
-                      : "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
-                : "cannot connect to %s: %s",
-            s->name, em.text);
+        run_fail(r,
+                 has_new_key ? ERROR_key_changed
+                 : refused   ? ERROR_login_refused
+                             : ERROR_server_unreachable,
+                 !refused || has_new_key ? "cannot connect to %s: %s"
+                 : r->options.unattended ? MSG_JOB_REFUSED
+                                         : MSG_OPERATOR_REFUSED,
+                 s->name, em.text);
     }
     explicit_bzero(password, sizeof password);
     s->tls_mode = opts.tls_mode;

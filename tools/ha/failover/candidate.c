@@ -17,7 +17,6 @@
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/server/checks/promotion.h"
-#include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -70,7 +69,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             .policy = run_policy(r),
                             .planned = planned,
                             .urgent = !planned,
-                            .has_accounts = !r->options.dry_run,
+                            .promotes = true,
                             .source_variables = c->list->source_variables,
                             .allow_errant = options->allow_errant};
     LOCAL_BUF(against, RUN_TEXT_MAX);
@@ -88,12 +87,6 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     }
     if (planned) {
         candidate_await_connection(r, s);
-    }
-    struct attempt attempt =
-        run_attempt(r); /* an operator may name a replica that is no candidate */
-    server_accounts_provide(r, s, (struct accounts_wish){.need = NEEDS_TO_LEAD, .is_urgent = true});
-    if (s->conn) { /* the inspection finds out whether the cluster can log in nevertheless */
-        run_recover(r, attempt, "cannot create the cluster's accounts");
     }
     if (!inspect_server(r, s, &in) || !missing_rows_store(r, in.suspect)) {
         return false;

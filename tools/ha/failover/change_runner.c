@@ -547,7 +547,23 @@ static void change_choose_runner(struct run *r)
     }
 }
 
-/* A replica that was no candidate has got new accounts for its promotion. */
+/* An operator may promote a replica that is no candidate, and so has no replication account. */
+static void change_provide_accounts(struct change_runner *c, const char *address)
+{
+    struct run *r = c->r;
+    struct credential credential;
+    if (run_ok(r) && !r->options.unattended &&
+        credential_try(r, c->to, &credential, OWN_ACCOUNTS, NULL) &&
+        (credential.is_limited || !credential.exists) &&
+        server_accounts_provide(r, &c->new,
+                                (struct accounts_wish){.need = NEEDS_TO_LEAD, .is_urgent = true}) &&
+        !r->options.dry_run && credential_try(r, c->to, &credential, OWN_ACCOUNTS, NULL) &&
+        credential.users[OWN_REPLICATION][0]) {
+        run_sql(r, "CHECK LOGIN AT %s", address);
+    }
+}
+
+/* The accounts that it had as such a replica can go now. */
 static void change_drop_old_accounts(struct change_runner *c)
 {
     struct run *r = c->r;
@@ -571,8 +587,9 @@ void change_runner_run(struct change_runner *c, enum source_change_kind kind, bo
     LOCAL_BUF(address, RUN_TEXT_MAX);
     snprintf(c->to, sizeof c->to, "%s", c->new.name);
     sql_literal(&address, "", c->to);
-    change_choose_runner(r);
     run_hold_signals();
+    change_provide_accounts(c, buf_cstr(&address));
+    change_choose_runner(r);
     if (!r->options.dry_run) {
         run_sql(r, "ALTER SOURCE CHANGE %" PRIu64 " RUNNER %" PRIu64 " BEGIN %s %s %" PRIu32 "%s",
                 r->change.number, r->change.runner, SOURCE_CHANGE_KIND_NAMES[kind],

@@ -13,6 +13,8 @@
 #include "protocol/binlog/pattern.h"
 #include "tools/rows/verify/column_definitions.h"
 #include "tools/rows/verify/time_zone_columns.h"
+#include "tools/common/mysqld/server_accounts.h"
+#include "protocol/base/word_list.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -115,6 +117,7 @@ struct listing {
     bool is_salted;
     bool is_of_accounts;
     bool finds_extra;       /* see definitions_compare_unshared_accounts */
+    const char *expected;   /* names that only the replica should have; NULL: none */
     bool has_parts;         /* it lists schemas or tables */
     const char *schema;     /* of all its lines; NULL: it is a list of the whole server */
     struct lines *reported; /* the schemas and tables that one server lacks */
@@ -150,7 +153,7 @@ static bool definitions_is_wanted(const struct listing *l, const char *name)
 {
     const char *tables = l->c->pass->tables;
     if (!l->is_in_schema) {
-        return !tables &&
+        return !tables && !list_has_word(l->expected, name) &&
                (!l->is_of_accounts || definitions_is_unshared_account(l, name) == l->finds_extra);
     }
     LOCAL_STR(schema) = mem_str(name);
@@ -485,6 +488,7 @@ struct part {
     const struct batch *batch; /* NULL: the whole server */
     struct lines *reported;
     bool is_of_accounts, finds_extra; /* as in struct listing */
+    const char *expected;
 };
 
 static void definitions_compare_list(const struct part *part, const struct catalog_list *list,
@@ -507,6 +511,7 @@ static void definitions_compare_list(const struct part *part, const struct catal
                                     strstr(list->version_facts, "_STATEMENT"),
                         .is_of_accounts = part->is_of_accounts,
                         .finds_extra = part->finds_extra,
+                        .expected = part->expected,
                         .is_salted = list == &SALTED_PASSWORDS,
                         .has_parts = list == &TABLES || list == &SCHEMAS};
     definitions_compare_lines(&l);
@@ -706,7 +711,10 @@ static void definitions_compare_unshared_accounts(struct part part)
     LOCAL_BUF(condition, RUN_TEXT_MAX);
     sql_literal(&condition, "LOWER(Host) <> ",
                 server_value(part.c->r, part.c->servers[REPLICA], "SELECT LOWER(@@hostname)"));
+    LOCAL_BUF(expected, RUN_TEXT_MAX);
+    server_accounts_put_expected(part.c->r, part.c->servers[REPLICA], &expected);
     part.finds_extra = true;
+    part.expected = buf_cstr(&expected);
     definitions_compare_list(&part, &list, buf_cstr(&condition));
 }
 

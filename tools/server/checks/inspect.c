@@ -552,10 +552,10 @@ static bool account_will_be_created(struct question *q)
     struct run *r = q->r;
     struct credential c;
     LOCAL_STR(user) = credential_configured_user(r);
-    return !r->options.unattended && !q->in->has_accounts &&
-           own_account_meant_by(user) == OWN_REPLICATION &&
+    return !r->options.unattended && own_account_meant_by(user) == OWN_REPLICATION &&
            credential_try(r, q->s->name, &c, OWN_ACCOUNTS, NULL) &&
-           (!c.may_be_source || !c.users[OWN_REPLICATION][0]);
+           (q->in->promotes ? !c.users[OWN_REPLICATION][0] && !c.shares
+                            : !c.may_be_source || !c.users[OWN_REPLICATION][0]);
 }
 
 static void ask_cluster_account(struct question *q)

@@ -15,8 +15,8 @@ struct inspection {
     struct policy policy;
     bool planned; /* the account also needs the privileges for a switchover */
     bool allow_errant;
-    bool urgent;       /* a failover is waiting for the result */
-    bool has_accounts; /* the caller has given the server the accounts of a candidate */
+    bool urgent;   /* a failover is waiting for the result */
+    bool promotes; /* a source change follows, which creates missing accounts but repairs none */
     bool measures_lag;
     bool advises; /* include the checks that only give advice */
     /* Only the checks with DANGER_ROWS. They need no leader. */
