@@ -430,7 +430,7 @@ static void describe_keys(struct daemon *d)
 {
     const struct secret_file *file = &d->members.file;
     d->control.tls = d->certificate.tls;
-    d->control.next_certificate = d->certificate.next ? d->certificate.next : "";
+    d->control.next_certificate = d->certificate.next;
     d->control.certificate_expires = tls_ctx_expires(d->certificate.tls);
     d->control.member_certificate_expires = tls_ctx_expires(d->members.tls.server);
     d->control.secret = (struct span){d->members.text.data, d->members.text.len};

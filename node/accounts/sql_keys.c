@@ -208,7 +208,7 @@ static struct table *keys_own_row(struct control *control)
               key->other_is_previous ? key->other_id : 0, (uint64_t)passwords_count_old(control),
               control->config->raft_secret_file,
               control->config->mysql_ssl_cert[0] ? "configured"
-              : control->next_certificate[0]     ? "next"
+              : control->next_certificate        ? "next"
                                                  : "own",
               buf_cstr(&control->certificate_readers));
     return table;

@@ -38,7 +38,7 @@ struct control {
     const struct tls_ctx *tls; /* has the certificate for clients; NULL: there is no TLS */
     /* the text of [raft] secret_file, for nodes that join with a token, and its next secret */
     struct span secret, next_secret;
-    const char *next_certificate; /* PEM; "": no rotation is under way */
+    const char *next_certificate; /* PEM; NULL: no rotation is under way */
     /* the gates and backup hosts that have been given the next certificates, each with a comma */
     struct buf certificate_readers;
     /* Makes the node use what a step of a rotation has read, and takes it over. */

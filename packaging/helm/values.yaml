@@ -40,6 +40,7 @@ networkPolicy:
   enabled: true
   clients: [] # port 3307: include every database host, for its replication, its gate and its backups
   monitoring: [] # port 8307: the status page, the metrics, and the health checks of proxies
+  tokenHolders: [] # port 4307: the hosts on which you run gate install or backup install. Empty admits nobody
 
 placement:
   onePerHost: true

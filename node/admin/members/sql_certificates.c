@@ -56,7 +56,7 @@ static struct table *certificates_own_row(const struct control *control, bool wi
     struct env_addr at = control->address, listens;
     nodes_own_address(control, address);
     bool has_one = tls_ctx_certificate(control->tls, &pem);
-    buf_str(&pem, has_one ? control->next_certificate : "");
+    buf_str(&pem, has_one && control->next_certificate ? control->next_certificate : "");
     if (at.host[0] && nodes_find_http(control, &listens) == NODE_HTTPS) {
         at.port = listens.port;
         env_addr_format(&at, https, sizeof https);

@@ -10,11 +10,15 @@ spec:
     matchLabels: {{- include "holdfast.labels" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # The nodes reach each other at all ports. Nobody else reaches the members' port.
+    # The nodes reach each other at all ports. Others need the members' port only to redeem a token.
     - from:
         - podSelector:
             matchLabels: {{- include "holdfast.labels" . | nindent 14 }}
       ports: [{port: 3307}, {port: 4307}, {port: 8307}]
+    {{- with .Values.networkPolicy.tokenHolders }}
+    - ports: [{port: 4307}]
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
     - ports: [{port: 3307}]
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}

@@ -82,3 +82,5 @@ def test_the_chart_admits_only_its_own_pods_to_the_members_port(world):
     found, _ = rules("--set-json", f"networkPolicy.clients={json.dumps(clients)}",
                      "--set-json", f"networkPolicy.monitoring={json.dumps(monitoring)}")
     assert found == {3307: [nodes, clients], 4307: [nodes], 8307: [nodes, monitoring]}
+    found, _ = rules("--set-json", f"networkPolicy.tokenHolders={json.dumps(clients)}")
+    assert found[4307][-1] == clients
