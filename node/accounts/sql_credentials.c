@@ -68,17 +68,17 @@ static void put_credential_row(struct sql_call *call, struct table *table, const
 {
     static const struct record_credential none;
     const struct state *state = cluster_state(call->control->cluster);
-    const struct record_credential *c = login_policy_credential(state, address);
+    const struct record_credential *c = credentials_find(state, address);
     char passwords[OWN_ACCOUNTS][SOURCE_PASSWORD_SIZE] = {""};
     c = c ? c : &none;
     for (size_t i = 0; with_passwords && i < OWN_ACCOUNTS; i++) {
         (void)open_login(call->control, &c->logins[i], passwords[i]);
     }
-    TABLE_ROW(table, address, yes_or_no(address_may_be_source(state, address)), c->address,
-              c->server_id, c->logins[OWN_REPLICATION].user, c->logins[OWN_FAILOVER].user,
-              yes_or_no(c->is_limited), yes_or_no(c->has_old_accounts), c->hosts,
-              passwords[OWN_REPLICATION], passwords[OWN_FAILOVER],
-              yes_or_no(login_policy_has_shared_password(state)));
+    TABLE_ROW(table, address, yes_or_no(address_may_be_source(state, address)),
+              yes_or_no(c != &none), c->server_id, c->logins[OWN_REPLICATION].user,
+              c->logins[OWN_FAILOVER].user, yes_or_no(c->is_limited),
+              yes_or_no(c->has_old_accounts), c->hosts, passwords[OWN_REPLICATION],
+              passwords[OWN_FAILOVER], yes_or_no(login_policy_has_shared_password(state)));
     explicit_bzero(passwords, sizeof passwords);
 }
 

@@ -323,6 +323,33 @@ static void verify_by_ca(const struct source_request *change, struct source_sett
     }
 }
 
+/* Holdfast's own account has a password for each address, which goes to no other address. */
+static bool check_own_account(const struct state *state, const struct source_request *change,
+                              const struct source_settings *s, struct reply *reply)
+{
+    struct env_addr addr;
+    char address[MEMBER_ADDRESS_SIZE];
+    bool has_credential = false;
+    for (size_t i = 0; source_candidate(s, i, &addr); i++) {
+        env_addr_format(&addr, address, sizeof address);
+        const struct record_credential *c = credentials_find(state, address);
+        has_credential |= c && c->logins[OWN_REPLICATION].user[0];
+    }
+    if (own_account_meant_by(s->user) != OWN_REPLICATION) {
+        return true;
+    }
+    if (has_credential && change->settings.password[0]) {
+        return reply_fail(
+            reply, ERROR_invalid_argument,
+            "the cluster generates the password of this account; run holdfast rotate accounts, or name another user");
+    }
+    return has_credential || s->seal.key || s->password[0] || change->given & GIVEN_USER ||
+           !(change->given & (GIVEN_HOST | GIVEN_PORT)) ||
+           reply_fail(
+               reply, ERROR_unknown_server,
+               "the cluster has no account at that address. To create one and follow that server: holdfast source protect HOST --db-user USER");
+}
+
 /* Fills in the new settings. False: the change is refused, and the reply says why. */
 static bool apply_source_change(struct control *control, const struct source_request *change,
                                 struct reply *reply, struct source_settings *s)
@@ -346,13 +373,8 @@ static bool apply_source_change(struct control *control, const struct source_req
     if (change->given & GIVEN_PASSWORD) {
         s->seal = change->settings.seal;
     }
-    char address[MEMBER_ADDRESS_SIZE];
-    source_change_address(s->host, s->port, address);
-    if (change->settings.password[0] && own_account_meant_by(s->user) == OWN_REPLICATION &&
-        credentials_find(cluster_state(control->cluster), address)) {
-        return reply_fail(
-            reply, ERROR_invalid_argument,
-            "the cluster generates the password of this account; run holdfast rotate accounts, or name another user");
+    if (!check_own_account(cluster_state(control->cluster), change, s, reply)) {
+        return false;
     }
     if (!s->ssl_cert[0] != !s->ssl_key[0]) {
         return reply_error(reply, 1210, "HY000",

@@ -197,8 +197,7 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
         advise_failover(p, state);
     } else if (is_password_expired(code)) {
         verdict_advise_protect(p, MSG_PASSWORD_EXPIRED, link->address);
-    } else if (kind == PROBLEM_source_login_refused &&
-               login_policy_credential(state, link->address) &&
+    } else if (kind == PROBLEM_source_login_refused && credentials_find(state, link->address) &&
                own_account_meant_by(state->source.user) == OWN_REPLICATION) {
         verdict_advise_protect(p, "Give the source a new account for the cluster", link->address);
     } else if (kind == PROBLEM_source_login_refused) {

@@ -64,22 +64,6 @@ bool login_policy_next_address(const struct state *state, struct login_cursor *a
     return false;
 }
 
-const struct record_credential *login_policy_credential(const struct state *state,
-                                                        const char *address)
-{
-    const struct record_credential *found = credentials_find(state, address), *c;
-    uint32_t source_id = servers_source_id(state);
-    if (found || !source_id || strchr(state->source.host, ',') ||
-        !login_policy_is_source(state, address)) {
-        return found;
-    }
-    /* An administrator has given the source another address, with `source set`. */
-    for (size_t at = 0; (c = credentials_next(state, &at));) {
-        found = c->server_id == source_id && !c->is_limited ? c : found;
-    }
-    return found;
-}
-
 static void policy_take_login(struct source_settings *settings, const struct stored_login *login)
 {
     if (login->user[0]) {
@@ -98,7 +82,7 @@ void login_policy_resolve(const struct state *state, const struct env_addr *addr
     char address[MEMBER_ADDRESS_SIZE];
     enum own_account meant = own_account_meant_by(settings->user);
     env_addr_format(addr, address, sizeof address);
-    const struct record_credential *c = login_policy_credential(state, address);
+    const struct record_credential *c = credentials_find(state, address);
     /* Also if the credential has no such account: the shared password must not go there. */
     if (c && meant != OWN_ACCOUNTS) {
         policy_take_login(settings, &c->logins[meant]);

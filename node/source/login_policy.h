@@ -5,6 +5,7 @@
 #define HOLDFAST_NODE_SOURCE_LOGIN_POLICY_H
 
 #include "raft/cluster.h"
+#include "raft/state/credentials.h"
 #include "raft/state/pins.h"
 
 /* Has an administrator stored this address: as the source's, or as that of a known server? */
@@ -17,9 +18,6 @@ struct login_cursor {
 bool login_policy_next_address(const struct state *state, struct login_cursor *at,
                                char address[MEMBER_ADDRESS_SIZE]);
 
-/* Returns the credential (raft/state/credentials.h) that is used at this address, or NULL. */
-const struct record_credential *login_policy_credential(const struct state *state,
-                                                        const char *address);
 /* If the settings name one of Holdfast's own accounts, puts in the name and the password that the
  * server at this address has. A server without a credential still has the shared account of version
  * 0.3. */

@@ -649,7 +649,7 @@ static void find_account_problems(const struct control *control, struct problem_
         return;
     }
     for (struct login_cursor at = {0}; login_policy_next_address(state, &at, address);) {
-        const struct record_credential *c = login_policy_credential(state, address);
+        const struct record_credential *c = credentials_find(state, address);
         bool is_listed = reads && login_policy_is_source(state, address);
         const char *fault =
             !c && shares

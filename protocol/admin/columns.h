@@ -137,7 +137,7 @@
     C(a, Era, NUMBER) C(a, Log_name, TEXT) C(a, File_size, NUMBER) C(a, State, TEXT) \
     C(a, Source, TEXT) C(a, Gtids, TEXT)
 #define COLUMNS_OF_CREDENTIAL(C, O, a) \
-    C(a, Address, TEXT) C(a, May_be_source, TEXT) C(a, Made_for, TEXT) C(a, Server_id, NUMBER) \
+    C(a, Address, TEXT) C(a, May_be_source, TEXT) C(a, Stored, TEXT) C(a, Server_id, NUMBER) \
     C(a, Replication_user, TEXT) C(a, Failover_user, TEXT) C(a, Limited, TEXT) \
     C(a, Old_accounts, TEXT) C(a, Hosts, TEXT) C(a, Replication_password, TEXT) \
     C(a, Failover_password, TEXT) C(a, Shared_password, TEXT)

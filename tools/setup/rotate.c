@@ -173,14 +173,16 @@ static void secret_await_passwords(struct run *r, struct member_keys *k)
     }
 }
 
-void rotate_secret(struct run *r)
+/* Returns true if it has completed a rotation that an earlier run had begun, and could write the
+ * files for that. */
+static bool secret_rotate_once(struct run *r, size_t *n_members)
 {
-    run_connect(r);
     struct member_keys k = keys_await(r);
     bool was_finishing = k.with_previous && !k.with_next;
     if (run_ok(r) && !r->options.dry_run) { /* an operator may have edited the files */
         k = keys_take_step(r, "ALTER CLUSTER SECRET RELOAD");
     }
+    bool resumes = k.with_next || k.with_previous;
     if (!k.with_previous && !was_finishing) {
         run_say(r, "Give every member a new secret:");
         secret_revoke_tokens(r);
@@ -214,11 +216,24 @@ void rotate_secret(struct run *r)
     if (run_ok(r) && !r->options.dry_run && (!k.secret || k.with_previous || k.with_next)) {
         run_fail(r, ERROR_busy, "a member has not finished; run this command again");
     }
+    *n_members = k.n;
+    return resumes && run_ok(r) && !r->options.dry_run;
+}
+
+void rotate_secret(struct run *r)
+{
+    size_t n = 0;
+    run_connect(r);
+    if (secret_rotate_once(r, &n)) {
+        run_say(r,
+                "That secret is from an earlier run, so a node that has left since may have it.");
+        (void)secret_rotate_once(r, &n);
+    }
     if (!r->options.dry_run) {
         run_done(
             r,
             "All %zu members have a new secret. Update your copies of its file. If the old one has leaked, also run holdfast rotate accounts.",
-            k.n);
+            n);
     }
 }
 

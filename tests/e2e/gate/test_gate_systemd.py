@@ -164,7 +164,7 @@ def install(site):
     site.add_user("ops", "ALL ON *.*")
     wait_until(lambda: site.ops("protect", DB1))
     site.ops("account")
-    site.sql(f"ALTER USER {own_account(site)} WITH MAX_USER_CONNECTIONS 0")
+    site.sql(f"SET sql_log_bin = 0; ALTER USER {own_account(site)} WITH MAX_USER_CONNECTIONS 0")
     refused = machine.run(*command, check=False)
     assert refused.status == 1
     follow_advice(site, refused)
@@ -266,7 +266,7 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.ops("protect", DB1)
     site.ops("account")
     right = "SUPER" if site.world.flavour == MYSQL_5_7 else "CONNECTION_ADMIN"
-    site.sql(f"REVOKE {right} ON *.* FROM {own_account(site)}")
+    site.sql(f"SET sql_log_bin = 0; REVOKE {right} ON *.* FROM {own_account(site)}")
     follow_advice(site, machine.run("holdfast", "gate", "install", token, check=False))
 
     site.sql("SET GLOBAL super_read_only = ON")  # as on a replica

@@ -272,11 +272,11 @@ def test_commits_behind_a_hole_are_never_skipped(world):
 @flavours(full=MARIADB)
 def test_a_source_whose_gtids_went_back_is_neither_opened_nor_followed(world):
     topology = Topology(world, cables=True).prepare()
-    cluster, source = topology.cluster, topology.source
+    cluster, source, user = topology.cluster, topology.source, topology.source.own_user()
     assert writes(source)  # the GTID state goes back to the first InnoDB commit of the file
     file = tear_after_rotation(cluster, source)
     # The first dump then registers for semi-sync, and the leader tries to open the source.
-    topology.cables[source].fail(matching="Binlog_snapshot_file", user="holdfast")
+    topology.cables[source].fail(matching="Binlog_snapshot_file", user=user)
     restart(cluster, source)
     check_refused(cluster, file)
     assert ids(source) == [1] and source.gtids() != cluster.variable("gtid_executed")

@@ -189,3 +189,26 @@ def test_only_an_administrator_on_the_local_socket_sees_a_password(world):
     for user, statement in (("eye", "SHOW CREDENTIALS"), ("backup_3", "SHOW CREDENTIAL HASHES FOR SERVER 2")):
         with pytest.raises(SqlError, match="1227"):
             ask(user, statement)
+
+
+@flavours(full=MARIADB)
+def test_a_server_at_the_address_of_another_gets_no_credential(protected):
+    cluster, liar = protected.cluster, protected.third
+    before = own_accounts(liar)
+    liar.sql(f"SET GLOBAL server_id = {protected.source.port}")
+    cluster.refused("accounts_remain", "rotate", "accounts", "--db-user", "ops")
+    assert own_accounts(liar) == before
+
+
+@flavours(full=MARIADB)
+def test_a_password_does_not_follow_the_source_to_another_address(world):
+    cluster, source = world.cluster(1), world.server("db1")
+    source.add_admin()
+    cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
+    cluster.holdfast("source", "stop", "--yes")
+    cluster.refused("unknown_server", "source", "set", "host=localhost")
+    cluster.holdfast("source", "protect", f"localhost:{source.port}", "--db-user", "ops")
+    source.sql("CREATE DATABASE commits_go_on", timeout=30)
+    cluster.holdfast("rotate", "accounts", "--db-user", "ops")
+    source.sql("CREATE DATABASE and_on", timeout=30)
+    assert not cluster.json("status")["problems"][1:]  # a single voter is one

@@ -1,4 +1,5 @@
 """Each secret is replaced while clients write, and its old value is worth nothing afterwards."""
+import os
 import shutil
 import subprocess
 
@@ -83,7 +84,7 @@ def test_the_members_find_each_other_after_a_restart_at_any_step(world, steps):
     check_passwords_work(cluster)
     cluster.holdfast("rotate", "secret")
     [new] = secrets(cluster)
-    assert old not in new and "\n" not in new
+    assert "\n" not in new and new not in files  # a node that has left meanwhile may have each of these
     check_passwords_work(cluster)
 
 
@@ -160,7 +161,7 @@ def test_all_secrets_are_rotated_under_load(world, kills, slack):
     world.gates_verify = True
     topology = Unattended(world)
     cluster = topology.cluster
-    key = world.file("archive.key", "5e" * 32)
+    key = world.file("archive.key", os.urandom(32).hex())
     uploads = Uploads(world, cluster, options=["--key-file", key]).set()
     backup = create_backup(world, cluster, topology.third)
     topology.load()

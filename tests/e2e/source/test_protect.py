@@ -376,10 +376,11 @@ def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source
     cable = world.cable(site.source)
     site.protect_and_configure()
     site.node.holdfast("setting", "set", "give_up_after=60")  # not even to this value
+    user = site.source.own_user()
     site.source.kill()
     runs = site.node.log_text().count("enabled semi-sync")
     # The node has seen a writable source without semi-sync. That changes before its statement arrives.
-    statement = cable.hold(matching="enabled = ON", user="holdfast")
+    statement = cable.hold(matching="enabled = ON", user=user)
     site.source.start()
     wait_until(lambda: statement.statement)
     site.source.sql(meanwhile)

@@ -5,9 +5,11 @@
 #include "tools/backup/create/host.h"
 #include "tools/backup/create/scratch.h"
 #include "tools/backup/restore/restore.h"
+#include "protocol/admin/backups.h"
 
 #include <errno.h>
 #include <pwd.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -18,6 +20,16 @@ static bool replacement_make_room(struct run *r, const struct local_server *s, c
     AS_OWNER(s->user);
     return !mkdir(parent, 0700) || errno == EEXIST ||
            run_fail(r, ERROR_file_error, "cannot create %s: %s", parent, strerror(errno));
+}
+
+/* The gate's rebuild does not know an id that the server gets on its command line. But it logs in
+ * with the account of that server's host. */
+static uint32_t replacement_server_id(const struct run *r, const struct local_server *s)
+{
+    const char *user = r->node->user ? r->node->user : "";
+    size_t n = strlen(BACKUP_USER_PREFIX);
+    return strncmp(user, BACKUP_USER_PREFIX, n) ? s->server_id
+                                                : (uint32_t)strtoul(user + n, NULL, 10);
 }
 
 bool replacement_restore(struct run *r, const struct local_server *s, const char *host_dir)
@@ -38,7 +50,7 @@ bool replacement_restore(struct run *r, const struct local_server *s, const char
                                                      .into = into,
                                                      .server_user = user,
                                                      .is_replacement = true,
-                                                     .server_id = s->server_id});
+                                                     .server_id = replacement_server_id(r, s)});
     r->failure = restore.failure;
     run_recover(&restore, attempt, NULL);
     run_end(&restore, &unused);

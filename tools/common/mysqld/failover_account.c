@@ -16,7 +16,9 @@
 #include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/previous.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static bool is_made_by_holdfast(const char *user)
@@ -77,16 +79,33 @@ static bool server_is_named(struct server_list named, const char *address)
     return !strcmp(name, address);
 }
 
+/* With a stale name or a forwarded port, one server's passwords would be valid on another. An
+ * operator who names a server as a candidate also says which one has that address now. */
+static void check_is_expected(struct run *r, const struct server *s, bool is_named)
+{
+    bool is_source = !strcmp(s->name, run_status(r, STATUS_source));
+    uint32_t expected = is_source
+                            ? (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10)
+                            : 0;
+    for (size_t i = 0; !is_source && !is_named && i < known_servers_count(r); i++) {
+        if (!strcmp(r->servers[i].address, s->name) && expected != s->server_id) {
+            expected = r->servers[i].server_id;
+        }
+    }
+    if (run_ok(r) && expected && expected != s->server_id) {
+        run_fail(r, ERROR_other_server,
+                 "from this machine, %s leads to another server (server_id %" PRIu32
+                 ", not %" PRIu32 ")",
+                 s->name, s->server_id, expected);
+    }
+}
+
 static bool provide_at(struct run *r, const char *address, struct accounts_wish wish)
 {
     LOCAL_SERVER(s);
     server_connect(r, &s, address);
     server_identify(r, &s);
-    if (run_ok(r) && !strcmp(address, run_status(r, STATUS_source)) &&
-        strcmp(run_status(r, STATUS_source_server_id), "0") != 0 && !server_is_source(r, &s)) {
-        run_fail(r, ERROR_other_server,
-                 "from this machine, %s leads to a different server than from the nodes", s.name);
-    }
+    check_is_expected(r, &s, wish.need == NEEDS_TO_LEAD);
     if (run_ok(r) && !s.dialect.has_set_persist && server_is_source(r, &s)) {
         account_list_operator(r);
     }
@@ -132,7 +151,7 @@ static struct coverage coverage_read(struct run *r)
     run_sql(r, "SHOW CREDENTIALS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
         bool leads = value_is_yes(rows_text(&r->rows, i, CREDENTIAL_May_be_source));
-        c.is_complete &= rows_text(&r->rows, i, CREDENTIAL_Made_for)[0] != 0;
+        c.is_complete &= value_is_yes(rows_text(&r->rows, i, CREDENTIAL_Stored));
         c.can_lead[OWN_REPLICATION] &= !leads ||
                                        rows_text(&r->rows, i, CREDENTIAL_Replication_user)[0];
         c.can_lead[OWN_FAILOVER] &= !leads || rows_text(&r->rows, i, CREDENTIAL_Failover_user)[0];

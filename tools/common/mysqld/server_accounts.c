@@ -20,6 +20,7 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/previous.h"
+#include "protocol/policy/setting_checks.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -56,6 +57,12 @@ static char *account_literal(const char *user, const char *host)
 char *server_accounts_failover_name(struct run *r)
 {
     return mem_printf(OWN_FAILOVER_PREFIX "%.8s", run_status(r, STATUS_cluster_id));
+}
+
+/* Until all nodes are upgraded, the cluster cannot store credentials. */
+static bool cluster_is_previous(struct run *r)
+{
+    return run_status(r, STATUS_feature_level)[0] && previous_may_run(r);
 }
 
 static bool cluster_uses_own(struct run *r, enum own_account which)
@@ -295,8 +302,8 @@ static bool has_address_with_shared_account(struct run *r, const struct server *
     const char *known = known_server_find(r, s->server_id).address;
     LOCAL_STR(record) = mem_str(known);
     LOCAL_STR(source) = mem_str(server_is_source(r, s) ? run_status(r, STATUS_source) : "");
-    return (record[0] && credential_read(r, record, &c) && !c.hosts[0]) ||
-           (source[0] && credential_read(r, source, &c) && !c.hosts[0]);
+    return (record[0] && credential_read(r, record, &c) && !c.exists) ||
+           (source[0] && credential_read(r, source, &c) && !c.exists);
 }
 
 /* An operator may have created that account, and have given it to a replica or to another cluster.
@@ -396,6 +403,18 @@ static struct login_report members_try_stored(struct run *r, const struct server
 
 /* ---- what is wrong ---- */
 
+static bool account_expires(struct run *r, struct server *s, const char *name)
+{
+    server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'default\\_password\\_lifetime'");
+    unsigned long lifetime = strtoul(run_cell(r, 0, "Value"), NULL, 10);
+    if (s->dialect.prints_hash_in_hex) { /* a binary hash could end the text early */
+        server_ask(r, s, "SET print_identified_with_as_hex = ON");
+    }
+    return setting_checks_password_days(server_value(r, s, "SHOW CREATE USER %s", name),
+                                        lifetime) &&
+           run_ok(r);
+}
+
 static void put_account_faults(struct run *r, struct server *s, const struct credential *c,
                                enum own_account which, const char *host, struct buf *faults)
 {
@@ -417,6 +436,8 @@ static void put_account_faults(struct run *r, struct server *s, const struct cre
     if (missing.len && run_ok(r)) {
         buf_printf(faults, "the account %s is missing %.*s there", name,
                    (int)strcspn(buf_cstr(&missing), "\n"), buf_cstr(&missing));
+    } else if (which == OWN_REPLICATION && account_expires(r, s, name)) {
+        buf_printf(faults, "the password of the account %s expires", name);
     }
 }
 
@@ -471,7 +492,8 @@ bool server_accounts_put_expected(struct run *r, struct server *s, struct buf *n
     struct credential c;
     LOCAL_BUF(users, RUN_TEXT_MAX);
     LOCAL_STR(known) = mem_str(r->asked_servers ? known_server_find(r, s->server_id).address : "");
-    if (!r->has_login_policy || !credential_read(r, known[0] ? known : s->name, &c)) {
+    if (!r->has_login_policy || cluster_is_previous(r) ||
+        !credential_read(r, known[0] ? known : s->name, &c)) {
         return run_ok(r);
     }
     bool is_exact = c.exists && !c.has_old_accounts && !server_is_claimed(r, s);
@@ -714,8 +736,7 @@ bool server_accounts_provide(struct run *r, struct server *s, struct accounts_wi
     if (!run_ok(r) || r->options.unattended) {
         return run_ok(r);
     }
-    if (run_status(r, STATUS_feature_level)[0] &&
-        previous_may_run(r)) { /* the shared accounts stay until then */
+    if (cluster_is_previous(r)) { /* the shared accounts stay until then */
         return (!wish.begins[OWN_REPLICATION] && !wish.begins[OWN_FAILOVER] && !wish.renews) ||
                run_fail(r, ERROR_not_supported, "new accounts need all nodes to be upgraded");
     }
@@ -767,7 +788,7 @@ static bool set_read_hashes(struct run *r, const struct server *s, uint32_t serv
                             struct account_set *set, struct buf *hosts)
 {
     LOCAL_STR(sql) = mem_printf("SHOW CREDENTIAL HASHES FOR SERVER %" PRIu32, server_id);
-    if (!server_id || !run_read_status(r) || previous_may_run(r) || !run_sql(r, "%s", sql)) {
+    if (!server_id || !run_read_status(r) || cluster_is_previous(r) || !run_sql(r, "%s", sql)) {
         return false;
     }
     for (size_t i = 0; i < r->rows.nrows; i++) {

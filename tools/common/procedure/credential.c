@@ -21,11 +21,9 @@ bool credential_try(struct run *r, const char *address, struct credential *c,
     if (node_try(r->node, buf_cstr(&sql), &rows)) {
         return false;
     }
-    c->exists = !strcmp(rows_text(&rows, 0, CREDENTIAL_Made_for),
-                        rows_text(&rows, 0, CREDENTIAL_Address));
+    c->exists = value_is_yes(rows_text(&rows, 0, CREDENTIAL_Stored));
     c->may_be_source = value_is_yes(rows_text(&rows, 0, CREDENTIAL_May_be_source));
-    c->shares = !rows_text(&rows, 0, CREDENTIAL_Made_for)[0] &&
-                value_is_yes(rows_text(&rows, 0, CREDENTIAL_Shared_password));
+    c->shares = !c->exists && value_is_yes(rows_text(&rows, 0, CREDENTIAL_Shared_password));
     c->is_limited = value_is_yes(rows_text(&rows, 0, CREDENTIAL_Limited));
     c->has_old_accounts = value_is_yes(rows_text(&rows, 0, CREDENTIAL_Old_accounts));
     snprintf(c->hosts, sizeof c->hosts, "%s", rows_text(&rows, 0, CREDENTIAL_Hosts));

@@ -7,7 +7,7 @@
 #include "tools/common/procedure/server.h"
 
 struct credential {
-    bool exists;        /* it was made for this very address */
+    bool exists;
     bool may_be_source; /* the server is the source or a candidate */
     bool is_limited, has_old_accounts;
     bool shares; /* it has no credential, and the nodes use the shared accounts of version 0.3 */

@@ -332,7 +332,7 @@ static const char *login_choose_account(struct run *r, const char *address, stru
                        credential_try(r, address, c, meant, password);
         /* Only a node of version 0.3 knows no credentials. A server that has one must never get the
          * shared password. */
-        if (is_told ? c->hosts[0]
+        if (is_told ? c->exists
                     : r->node->error_number != ER_PARSE_ERROR &&
                           r->node->error_number != ER_NOT_SUPPORTED) {
             return c->users[meant][0] ? c->users[meant] : user;
