@@ -130,6 +130,8 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     cluster.refused("accounts_remain", "rotate", "accounts", "--db-user", "ops")
     assert with_shared_account() == {delayed.address}
     delayed.start()
+    if not delayed.is_mariadb:  # version 0.3 does not ask for it
+        delayed.locally("REVOKE SESSION_VARIABLES_ADMIN ON *.* FROM ops")
     cluster.holdfast("rotate", "accounts", "--db-user", "ops")
     assert not with_shared_account() and cluster.any().rows("SHOW CREDENTIALS")[0]["Shared_password"] == "no"
     for server in (*topology.servers, delayed):
@@ -169,7 +171,7 @@ def test_a_finding_is_stored_once_and_keeps_blocking_during_an_upgrade(world):
     with previous.programs():
         topology = Topology(world, account=False)  # so only this test runs the check
         topology.ops("set", "--candidate", topology.heir, topology.third)
-    cluster, errant = topology.cluster, topology.third
+    cluster, errant, stored = topology.cluster, topology.third, set()
     errant.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'errant')")
     errant.sql("SET GLOBAL log_output = 'TABLE', GLOBAL general_log = ON")
 
@@ -177,7 +179,9 @@ def test_a_finding_is_stored_once_and_keeps_blocking_during_an_upgrade(world):
         """How often the finding was stored, and how often the server's binlog was read."""
         node = cluster.leader()
         log = "".join(node.holdfast("debug", path, quiet=True).out for path in (node.dir / "data/raft").glob("wal-*"))
-        return (log.count(f'record=check server_id={errant.port} name="errant"'),
+        # A quiet cluster drops its log after ten seconds, so the entries are remembered.
+        stored.update(line for line in log.splitlines() if f'record=check server_id={errant.port} name="errant"' in line)
+        return (len(stored),
                 errant.value("SELECT COUNT(*) FROM mysql.general_log WHERE command_type = 'Binlog Dump'"))
 
     def check():

@@ -211,4 +211,4 @@ def test_a_password_does_not_follow_the_source_to_another_address(world):
     source.sql("CREATE DATABASE commits_go_on", timeout=30)
     cluster.holdfast("rotate", "accounts", "--db-user", "ops")
     source.sql("CREATE DATABASE and_on", timeout=30)
-    assert not cluster.json("status")["problems"][1:]  # a single voter is one
+    wait_for(lambda: [problem["kind"] for problem in cluster.json("status")["problems"]], ["single_voter"])

@@ -46,6 +46,8 @@ bool privileges_need_to_see(struct run *r, struct server *s, bool definitions)
 static bool privilege_is_granted(const struct result *grants, const struct privilege *p)
 {
     return privileges_have(grants, p->name) ||
+           (!strcmp(p->name, "SESSION_VARIABLES_ADMIN") &&
+            privileges_have(grants, "SYSTEM_VARIABLES_ADMIN")) ||
            (strcmp(p->object, ALL_OBJECTS) != 0 && (grants_allow(grants, p->name, "`mysql`.*") ||
                                                     grants_allow(grants, p->name, p->object)));
 }

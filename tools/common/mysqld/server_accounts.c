@@ -112,6 +112,15 @@ static void account_grant_failover(struct run *r, struct server *s, const char *
     LOCAL_BUF(lines, RUN_TEXT_MAX);
     privileges_put_missing(s, NULL, is_limited ? NEEDED_TO_WATCH : NEEDED_BY_LEADER, &lines);
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
+    /* The operator's account that version 0.3 describes can only grant the wider privilege. */
+    char *narrow = strstr(missing, "SESSION_VARIABLES_ADMIN");
+    if (narrow && server_ask(r, s, "SHOW GRANTS") &&
+        !privileges_have(&r->rows, "SESSION_VARIABLES_ADMIN")) {
+        report_warn(
+            "the nodes may set global variables on %s, because this command cannot grant SESSION_VARIABLES_ADMIN",
+            s->name);
+        memcpy(narrow, " SYSTEM", strlen("SESSION"));
+    }
     for (char *rest = missing, *line; run_ok(r) && (line = strsep(&rest, "\n"))[0];) {
         if (!server_change(r, s, "GRANT %s TO %s", line, name) && r->failure.number) {
             run_explain(r, "The account %s needs these privileges itself, WITH GRANT OPTION.",
