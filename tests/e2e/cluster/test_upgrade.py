@@ -5,6 +5,7 @@ HOLDFAST_PREVIOUS is the directory with the programs of that release.
 import contextlib
 import json
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -180,7 +181,7 @@ def test_a_finding_is_stored_once_and_keeps_blocking_during_an_upgrade(world):
         node = cluster.leader()
         log = "".join(node.holdfast("debug", path, quiet=True).out for path in (node.dir / "data/raft").glob("wal-*"))
         # A quiet cluster drops its log after ten seconds, so the entries are remembered.
-        stored.update(line for line in log.splitlines() if f'record=check server_id={errant.port} name="errant"' in line)
+        stored.update(re.findall(rf'index=(\d+) .*record=check server_id={errant.port} name="errant"', log))
         return (len(stored),
                 errant.value("SELECT COUNT(*) FROM mysql.general_log WHERE command_type = 'Binlog Dump'"))
 
