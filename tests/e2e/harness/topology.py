@@ -113,10 +113,13 @@ class Topology:
     def prepare(self):
         """Makes the replicas candidates. With gates that is managed mode, with manual failover."""
         self.ops(*["manage", "--manual"] if self.has_gates else ["set", "--candidate"], self.heir, self.third)
-        # The leader stores the settings that protect has made a moment after that command has ended.
+        self.wait_fenced()
+        return self
+
+    def wait_fenced(self):
+        """The leader stores the settings that protect has made a moment after that command has ended."""
         not_stored = re.compile("not infinite|not been checked")
         wait_until(lambda: not not_stored.search(self.cluster.variable("source_fenced_reason")))
-        return self
 
     def enable_failover(self):
         self.ops("manage", "--auto", self.heir, self.third)

@@ -33,7 +33,8 @@ enum {
     LOCK_WAIT_S = 5,
     PROOF_S = 5,    /* for every voter to apply the new credential, and log in with it */
     SESSIONS_S = 2, /* for the nodes to close their sessions of the old accounts */
-    ER_NONEXISTING_GRANT = 1141
+    ER_NONEXISTING_GRANT = 1141,
+    ER_LOCK_WAIT_TIMEOUT = 1205
 };
 
 /* The accounts that a server is to have. */
@@ -410,6 +411,13 @@ static struct login_report members_try_stored(struct run *r, const struct server
     return report;
 }
 
+bool server_accounts_refuse_a_node(struct run *r, const struct server *s)
+{
+    struct credential c;
+    return credential_try(r, s->name, &c, OWN_ACCOUNTS, NULL) &&
+           members_try_stored(r, s, &c).refusal[0];
+}
+
 /* ---- what is wrong ---- */
 
 static bool account_expires(struct run *r, struct server *s, const char *name)
@@ -771,6 +779,12 @@ bool server_accounts_provide(struct run *r, struct server *s, struct accounts_wi
                 why.len ? ", because " : "", buf_cstr(&why));
         if (local_changes_begin(r, s)) {
             accounts_replace(r, s, &c, has, !leads);
+        }
+        if (!run_ok(r) && r->failure.number == ER_LOCK_WAIT_TIMEOUT) {
+            run_explain(
+                r,
+                "A backup or a global read lock is probably holding %s. End it, and repeat the command.",
+                s->name);
         }
         local_changes_end(r, s, was_logging);
     }

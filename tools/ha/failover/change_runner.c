@@ -547,23 +547,29 @@ static void change_choose_runner(struct run *r)
     }
 }
 
-/* An operator may promote a replica that is no candidate, and so has no replication account. */
+/* An operator may promote a replica that is no candidate, and so has no replication account. A
+ * former source may have accounts that were made before the present leader became a member. */
 static void change_provide_accounts(struct change_runner *c, const char *address)
 {
     struct run *r = c->r;
     struct credential credential;
-    if (run_ok(r) && !r->options.unattended &&
+    LOCAL_STR(check) = mem_printf("CHECK LOGIN AT %s", address);
+    if (!run_ok(r) || r->options.unattended ||
+        !credential_try(r, c->to, &credential, OWN_ACCOUNTS, NULL)) {
+        return;
+    }
+    bool renews = credential.users[OWN_REPLICATION][0] && !run_try(r, check) &&
+                  server_accounts_refuse_a_node(r, &c->new);
+    struct accounts_wish wish = {.need = NEEDS_TO_LEAD, .renews = renews, .is_urgent = true};
+    if ((renews || credential.is_limited || !credential.exists) &&
+        server_accounts_provide(r, &c->new, wish) && !r->options.dry_run &&
         credential_try(r, c->to, &credential, OWN_ACCOUNTS, NULL) &&
-        (credential.is_limited || !credential.exists) &&
-        server_accounts_provide(r, &c->new,
-                                (struct accounts_wish){.need = NEEDS_TO_LEAD, .is_urgent = true}) &&
-        !r->options.dry_run && credential_try(r, c->to, &credential, OWN_ACCOUNTS, NULL) &&
         credential.users[OWN_REPLICATION][0]) {
-        run_sql(r, "CHECK LOGIN AT %s", address);
+        run_sql(r, "%s", check);
     }
 }
 
-/* The accounts that it had as such a replica can go now. */
+/* The accounts that those have replaced can go now. */
 static void change_drop_old_accounts(struct change_runner *c)
 {
     struct run *r = c->r;

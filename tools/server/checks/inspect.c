@@ -570,7 +570,11 @@ static void ask_cluster_account(struct question *q)
     /* The statement changes nothing, so it is repeated if the lead has just moved. */
     if (run_ok(r) && !run_try(r, buf_cstr(&sql)) &&
         (r->node->error_number != ERROR_outcome_unknown || !run_try(r, buf_cstr(&sql)))) {
-        found(q, FOUND_login_fails, r->node->error);
+        LOCAL_STR(why) = mem_str(r->node->error);
+        /* An operator's command replaces such accounts before it promotes the server. */
+        if (!q->in->promotes || r->options.unattended || !server_accounts_refuse_a_node(r, q->s)) {
+            found(q, FOUND_login_fails, why);
+        }
         return;
     }
     LOCAL_STR(user) = credential_replication_user(r, q->s);
