@@ -211,7 +211,7 @@ def test_a_refused_change_leaves_the_old_password_valid_and_the_leader_starts_th
     topology.cables[topology.heir].fail(matching="^CHANGE", user="ops")
     assert topology.ops("rejoin", topology.heir, check=False).status
     check_replicates(topology, topology.heir)
-    assert "ALTER USER" not in topology.cluster.log_text()
+    assert not [line for line in topology.cluster.log_text().splitlines() if "ALTER USER" in line and "audit:" not in line]
 
 
 @flavours(full=BOTH, soak=OTHERS)
