@@ -6,6 +6,7 @@
 
 /* sql_credentials.c */
 void sql_show_credentials(struct sql_call *call);
+void sql_show_unused_credentials(struct sql_call *call);
 void sql_show_credential_hashes(struct sql_call *call);
 void sql_alter_credential(struct sql_call *call);
 void sql_check_credential(struct sql_call *call);

@@ -16,6 +16,7 @@
 #include "raft/state/credentials.h"
 #include "raft/state/servers.h"
 #include "protocol/base/check.h"
+#include "node/admin/audit_trail.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -87,16 +88,37 @@ void sql_show_credentials(struct sql_call *call)
     const struct state *state = cluster_state(call->control->cluster);
     char address[MEMBER_ADDRESS_SIZE];
     bool is_one = sql_take_word(call, "FOR");
-    if ((is_one && !read_credential_address(call, address)) || !sql_expect_end(call)) {
+    if (is_one && !read_credential_address(call, address)) {
+        return;
+    }
+    bool with_passwords = is_one && sql_match(call, "WITH PASSWORDS") && call->session->by_socket;
+    if (!sql_expect_end(call)) {
         return;
     }
     struct table *table = table_for(ANSWER_CREDENTIAL);
+    struct audit_author author = sql_session_author(call->session);
+    if (with_passwords && author.origin != AUDIT_BY_JOB) { /* a job reads them for each login */
+        LOCAL_STR(text) = mem_printf("SHOW CREDENTIALS FOR '%s' WITH PASSWORDS", address);
+        audit_trail_read(call->control, &author, text);
+    }
     if (is_one) {
-        put_credential_row(call, table, address,
-                           call->session->by_socket && call->session->roles & ROLE_ADMIN);
+        put_credential_row(call, table, address, with_passwords);
     }
     for (struct login_cursor at = {0}; !is_one && login_policy_next_address(state, &at, address);) {
         put_credential_row(call, table, address, false);
+    }
+    reply_rows(call->reply, table);
+}
+
+void sql_show_unused_credentials(struct sql_call *call)
+{
+    const struct state *state = cluster_state(call->control->cluster);
+    const struct record_credential *c;
+    struct table *table = table_for(ANSWER_CREDENTIAL);
+    for (size_t at = 0; (c = credentials_next(state, &at));) {
+        if (!login_policy_knows(state, c->address)) {
+            put_credential_row(call, table, c->address, false);
+        }
     }
     reply_rows(call->reply, table);
 }
@@ -188,6 +210,11 @@ static bool build_credential(struct control *control, const void *what, struct r
     if (change->finishes) {
         record.credential = *stored;
     }
+    if (!record.credential.server_id &&
+        login_policy_knows(cluster_state(control->cluster), record.credential.address)) {
+        return reply_fail(reply, ERROR_invalid_argument, "the nodes still log in to %s",
+                          record.credential.address);
+    }
     record.credential.has_old_accounts = !change->finishes;
     passwords_put_record(control, &record, entry);
     explicit_bzero(&record, sizeof record);
@@ -223,7 +250,7 @@ void sql_alter_credential(struct sql_call *call)
     struct credential_change change = {.record.kind = RECORD_CREDENTIAL};
     read_credential_address(call, change.record.credential.address);
     change.finishes = sql_take_word(call, "FINISH");
-    if (!call->failed && !change.finishes) {
+    if (!call->failed && !change.finishes && !sql_take_word(call, "DROP")) {
         read_credential(call, &change.record.credential);
     }
     if (!call->failed && sql_expect_end(call)) {

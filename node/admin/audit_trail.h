@@ -30,7 +30,7 @@ void audit_trail_change_ends(struct audit_trail *trail, int status);
 /* The reply to a statement is complete. */
 void audit_trail_replied(struct audit_trail *trail, struct sql_statement *statement,
                          const struct reply *reply);
-/* For struct serve_host: a client has begun to read the binlog. */
+/* A client has begun to read the binlog, or has read a password. */
 void audit_trail_read(struct control *control, const struct audit_author *author, const char *text);
 /* Another member asks this node, the leader, to store its notes. */
 void audit_trail_asked(struct audit_trail *trail, uint64_t from, uint64_t ticket, struct cur *body);

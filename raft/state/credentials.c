@@ -46,6 +46,10 @@ bool credentials_apply(struct state *s, const struct record *record)
 {
     const struct record_credential *new = &record->credential,
                                    *old = credentials_find(s, new->address);
+    if (!new->server_id) {
+        records_remove(&s->records, is_credential_of, new->address);
+        return false;
+    }
     bool has_changed = strcmp(old ? old->logins[OWN_REPLICATION].user : "",
                               new->logins[OWN_REPLICATION].user) != 0;
     records_set(&s->records, record);

@@ -16,7 +16,8 @@ const struct record_credential *credentials_find(const struct state *s, const ch
 /* Gives one credential after the other. Begin with *at = 0. NULL: there are no more. */
 const struct record_credential *credentials_next(const struct state *s, size_t *at);
 
-/* Only for the code that applies entries. Returns true if the replication account has changed. */
+/* Only for the code that applies entries. A record without a server_id deletes the credential of
+ * its address. Returns true if the address has a new replication account. */
 bool credentials_apply(struct state *s, const struct record *record);
 
 #endif

@@ -35,7 +35,7 @@ def children(node):
 
 
 def password_of(node, server):
-    return node.rows(f"SHOW CREDENTIALS FOR '{server.address}'")[0]["Failover_password"]
+    return node.rows(f"SHOW CREDENTIALS FOR '{server.address}' WITH PASSWORDS")[0]["Failover_password"]
 
 
 def drill(topology):

@@ -9,6 +9,7 @@ import pytest
 
 from harness import ALL, BOTH, MARIADB, MYSQL, SqlError, Topology, flavours, wait_for, wait_until
 from harness.impostor import Impostor, receive, send
+from harness.node import Node
 from harness.sql import Session
 
 SALT = b"a" * 20
@@ -24,6 +25,10 @@ def xor(a, b):
 
 def own_accounts(server):
     return set(server.sql("SELECT User, Host FROM mysql.user WHERE User RLIKE '^holdfast($|_repl_|_failover|_probe)'"))
+
+
+def failover_password(cluster, server):
+    return cluster[1].rows(f"SHOW CREDENTIALS FOR '{server.address}' WITH PASSWORDS")[0]["Failover_password"]
 
 
 def steal_from_mysql(world, server):
@@ -87,7 +92,7 @@ def test_a_replica_that_is_no_candidate_can_only_be_watched_and_verified(topolog
     cluster, replica = topology.cluster, topology.third
     topology.ops("set", "--no-candidate", replica)
     [(user, _)] = own_accounts(replica)
-    password = cluster[1].rows(f"SHOW CREDENTIALS FOR '{replica.address}'")[0]["Failover_password"]
+    password = failover_password(cluster, replica)
     with Session(host=replica.host, port=replica.port, user=user, password=password) as session:
         for statement in ("SET GLOBAL max_connect_errors = 4711", "SET GLOBAL read_only = OFF", "CREATE USER x"):
             with pytest.raises(SqlError):
@@ -143,7 +148,7 @@ def test_accounts_admit_the_addresses_of_the_nodes_or_the_configured_range(world
 def test_old_accounts_stay_until_every_voter_has_logged_in_with_the_new_ones(protected):
     cluster, source = protected.cluster, protected.source
     old, absent = own_accounts(source), cluster.followers()[-1]
-    user, password = source.own_user("failover"), cluster[1].rows(f"SHOW CREDENTIALS FOR '{source.address}'")[0]["Failover_password"]
+    user, password = source.own_user("failover"), failover_password(cluster, source)
     stolen = Session(host=source.host, port=source.port, user=user, password=password)
     absent.kill()
     cluster.refused("accounts_remain", "rotate", "accounts", "--db-user", "ops", "--wait", "1")
@@ -183,8 +188,11 @@ def test_only_an_administrator_on_the_local_socket_sees_a_password(world):
         with Session(host=node.host, port=node.port, user=user, password="secret") as session:
             return str(session.sql(statement))
 
-    assert "hidden" in str(node.sql("SHOW CREDENTIALS FOR 'db2:3306'"))
-    for user, statement in (("boss", "SHOW CREDENTIALS FOR 'db2:3306'"), ("backup_2", "SHOW CREDENTIAL HASHES FOR SERVER 2")):
+    show = "SHOW CREDENTIALS FOR 'db2:3306' WITH PASSWORDS"
+    assert "hidden" not in str(node.sql("SHOW CREDENTIALS FOR 'db2:3306'"))
+    assert "hidden" in str(node.sql(show))
+    wait_until(lambda: show in cluster.holdfast("history", "--audit").out)
+    for user, statement in (("boss", show), ("backup_2", "SHOW CREDENTIAL HASHES FOR SERVER 2")):
         assert name in ask(user, statement) and "hidden" not in ask(user, statement)
     for user, statement in (("eye", "SHOW CREDENTIALS"), ("backup_3", "SHOW CREDENTIAL HASHES FOR SERVER 2")):
         with pytest.raises(SqlError, match="1227"):
@@ -212,3 +220,44 @@ def test_a_password_does_not_follow_the_source_to_another_address(world):
     cluster.holdfast("rotate", "accounts", "--db-user", "ops")
     source.sql("CREATE DATABASE and_on", timeout=30)
     wait_for(lambda: [problem["kind"] for problem in cluster.json("status")["problems"]], ["single_voter"])
+
+
+@flavours(full=MARIADB)
+def test_a_server_that_was_removed_during_a_rotation_comes_back_with_new_accounts(protected):
+    cluster, absent = protected.cluster, protected.third
+    old, password = own_accounts(absent), failover_password(cluster, absent)
+    with pytest.raises(SqlError):
+        cluster[1].sql(f"ALTER CREDENTIAL FOR '{absent.address}' DROP")
+    absent.stop()
+    cluster.holdfast("replica", "remove", absent.address)
+    cluster.holdfast("rotate", "accounts", "--db-user", "ops")
+    absent.start()
+    protected.ops("rejoin", absent)
+    assert own_accounts(absent) and not own_accounts(absent) & old
+    assert failover_password(cluster, absent) not in (password, "")
+
+
+@flavours(full=BOTH)
+def test_a_former_source_can_be_promoted_by_a_leader_that_joined_later(world):
+    network = world.network()
+    topology = Topology(world, network=network, account=False)
+    cluster, former = topology.cluster, topology.source
+    topology.wait_fenced()
+    former.stop()
+    topology.promote(topology.heir, "--yes")
+    former.start()
+    topology.ops("rejoin", former)
+
+    newcomer = Node(world, 4, network.place(), True)
+    newcomer.join_through(cluster[1])
+    cluster.nodes.append(newcomer)
+    world.nodes.append(newcomer)
+    newcomer.start()
+    cluster.holdfast("member", "add", "4", newcomer.raft_address)
+    topology.ops("protect", topology.source)
+    cluster.holdfast("member", "lead", "4")
+    topology.wait_fenced()
+    topology.source.kill()
+    topology.promote(former, "--yes")
+    former.sql("CREATE DATABASE commits_go_on", timeout=30)
+    assert {host for _, host in own_accounts(former)} == {node.host for node in cluster}

@@ -262,6 +262,23 @@ bool failover_account_provide(struct run *r, struct server_list named)
     return run_ok(r);
 }
 
+/* A rotation cannot reach a server that was removed. If it comes back, it must get new accounts. */
+static void credentials_forget_unused(struct run *r)
+{
+    LOCAL_RESULT(unused);
+    if (run_ok(r) && !previous_may_run(r) &&
+        node_try(r->node, "SHOW UNUSED CREDENTIALS", &unused)) {
+        run_fail_node(r, OUTCOME_FAILED);
+    }
+    for (size_t i = 0; i < unused.nrows && run_ok(r); i++) {
+        LOCAL_BUF(address, RUN_TEXT_MAX);
+        sql_literal(&address, "", rows_text(&unused, i, CREDENTIAL_Address));
+        run_say(r, "Forget the accounts of %s, which the cluster no longer knows:",
+                rows_text(&unused, i, CREDENTIAL_Address));
+        run_change(r, "ALTER CREDENTIAL FOR %s DROP", buf_cstr(&address));
+    }
+}
+
 void rotate_accounts(struct run *r)
 {
     if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_changes(r) ||
@@ -271,6 +288,8 @@ void rotate_accounts(struct run *r)
     if (!run_status(r, STATUS_source)[0]) {
         run_fail(r, ERROR_no_source, "no source is set");
     }
+    run_check_no_change(r);
+    credentials_forget_unused(r);
     accounts_provide_everywhere(
         r, (struct accounts_wish){.begins = {true, run_status(r, STATUS_failover_user)[0]},
                                   .renews = true});

@@ -18,6 +18,7 @@ bool credential_try(struct run *r, const char *address, struct credential *c,
     LOCAL_RESULT(rows);
     *c = (struct credential){.exists = false};
     sql_literal(&sql, "SHOW CREDENTIALS FOR ", address);
+    buf_str(&sql, password ? " WITH PASSWORDS" : "");
     if (node_try(r->node, buf_cstr(&sql), &rows)) {
         return false;
     }
