@@ -411,13 +411,6 @@ static struct login_report members_try_stored(struct run *r, const struct server
     return report;
 }
 
-bool server_accounts_refuse_a_node(struct run *r, const struct server *s)
-{
-    struct credential c;
-    return credential_try(r, s->name, &c, OWN_ACCOUNTS, NULL) &&
-           members_try_stored(r, s, &c).refusal[0];
-}
-
 /* ---- what is wrong ---- */
 
 static bool account_expires(struct run *r, struct server *s, const char *name)
@@ -458,18 +451,10 @@ static void put_account_faults(struct run *r, struct server *s, const struct cre
     }
 }
 
-static void put_credential_faults(struct run *r, struct server *s, const struct credential *c,
-                                  struct buf *faults)
+static void put_omitted_node(struct run *r, struct server *s, const struct credential *c,
+                             struct buf *faults)
 {
     LOCAL_BUF(wanted, ACCOUNT_HOSTS_SIZE - 1);
-    LOCAL_STR(list) = mem_str(c->hosts);
-    for (char *rest = list, *host; (host = strsep(&rest, ",")) && host[0];) {
-        for (size_t i = 0; i < OWN_ACCOUNTS && !faults->len; i++) {
-            if (c->users[i][0]) {
-                put_account_faults(r, s, c, (enum own_account)i, host, faults);
-            }
-        }
-    }
     if (c->users[OWN_REPLICATION][0] || c->users[OWN_FAILOVER][0]) {
         account_hosts_find(r, s, &wanted);
     }
@@ -479,6 +464,30 @@ static void put_credential_faults(struct run *r, struct server *s, const struct 
             buf_printf(faults, "its accounts do not admit a node at %s", host);
         }
     }
+}
+
+bool server_accounts_omit_a_node(struct run *r, struct server *s)
+{
+    struct credential c;
+    LOCAL_BUF(faults, RUN_TEXT_MAX);
+    if (credential_try(r, s->name, &c, OWN_ACCOUNTS, NULL)) {
+        put_omitted_node(r, s, &c, &faults);
+    }
+    return faults.len;
+}
+
+static void put_credential_faults(struct run *r, struct server *s, const struct credential *c,
+                                  struct buf *faults)
+{
+    LOCAL_STR(list) = mem_str(c->hosts);
+    for (char *rest = list, *host; (host = strsep(&rest, ",")) && host[0];) {
+        for (size_t i = 0; i < OWN_ACCOUNTS && !faults->len; i++) {
+            if (c->users[i][0]) {
+                put_account_faults(r, s, c, (enum own_account)i, host, faults);
+            }
+        }
+    }
+    put_omitted_node(r, s, c, faults);
 }
 
 bool server_accounts_put_faults(struct run *r, struct server *s, struct buf *faults)

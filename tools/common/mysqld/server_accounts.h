@@ -29,8 +29,8 @@ struct accounts_wish {
 bool server_accounts_provide(struct run *r, struct server *s, struct accounts_wish wish);
 /* The same by the server's role, for a procedure that has another purpose. It only warns. */
 void server_accounts_attend(struct run *r, struct server *s);
-/* True if the server denies a member the login with its stored accounts; new ones would help. */
-bool server_accounts_refuse_a_node(struct run *r, const struct server *s);
+/* True if a node has joined or moved since the server's accounts were made. */
+bool server_accounts_omit_a_node(struct run *r, struct server *s);
 /* Appends, as a clause about the server, what is wrong with its accounts. */
 bool server_accounts_put_faults(struct run *r, struct server *s, struct buf *faults);
 /* Appends those of Holdfast's accounts that belong on the server, each as USER.HOST and a comma. */

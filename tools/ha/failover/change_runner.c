@@ -559,7 +559,7 @@ static void change_provide_accounts(struct change_runner *c, const char *address
         return;
     }
     bool renews = credential.users[OWN_REPLICATION][0] && !run_try(r, check) &&
-                  server_accounts_refuse_a_node(r, &c->new);
+                  server_accounts_omit_a_node(r, &c->new);
     struct accounts_wish wish = {.need = NEEDS_TO_LEAD, .renews = renews, .is_urgent = true};
     if ((renews || credential.is_limited || !credential.exists) &&
         server_accounts_provide(r, &c->new, wish) && !r->options.dry_run &&

@@ -572,7 +572,7 @@ static void ask_cluster_account(struct question *q)
         (r->node->error_number != ERROR_outcome_unknown || !run_try(r, buf_cstr(&sql)))) {
         LOCAL_STR(why) = mem_str(r->node->error);
         /* An operator's command replaces such accounts before it promotes the server. */
-        if (!q->in->promotes || r->options.unattended || !server_accounts_refuse_a_node(r, q->s)) {
+        if (!q->in->promotes || r->options.unattended || !server_accounts_omit_a_node(r, q->s)) {
             found(q, FOUND_login_fails, why);
         }
         return;
