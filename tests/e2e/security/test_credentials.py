@@ -7,7 +7,7 @@ import struct
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, MYSQL, SqlError, Topology, flavours, wait_for, wait_until
+from harness import ALL, BOTH, MARIADB, MYSQL, Reader, SqlError, Topology, flavours, printed, wait_for, wait_until
 from harness.impostor import Impostor, receive, send
 from harness.node import Node
 from harness.sql import Session
@@ -138,7 +138,7 @@ def test_accounts_admit_the_addresses_of_the_nodes_or_the_configured_range(world
     cluster, source = topology.cluster, topology.source
     assert {host for _, host in own_accounts(source)} == {node.host for node in cluster}
     pattern = source.host.rsplit(".", 2)[0] + ".%"
-    topology.set(f"account_hosts={pattern}")
+    Reader(cluster[1], {"10.0.0.%": pattern}).follow(printed("accounts.md", "holdfast setting set account_hosts"))
     topology.ops("account")
     assert {host for server in topology.servers for _, host in own_accounts(server)} == {pattern}
     cluster.wait_protected()

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from harness import (BOTH, MARIADB, PASSWORD, Topology, Unattended, Uploads, check_times, flavours, holds_for, now, wait_for,
-                     wait_until)
+from harness import (BOTH, MARIADB, PASSWORD, Reader, Topology, Unattended, Uploads, check_times, flavours, holds_for, now,
+                     printed, wait_for, wait_until)
 from harness.backups import create_backup
 from harness.restores import empty_server, into
 from harness.sql import Session
@@ -213,3 +213,11 @@ def test_all_secrets_are_rotated_under_load(world, kills, slack):
     restored.start()
     assert restored.content() == topology.source.content()
     assert not restored.sql("SELECT 1 FROM mysql.user WHERE User RLIKE '^holdfast_(repl_|failover|probe)'")
+
+
+@flavours(full=MARIADB)
+def test_the_commands_of_the_guide_work_as_printed(protected):
+    reader = Reader(protected.cluster[1])
+    reader.follow(printed("security.md", "## Rotate secrets"))
+    assert "ALTER CREDENTIAL" in reader.follow(printed("security.md", "## The audit trail"))
+    protected.source.sql("CREATE DATABASE commits_go_on", timeout=30)
