@@ -127,6 +127,13 @@ static void end_change(struct control *control)
     free_change(change);
 }
 
+static void change_has_ended(struct env_msg *msg)
+{
+    struct control *control = CONTAINER_OF(msg, struct control_change, msg)->control;
+    end_change(control);
+    propose_next_change(control);
+}
+
 static void change_proposed(void *arg, int status)
 {
     struct control_change *change = arg;
@@ -136,8 +143,13 @@ static void change_proposed(void *arg, int status)
     if (change->request) {
         reply_change_status(control, &change->request->reply, status);
     }
-    end_change(control);
-    propose_next_change(control);
+    /* The workers learn of a change through a message, too. So both happen before the loop accepts
+     * another connection, and the client can log in at once with an account that it has created. */
+    if (!status && change->request) {
+        env_post_run(control->loop, &change->msg, change_has_ended);
+    } else {
+        change_has_ended(&change->msg);
+    }
 }
 
 /* Builds the entry and proposes it. False: there is nothing to propose, and the reply is

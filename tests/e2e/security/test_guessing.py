@@ -223,3 +223,13 @@ def test_silent_connections_do_not_starve_the_health_checks(world, node, address
                 assert status_of(check, "/voter") == 200
             time.sleep(0.1)
     assert len(node.log_text().splitlines()) < 100
+
+
+@pytest.mark.full
+def test_an_account_works_as_soon_as_it_is_created(node):
+    """Such a refusal would count as a guess. It can only occur if the node's main thread is preempted."""
+    with node.connect() as admin:
+        for n in range(300):
+            admin.sql(f"CREATE USER app{n} IDENTIFIED WITH mysql_native_password BY '{PASSWORD}'")
+            assert answer_of(ask(node, f"app{n}", PASSWORD)) == OK
+            admin.sql(f"DROP USER app{n}")
