@@ -155,7 +155,8 @@ static void account_grant_replication(struct run *r, struct server *s,
     /* Nothing less gets into an offline MySQL 5.7. Only a gate takes it offline, and needs the
      * failover account. */
     if (s->dialect.has_offline_mode && !s->dialect.has_dynamic_privileges &&
-        (set->users[OWN_FAILOVER][0] || set->may_release)) {
+        (set->users[OWN_FAILOVER][0] || run_status(r, STATUS_failover_user)[0] ||
+         set->may_release)) {
         account_grant_if_allowed(
             r, s, name, "SUPER",
             "the gate cannot be installed until the cluster's account has SUPER");

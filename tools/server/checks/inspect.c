@@ -599,6 +599,11 @@ static void ask_closed_login(struct question *q)
     }
     LOCAL_STR(account) = credential_replication_user(q->r, q->s);
     LOCAL_BUF(user, RUN_TEXT_MAX);
+    if (own_account_has_tag(account) && !known_server_has_gate(&q->known) &&
+        !run_status(q->r, STATUS_failover_user)[0]) {
+        return; /* source manage creates the failover account, and a new replication account with it
+                 */
+    }
     sql_literal(&user, "", account);
     const char *limited = server_value(
         q->r, q->s,
