@@ -736,6 +736,14 @@ static void accounts_drop_old(struct run *r, struct server *s, const struct cred
     }
 }
 
+static bool probe_account_is_missing(struct run *r, struct server *s, const struct credential *c)
+{
+    char probe[PROBE_NAME_SIZE];
+    probe_account_name(c->users[OWN_FAILOVER], probe);
+    return c->users[OWN_FAILOVER][0] && !c->is_limited &&
+           !server_value(r, s, "SELECT 1 FROM mysql.user WHERE User = '%s'", probe)[0] && run_ok(r);
+}
+
 /* Returns true if the present accounts will do. Otherwise `why` may say what is wrong. */
 static bool accounts_suffice(struct run *r, struct server *s, const struct credential *c,
                              struct accounts_wish wish, const bool has[OWN_ACCOUNTS], bool leads,
@@ -748,6 +756,9 @@ static bool accounts_suffice(struct run *r, struct server *s, const struct crede
     }
     if (fits && !wish.is_urgent) {
         put_credential_faults(r, s, c, why);
+    }
+    if (fits && !why->len && !wish.is_urgent && probe_account_is_missing(r, s, c)) {
+        buf_str(why, "its probe account is missing");
     }
     if (fits && !why->len && !wish.is_urgent) {
         struct login_report report = members_try_stored(r, s, c);
