@@ -1,4 +1,6 @@
 """Only the source takes writes: the gate closes a replica that logs a change, and an old source stays offline."""
+import signal
+
 import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, SqlError, Topology, flavours,
@@ -7,6 +9,7 @@ from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
 from harness.topology import PARALLEL_APPLIERS
+from gate.test_rewind import guards_of
 
 pytestmark = pytest.mark.background
 
@@ -58,6 +61,20 @@ def test_a_write_on_a_replica_takes_it_offline(topology):
     check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits")
     topology.ledger.wait_commits()
     assert not topology.heir.closed
+
+
+@flavours(full=MARIADB)
+def test_a_write_is_found_in_a_new_file_that_has_the_name_of_the_old_one(topology):
+    """A rebuild resets the binlog, and may be over before the guard looks again."""
+    replica, harmless = topology.third, "FLUSH PRIVILEGES; "
+    wait_writes_forbidden(replica)
+    replica.sql("STOP REPLICA; RESET MASTER; " + harmless * 50)
+    holds_for(lambda: not replica.closed, 2)
+    guard, = guards_of(replica)
+    guard.signal(signal.SIGSTOP)
+    replica.sql(f"RESET MASTER; {INSERT}; " + harmless * 100)
+    guard.signal(signal.SIGCONT)
+    wait_until(lambda: replica.closed, 10)
 
 
 @flavours(full=BOTH)

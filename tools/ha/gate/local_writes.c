@@ -95,6 +95,20 @@ static bool writes_judge(struct window *w, const struct event_format *f,
     return true;
 }
 
+/* Returns a number that depends on the bytes before `offset`, which end with the checksum of an
+ * event. It is 0 if the file is shorter. */
+static uint64_t writes_fingerprint(struct window *w, uint64_t offset)
+{
+    uint64_t print = 0;
+    const uint8_t *bytes = offset < sizeof print
+                               ? NULL
+                               : window_get(w, offset - sizeof print, sizeof print);
+    if (bytes) {
+        memcpy(&print, bytes, sizeof print);
+    }
+    return print;
+}
+
 static bool writes_read_events(const struct local_server *s, struct window *w,
                                struct binlog_cursor *at, struct local_write *found)
 {
@@ -106,7 +120,9 @@ static bool writes_read_events(const struct local_server *s, struct window *w,
         return false;
     }
     uint64_t size = (uint64_t)st.st_size;
-    if (size < at->offset) { /* RESET MASTER has begun a file of the same name */
+    /* RESET MASTER begins a file of the same name, which may already be longer than the old one. */
+    if (size < at->offset ||
+        (at->fingerprint && at->fingerprint != writes_fingerprint(w, at->offset))) {
         at->offset = at->began_at = EVENT_MAGIC_SIZE;
     }
     /* The server may have been in the middle of an event at local_writes_end. */
@@ -124,6 +140,7 @@ static bool writes_read_events(const struct local_server *s, struct window *w,
             has_found |= writes_judge(w, &format, &h, at, found);
         }
     }
+    at->fingerprint = writes_fingerprint(w, at->offset);
     return has_found;
 }
 

@@ -7,13 +7,14 @@
 
 /* A place in the binlog. It is a plain value. */
 struct binlog_cursor {
-    char path[PATH_MAX]; /* "": there was no file */
-    uint64_t offset;     /* of the next event */
-    uint64_t began_at;   /* transactions of this file that begin earlier are ignored */
-    bool is_aligned;     /* `offset` is known to be the beginning of an event */
-    bool is_encrypted;   /* the file cannot be read: use local_writes_ask */
-    bool in_local;       /* in a local transaction that has changed nothing so far */
-    struct gtid gtid;    /* of that transaction */
+    char path[PATH_MAX];  /* "": there was no file */
+    uint64_t offset;      /* of the next event */
+    uint64_t began_at;    /* transactions of this file that begin earlier are ignored */
+    uint64_t fingerprint; /* of the bytes before `offset`; 0: they have not been read */
+    bool is_aligned;      /* `offset` is known to be the beginning of an event */
+    bool is_encrypted;    /* the file cannot be read: use local_writes_ask */
+    bool in_local;        /* in a local transaction that has changed nothing so far */
+    struct gtid gtid;     /* of that transaction */
 };
 
 struct local_write {
