@@ -181,6 +181,25 @@ static bool source_may_be_down(const struct control *control)
            (!link.waits_for_room && env_now(control->loop) - link.heard_at >= SILENT_MS * ENV_MS);
 }
 
+static void add_shut_out_member(const struct control *control, const char *node,
+                                struct problem_list *list)
+{
+    struct problem *p =
+        problem_add(list, PROBLEM_member_cannot_reach_source, node,
+                    "%s cannot log in to the source: commits stop if it becomes leader", node);
+    if (own_account_meant_by(cluster_state(control->cluster)->source.user) == OWN_REPLICATION) {
+        verdict_advise_protect(
+            p,
+            "Check the firewall. If the source has no account for this node's address, create it",
+            "HOST");
+    } else {
+        problem_advise(
+            p,
+            "Check the firewall. If your account does not admit this node's address, extend it, or let the cluster create its own",
+            OWN_ACCOUNT_REMEDY);
+    }
+}
+
 static void find_member_problems(const struct control *control, struct problem_list *list)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
@@ -230,12 +249,7 @@ static void find_member_problems(const struct control *control, struct problem_l
         }
         find_blind_voter(control, m, list);
         if (quorum_is_shut_out(infos, n, i) && !source_may_be_down(control)) {
-            verdict_advise_protect(
-                problem_add(list, PROBLEM_member_cannot_reach_source, node.text,
-                            "%s cannot log in to the source: commits stop if it becomes leader",
-                            node.text),
-                "Check the firewall. If the source has no account for this node's address, create it",
-                "HOST");
+            add_shut_out_member(control, node.text, list);
         }
     }
     find_damaged_logs(control, infos, n, list);

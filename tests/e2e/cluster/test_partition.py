@@ -113,7 +113,7 @@ def test_no_commit_returns_while_no_two_nodes_reach_each_other(busy):
 
 
 @flavours(full=MYSQL, soak=NEWEST)
-def test_nodes_that_cannot_log_in_are_named_and_protect_makes_their_accounts(busy):
+def test_nodes_that_cannot_log_in_are_named_and_get_accounts(busy):
     """The account is only for the leader's address, as when a single node gets company on other machines."""
     source, leader = busy.source, busy.cluster.leader()
     source.locally(f"RENAME USER follower TO follower@'{leader.host}'")
@@ -126,8 +126,9 @@ def test_nodes_that_cannot_log_in_are_named_and_protect_makes_their_accounts(bus
     leader.refused("member_change_refused", "member", "remove", leader.id)
 
     source.add_admin("ops")
-    assert "to nodes at other addresses" in leader.holdfast(
-        "source", "protect", source.address, "--db-user", "ops", "--yes").out
+    remedy, = {problem["command"] for problem in leader.status()["problems"]
+               if problem["kind"] == "member_cannot_reach_source"}
+    leader.holdfast(*remedy.replace("USER", "ops").split()[1:])
     wait_until(lambda: leader.holdfast("status", "--check", quiet=True), 20)
     busy.check_nothing_lost()
 
