@@ -65,15 +65,15 @@ def give_role(cluster, node, leads):
 @flavours(full=MARIADB, soak=BOTH)
 def test_no_client_sees_an_error_when_any_one_node_is_lost(world, topology, fault):
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
-    replicas = [topology.heir.address, topology.third.address]
-    wait_for(lambda: haproxy.up("readers"), replicas)
+    replicas = {topology.heir.address, topology.third.address}
+    wait_for(lambda: set(haproxy.up("readers")), replicas)
     clients = [writing(world, haproxy.writers), reading(world, haproxy.writers), reading(world, haproxy.readers)]
     for node, leads in zip(cluster, (True, False, True)):
         give_role(cluster, node, leads)
         mend = fault(node)
         wait_nodes_up(haproxy, [other for other in cluster if other is not node])
         time.sleep(5)  # longer than any wait in holdfast-watch, and than the tries of one check
-        wait_for(lambda: haproxy.up("readers"), replicas)
+        wait_for(lambda: set(haproxy.up("readers")), replicas)
         for each in clients:
             each.check()
         mend()

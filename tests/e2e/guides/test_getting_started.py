@@ -116,7 +116,7 @@ def status(machine):
 
 def check_services(machine):
     assert machine.run("stat", "-c", "%U %a", "/etc/holdfast/shop.secret", "/etc/holdfast/shop.conf").out.split() == [
-        "holdfast", "400", "root", "644"]
+        "holdfast", "600", "root", "644"]
     for unit in ("holdfast@shop", "holdfast-watch"):
         assert machine.property(unit, "UnitFileState") == "enabled"
     wait_until(lambda: '"shop"' in machine.run("bash", "-c", r"exec 8<>/dev/tcp/127.0.0.1/8307; "
