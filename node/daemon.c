@@ -165,7 +165,7 @@ static void apply_changes(struct env_msg *msg)
     if (d->credential_changed) {
         d->credential_changed = false;
         source_credential_changed(d->source);
-        monitor_settings_changed(d->monitor);
+        monitor_credential_changed(d->monitor);
     }
     if (d->settings_changed || source_is_unrecovered != d->source_is_unrecovered) {
         d->source_is_unrecovered = source_is_unrecovered;

@@ -391,6 +391,13 @@ void monitor_settings_changed(struct monitor *m)
     }
 }
 
+void monitor_credential_changed(struct monitor *m)
+{
+    m->has_new_grants = m->client != NULL;
+    m->retry_at = m->check_at = 0;
+    monitor_next_step(m);
+}
+
 struct monitor *monitor_new(struct env *loop, struct cluster *cluster, struct source *source,
                             const struct env_addr *serve)
 {
