@@ -237,6 +237,15 @@ def test_a_server_that_was_removed_during_a_rotation_comes_back_with_new_account
     assert failover_password(cluster, absent) not in (password, "")
 
 
+@flavours(full=MARIADB)
+def test_the_source_is_reported_as_protected_as_soon_as_its_accounts_are_rotated(protected):
+    cluster, leader = protected.cluster, protected.cluster.leader()
+    wait_until(lambda: cluster.holdfast("status", "--check", quiet=True))
+    for _ in range(3):
+        cluster.holdfast("rotate", "accounts", "--db-user", "ops")
+        assert leader.status()["protected"]
+
+
 @flavours(full=BOTH)
 def test_a_former_source_can_be_promoted_by_a_leader_that_joined_later(world):
     network = world.network()

@@ -21,6 +21,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { RECONNECT_S = 3 /* for the leader to read the binlog again, with a new account */ };
+
 static bool is_made_by_holdfast(const char *user)
 {
     return own_account_meant_by(user) == OWN_FAILOVER;
@@ -205,8 +207,15 @@ static void accounts_provide(struct run *r, struct server_list named, struct acc
         }
         return;
     }
+    bool was_streaming = run_source_phase(r) == SOURCE_STREAMING;
     provide_at_all(r, named, wish, failures);
     cluster_take_accounts(r, wish);
+    /* The next command must not find the source disconnected because of this one. */
+    for (double end = clock_seconds() + RECONNECT_S; was_streaming && run_read_status(r) &&
+                                                     run_source_phase(r) != SOURCE_STREAMING &&
+                                                     clock_seconds() < end;) {
+        clock_nap();
+    }
 }
 
 static void accounts_provide_everywhere(struct run *r, struct accounts_wish wish)
