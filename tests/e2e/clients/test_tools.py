@@ -7,7 +7,7 @@ import threading
 import pymysql
 import pytest
 
-from harness import (MARIADB, MYSQL, MYSQL_8_0, PASSWORD, SqlError, flavours, holds_for, need,
+from harness import (MARIADB, MYSQL, MYSQL_8_0, PASSWORD, SqlError, Topology, flavours, holds_for, need,
                      need_program, printed_line, wait_for, wait_until)
 from harness.programs import need_go_package
 
@@ -228,12 +228,12 @@ def test_a_node_answers_what_orchestrator_decides_by(world):
 
 
 @flavours(full=MYSQL_8_0, soak=MYSQL)
-def test_gh_ost_migrates_under_load_and_obeys_the_throttle(world, topology):
+def test_gh_ost_migrates_under_load_and_obeys_the_throttle(world):
     world.env["PATH"] += f":{need_go_package('github.com/github/gh-ost/go/cmd/gh-ost@v1.1.10')}"
+    topology = Topology(world, gates=True, options=["--performance-schema=ON"]).prepare()  # for a safe cut-over
     desk, source, third = Desk(topology, role="monitor"), topology.source, topology.third
-    # The test servers run without performance_schema.
     line = printed_line("tools.md", "gh-ost")
-    line += f" --serve-socket-file {world.dir}/gh-ost.sock --skip-metadata-lock-check"
+    line += f" --serve-socket-file {world.dir}/gh-ost.sock"
     inserted, migrated = [], threading.Event()
 
     def insert_rows():
