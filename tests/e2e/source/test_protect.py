@@ -75,13 +75,16 @@ class Site:
         assert self.cluster.variable("source_phase") == "off"
         self.commit(5)
 
-    def wait_alarm_names(self, after, up_to):
-        """The newest loss window is over. It names the GTID numbers from after + 1 to at least up_to."""
+    def wait_alarm_names(self, after, up_to, unsent=0):
+        """The newest loss window is over. It names the GTID numbers from after + 1 to at least up_to.
+
+        It may begin with `unsent` earlier transactions, which the source was killed before sending.
+        """
         def alarm_names_them():
             alarm = [row for row in self.node.rows("SHOW ALARMS") if row["Kind"] == "loss_window"][-1:]
             assert alarm and alarm[0]["State"] == "ended", alarm
             named = re.search(r"without protection: (?:\S+:|\d+-\d+-)(\d+)", alarm[0]["Text"])
-            assert named and int(named[1]) == after + 1, alarm
+            assert named and after - unsent < int(named[1]) <= after + 1, alarm
             return int(re.search(r"\d+$", alarm[0]["Text"])[0]) >= up_to
 
         wait_until(alarm_names_them, 15)
@@ -357,7 +360,7 @@ def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(worl
     wait_until(lambda: "enabled semi-sync" in node.log_text(), 30)
     assert [source.semi_sync()["status"], site.timeout()] == ["ON", ENDLESS]
     site.commit()
-    site.wait_alarm_names(before, last)
+    site.wait_alarm_names(before, last, unsent=1)
 
     # An operator switches semi-sync off. It stays off, also under a new leader.
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
