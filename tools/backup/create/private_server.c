@@ -146,7 +146,7 @@ struct confinement private_server_confinement(const struct private_server_option
     if (!o->config) {
         return (struct confinement){.readable = {DEFAULT_KEYRING}};
     }
-    strcpy(keyring, DEFAULT_KEYRING);
+    snprintf(keyring, PATH_MAX, "%s", DEFAULT_KEYRING);
     AS_OWNER(o->owner);
     (void)input_read_path(o->config, &text);
     char *rest = buf_cstr(&text)[0] ? (char *)text.data : NULL;

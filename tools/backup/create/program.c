@@ -119,7 +119,7 @@ static void program_find_installation(const char *program, char path[PATH_MAX])
     bool is_script = fd >= 0 && read(fd, start, 2) == 2 && !memcmp(start, "#!", 2);
     close(fd);
     if (is_script || !realpath(program, path)) {
-        strcpy(path, "/");
+        snprintf(path, PATH_MAX, "/");
         return;
     }
     for (int i = 0; i < 2 && strrchr(path, '/') > path; i++) {
