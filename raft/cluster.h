@@ -360,7 +360,8 @@ struct cluster_times cluster_times(const struct cluster *cluster);
 
 const struct state *cluster_state(const struct cluster *cluster);
 const struct seal_key *cluster_seal_key(const struct cluster *cluster);
-/* Replaces what cluster_open was given; see peers_use_tls. */
+/* Replaces the TLS contexts for connections between members, and the key that encrypts stored
+ * passwords. If `reconnects` is set, the present connections are closed. */
 void cluster_use_keys(struct cluster *cluster, const struct peers_tls *tls,
                       const struct seal_key *key, bool reconnects);
 struct store *cluster_store(const struct cluster *cluster);

@@ -399,8 +399,9 @@ void dump_answered(struct dump *d, const struct reply *reply)
     }
 }
 
-/* Any client can register as a replica. But replicas come and go all the time, so they are only in
- * the log, and in the list of replicas. */
+/* The audit trail omits the dumps of registered replicas, because they reconnect too often. Any
+ * client can register as a replica; it then appears only in the node's log and its list of
+ * replicas. */
 static void audit_dump(const struct dump *d)
 {
     if (d->is_search || !d->session->registered) {

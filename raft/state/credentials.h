@@ -13,7 +13,7 @@
 
 /* NULL: no credential was made for this address. */
 const struct record_credential *credentials_find(const struct state *s, const char *address);
-/* Gives one credential after the other. Begin with *at = 0. NULL: there are no more. */
+/* Returns the next stored credential, or NULL after the last. Set *at to 0 for the first call. */
 const struct record_credential *credentials_next(const struct state *s, size_t *at);
 
 /* Only for the code that applies entries. A record without a server_id deletes the credential of

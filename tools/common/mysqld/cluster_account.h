@@ -1,5 +1,5 @@
 /* cluster_account.h: steps for accounts that the operator has given to the cluster, and for others
- * that reach the replicas through the binlog. Each adds its undo. */
+ * that reach the replicas through the binlog. Each step registers a statement that undoes it. */
 #ifndef HOLDFAST_TOOLS_COMMON_MYSQLD_CLUSTER_ACCOUNT_H
 #define HOLDFAST_TOOLS_COMMON_MYSQLD_CLUSTER_ACCOUNT_H
 
