@@ -7,8 +7,9 @@
  * to two peers. All three write them to the same disk at the same time, each one to its own file,
  * without the page cache (O_DIRECT|O_DSYNC). The peers answer when they have written. The leader
  * answers the source when a majority has written, and again when all have. So there are three
- * parallel writes and two round trips. The program prints both medians in microseconds: "majority N
- * all N".
+ * parallel writes and two round trips. The program prints, as JSON and in microseconds, both
+ * medians, the 99th percentile of the second answer, and the processor time of leader and peers for
+ * one round.
  *
  * With "threads", each of the three writes in a thread of its own, as a node does, which must go on
  * with other work while its disk is busy. */
@@ -41,11 +42,21 @@ static void exit_unless(int ok, const char *what)
     }
 }
 
-static double now_us(void)
+static double clock_us(clockid_t clock)
 {
     struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
+    clock_gettime(clock, &t);
     return (double)t.tv_sec * 1e6 + (double)t.tv_nsec / 1e3;
+}
+
+static double now_us(void)
+{
+    return clock_us(CLOCK_MONOTONIC);
+}
+
+static double processor_us(const clockid_t clocks[PEERS + 1])
+{
+    return clock_us(clocks[0]) + clock_us(clocks[1]) + clock_us(clocks[2]);
 }
 
 /* Makes both ends of a TCP connection over loopback. */
@@ -181,12 +192,15 @@ int main(int argc, char **argv)
     exit_unless(rounds > 0, "usage: ack_floor [ROUNDS [DIRECTORY [threads]]]");
     with_threads = argc > 3;
     double *majority = calloc((size_t)rounds * 2, sizeof *majority), *all = majority + rounds;
+    clockid_t clocks[PEERS + 1];
     signal(SIGCHLD, child_ended);
     for (int i = 0; i <= PEERS; i++) {
         connect_pair(links[i]);
     }
     for (int i = 0; i <= PEERS; i++) {
-        if (!fork()) {
+        pid_t child = fork();
+        exit_unless(child >= 0 && !clock_getcpuclockid(child, &clocks[i]), "fork");
+        if (!child) {
             prctl(PR_SET_PDEATHSIG, SIGKILL);
             i == PEERS ? run_leader(dir, links[PEERS][1], (const int[]){links[0][0], links[1][0]})
                        : run_peer(dir, i + 1, links[i][1]);
@@ -194,6 +208,7 @@ int main(int argc, char **argv)
     }
     int source = links[PEERS][0];
     receive_bytes(source, 1);
+    double processor = processor_us(clocks);
     for (int i = 0; i < rounds; i++) {
         double begun = now_us();
         send_bytes(source, BLOCK);
@@ -202,9 +217,11 @@ int main(int argc, char **argv)
         receive_bytes(source, 1);
         all[i] = now_us() - begun;
     }
+    processor = processor_us(clocks) - processor;
     qsort(majority, (size_t)rounds, sizeof *majority, compare_doubles);
     qsort(all, (size_t)rounds, sizeof *all, compare_doubles);
-    printf("majority %.0f all %.0f\n", majority[rounds / 2], all[rounds / 2]);
+    printf("{\"majority\": %.0f, \"p50\": %.0f, \"p99\": %.0f, \"processor\": %.0f}\n",
+           majority[rounds / 2], all[rounds / 2], all[rounds / 100 * 99], processor / rounds);
     free(majority);
     return 0;
 }

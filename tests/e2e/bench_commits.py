@@ -27,14 +27,9 @@ def test_the_stages_of_an_ack(world):
         for stage, title in STAGES.items():
             results.add(f"{clients} clients, median", title, int(status[f"ack_{stage}_us_p50"]))
             results.add(f"{clients} clients, 99th percentile", title, int(status[f"ack_{stage}_us_p99"]))
-    for words in turns([(), ("threads",)]):
-        said = world.run(built("tests/bench/ack_floor"), 4000, world.dir, *words, quiet=True).out
-        results.add("the least possible" + ", with a thread for each disk" * len(words), "total", float(said.split()[3]))
     assert cluster.leader() is leader and source.semi_sync()["no_tx"] == 0
     results.print()
-    print("All in microseconds. With one client an ACK takes "
-          f"{results.median('1 clients, median', 'total') / results.median('the least possible', 'total'):.2f} "
-          "times the least possible.")
+    print("All in microseconds.")
 
 
 @flavours(soak=MYSQL)
