@@ -254,12 +254,22 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     struct state_effect effect;
     uint64_t index = core_applied(c->core) + 1;
     *result = NULL;
-    int rv = state_apply(c->state, index, buf->base, buf->len, &effect);
+    LOCAL_BUF(plain, ENTRY_MAX);
+    cluster_take_plain_entry(c, buf, &plain);
+    int rv = plain.len ? state_apply(c->state, index, plain.data, plain.len, &effect)
+                       : state_apply(c->state, index, buf->base, buf->len, &effect);
     if (rv) {
         env_fatal(
             c->loop,
             "cannot apply log entry %llu: %s; if this holdfastd is older than the other members', install their version",
             (unsigned long long)index, err_text(rv));
+    }
+    size_t raw = plain.len                ? plain.len
+                 : effect.events.unpacked ? buf->len - effect.events.packed + effect.events.n
+                                          : buf->len;
+    if (plain.len && effect.events.n) { /* the events stay in that block until they are written */
+        effect.events.unpacked = plain.data;
+        plain.data = NULL;
     }
     if (c->closing) { /* storage has ended; the entry is applied again at the next start */
         entry_events_free(&effect.events);
@@ -282,14 +292,12 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     cluster_give_to_store(c, index, &effect);
     cluster_losses_applied(c);
     cluster_report_compare(c);
-    size_t raw = effect.events.unpacked ? buf->len - effect.events.packed + effect.events.n
-                                        : buf->len;
     /* counts the decompressed size, because these bytes are in memory until storage has written
      * them */
     cluster_snapshot_count(c, raw, &effect);
     c->log_bytes.raw += raw;
     c->log_bytes.stored += buf->len;
-    if (cluster_proposal_applied(c, &effect) && effect.head.kind == ENTRY_NOOP &&
+    if (cluster_proposal_applied(c, &effect, buf->len) && effect.head.kind == ENTRY_NOOP &&
         effect.head.term == c->noop_term && !c->leading) {
         cluster_ensure_identity(c);
     }
@@ -549,8 +557,7 @@ void cluster_close(struct cluster *c, void (*closed)(void *arg), void *arg)
     c->closing = true;
     c->closed = closed;
     c->closed_arg = arg;
-    cluster_fail_in_flight(c);
-    cluster_fail_queued(c);
+    cluster_propose_close(c);
     /* libraft must take no snapshot any more, because that needs the store */
     core_snapshot_after(c->core, UINT_MAX);
     cluster_remember_logs(c);

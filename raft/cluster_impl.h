@@ -47,6 +47,9 @@ struct cluster {
     uint64_t led_by;
     uint64_t leaderless_since;
     struct cluster_log_bytes log_bytes;
+    struct {
+        uint64_t bytes, ns;
+    } large_commits; /* moving sums of cluster_pack.c */
     /* The parts. Each struct is defined in the file that is named, and that file allocates it. All
      * are freed with the cluster, because libraft may call back until then. */
     struct proposals *proposals;   /* cluster_propose.c */
@@ -88,6 +91,7 @@ void cluster_tick(struct cluster *c);
 
 /* cluster_propose.c */
 void cluster_propose_open(struct cluster *c);
+void cluster_propose_close(struct cluster *c);  /* fails all proposals */
 void cluster_propose_noop(struct cluster *c);   /* puts a NOOP before everything that is queued */
 void cluster_propose_queued(struct cluster *c); /* gives queued entries to libraft */
 /* Fails the queued proposals, which libraft never got. */
@@ -98,9 +102,18 @@ bool cluster_proposals_queued(const struct cluster *c);
 bool cluster_proposals_in_flight(const struct cluster *c);
 /* Sets the time `stored` of each proposal in flight that has reached this node's disk. */
 void cluster_proposals_stored(struct cluster *c);
-/* An entry was applied. True: this node had proposed it in this term, and its proposer has been
- * told. */
-bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect);
+/* If this node has compressed the entry that is about to be applied, moves its original into
+ * `plain`. That saves decompressing it. */
+void cluster_take_plain_entry(struct cluster *c, const struct raft_buffer *entry,
+                              struct buf *plain);
+/* An entry that has `stored` bytes in the log was applied. True: this node had proposed it in this
+ * term, and its proposer has been told. */
+bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect, size_t stored);
+
+/* cluster_pack.c */
+bool cluster_pack_pays(const struct cluster *c, size_t bytes);
+/* One of our entries has `bytes` in the log, and its commit took `ns`. */
+void cluster_pack_note_commit(struct cluster *c, size_t bytes, uint64_t ns);
 
 /* cluster_snapshot.c */
 void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o);
@@ -345,6 +358,8 @@ void flow_send(struct cluster *c, const struct raft_message *append);
 void flow_receive(struct cluster *c, struct raft_message *answer);
 /* Forgets which entries are on their way to this member, because they may have been lost. */
 void flow_forget(struct cluster *c, uint64_t id);
+/* Do entries wait because the member has not taken the earlier ones yet? */
+bool flow_holds_back(const struct cluster *c, uint64_t id);
 
 /* net.c: the connections to the other members */
 int net_open(struct cluster *c, const struct env_addr *listen, const struct peers_tls *tls,

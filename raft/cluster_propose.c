@@ -3,11 +3,13 @@
  * Happy path: cluster_propose queues an entry. While fewer than FLYING_MAX of our entries are in
  * flight, the next one goes to libraft. When it is applied here, the proposer is told. Failure: if
  * this node loses leadership, the entries in flight have an unknown outcome (E_CANCELED). The
- * queued ones were never proposed (E_NOTLEADER). */
+ * queued ones were never proposed (E_NOTLEADER).
+ *
+ * If compression pays (raft/cluster_pack.c), a thread compresses the entry while it is queued. The
+ * entries behind it wait, so that the order stays. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"
-#include "raft/state/settings.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -21,6 +23,12 @@ enum { FLYING_MAX = CORE_PROPOSALS / 2 };
 struct proposal {
     struct proposal *next;
     struct buf entry;
+    struct buf plain; /* the entry before it was compressed; empty: it was not */
+    struct env_msg msg;
+    struct env *loop;
+    /* Set while the thread has `entry` and `plain`. NULL: the proposal has failed meanwhile. */
+    struct cluster *waiting;
+    bool is_packing;
     uint64_t seq, index;    /* set when the entry is given to libraft */
     uint64_t begun, stored; /* when it was given to libraft, and when it was on this node's disk */
     void (*done)(void *arg, int status);
@@ -37,6 +45,7 @@ struct proposals {
     struct proposal_queue queued, flying;
     unsigned n_flying;
     uint64_t seq;
+    struct env *packer;         /* NULL until an entry is compressed */
     struct cluster_times times; /* timestamps of our last proposal that was applied */
 };
 
@@ -45,13 +54,55 @@ void cluster_propose_open(struct cluster *c)
     c->proposals = mem_new(sizeof *c->proposals);
 }
 
+static void proposal_free(struct proposal *p)
+{
+    buf_free(&p->entry);
+    buf_free(&p->plain);
+    mem_free(p);
+}
+
 static void proposal_finish(struct proposal *p, int status)
 {
     if (p->done) {
         p->done(p->arg, status);
     }
-    buf_free(&p->entry);
-    mem_free(p);
+    p->waiting = NULL;
+    if (!p->is_packing) {
+        proposal_free(p);
+    }
+}
+
+static void proposal_on_packed(struct env_msg *msg)
+{
+    struct proposal *p = CONTAINER_OF(msg, struct proposal, msg);
+    p->is_packing = false;
+    if (p->waiting) {
+        cluster_pump_later(p->waiting);
+    } else {
+        proposal_free(p);
+    }
+}
+
+static void proposal_pack(struct env_msg *msg)
+{
+    struct proposal *p = CONTAINER_OF(msg, struct proposal, msg);
+    LOCAL_BUF(packed, ENTRY_MAX);
+    if (entry_pack(&p->entry, &packed)) {
+        buf_move(&p->plain, &p->entry);
+        buf_move(&p->entry, &packed);
+    }
+    env_post_run(p->loop, msg, proposal_on_packed);
+}
+
+/* If no thread can be started, the entry stays as it is. */
+static void proposal_begin_packing(struct cluster *c, struct proposal *p)
+{
+    if (c->proposals->packer || !env_spawn(c->loop, "pack", &c->proposals->packer)) {
+        p->is_packing = true;
+        p->loop = c->loop;
+        p->waiting = c;
+        env_post_run(c->proposals->packer, &p->msg, proposal_pack);
+    }
 }
 
 static void proposal_put(struct proposal_queue *q, struct proposal *p)
@@ -90,12 +141,24 @@ void cluster_fail_in_flight(struct cluster *c)
     proposals_fail(&c->proposals->flying, E_CANCELED);
 }
 
+void cluster_propose_close(struct cluster *c)
+{
+    cluster_fail_in_flight(c);
+    cluster_fail_queued(c);
+    if (c->proposals->packer) {
+        env_join(c->proposals->packer);
+    }
+}
+
 void cluster_propose(struct cluster *c, struct buf *entry, void (*done)(void *arg, int status),
                      void *arg)
 {
     struct proposal *p = MEM_NEW(struct proposal, .done = done, .arg = arg);
     buf_move(&p->entry, entry);
     proposal_put(&c->proposals->queued, p);
+    if (c->leading && !c->closing && cluster_pack_pays(c, p->entry.len)) {
+        proposal_begin_packing(c, p);
+    }
     cluster_pump_later(c);
 }
 
@@ -107,34 +170,20 @@ void cluster_propose_record(struct cluster *c, const struct record *record,
     cluster_propose(c, &b, done, arg);
 }
 
-/* Compression takes time before a commit. It saves more than that if the entry is large, because
- * every node writes it. It also pays on the line to another site, which is narrow and costs money.
- */
-static bool proposal_is_worth_packing(const struct cluster *c, const struct proposal *p)
+static void proposal_sign(const struct cluster *c, const struct proposal *p, struct buf *entry)
 {
-    enum { LARGE_BYTES = 64 << 10, FAR_MS = 10 };
-    const struct raft_configuration *members = core_members(c->core);
-    const char *setting = setting_text(c->state, SETTING_ID_log_compression);
-    if (strcmp(setting, "auto") != 0) {
-        return !strcmp(setting, "on");
-    }
-    bool far = false;
-    for (unsigned i = 0; i < members->n; i++) {
-        far = far || peers_round_trip(c->peers, members->servers[i].id) >= FAR_MS * ENV_MS;
-    }
-    return far || p->entry.len >= LARGE_BYTES;
+    entry_set_level(entry, cluster_level(c));
+    entry_own(entry, c->id, core_term(c->core), p->seq);
 }
 
 static void proposal_begin(struct cluster *c, struct proposal *p)
 {
     struct raft_buffer buf;
-    if (proposal_is_worth_packing(c, p)) {
-        /* compressed once, by the leader; the other nodes store what they get */
-        entry_pack(&p->entry);
-    }
     p->seq = ++c->proposals->seq;
-    entry_set_level(&p->entry, cluster_level(c));
-    entry_own(&p->entry, c->id, core_term(c->core), p->seq);
+    proposal_sign(c, p, &p->entry);
+    if (p->plain.len) {
+        proposal_sign(c, p, &p->plain);
+    }
     if (p->entry.err) { /* the entry is larger than allowed */
         proposal_finish(p, p->entry.err);
         cluster_pump_later(c);
@@ -176,7 +225,8 @@ void cluster_propose_noop(struct cluster *c)
 void cluster_propose_queued(struct cluster *c)
 {
     struct proposals *all = c->proposals;
-    while (all->queued.first && all->n_flying < FLYING_MAX && !core_is_transferring(c->core)) {
+    while (all->queued.first && !all->queued.first->is_packing && all->n_flying < FLYING_MAX &&
+           !core_is_transferring(c->core)) {
         /* libraft takes no entries while the lead is handed over */
         proposal_begin(c, proposal_take(&all->queued));
     }
@@ -190,7 +240,15 @@ void cluster_proposals_stored(struct cluster *c)
     }
 }
 
-bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect)
+void cluster_take_plain_entry(struct cluster *c, const struct raft_buffer *entry, struct buf *plain)
+{
+    struct proposal *p = c->proposals->flying.first;
+    if (p && p->plain.len && entry_is_same_proposal(entry->base, entry->len, &p->plain)) {
+        buf_move(plain, &p->plain);
+    }
+}
+
+bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect, size_t stored)
 {
     struct proposals *all = c->proposals;
     struct proposal *p = all->flying.first;
@@ -200,6 +258,9 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
     }
     proposal_take(&all->flying);
     all->n_flying--;
+    /* The entry had to wait for the one before it, if that was still in flight. */
+    uint64_t since = p->begun > all->times.applied ? p->begun : all->times.applied;
+    cluster_pack_note_commit(c, stored, env_now(c->loop) - since);
     all->times = (struct cluster_times){.begun = p->begun,
                                         .stored = p->stored ? p->stored : rio_stored_at(c->rio),
                                         .applied = env_now(c->loop)};

@@ -145,6 +145,12 @@ void flow_forget(struct cluster *c, uint64_t id)
     }
 }
 
+bool flow_holds_back(const struct cluster *c, uint64_t id)
+{
+    const struct run *r = flow_find(c, id);
+    return r && r->term == core_term(c->core) && r->offered > r->sent && peers_up(c->peers, id);
+}
+
 /* The refusals of one round trip have one cause. If each ended a run, the same entries would be
  * sent once for each of them. */
 static void run_on_refusal(struct cluster *c, struct run *r)

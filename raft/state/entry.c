@@ -41,10 +41,7 @@ enum {
     ACCOUNT_BITS = 255
 };
 
-enum {
-    PACK_LEAST = 512,   /* entries with fewer bytes of events are not compressed */
-    LZ4_RATIO_MAX = 255 /* lz4 makes data at most this many times smaller */
-};
+enum { LZ4_RATIO_MAX = 255 }; /* lz4 makes data at most this many times smaller */
 
 /* How a transaction's GTID is stored in the list of an EVENTS entry. FOLLOWING: it is the GTID of
  * the transaction before, with the next number. */
@@ -162,6 +159,14 @@ int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *
     head->level = version;
     head->kind = (enum entry_kind)kind;
     return 0;
+}
+
+bool entry_is_same_proposal(const void *data, size_t n, const struct buf *other)
+{
+    struct entry_head a, b;
+    struct cur body;
+    return !entry_read(data, n, &a, &body) && !entry_read(other->data, other->len, &b, &body) &&
+           a.node == b.node && a.term == b.term && a.seq == b.seq;
 }
 
 void entry_origin_put(struct buf *b, const struct entry_origin *o)
@@ -693,9 +698,6 @@ int entry_read_member(struct cur *body, struct entry_member *m)
     return cur_done(body) ? 0 : E_MALFORMED;
 }
 
-/* The leader compresses the events of an entry once. Logs and connections carry the packed bytes.
- * The state machine of each node unpacks them into a separate block, whatever the setting
- * log_compression says by then. */
 /* Tries a piece from the middle of large events. Images and encrypted data cost as much time as
  * text, and gain nothing. */
 static bool entry_events_may_shrink(const struct entry_events *e)
@@ -706,17 +708,18 @@ static bool entry_events_may_shrink(const struct entry_events *e)
            LZ4_compress_default((const char *)e->bytes + e->n / 2, to, SAMPLE, sizeof to) > 0;
 }
 
-bool entry_pack(struct buf *entry)
+/* The leader compresses the events of an entry once. Logs and connections carry the packed bytes.
+ * The state machine unpacks them into a separate block, whatever log_compression says by then. */
+bool entry_pack(const struct buf *entry, struct buf *packed)
 {
     struct entry_head head;
     struct cur body;
     struct entry_events e;
-    LOCAL_BUF(packed, ENTRY_MAX);
     if (entry->err || entry_read(entry->data, entry->len, &head, &body) ||
         head.kind != ENTRY_EVENTS || entry_read_events(&body, &e)) {
         return false;
     }
-    if (e.unpacked || e.n < PACK_LEAST || !entry_events_may_shrink(&e)) {
+    if (e.unpacked || e.n < ENTRY_PACK_LEAST || !entry_events_may_shrink(&e)) {
         entry_events_free(&e);
         return false;
     }
@@ -726,15 +729,11 @@ bool entry_pack(struct buf *entry)
     if (n <= 0) { /* compression would save less than an eighth */
         return false;
     }
-    buf_bytes(&packed, entry->data, e.how_at);
-    buf_u8(&packed, ENTRY_LZ4);
-    buf_lenenc_bytes(&packed, cur_bytes(&e.txns, n_txns), n_txns);
-    buf_u32(&packed, (uint32_t)e.n);
-    buf_lenenc_bytes(&packed, to, (size_t)n);
-    entry_end(&packed);
-    if (packed.err) {
-        return false;
-    }
-    buf_move(entry, &packed);
-    return true;
+    buf_bytes(packed, entry->data, e.how_at);
+    buf_u8(packed, ENTRY_LZ4);
+    buf_lenenc_bytes(packed, cur_bytes(&e.txns, n_txns), n_txns);
+    buf_u32(packed, (uint32_t)e.n);
+    buf_lenenc_bytes(packed, to, (size_t)n);
+    entry_end(packed);
+    return !packed->err;
 }

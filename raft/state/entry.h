@@ -319,9 +319,13 @@ void entry_put_reset(struct buf *b, const struct entry_reset *r);
 void entry_put_imported(struct buf *b, uint64_t era, const struct gtid_set *gtids);
 void entry_put_member(struct buf *b, const struct entry_member *m);
 
-/* Compresses the events in a complete EVENTS entry, if that saves an eighth or more. False: the
- * entry was not changed. */
-bool entry_pack(struct buf *entry);
+enum { ENTRY_PACK_LEAST = 512 }; /* entries with fewer bytes of events are not compressed */
+
+/* Makes a copy of a complete EVENTS entry with compressed events, in the empty buffer `packed`.
+ * False: it is another kind of entry, or less than an eighth would be saved. */
+bool entry_pack(const struct buf *entry, struct buf *packed);
+/* Do both entries have the same node, term and sequence number? */
+bool entry_is_same_proposal(const void *data, size_t n, const struct buf *other);
 void entry_events_free(struct entry_events *e);
 
 /* Appends a transaction to the list: its end and its GTID, relative to the transaction before it,

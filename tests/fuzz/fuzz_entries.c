@@ -19,6 +19,16 @@
 
 enum { STATE_MAX = 64 << 20, ENTRIES_MAX = 256 };
 
+static bool pack_in_place(struct buf *entry)
+{
+    LOCAL_BUF(packed, ENTRY_MAX);
+    bool is_packed = entry_pack(entry, &packed);
+    if (is_packed) {
+        buf_move(entry, &packed);
+    }
+    return is_packed;
+}
+
 static struct buf encode_state(const struct state *s)
 {
     struct buf b;
@@ -66,13 +76,13 @@ static void check_packing(const uint8_t *entry, size_t n, const struct entry_eve
     struct buf b;
     buf_init(&b, ENTRY_MAX);
     buf_bytes(&b, entry, n);
-    if (entry_pack(&b)) {
+    if (pack_in_place(&b)) {
         MUST(b.len < n && entry_read(b.data, b.len, &head, &body) == 0 &&
              entry_read_events(&body, &again) == 0);
         MUST(again.unpacked && again.n == e->n && memcmp(again.bytes, e->bytes, e->n) == 0);
         MUST(again.offset == e->offset && again.boundary == e->boundary &&
              cur_left(&again.txns) == cur_left(&e->txns));
-        MUST(!entry_pack(&b));
+        MUST(!pack_in_place(&b));
         entry_events_free(&again);
     } else {
         MUST(b.len == n && memcmp(b.data, entry, n) == 0);
@@ -212,7 +222,7 @@ static void put_events_entry(struct cur *in, const struct state *s, struct buf *
     }
     entry_put_events(b, &e, &txns, bytes, n);
     if (n % 2) {
-        entry_pack(b);
+        pack_in_place(b);
     }
     buf_free(&txns);
 }

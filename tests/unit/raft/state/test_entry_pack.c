@@ -11,6 +11,16 @@
 
 enum { BYTES = 100000, GTIDS = 50 };
 
+static bool pack_in_place(struct buf *entry)
+{
+    LOCAL_BUF(packed, ENTRY_MAX);
+    bool is_packed = entry_pack(entry, &packed);
+    if (is_packed) {
+        buf_move(entry, &packed);
+    }
+    return is_packed;
+}
+
 static uint8_t events[BYTES];
 
 static void fill(bool random)
@@ -58,7 +68,7 @@ static void reads_back(void)
     fill(false);
     put_events(&plain, BYTES);
     put_events(&packed, BYTES);
-    UNIT_TRUE(entry_pack(&packed));
+    UNIT_TRUE(pack_in_place(&packed));
     UNIT_TRUE(packed.len < plain.len / 4);
     UNIT_UINT(packed.len % 8, 0);
     UNIT_INT(read_events(&packed, &head, &e), 0);
@@ -69,7 +79,7 @@ static void reads_back(void)
     UNIT_TRUE(e.era == 1 && e.offset == 4 && e.boundary == 4 + BYTES && e.ack == e.boundary &&
               e.timestamp == 9 && !strcmp(e.name, "bin.000001"));
     entry_events_free(&e);
-    UNIT_TRUE(!entry_pack(&packed)); /* it is packed already */
+    UNIT_TRUE(!pack_in_place(&packed)); /* it is packed already */
     buf_free(&plain);
     buf_free(&packed);
 }
@@ -80,17 +90,17 @@ static void what_saves_nothing_stays(void)
     fill(true);
     put_events(&b, BYTES);
     put_events(&copy, BYTES);
-    UNIT_TRUE(!entry_pack(&b));
+    UNIT_TRUE(!pack_in_place(&b));
     UNIT_TRUE(b.len == copy.len && memcmp(b.data, copy.data, b.len) == 0);
     buf_free(&b);
     buf_free(&copy);
     fill(false);
     put_events(&b, 100);
-    UNIT_TRUE(!entry_pack(&b));
+    UNIT_TRUE(!pack_in_place(&b));
     buf_free(&b);
     buf_init(&b, ENTRY_MAX);
     entry_noop(&b);
-    UNIT_TRUE(!entry_pack(&b));
+    UNIT_TRUE(!pack_in_place(&b));
     UNIT_UINT(b.len, ENTRY_HEAD);
     buf_free(&b);
 }
@@ -105,7 +115,7 @@ static void saves_an_eighth_at_least(void)
         memset(events, 1, BYTES - BYTES / 100 * random);
         put_events(&b, BYTES);
         size_t before = b.len;
-        if (entry_pack(&b)) {
+        if (pack_in_place(&b)) {
             UNIT_TRUE(b.len <= before - BYTES / 8 + 16);
         } else {
             UNIT_TRUE(random >= 86);
@@ -137,7 +147,7 @@ static void the_state_is_the_same(void)
         struct state_effect effect;
         int rv;
         put_events(&entries[i], BYTES);
-        UNIT_TRUE(entry_pack(&entries[i]) || i == 0);
+        UNIT_TRUE(pack_in_place(&entries[i]) || i == 0);
         if (i == 0) {
             buf_free(&entries[0]);
             put_events(&entries[0], BYTES);
@@ -184,7 +194,7 @@ static void refuses_what_was_made_to_harm(void)
     struct buf b;
     fill(false);
     put_events(&b, BYTES);
-    UNIT_TRUE(entry_pack(&b));
+    UNIT_TRUE(pack_in_place(&b));
     uint8_t *size = size_of(&b);
     le_put(size, UINT32_MAX, 4);
     UNIT_INT(applied(&b), E_TOOBIG);
@@ -211,7 +221,7 @@ static void no_changed_byte_does_harm(void)
     unsigned refused = 0;
     fill(false);
     put_events(&b, 4000);
-    UNIT_TRUE(entry_pack(&b));
+    UNIT_TRUE(pack_in_place(&b));
     for (size_t at = 0; at < b.len; at++) {
         for (unsigned bit = 0; bit < 8; bit++) {
             b.data[at] ^= (uint8_t)(1u << bit);
