@@ -16,12 +16,11 @@ import pytest
 
 import speed_report
 from harness import BOTH, PASSWORD, SickDisk, Topology, flavours, now, wait_for, wait_until
-from harness.bench import ROUNDS, ProcessorTime, Results, Sysbench, room_for_load
+from harness.bench import RELAXED, ROUNDS, ProcessorTime, Results, Sysbench, room_for_load
 from harness.ledger import Load
 
 SECONDS = int(os.environ.get("HOLDFAST_BENCH_SECONDS", 2))  # of one measurement; half of it without the delay
 APPLIERS = 16
-RELAXED = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2"]
 GALERA = Path("/usr/lib/galera/libgalera_smm.so")
 
 # Galera's script for copying a server. The servers begin with equal data, so it only passes on the position.

@@ -1,11 +1,11 @@
-"""Where the time of an ACK goes, and what the status page and the metrics cost the commits."""
+"""Commits on a real source: where the time of an ACK goes, and what Holdfast and its status page cost."""
 import re
 import statistics
 
 import pytest
 
-from harness import MYSQL, flavours
-from harness.bench import ROUNDS, Results, Sysbench, room_for_load, turns
+from harness import MYSQL, SickDisk, flavours, wait_for
+from harness.bench import RELAXED, ROUNDS, Results, Sysbench, builds, cluster_of, room_for_load, turns
 from harness.programs import built
 
 STAGES = {"receive": "receive", "wal": "own log on disk", "peers": "a majority has it", "ack": "send the ACK",
@@ -30,6 +30,31 @@ def test_the_stages_of_an_ack(world):
     assert cluster.leader() is leader and source.semi_sync()["no_tx"] == 0
     results.print()
     print("All in microseconds.")
+
+
+@flavours(soak=MYSQL)
+def test_against_a_lone_server(world):
+    """Each sync takes 1 ms longer. The source has the settings of durability=cluster, and no replicas."""
+    disks, options = SickDisk(world), room_for_load(world.flavour)
+    rivals = {"one durable server": Sysbench(world, world.server("lone", options=options))}
+    for name, program in builds().items():
+        source = world.server(f"source{len(rivals)}", options=[*options, *RELAXED])
+        source.add_user("follower")
+        source.enable_semi_sync()
+        cluster = cluster_of(world, program)
+        cluster.follow(source, "start=oldest")
+        wait_for(lambda: source.semi_sync()["clients"], 1)
+        rivals[name] = Sysbench(world, source)
+    for sysbench in rivals.values():
+        sysbench.run(16, 2)  # warms the caches
+    disks.slow(0.001)
+    results = Results()
+    for name in turns(rivals):
+        for clients in (1, 16):
+            results.add(name, f"{clients} clients, commits/s", rivals[name].run(clients)[0])
+    assert not any(server.semi_sync().get("no_tx") for server in world.servers)
+    results.print()
+    results.print_ratios("this build")
 
 
 @flavours(soak=MYSQL)

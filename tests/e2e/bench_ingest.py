@@ -4,15 +4,14 @@ With HOLDFAST_BENCH_AGAINST=DIRECTORY, another build takes turns with this one. 
 """
 import json
 import os
-import statistics
 import time
 
 import pytest
 
 from harness import MYSQL, flavours
-from harness.bench import ROUNDS, SECONDS, Results, turns
+from harness.bench import ROUNDS, SECONDS, Results, builds, cluster_of, turns
 from harness.programs import built
-from harness.synthetic import SyntheticSource, builds, count_system_calls, record_sample, thread_usage
+from harness.synthetic import SyntheticSource, count_system_calls, record_sample, thread_usage
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
@@ -24,11 +23,8 @@ class Receivers:
 
     def __init__(self, world, sample, program):
         self.world, self.source = world, SyntheticSource(world, sample)
-        self.cluster = world.cluster(start=False, first_id=len(world.nodes) + 1)
-        for node in self.cluster:
-            node.program = program
-        self.cluster.start()
-        self.cluster.holdfast("setting", "set", "max_binlog_total_size=600M")
+        self.cluster = cluster_of(world, program)
+        self.cluster.holdfast("setting", "set", "max_binlog_total_size=300M")
         self.cluster.follow(self.source, "start=oldest")
 
     def measure(self, kind, n):
@@ -57,13 +53,6 @@ def start_rivals(world, sample, warm_up):
     return rivals
 
 
-def print_ratios(results, row, other):
-    """Each ratio is the median of those of the rounds."""
-    ratios = [f"{column} {statistics.median(a / b for a, b in zip(values, results.rows[other][column])):.2f}"
-              for column, values in results.rows[row].items() if results.rows[other].get(column)]
-    print(f"{row}, relative to {other}:", "; ".join(ratios))
-
-
 @pytest.mark.parametrize("kind, n", [("clients", 1), ("rate", 200), ("clients", 16), ("rate", 20000)],
                          ids=["one_client", "seldom", "sixteen_clients", "often"])
 @flavours(soak=MYSQL)
@@ -87,8 +76,7 @@ def test_the_cost_of_a_commit(world, kind, n):
             results.add(name, "system calls", calls)
     results.first_columns = ["commits/s", "p50, µs", "p99, µs", "p99.9, µs"]
     results.print()
-    for other in list(results.rows)[1:]:
-        print_ratios(results, "this build", other)
+    results.print_ratios("this build")
 
 
 @pytest.mark.parametrize("rows, clients", [(1, 20000), (5000, 10)], ids=["small", "large"])
@@ -106,5 +94,4 @@ def test_the_cost_of_a_byte(world, rows, clients):
         results.add(name, "the leader", total(used[:1], "seconds") / gigabytes)
         results.add(name, "a follower", total(used[1:], "seconds") / 2 / gigabytes)
     results.print()
-    for other in list(results.rows)[1:]:
-        print_ratios(results, "this build", other)
+    results.print_ratios("this build")

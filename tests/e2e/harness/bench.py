@@ -3,11 +3,13 @@ import os
 import re
 import statistics
 from collections import defaultdict
+from pathlib import Path
 
-from .programs import need_program
+from .programs import built, need_program
 
 ROUNDS = int(os.environ.get("HOLDFAST_BENCH_ROUNDS", 3))
 SECONDS = int(os.environ.get("HOLDFAST_BENCH_SECONDS", 5))  # of one measurement
+RELAXED = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2"]
 
 
 def room_for_load(flavour):
@@ -22,6 +24,21 @@ def turns(rivals, rounds=ROUNDS):
     for first in range(rounds):
         for offset in range(len(rivals)):
             yield rivals[(first + offset) % len(rivals)]
+
+
+def builds():
+    """This build's holdfastd, and those in the directories of HOLDFAST_BENCH_AGAINST, which are separated by colons."""
+    others = filter(None, os.environ.get("HOLDFAST_BENCH_AGAINST", "").split(":"))
+    return {"this build": built("holdfastd"), **{other: Path(other, "holdfastd").resolve() for other in others}}
+
+
+def cluster_of(world, program):
+    """Starts one more cluster, whose nodes run that program."""
+    cluster = world.cluster(start=False, first_id=len(world.nodes) + 1)
+    for node in cluster:
+        node.program = program
+    cluster.start()
+    return cluster
 
 
 class Sysbench:
@@ -91,3 +108,11 @@ class Results:
         columns = list(dict.fromkeys([*self.first_columns, *(column for row in self.rows.values() for column in row)]))
         rows = [[row, *(self.cell(row, column) for column in columns)] for row in self.rows]
         print("\n" + markdown_table(["", *columns], rows))
+
+    def print_ratios(self, row):
+        """Compares a row with each other one. A ratio is the median of those of the rounds."""
+        for other in filter(row.__ne__, self.rows):
+            ratios = {column: sorted(ours / theirs for ours, theirs in zip(values, self.rows[other][column]))
+                      for column, values in self.rows[row].items() if self.rows[other].get(column)}
+            print(f"{row}, relative to {other}:", "; ".join(
+                f"{column} {statistics.median(of):.2f} ({of[0]:.2f} to {of[-1]:.2f})" for column, of in ratios.items()))

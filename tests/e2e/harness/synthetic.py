@@ -1,6 +1,5 @@
 """A source without a database (tests/bench/synthetic_source.c), and what its load costs the receivers."""
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -26,7 +25,7 @@ def record_sample(world, rows_per_transaction):
 class SyntheticSource:
     host = "127.0.0.1"
 
-    def __init__(self, world, sample, file_bytes=256 << 20):
+    def __init__(self, world, sample, file_bytes=128 << 20):
         self.port = world.port()
         self.address = f"{self.host}:{self.port}"
         self.process = world.start(built("tests/bench/synthetic_source"), self.port, PASSWORD,
@@ -84,9 +83,3 @@ def count_system_calls(world, pids, seconds, function):
     result = function()
     count = re.search(r"^(\d+),", perf.popen.communicate()[1], re.M)
     return count and int(count[1]), result
-
-
-def builds():
-    """This build's holdfastd, and those in the directories of HOLDFAST_BENCH_AGAINST, which are separated by colons."""
-    others = filter(None, os.environ.get("HOLDFAST_BENCH_AGAINST", "").split(":"))
-    return {"this build": built("holdfastd"), **{other: Path(other, "holdfastd").resolve() for other in others}}
