@@ -378,6 +378,8 @@ void net_members(struct cluster *c, const struct formation_member *members, size
 /* Sends a message of libraft, or drops it; `owner` is the struct cluster. */
 void net_send(void *owner, const struct raft_message *m);
 bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame);
+/* The same for a frame in two parts (peers_send_parts). */
+bool net_send_parts(struct cluster *c, uint64_t id, struct buf *head, struct span rest);
 void net_report(struct cluster *c, uint64_t id); /* sends a report at once; id 0: to all members */
 /* Fills in the ids of the reachable members, without this node; `owner` is the struct cluster. */
 size_t net_others(void *owner, uint64_t *ids, size_t max);

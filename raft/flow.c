@@ -75,8 +75,8 @@ static bool run_has_room(const struct cluster *c, const struct run *r)
 static void flow_send_frame(struct cluster *c, const struct raft_message *m, unsigned n_entries)
 {
     LOCAL_BUF(b, FRAME_MAX);
-    message_raft_put(&b, m, n_entries);
-    net_send_frame(c, m->server_id, &b);
+    struct span rest = message_append_put(&b, m, n_entries);
+    net_send_parts(c, m->server_id, &b, rest);
 }
 
 static void append_skip(struct raft_append_entries *a, unsigned n)

@@ -618,10 +618,15 @@ void net_send(void *owner, const struct raft_message *m)
     }
 }
 
-bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame)
+bool net_send_parts(struct cluster *c, uint64_t id, struct buf *head, struct span rest)
 {
     return !c->net->ended && (peers_pending(c->peers, id) < PEERS_PENDING_MAX || MUTATED(BOUND)) &&
-           peers_send(c->peers, id, frame);
+           peers_send_parts(c->peers, id, head, rest);
+}
+
+bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame)
+{
+    return net_send_parts(c, id, frame, (struct span){0});
 }
 
 size_t net_others(void *owner, uint64_t *ids, size_t max)

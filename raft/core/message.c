@@ -29,16 +29,23 @@ void message_begin(struct buf *b, enum message_kind kind)
     buf_zero(b, MESSAGE_HEAD - AT_LENGTH);
 }
 
-void message_end(struct buf *b, size_t begin)
+/* The frame's body continues with `rest`, which is not in the buffer. */
+static void message_end_before(struct buf *b, size_t begin, struct span rest)
 {
     if (b->err) {
         return;
     }
     size_t body = b->len - begin - MESSAGE_HEAD;
-    CHECK(body <= MESSAGE_MAX);
-    buf_put_u32(b, begin + AT_LENGTH, (uint32_t)body);
-    buf_put_u32(b, begin + AT_BODY_SUM, crc32c_of(0, b->data + begin + MESSAGE_HEAD, body));
+    uint32_t sum = crc32c_of(0, b->data + begin + MESSAGE_HEAD, body);
+    CHECK(body + rest.len <= MESSAGE_MAX);
+    buf_put_u32(b, begin + AT_LENGTH, (uint32_t)(body + rest.len));
+    buf_put_u32(b, begin + AT_BODY_SUM, rest.len ? crc32c_of(sum, rest.data, rest.len) : sum);
     buf_put_u32(b, begin + AT_HEAD_SUM, crc32c_of(0, b->data + begin, AT_HEAD_SUM));
+}
+
+void message_end(struct buf *b, size_t begin)
+{
+    message_end_before(b, begin, (struct span){0});
 }
 
 int message_next(const uint8_t *data, size_t n, enum message_kind *kind, struct cur *body,
@@ -278,29 +285,44 @@ static const struct raft_kind *message_find_raft_kind(unsigned type, enum messag
     return NULL;
 }
 
-static void message_put_entries(struct buf *b, const struct raft_append_entries *a, unsigned n)
+struct span message_append_put(struct buf *b, const struct raft_message *m, unsigned n_entries)
 {
-    buf_u32(b, n);
-    for (unsigned i = 0; i < n; i++) {
-        buf_u64(b, a->entries[i].term);
-        buf_u32(b, a->entries[i].type);
-        buf_u32(b, (uint32_t)a->entries[i].buf.len);
-        buf_bytes(b, a->entries[i].buf.base, a->entries[i].buf.len);
+    enum { COPIED_MAX = 32 << 10 }; /* bytes; a write of its own would cost more than the copy */
+    const struct raft_entry *entries = m->append_entries.entries;
+    struct span rest = {0};
+    size_t begin = b->len;
+    message_begin(b, MESSAGE_APPEND);
+    fields_put(b, m, FIELDS(append_fields));
+    buf_u32(b, n_entries);
+    for (unsigned i = 0; i < n_entries; i++) {
+        buf_u64(b, entries[i].term);
+        buf_u32(b, entries[i].type);
+        buf_u32(b, (uint32_t)entries[i].buf.len);
+        if (i + 1 == n_entries && entries[i].buf.len > COPIED_MAX) {
+            rest = (struct span){entries[i].buf.base, entries[i].buf.len};
+        } else {
+            buf_bytes(b, entries[i].buf.base, entries[i].buf.len);
+        }
     }
+    message_end_before(b, begin, rest);
+    return rest;
 }
 
 bool message_raft_put(struct buf *b, const struct raft_message *m, unsigned n_entries)
 {
     const struct raft_kind *k = message_find_raft_kind(m->type, 0);
     size_t begin = b->len;
+    if (m->type == RAFT_APPEND_ENTRIES) {
+        struct span rest = message_append_put(b, m, n_entries);
+        buf_bytes(b, rest.data, rest.len);
+        return true;
+    }
     if (!k) {
         return false;
     }
     message_begin(b, k->kind);
     fields_put(b, m, k->fields, k->n);
-    if (m->type == RAFT_APPEND_ENTRIES) {
-        message_put_entries(b, &m->append_entries, n_entries);
-    } else if (m->type == RAFT_INSTALL_SNAPSHOT) {
+    if (m->type == RAFT_INSTALL_SNAPSHOT) {
         buf_u32(b, crc32c_of(0, m->install_snapshot.data.base, m->install_snapshot.data.len));
         configuration_put(b, &m->install_snapshot.conf, 1);
     }

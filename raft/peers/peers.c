@@ -251,25 +251,36 @@ static void conn_send_wire(struct conn *c)
     }
 }
 
-static bool conn_write(struct conn *c, struct buf *frames)
+static bool conn_write_parts(struct conn *c, struct buf *head, struct span rest)
 {
     struct errmsg em;
-    if (frames->err) {
+    c->bytes += head->len + rest.len;
+    if (!c->tls) {
+        buf_bytes(head, rest.data, rest.len);
+    }
+    if (head->err) {
         return false;
     }
-    c->bytes += frames->len;
     if (!c->tls) {
-        env_stream_write(c->stream, frames);
+        env_stream_write(c->stream, head);
         return true;
     }
-    int rv = tls_write(c->tls, frames->data, frames->len, &c->wire, &em);
-    buf_reset(frames);
+    int rv = tls_write(c->tls, head->data, head->len, &c->wire, &em);
+    if (!rv && rest.len) {
+        rv = tls_write(c->tls, rest.data, rest.len, &c->wire, &em);
+    }
+    buf_reset(head);
     if (rv) {
         conn_end(c, rv, em.text);
         return false;
     }
     conn_send_wire(c);
     return true;
+}
+
+static bool conn_write(struct conn *c, struct buf *frames)
+{
+    return conn_write_parts(c, frames, (struct span){0});
 }
 
 static void conn_say_hello(struct conn *c, enum message_kind kind, uint64_t to)
@@ -791,10 +802,14 @@ size_t peers_pending(const struct peers *p, uint64_t id)
                                               : PEERS_PENDING_MAX;
 }
 
+bool peers_send_parts(struct peers *p, uint64_t id, struct buf *head, struct span rest)
+{
+    return peers_up(p, id) && conn_write_parts(peers_find(p, id)->out, head, rest);
+}
+
 bool peers_send(struct peers *p, uint64_t id, struct buf *frames)
 {
-    struct peer *peer = peers_find(p, id);
-    return peer && peer->out && peer->out->up && conn_write(peer->out, frames);
+    return peers_send_parts(p, id, frames, (struct span){0});
 }
 
 void peers_send_report(struct peers *p, uint64_t id, struct buf *frame)

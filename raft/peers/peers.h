@@ -77,6 +77,9 @@ bool peers_up(const struct peers *peers, uint64_t id);
 size_t peers_pending(const struct peers *peers, uint64_t id);
 /* Sends the frames to a peer, and takes the buffer's content. False: the frames were dropped. */
 bool peers_send(struct peers *peers, uint64_t id, struct buf *frames);
+/* The same for a frame that continues with `rest`. With TLS, these bytes are encrypted where they
+ * are, without a copy. */
+bool peers_send_parts(struct peers *peers, uint64_t id, struct buf *head, struct span rest);
 /* The same for one MESSAGE_REPORT. The peer answers it, and that measures the round trip. */
 void peers_send_report(struct peers *peers, uint64_t id, struct buf *frame);
 /* The shortest of the last round trips to this peer, in ns; 0: not measured yet. */
