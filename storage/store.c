@@ -219,7 +219,11 @@ static void store_post_held(struct store *store)
     atomic_fetch_add(&store->queued, n);
     for (; job; job = next) {
         next = job->next;
-        env_post(store->env, &job->msg);
+        if (next) { /* the last job wakes the thread */
+            env_post_lazily(store->env, &job->msg);
+        } else {
+            env_post(store->env, &job->msg);
+        }
     }
     store->held = NULL;
     store->held_bytes = 0;
