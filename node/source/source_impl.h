@@ -125,6 +125,7 @@ struct source_batch {
     /* where the transactions in `bytes` end (entry_txn_put); `last` is the last of them */
     struct buf txns;
     struct store_txn last;
+    uint64_t transactions;
     uint64_t offset;    /* offset of bytes[0] in the binlog file */
     uint64_t boundary;  /* end of the last transaction at or below offset + bytes.len */
     uint64_t ack;       /* end of the last event that asked for an ACK; 0: none did */

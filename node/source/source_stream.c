@@ -58,7 +58,7 @@ static void batch_begin(struct source *s)
     buf_reset(&s->batch.txns);
     s->batch.offset = s->status.data_end = s->position;
     s->batch.last = (struct store_txn){.end = s->position};
-    s->batch.ack = s->batch.asked_at = 0;
+    s->batch.ack = s->batch.asked_at = s->batch.transactions = 0;
     s->batch.complete = false;
 }
 
@@ -176,24 +176,18 @@ static void batch_propose(struct source *s)
                              .ack = b->ack,
                              .timestamp = b->timestamp};
     LOCAL_BUF(entry, ENTRY_MAX);
-    struct cur txns = cur_of(b->txns.data, b->txns.len);
-    struct store_txn at = {.end = b->offset};
-    uint64_t transactions = 0;
     if (!b->bytes.len) {
         return;
-    }
-    while (entry_txn_next(&txns, &at)) {
-        transactions++;
     }
     snprintf(e.name, sizeof e.name, "%s", s->file);
     entry_put_events(&entry, &e, &b->txns, b->bytes.data, b->bytes.len);
     size_t n = b->bytes.len;
-    propose_entry(s, &entry, n, transactions, b->complete);
+    propose_entry(s, &entry, n, b->transactions, b->complete);
     b->offset += n;
     buf_reset(&b->bytes);
     buf_reset(&b->txns);
     b->last = (struct store_txn){.end = b->offset};
-    b->ack = b->asked_at = 0;
+    b->ack = b->asked_at = b->transactions = 0;
     b->complete = false;
 }
 
@@ -341,7 +335,7 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
 static void add_event(struct source *s, const struct event_header *h, const uint8_t *event,
                       size_t n, bool wants_ack)
 {
-    struct errmsg em;
+    struct errmsg em NOT_CLEARED;
     uint64_t end = s->position + n;
     if (h->log_pos && h->log_pos != (uint32_t)end) {
         source_failed(
@@ -371,6 +365,7 @@ static void add_event(struct source *s, const struct event_header *h, const uint
     if (place == TXN_END) {
         struct store_txn txn = {.end = end, .gtid = s->txn.gtid};
         entry_txn_put(&s->batch.txns, &s->batch.last, &txn);
+        s->batch.transactions++;
         struct event_query q;
         if (h->type == EVENT_QUERY && !event_query_read(&s->format, event, n, &q, NULL) &&
             !event_query_is(&q, "COMMIT") && !event_query_begins(&q, "XA ")) {
@@ -449,7 +444,7 @@ static void take_start_encryption(struct source *s, const struct event_header *h
 static void take_stream_event(struct source *s, const uint8_t *event, size_t n, bool wants_ack)
 {
     struct event_header h;
-    struct errmsg em;
+    struct errmsg em NOT_CLEARED;
     int rv = source_check_event(s, event, n, &h, &em);
     if (s->peer.past_damage || (rv == E_CORRUPT && s->place == PLACE_IN_FILE)) {
         batch_propose_complete(s);
@@ -622,8 +617,8 @@ static bool has_caught_up(const struct source *s)
 
 void source_stream_packet(struct source *s, const struct packet *p)
 {
-    struct stream_packet sp;
-    struct errmsg em;
+    struct stream_packet sp NOT_CLEARED;
+    struct errmsg em NOT_CLEARED;
     /* Leave the rest to the semi-sync connection: a busy source might never pause for long enough.
      */
     if (has_caught_up(s) && s->peer.current_file[0] && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP) {

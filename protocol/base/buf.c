@@ -54,7 +54,8 @@ void buf_move(struct buf *to, struct buf *from)
     buf_init(from, max);
 }
 
-uint8_t *buf_reserve(struct buf *b, size_t n)
+/* It is not inlined, so that the usual case below needs no stack frame. */
+__attribute__((noinline)) static uint8_t *buf_make_room(struct buf *b, size_t n)
 {
     if (b->err) {
         return NULL;
@@ -87,6 +88,12 @@ uint8_t *buf_reserve(struct buf *b, size_t n)
         b->cap = cap;
     }
     return b->data + b->len;
+}
+
+uint8_t *buf_reserve(struct buf *b, size_t n)
+{
+    bool fits = b->data && !b->err && b->cap <= b->max && n <= b->cap - b->len;
+    return fits ? b->data + b->len : buf_make_room(b, n);
 }
 
 uint8_t *buf_extend(struct buf *b, size_t n)

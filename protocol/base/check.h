@@ -14,6 +14,15 @@ enum { EXIT_INTERNAL_ERROR = 70 }; /* the exit status of a command in which a CH
 
 #define CHECK(cond) ((cond) ? (void)0 : check_failed(#cond, __FILE__, __LINE__))
 
+/* The build clears every local variable. That takes as long as all other work on a small event if
+ * the variable has room for a message. This mark is for such a variable, where each path sets it
+ * before it is read. */
+#if defined(__has_attribute) && __has_attribute(uninitialized)
+#define NOT_CLEARED __attribute__((uninitialized))
+#else
+#define NOT_CLEARED
+#endif
+
 /* The struct of this type whose member `member` is at `ptr`. */
 #define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
 

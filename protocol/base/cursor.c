@@ -6,13 +6,6 @@
 
 #include <string.h>
 
-struct cur cur_of(const void *data, size_t n)
-{
-    static const uint8_t nothing[1];
-    const uint8_t *p = data ? data : nothing;
-    return (struct cur){.p = p, .end = p + (data ? n : 0)};
-}
-
 void cur_fail(struct cur *c)
 {
     c->bad = true;
@@ -54,11 +47,6 @@ uint8_t cur_peek_u8(const struct cur *c)
     return cur_left(c) ? *c->p : 0;
 }
 
-void cur_skip(struct cur *c, uint64_t n)
-{
-    (void)cur_bytes(c, n);
-}
-
 void cur_copy(struct cur *c, void *to, size_t n)
 {
     const uint8_t *p = cur_bytes(c, n);
@@ -67,20 +55,6 @@ void cur_copy(struct cur *c, void *to, size_t n)
     } else if (n) {
         memcpy(to, p, n);
     }
-}
-
-const uint8_t *cur_rest(struct cur *c, size_t *n)
-{
-    *n = cur_left(c);
-    return cur_bytes(c, *n);
-}
-
-struct cur cur_sub(struct cur *c, uint64_t n)
-{
-    const uint8_t *p = cur_bytes(c, n);
-    struct cur sub = cur_of(p, p ? (size_t)n : 0);
-    sub.bad = !p;
-    return sub;
 }
 
 const char *cur_str_nul(struct cur *c, size_t *n)

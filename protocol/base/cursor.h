@@ -33,7 +33,12 @@ struct cur {
     bool bad;
 };
 
-struct cur cur_of(const void *data, size_t n);
+static inline struct cur cur_of(const void *data, size_t n)
+{
+    static const uint8_t nothing[1];
+    const uint8_t *p = data ? data : nothing;
+    return (struct cur){.p = p, .end = p + (data ? n : 0)};
+}
 
 static inline size_t cur_left(const struct cur *c)
 {
@@ -96,14 +101,28 @@ uint64_t cur_lenenc(struct cur *c);
 /* Returns the next byte without skipping it. At the end, returns 0 and does not set `bad`. */
 uint8_t cur_peek_u8(const struct cur *c);
 
-void cur_skip(struct cur *c, uint64_t n);
+static inline void cur_skip(struct cur *c, uint64_t n)
+{
+    (void)cur_bytes(c, n);
+}
+
 void cur_copy(struct cur *c, void *to, size_t n); /* writes zeros if fewer bytes are left */
 
 /* Returns all bytes that are left, and skips them. */
-const uint8_t *cur_rest(struct cur *c, size_t *n);
+static inline const uint8_t *cur_rest(struct cur *c, size_t *n)
+{
+    *n = cur_left(c);
+    return cur_bytes(c, *n);
+}
 
 /* Skips n bytes and returns a cursor over them. If there are fewer, both cursors are bad. */
-struct cur cur_sub(struct cur *c, uint64_t n);
+static inline struct cur cur_sub(struct cur *c, uint64_t n)
+{
+    const uint8_t *p = cur_bytes(c, n);
+    struct cur sub = cur_of(p, p ? (size_t)n : 0);
+    sub.bad = !p;
+    return sub;
+}
 
 /* Reads text up to a NUL and skips the NUL. *n is the length without the NUL. Without a NUL the
  * cursor becomes bad. */

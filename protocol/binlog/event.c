@@ -53,8 +53,8 @@ bool event_type_is_known(uint8_t type)
 
 int event_peek(const uint8_t *p, size_t n, struct event_header *h, struct errmsg *em)
 {
-    *h = (struct event_header){0};
     if (n < EVENT_HEADER_SIZE) {
+        *h = (struct event_header){0};
         return err_set(em, E_MALFORMED, "event header cut after %zu bytes", n);
     }
     h->timestamp = le_u32(p);
@@ -187,15 +187,14 @@ void event_crc_set(uint8_t *event, size_t n)
 int event_body(const struct event_format *f, const uint8_t *event, size_t n, struct cur *body,
                struct errmsg *em)
 {
-    struct event_header h;
-    int rc = event_header_read(event, n, &h, em);
-    if (rc) {
-        return rc;
+    if (n < EVENT_HEADER_SIZE || event_size(event) != n) {
+        struct event_header h;
+        return event_header_read(event, n, &h, em); /* it says what is wrong */
     }
-    size_t crc = event_crc_size(f, h.type);
+    size_t crc = event_crc_size(f, event[TYPE_OFFSET]);
     if (n - EVENT_HEADER_SIZE < crc) {
         return err_set(em, E_MALFORMED, "%s event too short for its checksum",
-                       event_type_name(h.type));
+                       event_type_name(event[TYPE_OFFSET]));
     }
     *body = cur_of(event + EVENT_HEADER_SIZE, n - EVENT_HEADER_SIZE - crc);
     return 0;

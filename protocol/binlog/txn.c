@@ -251,11 +251,22 @@ int txn_feed(struct txn *t, const struct event_format *f, const uint8_t *event, 
 int txn_feed_head(struct txn *t, const struct event_format *f, const uint8_t *event, size_t there,
                   size_t n, struct errmsg *em)
 {
-    struct txn next = *t;
     struct partial_event fed = {event, there, n};
-    int rc = feed_event(&next, f, &fed, em);
-    if (rc >= 0) {
-        *t = next;
+    if (!txn_is_open(t)) {
+        struct txn before = *t;
+        int rc = feed_event(t, f, &fed, em);
+        if (rc < 0) {
+            *t = before;
+        }
+        return rc;
+    }
+    /* An event changes only these two fields of an open transaction. */
+    enum txn_state state = t->state;
+    uint64_t size = t->size;
+    int rc = feed_event(t, f, &fed, em);
+    if (rc < 0) {
+        t->state = state;
+        t->size = size;
     }
     return rc;
 }

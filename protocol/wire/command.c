@@ -249,9 +249,12 @@ static int parse_event(const struct packet *p, bool semisync, struct stream_pack
 int stream_parse(const struct packet *p, bool semisync, struct stream_packet *s, struct errmsg *em)
 {
     enum { END_MAX = 64 }; /* max bytes of an EOF packet, or of the OK packet that replaces it */
-    _Static_assert(STREAM_EVENT == 0, "the kind unless another one is found");
-    /* not the whole message: that would take as long as all else that is done with a small event */
-    memset(s, 0, offsetof(struct stream_packet, message) + 1);
+    /* Clearing the whole message would take as long as all else that is done with a small event. */
+    s->kind = STREAM_EVENT;
+    s->event = NULL;
+    s->n = s->code = 0;
+    s->wants_ack = false;
+    s->sqlstate[0] = s->message[0] = 0;
     if (p->len == 0) {
         return err_set(em, E_MALFORMED, "empty packet in the stream");
     }

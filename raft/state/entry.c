@@ -355,13 +355,14 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last)
         cur_fail(txns);
     }
     uint8_t how = cur_u8(txns);
+    if (how == TXN_FOLLOWING && cur_ok(txns)) { /* the usual case */
+        last->end += step;
+        last->gtid.gno++;
+        return true;
+    }
     struct gtid g = {.flavour = FLAVOUR_NONE};
     switch (how) {
     case TXN_ANONYMOUS: break;
-    case TXN_FOLLOWING:
-        g = last->gtid;
-        g.gno++;
-        break;
     case TXN_MYSQL:
         g.flavour = FLAVOUR_MYSQL;
         cur_copy(txns, g.uuid, sizeof g.uuid);
