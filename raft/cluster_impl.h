@@ -358,6 +358,8 @@ void flow_send(struct cluster *c, const struct raft_message *append);
 void flow_receive(struct cluster *c, struct raft_message *answer);
 /* Forgets which entries are on their way to this member, because they may have been lost. */
 void flow_forget(struct cluster *c, uint64_t id);
+/* True: this answer to an append has just been sent, and is to be left out. */
+bool flow_repeats_answer(struct cluster *c, const struct raft_message *answer);
 /* Do entries wait because the member has not taken the earlier ones yet? */
 bool flow_holds_back(const struct cluster *c, uint64_t id);
 

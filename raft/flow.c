@@ -11,6 +11,9 @@
  * Example: n3 is 80 ms away. n1 sends it entries 11 to 20. 20 ms later libraft offers 11 to 24, and
  * n1 sends 21 to 24.
  *
+ * A follower does not repeat an answer within REPEAT_MS. Otherwise it would also answer the message
+ * that tells it of a commit, and wake the leader for nothing.
+ *
  * Failure modes: the connection is replaced, or the member refuses an append. Then the run is
  * forgotten, and the next one begins wherever libraft says. */
 #include "raft/cluster_impl.h"
@@ -24,6 +27,7 @@ enum {
     UNSTORED_MAX = 16 << 20, /* bytes that were sent to a member and are not on its disk yet */
     /* Entries stop at this many queued bytes, so that there is always room for other messages. */
     QUEUED_MAX = PEERS_PENDING_MAX / 2,
+    REPEAT_MS = HEARTBEAT_MS / 4, /* so each of libraft's heartbeats is answered */
     MARKS = CORE_WINDOW + 1,
     FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX
 };
@@ -41,6 +45,9 @@ struct run {
 
 struct flow {
     struct run *runs[CLUSTER_MEMBERS_MAX];
+    struct {
+        uint64_t to, term, index, at; /* to is 0: there is none */
+    } answer;                         /* the last one with which this node has accepted an append */
 };
 
 static struct run *flow_find(const struct cluster *c, uint64_t id)
@@ -143,6 +150,23 @@ void flow_forget(struct cluster *c, uint64_t id)
     if (r) {
         r->term = 0;
     }
+    c->flow->answer.to = 0;
+}
+
+bool flow_repeats_answer(struct cluster *c, const struct raft_message *m)
+{
+    const struct raft_append_entries_result *result = &m->append_entries_result;
+    struct flow *f = c->flow;
+    uint64_t now = env_now(c->loop);
+    if (!result->rejected && f->answer.to == m->server_id && f->answer.term == result->term &&
+        f->answer.index == result->last_log_index && now - f->answer.at < REPEAT_MS * ENV_MS) {
+        return true;
+    }
+    f->answer.to = result->rejected ? 0 : m->server_id;
+    f->answer.term = result->term;
+    f->answer.index = result->last_log_index;
+    f->answer.at = now;
+    return false;
 }
 
 bool flow_holds_back(const struct cluster *c, uint64_t id)

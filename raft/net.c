@@ -608,6 +608,9 @@ void net_send(void *owner, const struct raft_message *m)
         flow_send(c, m);
         return;
     }
+    if (m->type == RAFT_APPEND_ENTRIES_RESULT && flow_repeats_answer(c, m)) {
+        return;
+    }
     if (m->type == RAFT_INSTALL_SNAPSHOT) {
         flow_forget(c, m->server_id);
         cluster_offers_made(c, m);
