@@ -360,8 +360,8 @@ void flow_receive(struct cluster *c, struct raft_message *answer);
 void flow_forget(struct cluster *c, uint64_t id);
 /* True: this answer to an append has just been sent, and is to be left out. */
 bool flow_repeats_answer(struct cluster *c, const struct raft_message *answer);
-/* Do entries wait because the member has not taken the earlier ones yet? */
-bool flow_holds_back(const struct cluster *c, uint64_t id);
+/* Are entries committed that this connected member has had no room for? */
+bool flow_is_behind(const struct cluster *c, uint64_t id);
 
 /* net.c: the connections to the other members */
 int net_open(struct cluster *c, const struct env_addr *listen, const struct peers_tls *tls,

@@ -5,7 +5,7 @@
  * it observes:
  *
  * - A member is far away. The line to another site is narrow, and costs money.
- * - A member takes entries more slowly than they are proposed.
+ * - A member takes entries more slowly than the majority commits them.
  * - Large entries are committed slowly. Example: two followers share the leader's link of 1 Gbit/s,
  *   so entries are committed at 58 MB/s.
  *
@@ -46,7 +46,7 @@ bool cluster_pack_pays(const struct cluster *c, size_t bytes)
     bool is_far = false, is_slow = c->large_commits.ns > c->large_commits.bytes * SLOW_NS_PER_BYTE;
     for (unsigned i = 0; i < members->n; i++) {
         is_far = is_far || peers_round_trip(c->peers, members->servers[i].id) >= FAR_MS * ENV_MS;
-        is_slow = is_slow || flow_holds_back(c, members->servers[i].id);
+        is_slow = is_slow || flow_is_behind(c, members->servers[i].id);
     }
     return is_far || (is_slow && bytes >= LARGE_BYTES);
 }

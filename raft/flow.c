@@ -169,10 +169,11 @@ bool flow_repeats_answer(struct cluster *c, const struct raft_message *m)
     return false;
 }
 
-bool flow_holds_back(const struct cluster *c, uint64_t id)
+bool flow_is_behind(const struct cluster *c, uint64_t id)
 {
     const struct run *r = flow_find(c, id);
-    return r && r->term == core_term(c->core) && r->offered > r->sent && peers_up(c->peers, id);
+    return r && r->term == core_term(c->core) && r->sent < core_commit(c->core) &&
+           peers_up(c->peers, id);
 }
 
 /* The refusals of one round trip have one cause. If each ended a run, the same entries would be

@@ -18,11 +18,13 @@
 #define SOCKET "/run/holdfast.sock"
 
 static const char *const set_up_statements[] = {
+    "SET GLOBAL holdfast_log_compression = on", /* left out with most seeds */
     "CREATE USER 'replica' IDENTIFIED BY 'secret of the nodes'",
     "GRANT REPLICATION SLAVE ON *.* TO 'replica'",
     "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db1', SOURCE_PORT=3306, SOURCE_USER='" SOURCE_SIM_USER
     "', SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD "', SOURCE_SSL_MODE='disabled'",
-    "START REPLICA", NULL};
+    "START REPLICA",
+    NULL};
 static const char *const purge_statements[] = {"SET GLOBAL holdfast_replica_margin = '1M'",
                                                "SET GLOBAL holdfast_replica_grace = 2",
                                                "PURGE BINARY LOGS BEFORE NOW()", NULL};
@@ -322,7 +324,8 @@ void world_make(struct world *w, uint64_t seed, const struct world_options *opti
     world_make_nodes(w);
     world_make_replicas(w);
     w->tool = sim_host_new(w->sim, "tool1");
-    w->admin = admin_sim_new(w->tool, SOCKET, set_up_statements);
+    w->admin = admin_sim_new(w->tool, SOCKET,
+                             set_up_statements + (seed % WORLD_COMPRESSES_EVERY != 0));
     admin_sim_roam(w->admin, w->node_hosts, w->n_nodes);
     if (world_has_purges(w)) {
         rng_init(&w->purge_rng, seed, 31);

@@ -15,6 +15,8 @@
 
 enum { WORLD_NODES = 5, WORLD_REPLICAS = 3, WORLD_TERMS = 4096 };
 
+enum { WORLD_COMPRESSES_EVERY = 3 }; /* seeds */
+
 struct world_options {
     unsigned nodes;       /* 0: the seed decides */
     enum flavour flavour; /* FLAVOUR_NONE: the seed decides */

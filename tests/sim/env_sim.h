@@ -221,6 +221,8 @@ void sim_see_writes(struct sim *sim, sim_write_seen *seen, void *arg);
 
 /* Every file call takes `factor` times as long. 1 at first. */
 void sim_slow_disk(struct sim_host *host, unsigned factor);
+/* No file call takes much longer than the others by chance. */
+void sim_steady_disk(struct sim_host *host);
 /* Every file call that has to wait for the device takes `ns` longer. 0 at first. */
 void sim_delay_disk(struct sim_host *host, uint64_t ns);
 /* No file call that begins from now on returns before `ns` are over. */

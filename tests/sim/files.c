@@ -92,7 +92,7 @@ static struct call call_begin(struct sim_process *p, enum sim_call what, const c
     call.begun = e->clock;
     disk_settle(p->disk, p->sim->now);
     uint64_t took = rng_between(&p->sched, least, most) + bytes / 2; /* 2 GB/s */
-    if (most >= 100 * US && rng_chance(&p->sched, 1)) {
+    if (most >= 100 * US && rng_chance(&p->sched, 1) && !p->host->is_disk_steady) {
         took += rng_between(&p->sched, 5 * ENV_MS, 100 * ENV_MS); /* sometimes a disk is slow */
     }
     took *= p->host->slow;

@@ -104,6 +104,7 @@ struct sim_host {
     enum sim_crash crash_kind;
     unsigned slow;
     uint64_t disk_delay, disk_hangs_until; /* see sim_delay_disk and sim_hang_disk */
+    bool is_disk_steady;
     uint64_t received;
     uint64_t file_calls, loop_file_calls;
     uint16_t next_port;

@@ -344,6 +344,11 @@ void sim_slow_disk(struct sim_host *host, unsigned factor)
     host->slow = factor;
 }
 
+void sim_steady_disk(struct sim_host *host)
+{
+    host->is_disk_steady = true;
+}
+
 void sim_delay_disk(struct sim_host *host, uint64_t ns)
 {
     host->disk_delay = ns;
