@@ -71,6 +71,7 @@
     X(FLOOR, "a node that has lost entries votes by the log that is left") \
     X(FLOOR_STORED, "a restart forgets that entries were lost") \
     X(FLOOR_LEADER, "a node that has lost entries does not trust its last leader") \
+    X(KEEP_MATCH, "libraft hears a refusal of an entry that the member has acknowledged") \
     X(FLOOR_TERM, "a node that has lost entries follows its leader in the old term") \
     X(BEST_LOG, "the best log does not win although all voters take part") \
     X(ALL_VOTERS, "the best log wins although a voter is missing") \

@@ -133,6 +133,12 @@ uint64_t core_leader(const struct core *core)
     return id;
 }
 
+uint64_t core_match(const struct core *core, uint64_t id)
+{
+    raft_index index;
+    return raft_match_index(&core->raft, id, &index) ? 0 : index;
+}
+
 void core_commit_change(struct core *core)
 {
     struct raft *raft = &core->raft;

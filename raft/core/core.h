@@ -61,6 +61,8 @@ int core_state(const struct core *core); /* this node's Raft state, such as RAFT
 bool core_leads(const struct core *core);
 uint64_t core_id(const struct core *core);
 uint64_t core_term(const struct core *core);
+/* On the leader: the last entry that libraft knows this member to have. Otherwise 0. */
+uint64_t core_match(const struct core *core, uint64_t id);
 uint64_t core_stored(const struct core *core); /* index of the last entry on this node's disk */
 uint64_t core_commit(const struct core *core);
 uint64_t core_now(const struct core *core); /* libraft's clock, ms */

@@ -207,6 +207,25 @@ static void workaround_limit_commit(const struct workaround *g, struct raft_appe
     }
 }
 
+/* On the leader: a refusal must not take libraft back behind what the member has acknowledged. An
+ * assertion would end the process.
+ *
+ * Example: n2 has acknowledged entry 90, and is installing a snapshot at 139. Until that is done,
+ * it does not find entry 90, and refuses a heartbeat with "my log ends at 89". */
+static void workaround_keep_match(const struct workaround *g, struct raft_message *m)
+{
+    struct raft_append_entries_result *result = &m->append_entries_result;
+    uint64_t match = result->rejected ? core_match(g->core, m->server_id) : 0;
+    if (result->last_log_index >= match || MUTATED(KEEP_MATCH)) {
+        return;
+    }
+    if (result->rejected > match) {
+        result->last_log_index = match;
+    } else { /* only a sign of life */
+        result->rejected = result->last_log_index = 0;
+    }
+}
+
 void workaround_receive(struct workaround *g, struct raft_message *m)
 {
     if (m->type == RAFT_APPEND_ENTRIES) {
@@ -214,6 +233,7 @@ void workaround_receive(struct workaround *g, struct raft_message *m)
         workaround_settle_change(g, &m->append_entries);
         workaround_limit_commit(g, &m->append_entries);
     } else if (m->type == RAFT_APPEND_ENTRIES_RESULT) {
+        workaround_keep_match(g, m);
         workaround_hold_result(g, m);
     }
 }

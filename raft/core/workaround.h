@@ -11,6 +11,7 @@
  * - Committed entries: entries that are already committed here are left out of a leader's message.
  *   libraft would compare them with a log that may be compacted.
  * - Commit index: a short message never lowers libraft's commit index.
+ * - Match index: a refusal never takes the leader back behind what a member has acknowledged.
  * - Fetch: while the files of a leader's snapshot are being fetched, that leader receives
  *   keepalives instead of most refusals. A refusal makes it offer another snapshot.
  *

@@ -46,8 +46,7 @@ static bool somebody_leads(struct world *world)
     return world_leader(world) != NULL;
 }
 
-/* Leaves a follower that has missed a second of the log, and is 30 ms away. */
-static void begin(void)
+static void begin_level(void)
 {
     world_make(&w, unit_seed(),
                &(struct world_options){.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true});
@@ -60,6 +59,12 @@ static void begin(void)
     world_run(&w, 2 * ENV_S);
     leader = world_leader(&w);
     away = &w.nodes[(leader->number + 1) % 3];
+}
+
+/* Leaves a follower that has missed a second of the log, and is 30 ms away. */
+static void begin(void)
+{
+    begin_level();
     sim_crash(away->host, SIM_KILL);
     sim_host_distance(away->host, 30 * ENV_MS);
     longest_log = 0;
@@ -97,6 +102,7 @@ static void a_member_returns_under_load(void)
 static void the_log_that_stays_for_it_is_bounded(void)
 {
     begin();
+    sim_steady_disk(leader->host); /* the log also grows while the leader's own snapshot is late */
     sim_delay_disk(away->host, 150 * ENV_MS);
     world_node_start(&w, away->number);
     world_run(&w, 15 * ENV_S);
@@ -109,5 +115,36 @@ static void the_log_that_stays_for_it_is_bounded(void)
     end();
 }
 
-UNIT_MAIN("catch_up", UNIT_TEST(a_member_returns_under_load),
-          UNIT_TEST(the_log_that_stays_for_it_is_bounded))
+static bool is_match_kept;
+
+/* The first refusal makes libraft probe at the member's last entry, and the second one refuses that
+ * entry. */
+static void refuse_twice(struct env_msg *msg)
+{
+    struct cluster *c = leader->cluster;
+    uint64_t match = core_match(c->core, away->id);
+    for (uint64_t rejected = match + 1; rejected >= match; rejected--) {
+        struct raft_message m = {.type = RAFT_APPEND_ENTRIES_RESULT,
+                                 .server_id = away->id,
+                                 .server_address = cluster_server(c, away->id)->address};
+        m.append_entries_result = (struct raft_append_entries_result){
+            .term = core_term(c->core), .rejected = rejected, .last_log_index = rejected - 1};
+        rio_receive(c->rio, &m);
+    }
+    is_match_kept = core_match(c->core, away->id) == match;
+    mem_free(msg);
+}
+
+/* A member does that while it installs a snapshot. */
+static void a_member_refuses_what_it_has_acknowledged(void)
+{
+    begin_level();
+    sim_cut(w.sim, away->host, leader->host);
+    env_post(leader->cluster->loop, MEM_NEW(struct env_msg, .run = refuse_twice));
+    world_run(&w, 10 * ENV_MS);
+    UNIT_TRUE(is_match_kept);
+    end();
+}
+
+UNIT_MAIN("catch_up", UNIT_TEST(a_member_refuses_what_it_has_acknowledged),
+          UNIT_TEST(a_member_returns_under_load), UNIT_TEST(the_log_that_stays_for_it_is_bounded))
