@@ -4,6 +4,7 @@
  *     stream_reader copy BYTES REPLICAS
  *     stream_reader lag PORT USER PASSWORD SOURCE-PORT COUNT
  *     stream_reader hold PORT USER PASSWORD REPLICAS [tls]
+ *     stream_reader follow PORT USER PASSWORD
  *
  * Each replica is a process. All of them log in first. Then they request the binlog from its
  * beginning to its end, at the same moment, by file and position or with an empty GTID set. The
@@ -17,7 +18,9 @@
  * maximum in milliseconds.
  *
  * `hold` connects many replicas and reads the whole binlog. Then it prints "held", and keeps the
- * connections open until its standard input ends. */
+ * connections open until its standard input ends.
+ *
+ * `follow` is one replica that reads until it is killed, or fails if the stream ends. */
 #include "protocol/base/mem.h"
 #include "protocol/wire/command.h"
 #include "tests/e2e/raw_client.h"
@@ -267,6 +270,20 @@ static int hold_replicas(char **argv, bool tls)
     return read(0, block, 1) < 0;
 }
 
+static int follow(char **argv)
+{
+    struct client_auth_opts opts = {
+        .trust.rule = TRUST_PINNED, .user = argv[3], .password = argv[4]};
+    int fd = raw_dial(argv[2]);
+    struct wire *w = wire_new(1 << 20);
+    exit_unless(fd >= 0 && raw_log_in(fd, w, &opts), "log in");
+    run_statement(fd, w, set_checksum);
+    command_put_binlog_dump(w, &(struct binlog_dump){.server_id = 899998, .pos = 4});
+    exit_unless(raw_push(fd, w), "request the binlog");
+    read_plain(fd);
+    return 1;
+}
+
 static bool has_word(int argc, char **argv, const char *word)
 {
     for (int i = 5; i < argc; i++) {
@@ -284,11 +301,15 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: stream_reader PORT USER PASSWORD REPLICAS [gtid] [tls]\n"
                         "       stream_reader copy BYTES REPLICAS\n"
                         "       stream_reader lag PORT USER PASSWORD SOURCE-PORT COUNT\n"
-                        "       stream_reader hold PORT USER PASSWORD REPLICAS [tls]\n");
+                        "       stream_reader hold PORT USER PASSWORD REPLICAS [tls]\n"
+                        "       stream_reader follow PORT USER PASSWORD\n");
         return 2;
     }
     if (argc == 7 && !strcmp(argv[1], "lag")) {
         return measure_lag(argv);
+    }
+    if (argc == 5 && !strcmp(argv[1], "follow")) {
+        return follow(argv);
     }
     if (argc > 5 && !strcmp(argv[1], "hold")) {
         return hold_replicas(argv, has_word(argc, argv, "tls"));

@@ -13,8 +13,9 @@
  *
  * A transaction is timed from when it was due, not from when it was sent. So a receiver that stalls
  * is charged for every transaction that had to wait. When all of a load's transactions are
- * acknowledged, a line of JSON has the result, with times in microseconds. Another line gives the
- * CRC32 of each file that is complete. */
+ * acknowledged, a line of JSON has the result, with times in microseconds.
+ *
+ * The query "CHECKSUM mysql-bin.000007" returns the CRC32 of that complete file. */
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/auth_server.h"
@@ -36,6 +37,7 @@ enum {
     CLIENTS_MAX = 1 << 20,
     TIMED_US = 30000000,    /* a slower ACK counts as this slow in the percentiles */
     GROUP_BYTES = 64 << 10, /* after so many bytes, a transaction asks for an ACK and is sent */
+    GROUP_NS = 200000,      /* at a high rate, transactions are sent in groups so far apart */
     IDLE_NS = 10000000,     /* a dump looks for a new load this often */
     HEARTBEAT_NS = 500000000
 };
@@ -155,7 +157,8 @@ static int64_t commit_due(int64_t now)
         load.duration = now - load.began;
         pthread_cond_signal(&load_ended);
     }
-    return load.rate && !is_over ? due_at(committed) : now + IDLE_NS;
+    int64_t next = load.rate && !is_over ? due_at(committed) : now + IDLE_NS;
+    return next > now + GROUP_NS ? next : now + GROUP_NS;
 }
 
 static void take_ack(const char *file, uint64_t position)
@@ -215,8 +218,8 @@ struct session {
     bool semi_sync;
     struct buf event;
     uint64_t file, position, next; /* `next` is the first transaction that was not sent */
-    uint32_t crc;                  /* of the file up to `position` */
-    bool is_quiet;                 /* events only count for `crc` */
+    bool is_summing;               /* events are not sent, and only count for `crc` */
+    uint32_t crc;
 };
 
 static const char *file_name(const struct session *s, char name[32])
@@ -229,8 +232,9 @@ static void put_event(struct session *s, bool asks_for_ack)
 {
     buf_put_u32(&s->event, 0, server.times[s->file]);
     sample_end_event(&s->event, &s->position);
-    s->crc = crc32_of(s->crc, s->event.data, s->event.len);
-    if (!s->is_quiet) {
+    if (s->is_summing) {
+        s->crc = crc32_of(s->crc, s->event.data, s->event.len);
+    } else {
         stream_put_event(s->wire, s->semi_sync, asks_for_ack, s->event.data, s->event.len);
     }
 }
@@ -244,10 +248,27 @@ static void put_transaction(struct session *s, bool asks_for_ack)
         sample_copy_event(&server.sample, server.sample.first + at, &s->event);
         if (at == start[0]) {
             sample_set_gtid(&s->event, &gtid, s->next % server.in_file + 1);
+            le_put(s->event.data + AT_COMMIT_TIME, server.times[s->file] * UINT64_C(1000000), 7);
         }
         put_event(s, asks_for_ack && s->event.data[AT_TYPE] == EVENT_XID);
     }
     s->next++;
+}
+
+static void put_head(struct session *s)
+{
+    s->position = EVENT_MAGIC_SIZE;
+    s->next = s->file * server.in_file;
+    sample_copy_event(&server.sample, EVENT_MAGIC_SIZE, &s->event);
+    put_event(s, false);
+    make_previous_gtids(s->file, &s->event);
+    put_event(s, false);
+}
+
+static void put_rotate(struct session *s)
+{
+    sample_rotate_event(&server.sample, (unsigned)s->file + 2, &s->event);
+    put_event(s, false);
 }
 
 /* Begins to send s->file from `position`, which is its beginning or the end of a transaction. */
@@ -257,34 +278,33 @@ static void enter_file(struct session *s, uint64_t position)
     LOCAL_BUF(e, EVENT_FORMAT_MAX);
     event_build_rotate(&e, SAMPLE_SERVER_ID, CHECKSUM_CRC32, file_name(s, name), position);
     stream_put_event(s->wire, s->semi_sync, false, e.data, e.len);
-    s->is_quiet = position > EVENT_MAGIC_SIZE;
-    s->position = EVENT_MAGIC_SIZE;
-    s->next = s->file * server.in_file;
-    s->crc = crc32_of(0, EVENT_MAGIC, EVENT_MAGIC_SIZE);
-    sample_copy_event(&server.sample, EVENT_MAGIC_SIZE, &s->event);
-    put_event(s, false);
-    if (s->is_quiet) {
-        buf_reset(&e);
-        (void)event_build_format(&e, s->event.data, s->event.len,
-                                 EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0, NULL);
-        stream_put_event(s->wire, s->semi_sync, false, e.data, e.len);
+    if (position <= EVENT_MAGIC_SIZE) {
+        put_head(s);
+        return;
     }
-    make_previous_gtids(s->file, &s->event);
-    put_event(s, false);
-    while (s->position < position && s->next < (s->file + 1) * server.in_file) {
-        put_transaction(s, false);
-    }
-    s->is_quiet = false;
+    const uint8_t *format = server.sample.bytes.data + EVENT_MAGIC_SIZE;
+    buf_reset(&e);
+    (void)event_build_format(&e, format, event_size(format),
+                             EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0, NULL);
+    stream_put_event(s->wire, s->semi_sync, false, e.data, e.len);
+    s->next = transactions_before(s->file, position);
+    s->position = head_size(s->file) + bytes_of(s->next - s->file * server.in_file);
 }
 
-static void leave_file(struct session *s)
+static uint32_t checksum_of(uint64_t file)
 {
-    char name[32];
-    sample_rotate_event(&server.sample, (unsigned)s->file + 2, &s->event);
-    put_event(s, false);
-    printf("{\"file\": \"%s\", \"crc\": %" PRIu32 "}\n", file_name(s, name), s->crc);
-    s->file++;
-    enter_file(s, EVENT_MAGIC_SIZE);
+    struct session s = {.file = file,
+                        .event.max = SAMPLE_MAX,
+                        .is_summing = true,
+                        .crc = crc32_of(0, EVENT_MAGIC, EVENT_MAGIC_SIZE)};
+    need(file < FILES_MAX, "sum such a file");
+    put_head(&s);
+    while (s.next < (file + 1) * server.in_file) {
+        put_transaction(&s, false);
+    }
+    put_rotate(&s);
+    buf_free(&s.event);
+    return s.crc;
 }
 
 /* As in MySQL, only the last transaction of a group asks for an ACK. */
@@ -296,7 +316,9 @@ static void put_group(struct session *s, uint64_t end)
         put_transaction(s, is_last);
     }
     if (s->next == file_end) {
-        leave_file(s);
+        put_rotate(s);
+        s->file++;
+        enter_file(s, EVENT_MAGIC_SIZE);
     }
 }
 
@@ -326,7 +348,7 @@ static void run_dump(struct session *s, const struct binlog_dump *dump)
     char name[32];
     s->file = file_of_name(dump->file);
     pthread_mutex_lock(&lock);
-    need(!dump->by_gtid && s->file <= committed / server.in_file, "serve such a dump");
+    need(s->file <= committed / server.in_file, "serve such a dump");
     if (s->semi_sync) { /* the request acknowledges everything before its position */
         take_ack(dump->file, dump->pos);
     }
@@ -361,6 +383,15 @@ static void run_dump(struct session *s, const struct binlog_dump *dump)
 
 /* ---- a connection ---- */
 
+static void put_value(struct session *s, const char *value)
+{
+    struct rowset rows;
+    rowset_begin(&rows, s->wire, s->caps, &(struct column)COLUMN_TEXT("value", 64), 1);
+    rowset_row(&rows);
+    rowset_str(&rows, value);
+    rowset_end(&rows);
+}
+
 static void answer_query(struct session *s, const char *sql)
 {
     static const struct {
@@ -373,17 +404,16 @@ static void answer_query(struct session *s, const char *sql)
                    {"SELECT @source_binlog_checksum", "CRC32"}};
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
         if (!strcasecmp(sql, answers[i].sql)) {
-            struct rowset rows;
-            rowset_begin(&rows, s->wire, s->caps, &(struct column)COLUMN_TEXT("value", 64), 1);
-            rowset_row(&rows);
-            rowset_str(&rows, answers[i].value);
-            rowset_end(&rows);
+            put_value(s, answers[i].value);
             return;
         }
     }
     s->semi_sync = s->semi_sync || (!strncmp(sql, "SET ", 4) && strstr(sql, "@rpl_semi_sync_"));
     if (!strncmp(sql, "SET ", 4) || !strncmp(sql, "DO ", 3)) {
         put_ok(s->wire, s->caps);
+    } else if (!strncmp(sql, "CHECKSUM ", 9)) {
+        LOCAL_STR(crc) = mem_printf("%" PRIu32, checksum_of(file_of_name(sql)));
+        put_value(s, crc);
     } else {
         put_err(s->wire, 1193, NULL, "the synthetic source has no answer to that");
     }
@@ -427,10 +457,11 @@ static void *run_session(void *arg)
         } else if (packet_kind(&p) == COM_QUERY && !command_query(&p, s->caps, &sql, &n, NULL)) {
             LOCAL_STR(text) = mem_printf("%.*s", (int)n, sql);
             answer_query(s, text);
-        } else if (!command_binlog_dump(&p, &dump, NULL)) {
+        } else if (packet_kind(&p) == COM_BINLOG_DUMP && !command_binlog_dump(&p, &dump, NULL)) {
             run_dump(s, &dump);
             is_open = false;
         } else {
+            need(packet_kind(&p) != COM_BINLOG_DUMP_GTID, "dump by GTID");
             put_ok(s->wire, s->caps);
         }
     }

@@ -106,15 +106,15 @@ def single_server(world):
     return Setup(world, [world.server("single", options=server_options(world))], syncs=2)
 
 
-def semi_sync(world):
-    source, *replicas = servers = three_servers(world, "semi")
+def semi_sync(world, options=()):
+    source, *replicas = servers = three_servers(world, "semi", *options)
     source.add_user("repl")
     source.enable_semi_sync()
     for replica in replicas:
         replica.enable_semi_sync_replica()
         replica.replicate_from(source)
     wait_for(lambda: source.semi_sync()["clients"], 2)
-    return Setup(world, servers, syncs=2)
+    return Setup(world, servers, syncs=3 if options else 2)
 
 
 def holdfast(world, relaxed=False):
@@ -177,7 +177,8 @@ def group(world, options=()):
 
 # Setups that are compared with each other run close together, because the speed of a virtual machine drifts.
 SETUPS = {"holdfast_server": holdfast, "holdfast_cluster": partial(holdfast, relaxed=True), "single": single_server,
-          "group_durable": group, "group_relaxed": partial(group, options=RELAXED), "semi_sync": semi_sync}
+          "group_durable": group, "group_relaxed": partial(group, options=RELAXED), "semi_sync": semi_sync,
+          "semi_sync_durable": partial(semi_sync, options=["--sync-relay-log=1"])}
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -5,17 +5,19 @@ With HOLDFAST_BENCH_AGAINST=DIRECTORY, another build takes turns with this one. 
 import json
 import os
 import time
+import zlib
 
 import pytest
 
-from harness import MYSQL, flavours
-from harness.bench import ROUNDS, SECONDS, Results, builds, cluster_of, turns
+from harness import MYSQL, PASSWORD, Uploads, flavours, footprint, now, wait_until
+from harness.bench import ROUNDS, SECONDS, ProcessorTime, Results, builds, cluster_of, turns
 from harness.programs import built
 from harness.synthetic import SyntheticSource, count_system_calls, record_sample, thread_usage
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
-FLOOR = "the floor"
+FLOOR, NATIVE = "the floor", "a native replica"
+MINUTES = int(os.environ.get("HOLDFAST_BENCH_MINUTES", 60))
 
 
 class Receivers:
@@ -40,6 +42,21 @@ class Receivers:
         count, result = count_system_calls(self.world, [node.process.pid for node in self.cluster], 2,
                                            lambda: self.source.run(kind, n, 2))
         return count and count / result["commits"]
+
+
+class NativeReceiver:
+    """A MySQL replica with semi-sync that only receives. It does not sync its relay log, and sends it nowhere."""
+
+    def __init__(self, world, sample):
+        self.source, self.server = SyntheticSource(world, sample), world.server("native")
+        self.server.enable_semi_sync_replica()
+        self.server.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT={self.source.port}, "
+                        f"SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, SOURCE_AUTO_POSITION=0, "
+                        "SOURCE_LOG_FILE='mysql-bin.000001', SOURCE_LOG_POS=4; START REPLICA IO_THREAD")
+
+    def measure(self, kind, n):
+        before = thread_usage(self.server.process.pid)
+        return self.source.run(kind, n, SECONDS), [thread_usage(self.server.process.pid) - before]
 
 
 def total(used, what):
@@ -83,7 +100,8 @@ def test_the_cost_of_a_commit(world, kind, n):
 @flavours(soak=MYSQL)
 def test_the_cost_of_a_byte(world, rows, clients):
     """The transactions have 470 bytes or 1 MB, and about 10 MB of them wait for their ACKs at any time."""
-    rivals, results = start_rivals(world, record_sample(world, rows), clients), Results()
+    sample, results = record_sample(world, rows), Results()
+    rivals = {**start_rivals(world, sample, clients), NATIVE: NativeReceiver(world, sample)}
     for name in turns(rivals):
         os.sync()
         result, used = rivals[name].measure("clients", clients)
@@ -92,6 +110,85 @@ def test_the_cost_of_a_byte(world, rows, clients):
         results.add(name, "the leader's busiest thread, CPU s/GB",
                     max(value for (_, key), value in used[0].items() if key == "seconds") / gigabytes)
         results.add(name, "the leader", total(used[:1], "seconds") / gigabytes)
-        results.add(name, "a follower", total(used[1:], "seconds") / 2 / gigabytes)
+        if used[1:]:
+            results.add(name, "a follower", total(used[1:], "seconds") / 2 / gigabytes)
     results.print()
     results.print_ratios("this build")
+
+
+def checksum_of(path):
+    crc = 0
+    with open(path, "rb") as file:
+        while block := file.read(1 << 20):
+            crc = zlib.crc32(block, crc)
+    return crc
+
+
+@pytest.mark.timeout(60 * MINUTES + 600)
+@flavours(soak=MYSQL)
+def test_a_sustained_load(world):
+    """20,000 transactions and 50 MB a second, with purging, an archive that expires, and a reader.
+
+    After a third of the time the leader is restarted. HOLDFAST_BENCH_MINUTES makes the run shorter than an hour.
+    """
+    receivers = Receivers(world, record_sample(world, 12), built("holdfastd"))
+    cluster, source, compared = receivers.cluster, receivers.source, set()
+    cluster.holdfast("setting", "set", "max_binlog_total_size=2G")
+    cluster.holdfast("setting", "set", "archive_expire=60")
+    uploads = Uploads(world, cluster).set(interval="DEFAULT")
+    cluster.add_user("repl")
+    source.run("clients", 1, 1)
+    serving = cluster.followers()[0]
+    reader = world.start(built("tests/bench/stream_reader"), "follow", serving.port, "repl", PASSWORD, log="reader.log")
+
+    def compare(node, files):
+        for file in files:
+            assert checksum_of(file) == source.checksum(file.name), f"{node} has another {file.name}"
+            compared.add(file)
+
+    def observe():
+        """In megabytes. The nodes are asked one after the other, so a figure below a second of load is no lag."""
+        def size(node):
+            return sum(map(footprint.own_memory, footprint.family(node.process.pid))) / 1e6
+
+        replica, = serving.status()["replicas"]
+        archive = uploads.show()["archive"]
+        return {"memory": max(map(size, cluster)), "reader's lag": replica["unsent_bytes"] / 1e6,
+                "archive's lag": archive["lag_bytes"] / 1e6,
+                "archive": int(world.run("du", "-sb", uploads.dir, quiet=True, check=False).out.split()[0]) / 1e6,
+                "files": max(len(node.binlogs()) for node in cluster) * source.file_bytes / 1e6}
+
+    processors, began, seen = ProcessorTime(), now(), []
+    source.begin("rate", 20000, 60 * MINUTES)
+    for step in range(1, 6 * MINUTES):
+        time.sleep(max(began + 10 * step - now(), 0))
+        if step == 2 * MINUTES:
+            restarted = next(node for node in [cluster.leader(), *cluster] if node is not serving)
+            restarted.stop()
+            restarted.start()
+        seen.append(observe())
+        if step % 6 == 0:
+            world.note(f"minute {step // 6}, in MB:", {what: round(value) for what, value in seen[-1].items()})
+            node = cluster.nodes[step // 6 % 3]
+            compare(node, node.binlogs()[-3:-2])
+    result, busy = source.result(), processors.percentages()[0]
+    assert reader.running, reader.output
+    uploads.wait_caught_up()
+    wait_until(lambda: len({(node.binlogs()[-1].name, node.binlogs()[-1].stat().st_size) for node in cluster}) == 1)
+    cluster.holdfast("setting", "set", "max_binlog_total_size=0")
+    time.sleep(2)  # a purge that has begun ends
+    for node in cluster:
+        compare(node, node.binlogs()[:-1])
+
+    results = Results()
+    for number, sample in enumerate(seen):
+        for what, value in sample.items():
+            results.add(f"quarter {4 * number // len(seen) + 1}", f"{what}, MB", value)
+    results.print()
+    print({what: round(max(sample[what] for sample in seen)) for what in seen[0]}, "at most")
+    print(f"{result['commits'] / result['seconds']:,.0f} transactions/s, {result['bytes'] / result['seconds'] / 1e6:.1f} "
+          f"MB/s, {busy:.0f} % CPU, {len(compared)} files compared. ACKs in ms:",
+          {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")})
+    assert result["seconds"] < 60 * MINUTES + 1, "the nodes were behind at the end"
+    for what, slack in [("memory", 20), ("reader's lag", 50), ("archive's lag", 500), ("archive", 500), ("files", 300)]:
+        assert results.median("quarter 4", f"{what}, MB") < 1.1 * results.median("quarter 2", f"{what}, MB") + slack

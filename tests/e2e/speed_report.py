@@ -24,6 +24,7 @@ ROWS = {
     "holdfast_server": ("Holdfast, durability=server", "the source, and 2 of 3 nodes", "nothing"),
     "single": ("one server, no replication", "that server", "nothing"),
     "semi_sync": ("semi-sync", "the source", "nothing, if the source returns"),
+    "semi_sync_durable": ("semi-sync, sync_relay_log=1", "the source, and 1 of 2 replicas", "nothing"),
     "group_durable": ("{group}, durable", "the source", "nothing, if the source returns"),
     "group_relaxed": ("{group}, relaxed", "no machine", "the most recent commits"),
 }
@@ -135,7 +136,7 @@ class Report:
     def summary(self):
         """The table of README.md."""
         def pauses(name):
-            if name in ("single", "semi_sync"):
+            if name in ("single", "semi_sync", "semi_sync_durable"):
                 return "no automatic failover"
             cells = [cell(self.results.get((flavour, name), {}), "pause", " s") if exists(flavour, name) else "MySQL only"
                      for flavour in FLAVOURS]

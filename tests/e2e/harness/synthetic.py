@@ -7,6 +7,8 @@ import time
 from collections import Counter
 from pathlib import Path
 
+import pymysql
+
 from .long_binlog import sysbench_rows
 from .programs import built
 from .server import PASSWORD
@@ -26,32 +28,35 @@ class SyntheticSource:
     host = "127.0.0.1"
 
     def __init__(self, world, sample, file_bytes=128 << 20):
-        self.port = world.port()
+        self.port, self.file_bytes = world.port(), file_bytes
         self.address = f"{self.host}:{self.port}"
         self.process = world.start(built("tests/bench/synthetic_source"), self.port, PASSWORD,
                                    *world.certificate("synthetic"), sample, file_bytes,
                                    log=f"synthetic{self.port}.log", stdin=subprocess.PIPE)
 
-    def lines(self, key):
+    def results(self):
         assert self.process.running, self.process.output
-        return [line for line in map(json.loads, self.process.output.split("\n")[:-1]) if key in line]
+        return [json.loads(line) for line in self.process.output.split("\n")[:-1]]
 
-    def checksums(self):
-        """The CRC32 of each complete file, by its name."""
-        return {line["file"]: line["crc"] for line in self.lines("file")}
+    def checksum(self, name):
+        """The CRC32 of a complete file."""
+        with pymysql.connect(host=self.host, port=self.port, user="any", password=PASSWORD) as connection:
+            cursor = connection.cursor()
+            cursor.execute(f"CHECKSUM {name}")
+            return int(cursor.fetchone()[0])
 
     def begin(self, kind, n, seconds):
         """`kind` is "clients" or "rate"."""
-        self.finished, self.ends_at = len(self.lines("commits")), time.monotonic() + seconds
+        self.finished, self.ends_at = len(self.results()), time.monotonic() + seconds
         print(kind, n, seconds, file=self.process.popen.stdin, flush=True)
 
     def result(self):
         """Waits for the end of the load. It sleeps until then, because polling would disturb the measurement."""
         time.sleep(max(self.ends_at - time.monotonic(), 0))
-        while len(self.lines("commits")) == self.finished:
+        while len(self.results()) == self.finished:
             assert time.monotonic() < self.ends_at + 120, "the last transactions were not acknowledged"
             time.sleep(0.05)
-        return self.lines("commits")[-1]
+        return self.results()[-1]
 
     def run(self, kind, n, seconds):
         self.begin(kind, n, seconds)
