@@ -139,7 +139,8 @@ struct writer {
         atomic_bool stops; /* the store is closing; the thread `env` reads this */
     } trash;
     bool closing;
-    bool dirty; /* the newest file has bytes that are not synced */
+    bool dirty;              /* the newest file has bytes that are not synced */
+    uint64_t written_behind; /* its bytes below this offset are on their way to the disk */
     /* Adjacent bytes that are not written yet: [end - run_len, end) of the newest file. */
     uint8_t *run;
     size_t run_len;

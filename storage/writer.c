@@ -101,6 +101,19 @@ void writer_finish_jobs(struct writer *w, struct store_job *job)
     }
 }
 
+/* Otherwise a checkpoint would send 16 MiB to the disk at once, and the writes of the log, for
+ * which commits wait, would queue behind them. An unfinished transaction is left alone, because all
+ * commits wait until the log has the rest of it. */
+static void write_behind(struct writer *w)
+{
+    enum { STEP = 256 << 10 }; /* bytes */
+    uint64_t end = w->boundary / STEP * STEP;
+    if (w->dirty && w->newest && end > w->written_behind) {
+        env_write_behind(w->newest, end - w->written_behind, w->written_behind);
+    }
+    w->written_behind = end;
+}
+
 /* The order matters: first the bytes, then their index, then the watermark, then the callbacks. A
  * reader that sees the watermark needs the bytes and the index. */
 void writer_flush(struct writer *w)
@@ -116,6 +129,7 @@ void writer_flush(struct writer *w)
     if (written) {
         writer_finish_jobs(w, written);
     }
+    write_behind(w);
 }
 
 /* ---- checkpoint ---- */
@@ -217,6 +231,7 @@ void writer_add_file(struct writer *w, struct store_job *job)
     catalog_unref(w->catalog);
     w->catalog = next;
     w->end = w->boundary = EVENT_MAGIC_SIZE;
+    w->written_behind = 0;
     w->dirty = true;
     CHECK(writer_newest_file(w)->ordinal >> (64 - WATERMARK_OFFSET_BITS) == 0);
     catalog_send(w);

@@ -176,6 +176,7 @@ static const struct env_ops env_uv_ops = {
     .pread = file_pread,
     .pwrite = file_pwrite,
     .hint = file_hint,
+    .write_behind = file_write_behind,
     .sync = file_sync,
     .truncate = file_truncate,
     .size = file_size,

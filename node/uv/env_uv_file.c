@@ -191,6 +191,12 @@ void file_hint(struct env_file *file, size_t n, uint64_t at)
     (void)posix_fadvise(file->fd, (off_t)at, (off_t)n, POSIX_FADV_WILLNEED);
 }
 
+/* With this flag alone the call does not consume a write error, so the next sync reports it. */
+void file_write_behind(struct env_file *file, uint64_t n, uint64_t at)
+{
+    (void)sync_file_range(file->fd, (off_t)at, (off_t)n, SYNC_FILE_RANGE_WRITE);
+}
+
 int file_sync(struct env_file *file, struct errmsg *em)
 {
     int rv;

@@ -165,6 +165,7 @@ int file_pread(struct env_file *file, void *data, size_t n, uint64_t at, size_t 
                struct errmsg *em);
 int file_pwrite(struct env_file *file, const void *data, size_t n, uint64_t at, struct errmsg *em);
 void file_hint(struct env_file *file, size_t n, uint64_t at);
+void file_write_behind(struct env_file *file, uint64_t n, uint64_t at);
 int file_sync(struct env_file *file, struct errmsg *em);
 int file_truncate(struct env_file *file, uint64_t size, struct errmsg *em);
 int file_size(struct env_file *file, uint64_t *size, struct errmsg *em);

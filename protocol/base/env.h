@@ -201,6 +201,9 @@ struct env_ops {
                   struct errmsg *em);
     /* asks the kernel to read these bytes into its cache now; may be NULL */
     void (*hint)(struct env_file *file, size_t n, uint64_t at);
+    /* asks the kernel to begin writing these bytes to the disk, and promises nothing; may be NULL
+     */
+    void (*write_behind)(struct env_file *file, uint64_t n, uint64_t at);
     /* returns when the file's data and size are on stable storage */
     int (*sync)(struct env_file *file, struct errmsg *em);
     int (*truncate)(struct env_file *file, uint64_t size, struct errmsg *em);
@@ -409,6 +412,12 @@ static inline void env_hint(struct env_file *f, size_t n, uint64_t at)
 {
     if (ENV_OF(f)->ops->hint) {
         ENV_OF(f)->ops->hint(f, n, at);
+    }
+}
+static inline void env_write_behind(struct env_file *f, uint64_t n, uint64_t at)
+{
+    if (ENV_OF(f)->ops->write_behind) {
+        ENV_OF(f)->ops->write_behind(f, n, at);
     }
 }
 static inline int env_sync(struct env_file *f, struct errmsg *em)

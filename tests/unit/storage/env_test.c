@@ -36,7 +36,7 @@ struct world {
     struct timer *timers;
     uint64_t random;
     uint64_t now;
-    uint64_t changes;
+    uint64_t changes, written_behind;
     uint64_t calls, fail_at;
     int fail_with;
     bool fail_for_good, failed;
@@ -153,6 +153,12 @@ static int file_pwrite(struct env_file *f, const void *data, size_t n, uint64_t 
     return make_hole(f->fd, data, n, at) || pwrite(f->fd, data, n, (off_t)at) == (ssize_t)n
                ? 0
                : err_errno(em, errno, "%s", f->path);
+}
+
+static void file_write_behind(struct env_file *f, uint64_t n, uint64_t at)
+{
+    (void)at;
+    world_of(f->head.env)->written_behind += n;
 }
 
 static int file_sync(struct env_file *f, struct errmsg *em)
@@ -382,6 +388,7 @@ static const struct env_ops ops = {
     .open = file_open,
     .pread = file_pread,
     .pwrite = file_pwrite,
+    .write_behind = file_write_behind,
     .sync = file_sync,
     .truncate = file_truncate,
     .size = file_size,
@@ -475,6 +482,11 @@ void test_env_run(struct env *root)
 uint64_t test_env_changes(struct env *root)
 {
     return world_of(root)->changes;
+}
+
+uint64_t test_env_written_behind(struct env *root)
+{
+    return world_of(root)->written_behind;
 }
 
 uint64_t test_env_calls(struct env *root)

@@ -30,6 +30,8 @@ void test_env_hold(struct env *root, const char *name, bool hold);
 /* Number of calls so far that changed a file or a directory. */
 uint64_t test_env_changes(struct env *root);
 
+uint64_t test_env_written_behind(struct env *root); /* bytes given to env_write_behind so far */
+
 /* Number of all calls so far for files and directories, including those that only read. Each
  * name in a listing of a directory counts as a call too. */
 uint64_t test_env_calls(struct env *root);

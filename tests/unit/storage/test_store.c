@@ -135,6 +135,28 @@ static void adjacent_writes_become_one(void)
     mem_free(dir);
 }
 
+static void complete_transactions_go_to_the_disk_early(void)
+{
+    enum { MIB = 1 << 20 };
+    static uint8_t bytes[MIB];
+    struct env *loop = test_env_new(1);
+    LOCAL_STR(dir) = binlog_dir("early");
+    struct store *store = binlog_store(loop, dir);
+    store_file(store, 1, 0, 1, "mysql-bin.000001", NULL);
+    store_write(store, 2, 4, bytes, MIB, 4, NULL, NULL, NULL);
+    test_env_run(loop);
+    UNIT_UINT(test_env_written_behind(loop), 0);
+    store_write(store, 3, 4 + MIB, bytes, MIB, 4 + 2 * MIB, NULL, NULL, NULL);
+    test_env_run(loop);
+    UNIT_UINT(test_env_written_behind(loop), 2 * MIB);
+    store_file(store, 4, 0, 1, "mysql-bin.000002", NULL);
+    store_write(store, 5, 4, bytes, MIB, 4 + MIB, NULL, NULL, NULL);
+    test_env_run(loop);
+    UNIT_UINT(test_env_written_behind(loop), 3 * MIB);
+    binlog_store_close(loop, store);
+    test_env_free(loop);
+}
+
 static void rotation_keeps_names_and_sizes(void)
 {
     static const char *const names[] = {"mysql-bin.000001", "mysql-bin.000002", "mysql-bin.000003"};
@@ -653,7 +675,9 @@ static void the_watermark_never_goes_back(void)
 }
 
 UNIT_MAIN("store", UNIT_TEST(random_pieces_give_the_same_file),
-          UNIT_TEST(adjacent_writes_become_one), UNIT_TEST(rotation_keeps_names_and_sizes),
+          UNIT_TEST(adjacent_writes_become_one),
+          UNIT_TEST(complete_transactions_go_to_the_disk_early),
+          UNIT_TEST(rotation_keeps_names_and_sizes),
           UNIT_TEST(jobs_up_to_the_checkpoint_are_skipped),
           UNIT_TEST(a_late_checkpoint_covers_what_came_before_it),
           UNIT_TEST(a_damaged_list_of_names_is_written_again), UNIT_TEST(damage_is_refused),
