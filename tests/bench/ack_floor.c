@@ -1,7 +1,7 @@
 /* ack_floor: the shortest time that an acknowledgement by three nodes can take on this machine,
  * without any part of Holdfast.
  *
- *     ack_floor [ROUNDS [DIRECTORY [threads]]]       default: 4000 rounds in TMPDIR (/tmp)
+ *     ack_floor [ROUNDS [DIRECTORY]]       default: 4000 rounds in TMPDIR (/tmp)
  *
  * Four processes talk over loopback. The source sends 4 KiB to the leader. The leader sends them on
  * to two peers. All three write them to the same disk at the same time, each one to its own file,
@@ -9,13 +9,9 @@
  * answers the source when a majority has written, and again when all have. So there are three
  * parallel writes and two round trips. The program prints, as JSON and in microseconds, both
  * medians, the 99th percentile of the second answer, and the processor time of leader and peers for
- * one round.
- *
- * With "threads", each of the three writes in a thread of its own, as a node does, which must go on
- * with other work while its disk is busy. */
+ * one round. */
 #include <fcntl.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,8 +20,6 @@
 #include <sys/socket.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <pthread.h>
-#include <sys/eventfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -103,38 +97,9 @@ static int open_block_file(const char *dir, int no)
     return fd;
 }
 
-static bool with_threads;
-static int wanted = -1, written; /* eventfds: a write is wanted, a write is done */
-
-static void *run_writer(void *arg)
-{
-    int log = *(int *)arg;
-    uint64_t one;
-    for (int round = 0; read(wanted, &one, sizeof one) == sizeof one; round++) {
-        exit_unless(pwrite(log, block, BLOCK, (off_t)(round % BLOCKS) * BLOCK) == BLOCK, "write");
-        exit_unless(write(written, &one, sizeof one) == sizeof one, "eventfd");
-    }
-    return NULL;
-}
-
 static void write_block(int log, int round)
 {
-    static int log_of_writer;
-    pthread_t thread;
-    uint64_t one = 1;
-    if (!with_threads) {
-        exit_unless(pwrite(log, block, BLOCK, (off_t)(round % BLOCKS) * BLOCK) == BLOCK, "write");
-        return;
-    }
-    if (wanted < 0) {
-        log_of_writer = log;
-        wanted = eventfd(0, 0);
-        written = eventfd(0, 0);
-        exit_unless(!pthread_create(&thread, NULL, run_writer, &log_of_writer), "thread");
-    }
-    exit_unless(write(wanted, &one, sizeof one) == sizeof one &&
-                    read(written, &one, sizeof one) == sizeof one,
-                "eventfd");
+    exit_unless(pwrite(log, block, BLOCK, (off_t)(round % BLOCKS) * BLOCK) == BLOCK, "write");
 }
 
 static _Noreturn void run_peer(const char *dir, int no, int leader)
@@ -189,8 +154,7 @@ int main(int argc, char **argv)
     int rounds = argc > 1 ? (int)strtol(argv[1], NULL, 10) : 4000;
     const char *dir = argc > 2 ? argv[2] : getenv("TMPDIR") ? getenv("TMPDIR") : "/tmp";
     int links[PEERS + 1][2]; /* the last one connects source and leader */
-    exit_unless(rounds > 0, "usage: ack_floor [ROUNDS [DIRECTORY [threads]]]");
-    with_threads = argc > 3;
+    exit_unless(rounds > 0, "usage: ack_floor [ROUNDS [DIRECTORY]]");
     double *majority = calloc((size_t)rounds * 2, sizeof *majority), *all = majority + rounds;
     clockid_t clocks[PEERS + 1];
     signal(SIGCHLD, child_ended);
