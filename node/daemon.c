@@ -247,14 +247,6 @@ static void log_source_change(const struct daemon *d)
             more);
 }
 
-static void cluster_stored(void *owner)
-{
-    struct daemon *d = owner;
-    if (!d->stopping && d->serve) {
-        source_log_stored(d->control.source);
-    }
-}
-
 static void cluster_applied(void *owner, const struct state_effect *effect)
 {
     struct daemon *d = owner;
@@ -420,7 +412,6 @@ static void cluster_has_watch(void *owner, struct cluster_watch *watch)
 
 static const struct cluster_handler cluster_handler = {.leading = cluster_is_leading,
                                                        .applied = cluster_applied,
-                                                       .stored = cluster_stored,
                                                        .restored = cluster_was_restored,
                                                        .refused = cluster_refused,
                                                        .asked = cluster_asked,

@@ -206,8 +206,6 @@ struct cluster_handler {
     /* An entry was applied, whoever proposed it. The state has changed already, and storage has
      * been told what to write. */
     void (*applied)(void *owner, const struct state_effect *effect);
-    /* Entries that this node has proposed are on its disk now. May be NULL. */
-    void (*stored)(void *owner);
     /* The replicated state and the binlog files were replaced by those of a leader's snapshot. May
      * be NULL. */
     void (*restored)(void *owner);
@@ -368,8 +366,6 @@ void cluster_use_keys(struct cluster *cluster, const struct peers_tls *tls,
                       const struct seal_key *key, bool reconnects);
 struct store *cluster_store(const struct cluster *cluster);
 
-/* Has an entry been proposed that is not on this node's disk yet? */
-bool cluster_is_storing(const struct cluster *cluster);
 /* Takes the entry (raft/state/entry.h); `entry` is empty afterwards. done(arg, status) is never
  * called inside the call. 0: applied. E_CONTRADICTION: applied without effect. E_NOTLEADER: not
  * proposed. E_CANCELED: this node has lost the lead or is closing, and the outcome is unknown.

@@ -234,20 +234,10 @@ void cluster_propose_queued(struct cluster *c)
 
 void cluster_proposals_stored(struct cluster *c)
 {
-    bool any = false;
     for (struct proposal *p = c->proposals->flying.first; p && p->index <= core_stored(c->core);
          p = p->next) {
-        any = any || !p->stored;
         p->stored = p->stored ? p->stored : rio_stored_at(c->rio);
     }
-    if (any && c->handler->stored) {
-        c->handler->stored(c->owner);
-    }
-}
-
-bool cluster_is_storing(const struct cluster *c)
-{
-    return c->proposals->queued.first || core_stored(c->core) < core_last(c->core);
 }
 
 void cluster_take_plain_entry(struct cluster *c, const struct raft_buffer *entry, struct buf *plain)

@@ -77,8 +77,6 @@ void source_leading(struct source *source, bool leading);
 /* True for some seconds after a dump began. The source may then still count ended connections of
  * this node, or of the previous leader, among its semi-sync clients. */
 bool source_is_new(const struct source *source);
-/* Call it when proposed entries have reached this node's disk. */
-void source_log_stored(struct source *source);
 /* While `waits` is set, the binlog is not read, so commits wait: the disks have no room for it. */
 void source_wait_for_room(struct source *source, bool waits);
 /* While the source answers no statement, each new connection would stay there for good. So only

@@ -40,8 +40,8 @@ enum {
      * read. */
     SOURCE_STORE_MAX = 64 << 20,
     /* While so many entries are uncommitted, only full ones are proposed; other events wait for the
-     * next entry. More than one, so that an entry can be written here while the one before it
-     * travels to the peers. */
+     * next entry. More than one, so that an entry can travel to the peers while another is written
+     * to disk. */
     SOURCE_ENTRIES_IN_FLIGHT = 3,
     /* Bytes proposed and not yet applied. Above this, the source's socket is not read. */
     SOURCE_IN_FLIGHT_MAX = 8 << 20,

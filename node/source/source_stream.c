@@ -2,8 +2,8 @@
  *
  * Happy path: each event is checked (checksum, its place in the file, its place in a transaction).
  * Its bytes are added to a batch, exactly as they are in the source's file. The batch becomes an
- * EVENTS entry when it has reached its target size, or when a transaction has ended in it and the
- * log is ready for it. When the entry is applied in the term in which it was proposed, a
+ * EVENTS entry when it has reached its target size, or when a transaction has ended in it and few
+ * enough entries are uncommitted. When the entry is applied in the term in which it was proposed, a
  * quorum has it on disk. Then the link acknowledges the last event in it that asked for an ACK.
  *
  * New files: an artificial ROTATE event announces a new file. Its FILE entry carries the GTID state
@@ -688,21 +688,6 @@ void source_wait_for_room(struct source *s, bool waits)
     }
 }
 
-/* The log has one write in flight at a time. An entry that is proposed meanwhile would not be
- * committed sooner, and each one costs all nodes a message. So the batch keeps growing instead. */
-static bool log_is_ready(const struct source *s)
-{
-    return !s->flights ||
-           (s->flights < SOURCE_ENTRIES_IN_FLIGHT && !cluster_is_storing(s->cluster));
-}
-
-void source_log_stored(struct source *s)
-{
-    if (s->status.phase == SOURCE_STREAMING) {
-        source_stream_flush(s);
-    }
-}
-
 void source_stream_flush(struct source *s)
 {
     if (has_caught_up(s) && !s->batch.bytes.len && !s->flights) {
@@ -713,8 +698,8 @@ void source_stream_flush(struct source *s)
         source_next_connection(s);
         return;
     }
-    if (s->status.phase == SOURCE_STREAMING && log_is_ready(s) && s->batch.complete &&
-        s->place != PLACE_NEW_FILE) {
+    if (s->status.phase == SOURCE_STREAMING && s->flights < SOURCE_ENTRIES_IN_FLIGHT &&
+        s->batch.complete && s->place != PLACE_NEW_FILE) {
         batch_propose(s);
     }
     pause_or_resume_reading(s);

@@ -1,5 +1,5 @@
-/* test_cost: the leader compresses entries only where that pays, and a commit needs no more entries
- * and messages than necessary. */
+/* test_cost: the leader compresses entries only where that pays, and a commit needs no more
+ * messages than necessary. */
 #include "tests/unit/unit.h"
 
 #include "raft/cluster_impl.h"
@@ -88,44 +88,6 @@ static void a_far_follower_gets_compressed_entries(void)
     world_free(&w);
 }
 
-/* Each write to the log takes as long as twenty transactions need to arrive. */
-static void transactions_share_an_entry_while_the_log_is_written(void)
-{
-    enum { WRITES = 50, WRITE_MS = 10 };
-    begin();
-    for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, WRITE_MS * ENV_MS);
-    }
-    uint64_t before = cluster_state(leader->cluster)->index;
-    for (unsigned i = 0; i < 20 * WRITES; i++) {
-        source_sim_commit(w.source, HISTORY_ROWS, 100);
-        world_run(&w, WRITE_MS * ENV_MS / 20);
-    }
-    uint64_t entries = cluster_state(leader->cluster)->index - before;
-    printf("# %llu entries\n", (unsigned long long)entries);
-    UNIT_TRUE(entries <= WRITES + 2);
-    world_free(&w);
-}
-
-/* The far majority needs much longer than the leader's disk, which must not wait for it. */
-static void entries_overlap_on_the_way_to_a_far_majority(void)
-{
-    enum { TRIP_MS = 8 };
-    begin();
-    for (size_t i = 0; i < 3; i++) {
-        sim_host_distance(w.nodes[i].host, &w.nodes[i] == leader ? 0 : TRIP_MS * ENV_MS / 2);
-    }
-    uint64_t before = core_last(leader->cluster->core);
-    source_sim_commit(w.source, HISTORY_ROWS, 100);
-    sim_delay_disk(leader->host, 2 * ENV_MS);
-    world_run(&w, ENV_MS);
-    source_sim_commit(w.source, HISTORY_ROWS, 100); /* it arrives during the first one's write */
-    world_run(&w, (TRIP_MS - 2) * ENV_MS);
-    UNIT_UINT(cluster_state(leader->cluster)->index, before);
-    UNIT_UINT(core_last(leader->cluster->core), before + 2);
-    world_free(&w);
-}
-
 static void a_follower_answers_once_for_a_commit(void)
 {
     enum { COMMITS = 200, ANSWER_BYTES = MESSAGE_HEAD + 24 };
@@ -146,6 +108,4 @@ static void a_follower_answers_once_for_a_commit(void)
 UNIT_MAIN("cost", UNIT_TEST(slow_disks_get_compressed_entries),
           UNIT_TEST(a_slow_follower_gets_compressed_entries),
           UNIT_TEST(a_far_follower_gets_compressed_entries),
-          UNIT_TEST(transactions_share_an_entry_while_the_log_is_written),
-          UNIT_TEST(entries_overlap_on_the_way_to_a_far_majority),
           UNIT_TEST(a_follower_answers_once_for_a_commit))
