@@ -605,6 +605,7 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
     rio->closing = true;
     rio->closed = cb;
     env_timer_stop(&rio->ticker);
+    rio_report_canceled_put(rio);
     rio_finish_close(rio);
 }
 

@@ -263,6 +263,7 @@ bool rio_contradicts_commit(struct rio *rio, const struct raft_append_entries *a
 void rio_check_contradiction(struct rio *rio, struct raft_append_entries *a);
 
 /* io_snapshot.c */
+void rio_report_canceled_put(struct rio *rio);
 int rio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
                      const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 int rio_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,

@@ -48,6 +48,14 @@ static void snapshot_put_finished(struct env_msg *msg)
     rio->handler->turned(rio->owner);
 }
 
+/* libraft accepts a canceled installation only while it closes, which is after storage has. */
+void rio_report_canceled_put(struct rio *rio)
+{
+    if (rio->closing && rio->put.busy && rio->put.status == RAFT_CANCELED) {
+        env_post_run(rio->loop, &rio->put.msg, snapshot_put_finished);
+    }
+}
+
 static void snapshot_put_files(struct env_msg *msg);
 
 /* Runs on the thread that writes the log (the wal env). */
@@ -103,7 +111,7 @@ static void snapshot_put_files(struct env_msg *msg)
     struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);
     if (!rio->store) { /* the node is closing: its next start installs the files */
         rio->put.status = RAFT_CANCELED;
-        snapshot_put_finished(msg);
+        rio_report_canceled_put(rio);
         return;
     }
     store_install(rio->store, rio->put.install, snapshot_put_installed, rio);

@@ -5,6 +5,7 @@
 #include "protocol/base/mem.h"
 #include "raft/cluster_impl.h"
 #include "raft/core/io_impl.h"
+#include "storage/impl.h"
 #include "tests/sim/cluster_world.h"
 
 #include <stdio.h>
@@ -115,6 +116,48 @@ static void the_log_that_stays_for_it_is_bounded(void)
     end();
 }
 
+static bool is_installing(struct world *world)
+{
+    (void)world;
+    return away->cluster && away->cluster->rio->put.busy && away->cluster->rio->put.replaces_log;
+}
+
+static bool has_ended(struct world *world)
+{
+    (void)world;
+    return !sim_host_process(away->host);
+}
+
+static struct env *storage;
+
+static void keep_storage_busy(struct env_msg *msg)
+{
+    for (int i = 0; i < 20; i++) {
+        UNIT_INT(env_sync_dir(storage, "/data", NULL), 0);
+    }
+    mem_free(msg);
+}
+
+/* The node closes storage and its connections before libraft, which knows nothing of that yet. */
+static void a_member_is_stopped_while_it_installs(void)
+{
+    for (uint64_t ms = 0; ms < 40; ms += 8) {
+        begin();
+        sim_delay_disk(away->host, 5 * ENV_MS);
+        world_node_start(&w, away->number);
+        UNIT_REQUIRE(world_until(&w, is_installing, 10 * ENV_S));
+        world_run(&w, ms * ENV_MS);
+        storage = away->cluster->store->env;
+        env_post(storage, MEM_NEW(struct env_msg, .run = keep_storage_busy));
+        world_run(&w, ENV_MS);
+        sim_stop(away->host);
+        UNIT_TRUE(world_until(&w, has_ended, 10 * ENV_S));
+        world_node_start(&w, away->number);
+        UNIT_TRUE(world_until(&w, is_close, 20 * ENV_S));
+        end();
+    }
+}
+
 static bool is_match_kept;
 
 /* The first refusal makes libraft probe at the member's last entry, and the second one refuses that
@@ -147,4 +190,5 @@ static void a_member_refuses_what_it_has_acknowledged(void)
 }
 
 UNIT_MAIN("catch_up", UNIT_TEST(a_member_refuses_what_it_has_acknowledged),
-          UNIT_TEST(a_member_returns_under_load), UNIT_TEST(the_log_that_stays_for_it_is_bounded))
+          UNIT_TEST(a_member_returns_under_load), UNIT_TEST(a_member_is_stopped_while_it_installs),
+          UNIT_TEST(the_log_that_stays_for_it_is_bounded))
