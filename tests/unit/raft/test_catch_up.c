@@ -5,7 +5,6 @@
 #include "protocol/base/mem.h"
 #include "raft/cluster_impl.h"
 #include "raft/core/io_impl.h"
-#include "storage/impl.h"
 #include "tests/sim/cluster_world.h"
 
 #include <stdio.h>
@@ -128,34 +127,20 @@ static bool has_ended(struct world *world)
     return !sim_host_process(away->host);
 }
 
-static struct env *storage;
-
-static void keep_storage_busy(struct env_msg *msg)
-{
-    for (int i = 0; i < 20; i++) {
-        UNIT_INT(env_sync_dir(storage, "/data", NULL), 0);
-    }
-    mem_free(msg);
-}
-
-/* The node closes storage and its connections before libraft, which knows nothing of that yet. */
+/* A node closes storage and its connections before libraft, which knows nothing of that yet. */
 static void a_member_is_stopped_while_it_installs(void)
 {
-    for (uint64_t ms = 0; ms < 40; ms += 8) {
-        begin();
-        sim_delay_disk(away->host, 5 * ENV_MS);
-        world_node_start(&w, away->number);
-        UNIT_REQUIRE(world_until(&w, is_installing, 10 * ENV_S));
-        world_run(&w, ms * ENV_MS);
-        storage = away->cluster->store->env;
-        env_post(storage, MEM_NEW(struct env_msg, .run = keep_storage_busy));
-        world_run(&w, ENV_MS);
-        sim_stop(away->host);
-        UNIT_TRUE(world_until(&w, has_ended, 10 * ENV_S));
-        world_node_start(&w, away->number);
-        UNIT_TRUE(world_until(&w, is_close, 20 * ENV_S));
-        end();
-    }
+    begin();
+    sim_delay_disk(away->host, 5 * ENV_MS);
+    world_node_start(&w, away->number);
+    UNIT_REQUIRE(world_until(&w, is_installing, 10 * ENV_S));
+    rio_set_store(away->cluster->rio, NULL); /* as cluster_close does, if the rest of it is slow */
+    world_run(&w, 300 * ENV_MS);
+    sim_stop(away->host);
+    UNIT_TRUE(world_until(&w, has_ended, 10 * ENV_S));
+    world_node_start(&w, away->number);
+    UNIT_TRUE(world_until(&w, is_close, 20 * ENV_S));
+    end();
 }
 
 static bool is_match_kept;
