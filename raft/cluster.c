@@ -297,8 +297,9 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     cluster_snapshot_count(c, raw, &effect);
     c->log_bytes.raw += raw;
     c->log_bytes.stored += buf->len;
-    if (cluster_proposal_applied(c, &effect, buf->len) && effect.head.kind == ENTRY_NOOP &&
-        effect.head.term == c->noop_term && !c->leading) {
+    if (cluster_proposal_applied(c, &effect,
+                                 (struct cluster_log_bytes){.raw = raw, .stored = buf->len}) &&
+        effect.head.kind == ENTRY_NOOP && effect.head.term == c->noop_term && !c->leading) {
         cluster_ensure_identity(c);
     }
     c->handler->applied(c->owner, &effect);

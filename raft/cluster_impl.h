@@ -106,14 +106,15 @@ void cluster_proposals_stored(struct cluster *c);
  * `plain`. That saves decompressing it. */
 void cluster_take_plain_entry(struct cluster *c, const struct raft_buffer *entry,
                               struct buf *plain);
-/* An entry that has `stored` bytes in the log was applied. True: this node had proposed it in this
+/* An entry of this size was applied. True: this node had proposed it in this
  * term, and its proposer has been told. */
-bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect, size_t stored);
+bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect,
+                              struct cluster_log_bytes size);
 
 /* cluster_pack.c */
 bool cluster_pack_pays(const struct cluster *c, size_t bytes);
-/* One of our entries has `bytes` in the log, and its commit took `ns`. */
-void cluster_pack_note_commit(struct cluster *c, size_t bytes, uint64_t ns);
+/* The commit of one of our entries took `ns`. */
+void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry, uint64_t ns);
 
 /* cluster_snapshot.c */
 void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o);

@@ -2,15 +2,15 @@
  *
  * lz4 needs about 2 ms for a megabyte of rows, and typically saves half of it. That pays only if a
  * link or a disk is much slower than lz4. The leader does not know their speeds, so it goes by what
- * it observes:
+ * it observes. It compresses
  *
- * - A member is far away. The line to another site is narrow, and costs money.
- * - A member takes entries more slowly than the majority commits them.
- * - Large entries are committed slowly. Example: two followers share the leader's link of 1 Gbit/s,
- *   so entries are committed at 58 MB/s.
+ * - all entries while a member is far away, because the line to another site is narrow and costs
+ *   money, or while a member takes entries more slowly than the majority commits them;
+ * - large entries while they are committed slowly. Example: two followers share the leader's link
+ *   of 1 Gbit/s, so entries are committed at 58 MB/s.
  *
- * That rate counts the bytes as they are stored. So it stays low when compression has begun, until
- * the link or the disk has really become faster. */
+ * That rate counts the bytes as they are stored. Otherwise compression would raise it, and so
+ * switch itself off. */
 #include "raft/cluster_impl.h"
 
 #include "raft/state/settings.h"
@@ -19,16 +19,17 @@
 
 enum {
     FAR_MS = 10,
-    /* The time of a smaller entry is mostly latency, which compression does not shorten. */
-    LARGE_BYTES = 256 << 10,
+    /* Smaller entries show the latency, and not the rate. If a link or a disk cannot keep up with
+     * them, they grow to this size, because transactions wait meanwhile. */
+    LARGE_BYTES = 64 << 10,
     SLOW_NS_PER_BYTE = 10, /* 100 MB/s */
     RECENT_ENTRIES = 16    /* the rate is an average over about this many large entries */
 };
 
-void cluster_pack_note_commit(struct cluster *c, size_t bytes, uint64_t ns)
+void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry, uint64_t ns)
 {
-    if (bytes >= LARGE_BYTES) {
-        c->large_commits.bytes += bytes - c->large_commits.bytes / RECENT_ENTRIES;
+    if (entry.raw >= LARGE_BYTES) {
+        c->large_commits.bytes += entry.stored - c->large_commits.bytes / RECENT_ENTRIES;
         c->large_commits.ns += ns - c->large_commits.ns / RECENT_ENTRIES;
     }
 }
@@ -43,10 +44,11 @@ bool cluster_pack_pays(const struct cluster *c, size_t bytes)
         return !strcmp(setting, "on");
     }
     const struct raft_configuration *members = core_members(c->core);
-    bool is_far = false, is_slow = c->large_commits.ns > c->large_commits.bytes * SLOW_NS_PER_BYTE;
     for (unsigned i = 0; i < members->n; i++) {
-        is_far = is_far || peers_round_trip(c->peers, members->servers[i].id) >= FAR_MS * ENV_MS;
-        is_slow = is_slow || flow_is_behind(c, members->servers[i].id);
+        uint64_t id = members->servers[i].id;
+        if (peers_round_trip(c->peers, id) >= FAR_MS * ENV_MS || flow_is_behind(c, id)) {
+            return true;
+        }
     }
-    return is_far || (is_slow && bytes >= LARGE_BYTES);
+    return bytes >= LARGE_BYTES && c->large_commits.ns > c->large_commits.bytes * SLOW_NS_PER_BYTE;
 }

@@ -248,7 +248,8 @@ void cluster_take_plain_entry(struct cluster *c, const struct raft_buffer *entry
     }
 }
 
-bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect, size_t stored)
+bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effect,
+                              struct cluster_log_bytes size)
 {
     struct proposals *all = c->proposals;
     struct proposal *p = all->flying.first;
@@ -260,7 +261,7 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
     all->n_flying--;
     /* The entry had to wait for the one before it, if that was still in flight. */
     uint64_t since = p->begun > all->times.applied ? p->begun : all->times.applied;
-    cluster_pack_note_commit(c, stored, env_now(c->loop) - since);
+    cluster_pack_note_commit(c, size, env_now(c->loop) - since);
     all->times = (struct cluster_times){.begun = p->begun,
                                         .stored = p->stored ? p->stored : rio_stored_at(c->rio),
                                         .applied = env_now(c->loop)};

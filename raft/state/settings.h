@@ -71,7 +71,7 @@ enum setting_kind {
     X(scrub_interval, SETTING_SECONDS, 0, 31536000, NULL, "604800", \
       "seconds between checks of all binlog files on a node's disk, each of which takes up to half of that time at 16 to 256 MiB/s; the Raft log is checked at least every ten minutes; 0: never") \
     X(log_compression, SETTING_CHOICE, 0, 0, "auto|off|on", "auto", \
-      "compress events with lz4 in the log and between members, where it saves an eighth; auto: if a member is far away, and large entries while a link or a disk is slow") \
+      "compress events with lz4 in the log and between members, where it saves an eighth; auto: while a member is far away or behind, and large entries while a link or a disk is slow") \
     X(fastest_leader, SETTING_CHOICE, 0, 0, "on|off", "on", \
       "on: leadership moves automatically to a voter with which commits are clearly faster") \
     X(follow, SETTING_CHOICE, 0, 0, "manual|auto", "manual", \

@@ -49,33 +49,70 @@ static uint64_t saved_of(unsigned megabytes)
     }
     world_run(&w, ENV_MS);
     UNIT_REQUIRE(world_until(&w, all_is_acknowledged, 60 * ENV_S));
+    world_run(&w, 3 * ENV_S); /* all nodes catch up; another one may lead now */
     struct cluster_log_bytes after = cluster_log_bytes(leader->cluster);
+    printf("# %llu of %llu bytes stored\n", (unsigned long long)(after.stored - before.stored),
+           (unsigned long long)(after.raw - before.raw));
     return (after.raw - before.raw) - (after.stored - before.stored);
 }
 
+/* Even with fast disks, a follower may be behind for a few entries. */
 static void slow_disks_get_compressed_entries(void)
 {
     begin();
-    UNIT_UINT(saved_of(24), 0);
+    UNIT_TRUE(saved_of(24) < 2 << 20);
     for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, 100 * ENV_MS);
+        sim_delay_disk(w.nodes[i].host, 150 * ENV_MS);
     }
-    UNIT_TRUE(saved_of(32) > 4 << 20);
+    UNIT_TRUE(saved_of(64) > 4 << 20);
     for (size_t i = 0; i < 3; i++) {
         sim_delay_disk(w.nodes[i].host, 0);
     }
-    (void)saved_of(80);       /* the average needs that long to forget */
-    world_run(&w, 3 * ENV_S); /* both followers catch up */
-    UNIT_UINT(saved_of(8), 0);
+    (void)saved_of(80); /* the average needs that long to forget */
+    UNIT_TRUE(saved_of(24) < 2 << 20);
     cluster_check_files(&w);
     world_free(&w);
 }
 
+/* Commits one transaction of that size at a time. Returns the bytes saved. */
+static uint64_t saved_of_single(unsigned count, size_t bytes)
+{
+    struct cluster_log_bytes before = cluster_log_bytes(leader->cluster);
+    for (unsigned i = 0; i < count; i++) {
+        source_sim_commit(w.source, HISTORY_ROWS, bytes);
+        world_run(&w, ENV_MS / 10);
+        UNIT_REQUIRE(world_until(&w, all_is_acknowledged, 60 * ENV_S));
+    }
+    struct cluster_log_bytes after = cluster_log_bytes(leader->cluster);
+    return (after.raw - before.raw) - (after.stored - before.stored);
+}
+
+static void a_single_client_gains_too(void)
+{
+    begin();
+    for (size_t i = 0; i < 3; i++) {
+        sim_delay_disk(w.nodes[i].host, 2 * ENV_MS);
+    }
+    UNIT_TRUE(saved_of_single(40, 96 << 10) > 512 << 10);
+    world_free(&w);
+}
+
+static void compression_ends_after_one_slow_write(void)
+{
+    begin();
+    sim_hang_disk(leader->host, 150 * ENV_MS);
+    UNIT_TRUE(saved_of_single(20, 400 << 10) > 0);
+    (void)saved_of_single(100, 400 << 10);
+    UNIT_UINT(saved_of_single(10, 400 << 10), 0);
+    world_free(&w);
+}
+
+/* The majority is fast, so the entries stay small. */
 static void a_slow_follower_gets_compressed_entries(void)
 {
     begin();
-    sim_delay_disk(follower->host, 400 * ENV_MS);
-    UNIT_TRUE(saved_of(48) > 4 << 20);
+    sim_delay_disk(follower->host, 900 * ENV_MS);
+    UNIT_TRUE(saved_of_single(1200, 32 << 10) > 1 << 20);
     world_free(&w);
 }
 
@@ -84,7 +121,7 @@ static void a_far_follower_gets_compressed_entries(void)
     begin();
     sim_host_distance(follower->host, 20 * ENV_MS);
     world_run(&w, 8 * ENV_S);
-    UNIT_TRUE(saved_of(1) > 128 << 10);
+    UNIT_TRUE(saved_of(2) > 256 << 10);
     world_free(&w);
 }
 
@@ -106,6 +143,7 @@ static void a_follower_answers_once_for_a_commit(void)
 }
 
 UNIT_MAIN("cost", UNIT_TEST(slow_disks_get_compressed_entries),
+          UNIT_TEST(a_single_client_gains_too), UNIT_TEST(compression_ends_after_one_slow_write),
           UNIT_TEST(a_slow_follower_gets_compressed_entries),
           UNIT_TEST(a_far_follower_gets_compressed_entries),
           UNIT_TEST(a_follower_answers_once_for_a_commit))
