@@ -271,7 +271,8 @@ static void put_rotate(struct session *s)
     put_event(s, false);
 }
 
-/* Begins to send s->file from `position`, which is its beginning or the end of a transaction. */
+/* Begins to send s->file from `position`, which is its beginning, its end, or that of a
+ * transaction. */
 static void enter_file(struct session *s, uint64_t position)
 {
     char name[32];
@@ -289,6 +290,10 @@ static void enter_file(struct session *s, uint64_t position)
     stream_put_event(s->wire, s->semi_sync, false, e.data, e.len);
     s->next = transactions_before(s->file, position);
     s->position = head_size(s->file) + bytes_of(s->next - s->file * server.in_file);
+    if (position > s->position) { /* the receiver has the ROTATE event, too */
+        s->file++;
+        enter_file(s, EVENT_MAGIC_SIZE);
+    }
 }
 
 static uint32_t checksum_of(uint64_t file)

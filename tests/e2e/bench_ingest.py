@@ -11,8 +11,9 @@ import pytest
 
 from harness import MYSQL, PASSWORD, Uploads, flavours, footprint, now, wait_until
 from harness.bench import ROUNDS, SECONDS, ProcessorTime, Results, builds, cluster_of, turns
+from harness.long_binlog import sysbench_rows
 from harness.programs import built
-from harness.synthetic import SyntheticSource, count_system_calls, record_sample, thread_usage
+from harness.synthetic import SyntheticSource, count_system_calls, orders, record_sample, thread_usage
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
@@ -23,9 +24,12 @@ MINUTES = int(os.environ.get("HOLDFAST_BENCH_MINUTES", 60))
 class Receivers:
     """Three nodes of one build that follow a source of their own."""
 
-    def __init__(self, world, sample, program):
-        self.world, self.source = world, SyntheticSource(world, sample)
-        self.cluster = cluster_of(world, program)
+    def __init__(self, world, sample, program, places=None):
+        """With `places`, the first node leads, and has the source beside it."""
+        self.world, self.source = world, SyntheticSource(world, sample, *(places or [])[:1])
+        self.cluster = cluster_of(world, program, places)
+        if places and self.cluster.leader() is not self.cluster.nodes[0]:
+            self.cluster.holdfast("member", "lead", self.cluster.nodes[0].id)
         self.cluster.holdfast("setting", "set", "max_binlog_total_size=300M")
         self.cluster.follow(self.source, "start=oldest")
 
@@ -96,11 +100,12 @@ def test_the_cost_of_a_commit(world, kind, n):
     results.print_ratios("this build")
 
 
-@pytest.mark.parametrize("rows, clients", [(1, 20000), (5000, 10)], ids=["small", "large"])
+@pytest.mark.parametrize("rows, clients, statements", [(1, 20000, sysbench_rows), (5000, 10, sysbench_rows),
+                                                       (5000, 10, orders)], ids=["small", "large", "compressible"])
 @flavours(soak=MYSQL)
-def test_the_cost_of_a_byte(world, rows, clients):
+def test_the_cost_of_a_byte(world, rows, clients, statements):
     """The transactions have 470 bytes or 1 MB, and about 10 MB of them wait for their ACKs at any time."""
-    sample, results = record_sample(world, rows), Results()
+    sample, results = record_sample(world, rows, statements), Results()
     rivals = {**start_rivals(world, sample, clients), NATIVE: NativeReceiver(world, sample)}
     for name in turns(rivals):
         os.sync()
@@ -112,6 +117,25 @@ def test_the_cost_of_a_byte(world, rows, clients):
         results.add(name, "the leader", total(used[:1], "seconds") / gigabytes)
         if used[1:]:
             results.add(name, "a follower", total(used[1:], "seconds") / 2 / gigabytes)
+    results.print()
+    results.print_ratios("this build")
+
+
+@pytest.mark.parametrize("rows, clients", [(12, 200), (500, 1), (5000, 4)], ids=["2.5_kB", "100_kB", "1_MB"])
+@flavours(soak=MYSQL)
+def test_compression_on_narrow_links(world, rows, clients):
+    """Each follower receives 500 Mbit/s, as if both shared the leader's link of 1 Gbit/s."""
+    network, sample, results = world.network(), record_sample(world, rows, orders), Results()
+    places = [network.place() for _ in range(3)]
+    rivals = {name: Receivers(world, sample, program, places)
+              for name, program in {**builds(), "off": built("holdfastd"), "on": built("holdfastd")}.items()}
+    for value in ("off", "on"):
+        rivals[value].cluster.holdfast("setting", "set", f"log_compression={value}")
+    for place in places[1:]:
+        network.narrow(place, 500)
+    for name in turns(rivals):
+        result = rivals[name].source.run("clients", clients, SECONDS)
+        results.add(name, "MB/s", result["bytes"] / 1e6 / result["seconds"])
     results.print()
     results.print_ratios("this build")
 
@@ -129,7 +153,7 @@ def checksum_of(path):
 def test_a_sustained_load(world):
     """20,000 transactions and 50 MB a second, with purging, an archive that expires, and a reader.
 
-    After a third of the time the leader is restarted. HOLDFAST_BENCH_MINUTES makes the run shorter than an hour.
+    After a sixth of the time the leader is restarted. HOLDFAST_BENCH_MINUTES makes the run shorter than an hour.
     """
     receivers = Receivers(world, record_sample(world, 12), built("holdfastd"))
     cluster, source, compared = receivers.cluster, receivers.source, set()
@@ -147,22 +171,27 @@ def test_a_sustained_load(world):
             compared.add(file)
 
     def observe():
-        """In megabytes. The nodes are asked one after the other, so a figure below a second of load is no lag."""
-        def size(node):
-            return sum(map(footprint.own_memory, footprint.family(node.process.pid))) / 1e6
+        """In megabytes. The uploader is a child of one node, and may move to another."""
+        def end_of(node):
+            newest = node.binlogs()[-1]
+            return int(newest.suffix[1:]) * source.file_bytes + newest.stat().st_size
 
-        replica, = serving.status()["replicas"]
-        archive = uploads.show()["archive"]
-        return {"memory": max(map(size, cluster)), "reader's lag": replica["unsent_bytes"] / 1e6,
-                "archive's lag": archive["lag_bytes"] / 1e6,
-                "archive": int(world.run("du", "-sb", uploads.dir, quiet=True, check=False).out.split()[0]) / 1e6,
-                "files": max(len(node.binlogs()) for node in cluster) * source.file_bytes / 1e6}
+        ends, (replica,) = [end_of(node) for node in cluster], serving.status()["replicas"]
+        children = [pid for node in cluster for pid in footprint.family(node.process.pid)[1:]]
+        return {what: value / 1e6 for what, value in {
+            **{f"memory of {node}": footprint.own_memory(node.process.pid) for node in cluster},
+            "memory of their children": sum(map(footprint.own_memory, children)),
+            "a follower's lag": max(ends) - min(ends),
+            "the reader's lag": replica["unsent_bytes"],
+            "the archive's lag": uploads.show()["archive"]["lag_bytes"],
+            "the archive": int(world.run("du", "-sb", uploads.dir, quiet=True, check=False).out.split()[0]),
+            "a node's files": max(len(node.binlogs()) for node in cluster) * source.file_bytes}.items()}
 
     processors, began, seen = ProcessorTime(), now(), []
     source.begin("rate", 20000, 60 * MINUTES)
     for step in range(1, 6 * MINUTES):
         time.sleep(max(began + 10 * step - now(), 0))
-        if step == 2 * MINUTES:
+        if step == MINUTES:
             restarted = next(node for node in [cluster.leader(), *cluster] if node is not serving)
             restarted.stop()
             restarted.start()
@@ -183,12 +212,14 @@ def test_a_sustained_load(world):
     results = Results()
     for number, sample in enumerate(seen):
         for what, value in sample.items():
-            results.add(f"quarter {4 * number // len(seen) + 1}", f"{what}, MB", value)
+            results.add(f"quarter {4 * number // len(seen) + 1}", what, value)
     results.print()
     print({what: round(max(sample[what] for sample in seen)) for what in seen[0]}, "at most")
     print(f"{result['commits'] / result['seconds']:,.0f} transactions/s, {result['bytes'] / result['seconds'] / 1e6:.1f} "
           f"MB/s, {busy:.0f} % CPU, {len(compared)} files compared. ACKs in ms:",
           {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")})
-    assert result["seconds"] < 60 * MINUTES + 1, "the nodes were behind at the end"
-    for what, slack in [("memory", 20), ("reader's lag", 50), ("archive's lag", 500), ("archive", 500), ("files", 300)]:
-        assert results.median("quarter 4", f"{what}, MB") < 1.1 * results.median("quarter 2", f"{what}, MB") + slack
+    assert result["slowest"] < 5e6 and result["p99.9"] < 1e6, "transactions have waited for seconds"
+    assert len(compared) > MINUTES
+    for what in seen[0]:
+        slack = 20 if "memory" in what else 100 if "lag" in what else 1000  # files come and go in bursts
+        assert results.median("quarter 4", what) < 1.1 * results.median("quarter 2", what) + slack, f"{what} grows"

@@ -32,9 +32,9 @@ def builds():
     return {"this build": built("holdfastd"), **{other: Path(other, "holdfastd").resolve() for other in others}}
 
 
-def cluster_of(world, program):
+def cluster_of(world, program, places=None):
     """Starts one more cluster, whose nodes run that program."""
-    cluster = world.cluster(start=False, first_id=len(world.nodes) + 1)
+    cluster = world.cluster(start=False, places=places, first_id=len(world.nodes) + 1)
     for node in cluster:
         node.program = program
     cluster.start()

@@ -1,5 +1,6 @@
 """A source without a database (tests/bench/synthetic_source.c), and what its load costs the receivers."""
 import json
+import random
 import re
 import shutil
 import subprocess
@@ -9,17 +10,31 @@ from pathlib import Path
 
 import pymysql
 
+from .bench import RELAXED
 from .long_binlog import sysbench_rows
+from .network import LOOPBACK
 from .programs import built
 from .server import PASSWORD
 
 
-def record_sample(world, rows_per_transaction):
-    """Returns a real binlog file with a few megabytes of sysbench's rows. One row makes a transaction of 470 bytes."""
-    server = world.server(f"sampler{rows_per_transaction}", options=["--sync-binlog=0",
-                                                                     "--innodb-flush-log-at-trx-commit=0"])
+def orders(server, rows_per_transaction, rows):
+    """Like sysbench_rows. lz4 halves these rows, and cannot shorten sysbench's random digits."""
+    def row():
+        return (f"(UUID(), 'user{random.randrange(10 ** 7)}@example.com', '{random.choice(['shipped', 'pending'])}', "
+                f"'{random.getrandbits(160):040x} {' '.join(random.choices(words, k=9))}')")
+
+    words = "please deliver before noon leave parcel with neighbour gift wrapping express invoice company address".split()
+    server.locally("CREATE DATABASE shop; CREATE TABLE shop.orders "
+                   "(id CHAR(36) PRIMARY KEY, mail VARCHAR(80), state VARCHAR(20), note VARCHAR(200))")
+    return "; ".join(f"INSERT INTO shop.orders VALUES {', '.join(row() for _ in range(rows_per_transaction))}"
+                     for _ in range(rows // rows_per_transaction))
+
+
+def record_sample(world, rows_per_transaction, statements=sysbench_rows):
+    """Returns a real binlog file of a few megabytes. A row has 190 bytes, and a transaction 280 more."""
+    server = world.server("sampler", options=RELAXED)
     rows = 20000 // rows_per_transaction * rows_per_transaction
-    server.sql(f"FLUSH BINARY LOGS; {sysbench_rows(server, rows_per_transaction, rows)}; FLUSH BINARY LOGS", timeout=600)
+    server.sql(f"FLUSH BINARY LOGS; {statements(server, rows_per_transaction, rows)}; FLUSH BINARY LOGS", timeout=600)
     server.stop()
     return server.binlogs()[-2]
 
@@ -27,10 +42,11 @@ def record_sample(world, rows_per_transaction):
 class SyntheticSource:
     host = "127.0.0.1"
 
-    def __init__(self, world, sample, file_bytes=128 << 20):
+    def __init__(self, world, sample, place=LOOPBACK, file_bytes=128 << 20):
+        """It listens at the loopback address of `place`."""
         self.port, self.file_bytes = world.port(), file_bytes
         self.address = f"{self.host}:{self.port}"
-        self.process = world.start(built("tests/bench/synthetic_source"), self.port, PASSWORD,
+        self.process = world.start(*place.enter, built("tests/bench/synthetic_source"), self.port, PASSWORD,
                                    *world.certificate("synthetic"), sample, file_bytes,
                                    log=f"synthetic{self.port}.log", stdin=subprocess.PIPE)
 
