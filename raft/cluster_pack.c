@@ -10,7 +10,7 @@
  *   of 1 Gbit/s, so entries are committed at 58 MB/s.
  *
  * That rate counts the bytes as they are stored. Otherwise compression would raise it, and so
- * switch itself off. */
+ * switch itself off. For the same reason, compressed entries have to be twice as fast to end it. */
 #include "raft/cluster_impl.h"
 
 #include "raft/state/settings.h"
@@ -29,6 +29,7 @@ enum {
 void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry, uint64_t ns)
 {
     if (entry.raw >= LARGE_BYTES) {
+        ns *= entry.stored < entry.raw ? 2 : 1;
         c->large_commits.bytes += entry.stored - c->large_commits.bytes / RECENT_ENTRIES;
         c->large_commits.ns += ns - c->large_commits.ns / RECENT_ENTRIES;
     }
