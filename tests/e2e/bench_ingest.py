@@ -10,7 +10,7 @@ import zlib
 import pytest
 
 from harness import MYSQL, PASSWORD, Uploads, flavours, footprint, now, wait_until
-from harness.bench import ROUNDS, SECONDS, ProcessorTime, Results, builds, cluster_of, turns
+from harness.bench import SECONDS, ProcessorTime, Results, builds, cluster_of, turns
 from harness.long_binlog import sysbench_rows
 from harness.programs import built
 from harness.synthetic import SyntheticSource, count_system_calls, orders, record_sample, thread_usage

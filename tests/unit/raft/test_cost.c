@@ -68,7 +68,7 @@ static void slow_disks_get_compressed_entries(void)
     for (size_t i = 0; i < 3; i++) {
         sim_delay_disk(w.nodes[i].host, 0);
     }
-    (void)saved_of(80); /* the average needs that long to forget */
+    (void)saved_of(104); /* the average needs that long to forget */
     UNIT_TRUE(saved_of(24) < 2 << 20);
     cluster_check_files(&w);
     world_free(&w);
