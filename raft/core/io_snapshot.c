@@ -48,7 +48,8 @@ static void snapshot_put_finished(struct env_msg *msg)
     rio->handler->turned(rio->owner);
 }
 
-/* libraft accepts a canceled installation only while it closes, which is after storage has. */
+/* A stopping node closes storage first, which cancels the installation of a snapshot. libraft must
+ * not hear of that until it is closing itself, or it fails an assertion. */
 void rio_report_canceled_put(struct rio *rio)
 {
     if (rio->closing && rio->put.busy && rio->put.status == RAFT_CANCELED) {

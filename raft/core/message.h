@@ -205,8 +205,8 @@ unsigned message_entries_fit(const struct raft_entry *entries, unsigned n);
  * entries. INSTALL_SNAPSHOT becomes a MESSAGE_OFFER, which does not contain the manifest. False: we
  * send no messages of this type. */
 bool message_raft_put(struct buf *b, const struct raft_message *m, unsigned n_entries);
-/* The same for an append, without copying a large last entry. Returns the bytes that the caller has
- * to send after the buffer; they may be none. */
+/* Like message_raft_put for an append, but a large last entry is not copied into the buffer.
+ * Returns the bytes that the caller has to send after the buffer; they may be none. */
 struct span message_append_put(struct buf *b, const struct raft_message *m, unsigned n_entries);
 
 /* Reads a message for libraft. Fills in everything except server_id and server_address. One block
