@@ -95,9 +95,17 @@ static void followers_disk_is_sick(struct world *w)
     expect(w, leader_term(w) == term, "a follower's disk has caused an election");
 }
 
+static bool no_entry_is_in_flight(struct world *w)
+{
+    return !cluster_proposals_in_flight(w->nodes[leader_number(w)].cluster);
+}
+
+/* The stall begins between two commits. If the followers had just begun their writes and the leader
+ * had not, only its disk would seem to hang, and it would be right to hand over. */
 static void all_disks_stall(struct world *w)
 {
     uint64_t term = leader_term(w);
+    expect(w, world_until(w, no_entry_is_in_flight, ENV_S), "an entry is always in flight");
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_hang_disk(w->node_hosts[i], 5 * ENV_S + rng_between(w->rng, 0, 100 * ENV_MS));
     }
