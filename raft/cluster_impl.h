@@ -113,6 +113,8 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
 
 /* cluster_pack.c */
 bool cluster_pack_pays(const struct cluster *c, size_t bytes);
+/* Is an entry of this size large, while no rate of large entries is known yet? */
+bool cluster_pack_is_first_large(const struct cluster *c, size_t bytes);
 /* The commit of one of our entries took `ns`. */
 void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry, uint64_t ns);
 

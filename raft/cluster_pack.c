@@ -35,6 +35,11 @@ void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry,
     }
 }
 
+bool cluster_pack_is_first_large(const struct cluster *c, size_t bytes)
+{
+    return bytes >= LARGE_BYTES && !c->large_commits.bytes;
+}
+
 bool cluster_pack_pays(const struct cluster *c, size_t bytes)
 {
     if (bytes < ENTRY_PACK_LEAST) {

@@ -28,7 +28,7 @@ struct proposal {
     struct env *loop;
     /* Set while the thread has `entry` and `plain`. NULL: the proposal has failed meanwhile. */
     struct cluster *waiting;
-    bool is_packing;
+    bool is_packing, was_given_to_packer;
     uint64_t seq, index;    /* set when the entry is given to libraft */
     uint64_t begun, stored; /* when it was given to libraft, and when it was on this node's disk */
     void (*done)(void *arg, int status);
@@ -98,7 +98,7 @@ static void proposal_pack(struct env_msg *msg)
 static void proposal_begin_packing(struct cluster *c, struct proposal *p)
 {
     if (c->proposals->packer || !env_spawn(c->loop, "pack", &c->proposals->packer)) {
-        p->is_packing = true;
+        p->is_packing = p->was_given_to_packer = true;
         p->loop = c->loop;
         p->waiting = c;
         env_post_run(c->proposals->packer, &p->msg, proposal_pack);
@@ -156,9 +156,6 @@ void cluster_propose(struct cluster *c, struct buf *entry, void (*done)(void *ar
     struct proposal *p = MEM_NEW(struct proposal, .done = done, .arg = arg);
     buf_move(&p->entry, entry);
     proposal_put(&c->proposals->queued, p);
-    if (c->leading && !c->closing && cluster_pack_pays(c, p->entry.len)) {
-        proposal_begin_packing(c, p);
-    }
     cluster_pump_later(c);
 }
 
@@ -222,12 +219,32 @@ void cluster_propose_noop(struct cluster *c)
     q->first = p;
 }
 
+/* The decision falls as late as possible. All entries of a large event are queued at once, and only
+ * the first of them may show that a link is slow. */
+static void proposals_pack_next(struct cluster *c)
+{
+    struct proposal *p = c->leading && !c->closing ? c->proposals->queued.first : NULL;
+    for (unsigned i = 0; p && i < FLYING_MAX; i++, p = p->next) {
+        if (!p->was_given_to_packer && cluster_pack_pays(c, p->entry.len)) {
+            proposal_begin_packing(c, p);
+        }
+    }
+}
+
+/* The first large entry travels alone, so that its rate is known for the next. libraft takes no
+ * entries while the lead is handed over. */
+static bool proposals_have_room(const struct cluster *c)
+{
+    const struct proposals *all = c->proposals;
+    unsigned most = cluster_pack_is_first_large(c, all->queued.first->entry.len) ? 1 : FLYING_MAX;
+    return all->n_flying < most && !core_is_transferring(c->core);
+}
+
 void cluster_propose_queued(struct cluster *c)
 {
     struct proposals *all = c->proposals;
-    while (all->queued.first && !all->queued.first->is_packing && all->n_flying < FLYING_MAX &&
-           !core_is_transferring(c->core)) {
-        /* libraft takes no entries while the lead is handed over */
+    proposals_pack_next(c);
+    while (all->queued.first && !all->queued.first->is_packing && proposals_have_room(c)) {
         proposal_begin(c, proposal_take(&all->queued));
     }
 }

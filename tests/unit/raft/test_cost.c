@@ -107,6 +107,17 @@ static void compression_ends_after_one_slow_write(void)
     world_free(&w);
 }
 
+/* All its entries are queued before the first one shows that the disks are slow. */
+static void the_first_large_event_is_compressed(void)
+{
+    begin();
+    for (size_t i = 0; i < 3; i++) {
+        sim_delay_disk(w.nodes[i].host, 150 * ENV_MS);
+    }
+    UNIT_TRUE(saved_of_single(1, 6 << 20) > 512 << 10);
+    world_free(&w);
+}
+
 /* The majority is fast, so the entries stay small. */
 static void a_slow_follower_gets_compressed_entries(void)
 {
@@ -143,7 +154,8 @@ static void a_follower_answers_once_for_a_commit(void)
 }
 
 UNIT_MAIN("cost", UNIT_TEST(slow_disks_get_compressed_entries),
-          UNIT_TEST(a_single_client_gains_too), UNIT_TEST(compression_ends_after_one_slow_write),
+          UNIT_TEST(a_single_client_gains_too), UNIT_TEST(the_first_large_event_is_compressed),
+          UNIT_TEST(compression_ends_after_one_slow_write),
           UNIT_TEST(a_slow_follower_gets_compressed_entries),
           UNIT_TEST(a_far_follower_gets_compressed_entries),
           UNIT_TEST(a_follower_answers_once_for_a_commit))
