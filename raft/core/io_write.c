@@ -141,9 +141,20 @@ static void rio_write_batch(struct env_msg *msg)
     rio_mark_end(rio, marker); /* last, so that the ACK does not wait for it */
 }
 
+/* The log must not run far ahead of the binlog files, because the difference stays in memory. While
+ * it waits, the leader sends only as much as it would to a slow log (raft/flow.c). Each tick tries
+ * again. A leader stops reading from the source at half of this limit.
+ *
+ * Example: n3's disk writes 20 MB/s. The source writes 30 MB/s, which take 6 MB/s in the log. */
+static bool rio_files_are_behind(const struct rio *rio)
+{
+    enum { UNWRITTEN_MAX = 128 << 20 }; /* bytes */
+    return rio->store && store_pending(rio->store) > UNWRITTEN_MAX;
+}
+
 void rio_start_batch(struct rio *rio)
 {
-    if (rio->batch.busy || !rio->first) {
+    if (rio->batch.busy || !rio->first || rio_files_are_behind(rio)) {
         return;
     }
     rio->batch.items = rio->first;

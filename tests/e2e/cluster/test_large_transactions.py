@@ -45,3 +45,20 @@ def test_a_transaction_need_not_fit_into_a_nodes_memory(world, megabytes):
         node.wait_files_equal(source)
         print(f"{node} needed at most {node.peak_memory() >> 20} MiB")
         assert node.peak_memory() < 256e6
+
+
+@flavours(full=MYSQL)
+def test_what_a_follower_cannot_write_does_not_fill_its_memory(world):
+    cluster = world.cluster(start=False)
+    disks = {node: SickDisk(world, node) for node in cluster}
+    cluster.start()
+    source = world.protected_source(cluster)
+    source.sql(NUMBERS)
+    cluster.holdfast("setting", "set", "log_compression=on")
+    follower = cluster.followers()[0]
+    disks[follower].hang_binlog()
+    for _ in range(60):  # 10 MB each, and a quarter of that in the log
+        source.sql("INSERT INTO big.rows_ SELECT n, REPEAT(RANDOM_BYTES(250), 4) FROM big.numbers WHERE n <= 10000")
+    assert follower.peak_memory() < 400e6
+    disks[follower].heal()
+    follower.wait_files_equal(source, 120)

@@ -42,6 +42,9 @@ class SickDisk:
     def fill_binlog(self):
         self.set(-2, "has no room for the binlog")
 
+    def hang_binlog(self):
+        self.set(-3, "hangs for the binlog files, but not for the log")
+
     def heal(self):
         self.set(0, "is healthy")
 

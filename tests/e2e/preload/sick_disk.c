@@ -2,8 +2,8 @@
  *
  * The file $SICK_DISK begins with a 32-bit number, which a test may change at any time. Each
  * synchronous write and each sync takes that many milliseconds longer. While the number is
- * -1, no write and no sync returns. While it is -2, writes to binlog files fail with ENOSPC. A
- * second number counts the delayed calls.
+ * -1, no write and no sync returns. While it is -2, writes to binlog files fail with ENOSPC. While
+ * it is -3, a node's writes to them do not return. A second number counts the delayed calls.
  *
  * Asynchronous I/O is not delayed. With their default flush methods, MySQL and MariaDB follow it
  * with a sync, which is delayed. */
@@ -18,7 +18,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { HANGS = -1, BINLOG_IS_FULL = -2 };
+enum { HANGS = -1, BINLOG_IS_FULL = -2, BINLOG_HANGS = -3 };
 
 static const volatile int32_t *delay_ms = &(int32_t){0}; /* other constructors may run first */
 static _Atomic int32_t *delayed_calls;
@@ -55,8 +55,18 @@ static int writes_through(int fd)
     return flags >= 0 && (flags & O_DSYNC);
 }
 
+static int is_binlog(int fd)
+{
+    char link[64], path[512] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/binlog/");
+}
+
 ssize_t pwrite(int fd, const void *data, size_t n, off_t at)
 {
+    while (*delay_ms == BINLOG_HANGS && is_binlog(fd)) {
+        usleep(5000);
+    }
     wait_for_disk(*delay_ms && writes_through(fd));
     return syscall(SYS_pwrite64, fd, data, n, at);
 }
@@ -73,13 +83,9 @@ ssize_t write(int fd, const void *data, size_t n)
 {
     if (*delay_ms > 0 && writes_through(fd)) {
         wait_for_disk(1);
-    } else if (*delay_ms == BINLOG_IS_FULL) {
-        char link[64], path[512] = "";
-        snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-        if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/binlog/")) {
-            errno = ENOSPC;
-            return -1;
-        }
+    } else if (*delay_ms == BINLOG_IS_FULL && is_binlog(fd)) {
+        errno = ENOSPC;
+        return -1;
     }
     return syscall(SYS_write, fd, data, n);
 }
