@@ -445,3 +445,15 @@ def test_a_new_member_waits_quietly_while_the_only_copy_of_a_file_is_damaged(wor
     holds_for(lambda: new.log_text().count("fetching it again") < 50, 3)
     node.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
     wait_for(lambda: new.gtids(source), source.gtids())
+
+
+@pytest.mark.full
+def test_a_node_that_removes_itself_gets_the_answer_before_it_is_disconnected(world):
+    """The removal can begin in the turn of the leader's loop that has stored the order."""
+    cluster = world.cluster(7)
+    leader = cluster.leader()
+    for node in cluster.followers():
+        node.expect_end()
+        node.holdfast("member", "remove", node.id)
+        node.wait_exit()
+        wait_until(lambda: node.id not in [member["id"] for member in leader.json("member", "list")])
