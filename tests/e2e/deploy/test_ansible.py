@@ -103,6 +103,7 @@ def test_the_role_protects_manages_and_upgrades_and_a_second_run_changes_nothing
 
         began, without_ack = now(), db1.sql(WITHOUT_ACK)
         playbook.use_package("2")
+        db1.machine.run("sh", "-c", "dpkg --install /root/holdfast_2_*.deb")  # as a run that was then interrupted
         assert playbook.run("managed")
         assert not our_pids() & before
         world.ledger.wait_commits()
