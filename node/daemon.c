@@ -471,6 +471,7 @@ static void certificate_was_read(void *arg, int code, const char *why,
     }
     tls_ctx_free(d->certificate.tls);
     d->certificate.tls = tls;
+    d->control.certificate_loads++;
     describe_keys(d);
     env_log(d->loop, ENV_INFO, "tls: reloaded the certificate for clients; new connections use it");
     renew_view_later(d);

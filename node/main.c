@@ -125,7 +125,6 @@ static void reload(struct program *p)
     env_log(p->env, ENV_INFO, "node: SIGHUP: reloaded the log level");
     if (!p->stopping) {
         daemon_reload(p->daemon);
-        watcher_reload();
     }
 }
 

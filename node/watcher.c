@@ -36,8 +36,9 @@ static struct {
     const struct config *config;
     const struct control *control;
     struct env_timer timer;
-    pid_t pid;           /* 0: the process does not run */
-    enum node_http http; /* how it was started */
+    pid_t pid;                  /* 0: the process does not run */
+    enum node_http http;        /* how it was started */
+    unsigned certificate_loads; /* of the node at that time */
 } watcher;
 
 static void start_program(const struct env_addr *listen)
@@ -107,11 +108,14 @@ static void watcher_timer_fired(struct env_timer *timer)
     }
     struct env_addr listen;
     enum node_http http = nodes_find_http(watcher.control, &listen);
-    if (http != watcher.http) {
+    bool has_old_certificate = http == NODE_HTTPS &&
+                               watcher.certificate_loads != watcher.control->certificate_loads;
+    if (http != watcher.http || has_old_certificate) {
         watcher_replace();
     }
     if (!watcher.pid) {
         watcher.http = http;
+        watcher.certificate_loads = watcher.control->certificate_loads;
         if (job_is_due(health, JOB_KIND_HOLDFAST_WATCH, 0,
                        http || watcher.config->alarm_command[0])) {
             job_began(health, JOB_KIND_HOLDFAST_WATCH, 0);
@@ -157,13 +161,6 @@ void watcher_begin(const struct control *control)
     watcher.config = config;
     env_timer_open(loop, &watcher.timer, watcher_timer_fired);
     env_timer_start(&watcher.timer, 0);
-}
-
-void watcher_reload(void)
-{
-    if (watcher.loop && watcher.http == NODE_HTTPS) {
-        watcher_replace(); /* the new process reads the new certificate */
-    }
 }
 
 void watcher_stopping(void)

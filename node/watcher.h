@@ -12,7 +12,6 @@ uint32_t watcher_find_uid(void); /* for config.watch_uid */
 /* Also opens the node's socket to the machine's service holdfast-watch. `control` must exist until
  * watcher_stopping. */
 void watcher_begin(const struct control *control);
-void watcher_reload(void); /* call it when the certificate may have changed */
 /* Tells holdfast-watch that the node is about to end, so that load balancers stop using the
  * node. */
 void watcher_stopping(void);

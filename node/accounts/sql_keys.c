@@ -139,6 +139,8 @@ static void work_use_keys(struct key_work *w)
     control->use_keys(control, &w->keys);
     if (!w->is_for_secret && w->step == STEP_PREPARE) {
         buf_reset(&control->certificate_readers);
+    } else if (!w->is_for_secret) {
+        control->certificate_loads++;
     }
 }
 

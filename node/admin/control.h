@@ -35,7 +35,8 @@ struct control {
     /* when the certificates for clients and for the other members expire, in seconds since 1970; 0:
      * there is no such certificate */
     uint64_t certificate_expires, member_certificate_expires;
-    const struct tls_ctx *tls; /* has the certificate for clients; NULL: there is no TLS */
+    const struct tls_ctx *tls;  /* has the certificate for clients; NULL: there is no TLS */
+    unsigned certificate_loads; /* counts how often it was read again */
     /* the text of [raft] secret_file, for nodes that join with a token, and its next secret */
     struct span secret, next_secret;
     const char *next_certificate; /* PEM; NULL: no rotation is under way */

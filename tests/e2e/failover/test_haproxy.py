@@ -238,6 +238,14 @@ def test_a_replaced_node_makes_the_file_outdated_until_it_is_generated_again(wor
 
 
 @flavours(full=MARIADB)
+def test_the_file_that_is_generated_after_a_rotation_of_the_certificates_works(world):
+    world.gates_verify = True
+    topology = Topology(world, gates=True, http="tls").prepare()
+    topology.cluster.holdfast("rotate", "certificates", "--yes")
+    wait_nodes_up(Haproxy(world, topology), topology.cluster)
+
+
+@flavours(full=MARIADB)
 def test_a_candidate_that_has_moved_since_the_file_was_generated_is_promoted_last(world, topology):
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
     _, moved, other = topology.servers
@@ -285,19 +293,12 @@ def test_new_readers_wait_when_their_replicas_have_just_stopped(world, topology)
 @flavours(full=MARIADB)
 def test_a_reload_does_not_strand_the_clients_that_wait_for_a_switchover(world, topology):
     haproxy, new = Haproxy(world, topology), topology.heir
-    haproxy.process.kill()
-    # Under systemd, the new process inherits the old one's sockets, too.
-    haproxy.config.write_text(haproxy.config.read_text().replace("level admin", "level admin expose-fd listeners"))
-    haproxy.start()
-    wait_for(haproxy.writers.reaches, topology.source.port)
     command = world.start(*topology.cluster.any().command(*topology.ops_words("switchover", new)),
                           env={"HOLDFAST_PAUSE_AFTER": "begun"}, log="switch.log")
     wait_until(lambda: command.paused and not haproxy.up("waiting"))
     client = world.background(haproxy.writers.connect, 10)
     holds_for(lambda: not client.done(), 0.5)
-    before = haproxy.command("show info")
-    haproxy.start("-x", haproxy.socket, "-sf", haproxy.process.pid)
-    wait_until(lambda: not any(line.startswith("Pid:") and line in before for line in haproxy.command("show info")))
+    haproxy.reload()
     command.resume()
     with client.result(15) as session:
         assert session.value("SELECT @@port") == new.port

@@ -12,13 +12,13 @@ from .timing import wait_for, wait_until
 
 
 class Port:
-    """Where clients connect. In a namespace it is a Unix socket, which the test can reach from outside."""
+    """Where clients connect. In a namespace there is also a Unix socket, which the test can reach from outside."""
 
     def __init__(self, world, name, place):
         self.socket = None if place is LOOPBACK else world.dir / f"{name}.sock"
-        self.number = None if self.socket else world.port()
-        self.bind = self.socket or f"127.0.0.1:{self.number}"
-        self.target = self.number or self  # for world.load()
+        self.number = world.port()
+        self.bind = f"127.0.0.1:{self.number}" + (f",{self.socket}" if self.socket else "")
+        self.target = self if self.socket else self.number  # for world.load()
 
     def connect(self, timeout=30):
         where = {"unix_socket": str(self.socket)} if self.socket else {"host": "127.0.0.1", "port": self.number}
@@ -43,7 +43,9 @@ class Haproxy:
             "127.0.0.1:3306\n": f"{self.writers.bind}\n",
             "127.0.0.1:3308\n": f"{self.readers.bind}\n", "holdfast-3306-": f"holdfast-{ports['8300']}-",
             **{f"{before}{port}": f"{before}{ports[port]}" for before in ("port ", "127.0.0.1:") for port in ports},
-            "/var/lib/haproxy/admin.sock": self.socket, "user haproxy": "", "group haproxy": ""}
+            "/var/lib/haproxy/admin.sock": self.socket, "user haproxy": "",
+            "level admin": "level admin expose-fd listeners",  # under systemd, a reload hands the sockets over, too
+            "group haproxy": ""}
         self.generate()
         if place is not LOOPBACK:
             # A client on a Unix socket sends its password in clear. MySQL refuses that over TCP, unless it is cached.
@@ -64,6 +66,12 @@ class Haproxy:
         self.process = self.world.start(*self.place.enter, need("haproxy") / "bin/haproxy", "-db", "-n", "200",
                                         "-f", self.config, *options, log="haproxy.log")
         wait_until(lambda: self.up("nodes") is not None, 10, "HAProxy runs")
+
+    def reload(self):
+        """Generates the file again. As under systemd, the old process keeps its clients."""
+        self.generate()
+        self.start("-x", self.socket, "-sf", self.process.pid)
+        wait_until(lambda: f"Pid: {self.process.pid}\n" in self.command("show info"))
 
     def command(self, line):
         with socket.socket(socket.AF_UNIX) as admin:
