@@ -240,6 +240,11 @@ const char *watchdog_obstacle(const struct failover *f);
 /* Says what is missing if there is no recent commit, and no finding either. Otherwise NULL. */
 const char *watchdog_doubt(const struct failover *f);
 uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, or only just */
+/* A job would only hang on such a source, and leave its statement behind. */
+static inline bool watchdog_source_hangs(const struct failover *f)
+{
+    return stall_is_fault(f->watchdog.stall) && watchdog_down_ms(f);
+}
 /* Fills in the cause of a source change that is beginning, and since when writes have been down. */
 void watchdog_describe_outage(const struct failover *f, struct source_change *change);
 /* Call it when a source change begins because of failover_is_stalled. */

@@ -202,13 +202,11 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
         job_forget_kind(f->control->job_health,
                         which == LANE_CHECK ? JOB_KIND_CHECK : JOB_KIND_REJOIN);
     }
-    /* A check would only hang on such a source, and leave its statement behind. */
-    bool is_stalled = stall_is_fault(f->watchdog.stall) && watchdog_down_ms(f);
     if (which == LANE_SOURCE) {
         lane->running = choose_source_job(f, &link);
     } else if (which >= LANE_REJOIN && calm) {
         lane->running = choose_rejoin(f, lane, address);
-    } else if (calm && !is_stalled) {
+    } else if (calm && !watchdog_source_hangs(f)) {
         f->checked_change = newest_change(f);
         f->wants_check = false;
         lane->running = JOB_CHECK;

@@ -35,7 +35,7 @@ static bool verifier_may_run(const struct control *control)
     source_get_status(control->source, &link);
     return cluster_leading(control->cluster) && verifier_is_on(control) && link.registered &&
            !source_change_unfinished(cluster_state(control->cluster)) &&
-           !failover_is_imminent(control->failover);
+           !failover_is_imminent(control->failover) && !watchdog_source_hangs(control->failover);
 }
 
 /* A stopped replica has a problem of its own, and a delayed one cannot be compared. */
