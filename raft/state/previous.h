@@ -19,7 +19,8 @@ enum { PREVIOUS_STATE_VERSION = 9 }; /* of its encoded state */
 
 #define PREVIOUS_ADVICE \
     "this data directory still depends on Holdfast 0.2; upgrade to 0.3 first. Install 0.3 on all nodes and run holdfast restart --all. " \
-    "Then wait until SHOW STATUS has Holdfast_feature_level 2, and run holdfast gate install for each server that has Starts_read_only in SHOW SERVERS"
+    "Then wait until SHOW STATUS has Holdfast_feature_level 2, and run holdfast gate install for each server that has Starts_read_only in SHOW SERVERS. " \
+    "A cluster that is just being formed needs the same version on all nodes instead"
 
 /* Writes and reads the fields of a record, without its kind. */
 struct previous_layout {
