@@ -32,8 +32,8 @@ enum check_effect {
     CHECK_IGNORED,
     CHECK_ADVISES, /* only `check` tells of it; it is no problem */
     CHECK_WARNS,
-    /* A failover is still tried, but with such a candidate last, and status does not say "ready".
-     * A switchover is refused. */
+    /* A failover is still tried, but with such a candidate last. Except for `lag`, status does not
+     * say "ready". A switchover is refused. */
     CHECK_DELAYS,
     /* Commits: the verdict is "protected: no". Two sources: no automatic failover. Failover: the
      * server is not a candidate. Rewind: it is refused. */

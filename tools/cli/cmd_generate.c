@@ -274,7 +274,8 @@ int cmd_generate_prometheus(struct cli *cli)
     LOCAL_BUF(nodes, FILE_MAX);
     LOCAL_BUF(config, FILE_MAX);
     LOCAL_BUF(rules, FILE_MAX);
-    int rv = generate_check_directory(dir);
+    int rv = cli->json ? report_usage("generate prometheus has no JSON output")
+                       : generate_check_directory(dir);
     rv = rv ? rv : generate_add_nodes(cli, &values, &trusted, &nodes);
     rv = rv ? rv : generate_account(cli, dir);
     template_add(&values, "@cluster@", "%s", cli->cluster_name);
