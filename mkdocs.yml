@@ -83,6 +83,7 @@ nav:
       - clients.md
       - archive-format.md
       - security-model.md
+      - fixed-limits.md
       - sizing.md
       - speed.md
   - Internals:

@@ -1,5 +1,5 @@
 /* limits.h: the fixed limits that an installation can meet. A row defines the constant that the
- * code uses, and `make manual` writes it into docs/limits.md.
+ * code uses, and `make manual` writes it into docs/fixed-limits.md.
  *
  * A constant belongs here if the size of a database, a topology or a workload can reach it. One
  * that only bounds malformed input, or shortens a message and says so, stays in its file.
