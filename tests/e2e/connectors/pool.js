@@ -1,12 +1,13 @@
-// An application with a connection pool: node pool.js PORT RATE FIRST_ID.
+// An application with a connection pool: node pool.js PORT RATE FIRST_ID [DATABASE].
 // It starts RATE transactions a second, or as many as it can if RATE is 0, and never retries one.
 // For each it prints a line: the id of its row, when it began and ended (CLOCK_MONOTONIC), and "ok" or the error.
 const mysql = require("mysql2/promise");
 
 const [port, rate, firstId] = process.argv.slice(2).map(Number);
+const database = process.argv[5] || "hf_load";
 const SIZE = 10;
 const pool = mysql.createPool({host: "127.0.0.1", port, user: "app", password: "secret", connectionLimit: SIZE,
-                               allowPublicKeyRetrieval: true});
+                               database, allowPublicKeyRetrieval: true});
 const now = () => Number(process.hrtime.bigint()) / 1e9;
 let nextId = firstId;
 
@@ -16,8 +17,8 @@ async function commit() {
     try {
         connection = await pool.getConnection();
         await connection.beginTransaction();
-        await connection.query("INSERT INTO hf_load.commits VALUES (?, 0, '')", [id]);
-        await connection.query("UPDATE hf_load.commits SET filler = 'pool' WHERE id = ?", [id]);
+        await connection.query("INSERT INTO commits VALUES (?, 0, '')", [id]);
+        await connection.query("UPDATE commits SET filler = 'pool' WHERE id = ?", [id]);
         await connection.commit();
     } catch (error) {
         outcome = error.code || error.message.replace(/\s/g, "_");

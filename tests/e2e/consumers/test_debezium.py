@@ -6,6 +6,7 @@ import uuid
 import pytest
 
 from harness import BOTH, MYSQL, MYSQL_8_4, MARIADB_11, Topology, Uploads, flavours, printed_file, wait_until
+from harness.network import LOOPBACK
 from harness.programs import E2E, need_maven
 
 from .inventory import ZONE, Consumer, Inventory, java
@@ -31,8 +32,9 @@ class Debezium(Consumer):
         converter.schemas.enable=false
         """
 
-    def __init__(self, world, name="debezium"):
+    def __init__(self, world, name="debezium", place=LOOPBACK):
         super().__init__(world, name)
+        self.place = place
         self.is_mariadb = world.flavour.startswith("mariadb")
         connector = "mariadb" if self.is_mariadb else "mysql"
         self.jars = need_maven(f"debezium-{connector}", LOGGER, *(
@@ -41,7 +43,7 @@ class Debezium(Consumer):
     def start(self, at, more=""):
         config = self.world.file(f"{self.name}.properties", guide_properties(at, self.is_mariadb) +
                                  self.ENGINE.format(name=self.name) + more)
-        return self.launch(*java(self.jars, E2E / "consumers/programs/Debezium.java", config))
+        return self.launch(*self.place.enter, *java(self.jars, E2E / "consumers/programs/Debezium.java", config))
 
     def offsets(self):
         return (self.world.dir / f"{self.name}.offsets").read_bytes()

@@ -1,10 +1,15 @@
-"""Random faults and power cuts in managed mode with everything on: archive, backups, verification, a CDC reader, and
-on MySQL durability=cluster. No commit may be lost, no operator may be needed, and nothing may accumulate.
+"""Managed mode as an application sees it, under random faults: crashes, power cuts, partitions, faults that last,
+switchovers and rotations of the secrets, all during DDL.
+
+Everything is on: archive, backups, verification, rebuilds, and on MySQL durability=cluster. A pool writes through the
+generated HAProxy configuration, and never pauses. Debezium and `holdfast log show` read. No commit may be lost, no
+operator may be needed, no pause may exceed the promise, and nothing may accumulate.
 
 HOLDFAST_SEED repeats the choice of faults. HOLDFAST_MINUTES and HOLDFAST_MEGABYTES shorten a run.
 """
 import collections
 import contextlib
+import itertools
 import json
 import os
 import random
@@ -13,18 +18,23 @@ import statistics
 
 import pytest
 
-from failover.test_nemesis import Faults
-from harness import BOTH, MARIADB, MYSQL, PASSWORD, flavours, limit, now, wait_for, wait_until
+from consumers.inventory import Inventory
+from consumers.test_debezium import Debezium, alter_schema
+from failover.test_nemesis import PROMISE, Faults
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, flavours, limit, now, printed_file, wait_for, wait_until
+from harness.application import Pool
 from harness.backups import backup_words
 from harness.footprint import own_memory
-from harness.ledger import Load, ids_on
+from harness.haproxy import Haproxy
+from harness.ledger import OK, Load, ids_on
 from harness.programs import built
-from harness.relaxed import CountedLoad, Powered, Relaxed
+from harness.relaxed import Powered, Relaxed
 
 pytestmark = pytest.mark.background
 
-SIZES = {MYSQL: (60, 2000), MARIADB: (20, 200)}  # minutes, and megabytes of data
+SIZES = {MYSQL: (60, 2000), MARIADB: (60, 200)}  # minutes, and megabytes of data
 BACKUPS = 4  # that become due in a run
+HEALING = 600  # seconds in which a server is rebuilt, catches up and is verified, while the clients keep writing
 # The logs themselves grow, and so do the files that docs/gate.md says are kept for the operator.
 EXPECTED_FILES = re.compile(r"mysql-bin\.|/hf_|/hf@|/\.holdfast/old-|/#innodb")
 
@@ -48,14 +58,48 @@ def descriptors_by_kind(pid):
     return kinds
 
 
+class Application:
+    """One machine with HAProxy, a connection pool and Debezium. Nothing on it is ever restarted."""
+
+    def __init__(self, world, topology):
+        place, self.topology = topology.power.network.place(), topology
+        self.inventory = Inventory(topology)
+        topology.source.sql("CREATE TABLE inventory.commits LIKE hf_load.commits")
+        topology.busy_schemas.append("inventory")
+        self.haproxy = Haproxy(world, topology, place)
+        self.pool = Pool(world, self.haproxy.writers.number, place, database="inventory")
+        self.debezium = Debezium(world, place=place).start(
+            topology.cluster[1], printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
+        self.debezium.wait_streaming(self.inventory.start(clients=1))
+
+    def outage(self, since):
+        """The longest time in which the pool had no commit."""
+        ends = [since, *sorted(t.ended for t in self.pool.tries[:] if t.outcome == OK and t.ended > since), now()]
+        return max(later - earlier for earlier, later in itertools.pairwise(ends))
+
+    def check_no_commit_is_lost(self):
+        returned = {t.id for t in self.pool.tries[:] if t.outcome == OK}
+        assert not returned - {row[0] for row in self.topology.source.sql("SELECT id FROM inventory.commits")}
+
+    def check_the_end(self):
+        self.pool.stop()
+        self.inventory.stop()
+        self.check_no_commit_is_lost()
+        self.debezium.copy.wait_equal(self.inventory.tables(), limit(300))
+        assert self.debezium.copy.snapshot_rows < self.inventory.rows * 2  # one snapshot only
+
+
 class Soak:
     def __init__(self, world, minutes, megabytes):
+        world.gates_verify = True
         kind = Powered if world.flavour == MARIADB else Relaxed
         self.world, self.topology, self.rows = world, kind(world, backups=True), megabytes * 1000
         topology, cluster = self.topology, self.topology.cluster
         self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
         self.dice, self.faults = random.Random(self.seed), Faults(topology, topology.power)
-        self.counts, self.backup = collections.Counter(), None
+        self.counts, self.backup, self.pauses, self.healings = collections.Counter(), None, [], []
+        self.rotations = itertools.cycle(self.dice.sample(["secret", "accounts", "certificates", "archive-key"], 4))
+        topology.set("failover_pause=0")  # flap protection is outside the promise
         fill_ballast(topology, megabytes)
         topology.twin.replicate_from(cluster[1], user="twin")
         topology.twin.catch_up(topology.source, 1800)
@@ -66,35 +110,87 @@ class Soak:
         self.reader = world.start(*topology.twin.place.enter, built("holdfast"), "--host", cluster[1].address, "--user", "cdc",
                                   "--format", "json", "log", "show", "--follow", "--since", "1d", "--wait", "10m",
                                   "--table", "hf_load.commits", log="cdc.log", env={"HOLDFAST_PASSWORD": PASSWORD})
+        self.application = Application(world, topology)
 
-    def start_backup(self, *words):
+    def start_backup(self, *words, server=None):
         """It runs on a replica's machine, so a power cut ends it."""
-        server = self.topology.third
+        server = server or self.topology.third
         return self.world.start(*server.place.enter, built("holdfast"), "--dir", server.dir / "etc", *backup_words(server, *words),
                                 log="backups.log")
 
+    def rotation(self, secret):
+        """Returns a fault that runs the command, and a function that repeats it if the other faults have ended it."""
+        topology, commands, key = self.topology, [], self.world.dir / f"archive-{self.counts['rounds']}.key"
+        words = ["rotate", secret, *{"accounts": ["--db-user", "ops"], "archive-key": [key]}.get(secret, [])]
+
+        def secret_is_rotated(faults, dice):
+            commands.append(faults.start_command(dice, *words))
+            yield 0
+
+        def finish():
+            if commands[0].wait(limit(400)):
+                self.counts.update(["repeated rotations"])
+                topology.cluster.holdfast(*words, timeout=limit(400))
+            if secret == "archive-key":
+                topology.uploads.options = ["--key-file", key]
+
+        return secret_is_rotated, finish
+
+    def rotate_certificates(self):
+        """HAProxy must know the next certificates before the nodes use them. So must the backup hosts."""
+        cluster, haproxy = self.topology.cluster, self.application.haproxy
+        command = self.world.start(*cluster.any().command("rotate", "certificates", "--yes"), log="certificates.log")
+        wait_until(lambda: cluster.holdfast("member", "certificates", quiet=True).out.count("BEGIN CERTIFICATE") == 6)
+        haproxy.reload()
+        while command.running:
+            for server in self.topology.servers:
+                self.start_backup("--if-due", server=server).wait(1800)  # as their timers do
+        assert command.wait() == 0
+        haproxy.reload()
+
     def play_round(self):
-        topology, dice, rows = self.topology, self.dice, self.rows
+        topology, application, dice, rows = self.topology, self.application, self.dice, self.rows
 
         class BallastLoad(Load):
             def commit(self, session, client, target):
                 session.sql(f"UPDATE ballast.t SET n = n + 1 WHERE id = {random.randrange(rows)}")
 
         self.world.note(f"==== round {self.counts['rounds'] + 1} of HOLDFAST_SEED={self.seed}")
-        assert self.reader.running, "the CDC reader has given up"
+        assert self.reader.running and application.debezium.process.running, "a reader has given up"
         if isinstance(topology, Relaxed):
             topology.wait_relaxed()
         if not (self.backup and self.backup.running):
             self.backup = self.start_backup("--if-due")
-        kinds = dice.choices(Faults.KINDS + Faults.POWER_KINDS, k=dice.randint(1, 3))
+        number, finish = self.counts["rounds"], lambda: None
+        lasts = number % 4 == 1
+        kinds = [dice.choice(Faults.UNATTENDED_KINDS)] if lasts else dice.choices(
+            Faults.KINDS + Faults.POWER_KINDS, k=dice.randint(1, 3))
+        if number % 4 == 2:
+            secret = next(self.rotations)
+            kind, finish = (None, self.rotate_certificates) if secret == "certificates" else self.rotation(secret)
+            kinds += [kind] * bool(kind)
+            self.counts.update(["rotations"])
+
+        began = now()
+        alter_schema(application.inventory, number)
         topology.loads.append(BallastLoad(topology.ledger, topology.servers, clients=1, pause=0.05, timeout=2))
-        topology.work(ddl=not topology.source.is_mariadb)  # see docs/limits.md: a crash during DDL may need an operator
+        topology.work()
+        ddl = topology.loads[-1]
         self.faults.play_round(dice, kinds)
+        healed = now()
         topology.wait_writes()
-        topology.rest()  # a relaxed source outruns its durable replicas under the full load, so they would never be ready
-        topology.loads.append(CountedLoad(topology.ledger, topology.servers, clients=1, pause=0.1, timeout=2))
-        topology.wait_whole(seconds=90 + rows / 5000)
-        topology.wait_writes()
+        application.pool.wait_commits(seconds=limit(60))
+        ddl.pause = 1  # the storm was for the faults to hit
+        topology.wait_whole(seconds=HEALING)
+        self.healings.append(now() - healed)
+        finish()
+        topology.wait_whole()
+        application.pool.wait_commits()
+        # The promise needs a majority and a candidate, which overlapping faults can take away until they end.
+        self.pauses.append((application.outage(began), application.outage(began if lasts else healed)))
+        self.world.note("the pool's longest pause, and the part that counts: %.1f s, %.1f s" % self.pauses[-1])
+        assert self.pauses[-1][1] <= limit(PROMISE)
+        application.check_no_commit_is_lost()
         self.counts.update(rounds=1, rebuilds=topology.check())
         topology.check_one_source()
 
@@ -123,6 +219,9 @@ class Soak:
 
     def check_the_end(self):
         topology = self.topology
+        self.application.check_the_end()
+        topology.busy_schemas.clear()
+        topology.check()
         wait_until(lambda: self.ids_read() == sorted(ids_on(topology.source)), limit(60), "the CDC reader has each commit once")
         assert len({server.sql("CHECKSUM TABLE ballast.t", timeout=900)[0] for server in (*topology.servers, topology.twin)}) == 1
         self.backup.wait(1800)
@@ -130,7 +229,7 @@ class Soak:
         assert not list((self.world.dir / "staging").iterdir())
         topology.acknowledge_failovers()
         wait_for(lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(120))
-        self.world.run(built("holdfast"), "archive", "verify", f"file://{self.world.dir}/archive", timeout=900)
+        topology.uploads.offline("verify", timeout=900)
 
 
 def check_growth(samples):
@@ -159,5 +258,9 @@ def test_everything_under_random_faults(world):
         soak.play_round()
     print(f"HOLDFAST_SEED={soak.seed}: {world.flavour}, {dict(soak.counts)}, {soak.topology.power.cuts} power cuts, "
           f"{soak.topology.number} source changes, {len(world.ledger.commits())} commits")
+    pool, (whole, counted) = soak.application.pool, zip(*soak.pauses)
+    print(f"the pool: {len(pool.tries) - len(pool.errors())} commits, {len(pool.errors())} errors; its pause in a round: median "
+          f"{statistics.median(whole):.1f} s, longest {max(whole):.1f} s, longest under the promise {max(counted):.1f} s")
+    print(f"a failover was ready again after {statistics.median(soak.healings):.0f} s, at most {max(soak.healings):.0f} s")
     soak.check_the_end()
     check_growth(samples)

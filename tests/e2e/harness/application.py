@@ -16,18 +16,18 @@ from .timing import now, wait_until
 
 class Part:
     def __init__(self, world):
-        self.world, self.tries = world, []
+        self.world, self.tries, self.is_in_ledger = world, [], True
 
     def note(self, row, client, began, ended, outcome):
         self.tries.append(Try(row, client, self, began, ended, outcome))
-        if outcome == OK:
+        if outcome == OK and self.is_in_ledger:
             self.world.ledger.tries.append(self.tries[-1])
 
-    def wait_commits(self, count=10):
+    def wait_commits(self, count=10, seconds=60):
         __tracebackhide__ = True
         began = now()
         wait_until(lambda: sum(t.began > began and t.outcome == OK for t in self.tries[-2000:]) >= count,
-                   what=f"{type(self).__name__} makes {count} more commits")
+                   seconds, f"{type(self).__name__} makes {count} more commits")
 
     def errors(self, since=0):
         return [t.outcome for t in self.tries[:] if t.outcome != OK and t.ended > since]
@@ -71,14 +71,17 @@ class Requests(Part):
 class Pool(Part):
     """The pool of mysql2 for Node.js, with ten connections. With `rate` 0, all of them are busy all the time.
 
-    `program` is the command line of another pool that behaves like connectors/pool.js.
+    `program` is the command line of another pool that behaves like connectors/pool.js. With `database`, the rows
+    go to that database's table `commits`, and stay out of the world's ledger.
     """
 
-    def __init__(self, world, port, place=LOOPBACK, rate=20, program=None):
+    def __init__(self, world, port, place=LOOPBACK, rate=20, program=None, database=None):
         super().__init__(world)
+        self.is_in_ledger = not database
         client = next(world.ledger.clients)
         self.process = world.start(*place.enter, *program or ["node", E2E / "connectors/pool.js"], port, rate,
-                                   client * 10**9, env=None if program else need_npm("mysql2@3"), log=subprocess.PIPE)
+                                   client * 10**9, *[database] * bool(database),
+                                   env=None if program else need_npm("mysql2@3"), log=subprocess.PIPE)
         world.background(self.read, client)
         self.wait_commits()
 

@@ -1,6 +1,7 @@
 """The nodes of one cluster. cluster[1] is the node with the id 1."""
 import re
 import secrets
+import shutil
 
 from .network import LOOPBACK
 from .node import Node
@@ -20,6 +21,8 @@ class Cluster:
                 "secret_file": secret}
         for node in self:
             node.configure({"raft": raft})
+            if world.power:  # the file has to survive a power cut
+                node.configure({"raft": {"secret_file": shutil.copy(secret, node.dir / "secret")}})
             node.configure(config)
 
     def __getitem__(self, number):

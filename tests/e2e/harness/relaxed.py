@@ -55,9 +55,9 @@ def syncs(server):
     return server.sql("SELECT @@sync_binlog, @@innodb_flush_log_at_trx_commit")[0]
 
 
-def snapshot(server):
+def snapshot(server, but=()):
     """Rows, definitions, schemas and accounts."""
-    content = server.content()
+    content = server.content(but)
     with server.connect() as session:
         for schema, table in session.sql("SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema LIKE 'hf%'"):
             definition = session.sql(f"SHOW CREATE TABLE `{schema}`.`{table}`")[0][1]
@@ -88,7 +88,8 @@ class DdlLoad(Load):
 
 
 def enable_rebuilds(topology):
-    Uploads(topology.world, topology.cluster).set()
+    key = topology.world.file("archive.key", os.urandom(32).hex())
+    topology.uploads = Uploads(topology.world, topology.cluster, options=["--key-file", key]).set()
     topology.third.catch_up(topology.source)
     create_backup(topology.world, topology.cluster, topology.third)
     for server in topology.servers:
@@ -104,7 +105,9 @@ class Powered(Unattended):
     def __init__(self, world, file_system="ext4", backups=False, options=()):
         """Without `backups`, a server that needs a rebuild fails the test."""
         self.power = Power(world, file_system)
-        super().__init__(world, network=self.power.network, config=PARALLEL_APPLIERS, options=[*DEFAULT_RECOVERY, *options])
+        self.busy_schemas = []  # clients write to these all the time, so check() does not compare them
+        super().__init__(world, network=self.power.network, config=PARALLEL_APPLIERS, options=[*DEFAULT_RECOVERY, *options],
+                         http="tls")
         self.source.sql(SCHEMA)
         self.twin = world.server("twin", place=self.power.network.place(), options=["--sync-binlog=0"])
         self.cluster.add_user("twin", "replica")
@@ -135,16 +138,19 @@ class Powered(Unattended):
 
     def check_data(self, *servers):
         __tracebackhide__ = True
+
+        def parts(server):
+            return {(name, repr(part)) for name, part in snapshot(server, self.busy_schemas).items()}
+
         self.rest()
         self.twin.replicate_from(wait_until(self.cluster.leader), user="twin")
         self.twin.catch_up(self.source)
         for server in servers:
-            wait_for(lambda: {name for name, _ in {*map(frozen, snapshot(server).items())} ^ {*map(frozen, snapshot(self.twin).items())}},
-                     set(), limit(30), f"{server} equals the twin")
+            wait_for(lambda: {name for name, _ in parts(server) ^ parts(self.twin)}, set(), limit(30), f"{server} equals the twin")
             if self.ledger.commits():
                 self.ledger.check(server)
-            assert len(set(server.sql("SELECT (SELECT IFNULL(SUM(id), 0) FROM hf_load.commits), (SELECT SUM(n) FROM hf_load.counters), "
-                                      "(SELECT IFNULL(SUM(id), 0) FROM hf_load.keyless)")[0])) == 1, f"{server} has a partial or doubled commit"
+            assert len(set(server.sql("SELECT (SELECT IFNULL(SUM(id), 0) FROM hf_load.commits WHERE client), "
+                                      "(SELECT SUM(n) FROM hf_load.counters), (SELECT IFNULL(SUM(id), 0) FROM hf_load.keyless)")[0])) == 1, f"{server} has a partial or doubled commit"
 
     def check(self):
         """Waits until everything has healed, and returns the number of rebuilds since the last call."""
@@ -175,7 +181,3 @@ def relaxed_by_previous_release(world):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(programs, "BUILD", previous)
         return Relaxed(world, backups=True)
-
-
-def frozen(item):
-    return item[0], repr(item[1])

@@ -251,17 +251,17 @@ class Server(SqlEndpoint):
                 if error.args[0] != 1094:  # the session has ended by itself
                     raise
 
-    def content(self):
+    def content(self, but=()):
         """For comparing servers: the columns and rows of all tables of the test, and prepared XA transactions.
 
-        The schema `ballast` is for tables that are too large for this.
+        The schema `ballast` is for tables that are too large for this. The schemas in `but` are left out, too.
         """
         with self.connect() as session:
             tables = session.sql(
                 "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' "
                 "AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'ballast')")
             content = {"XA": session.sql("XA RECOVER")}
-            for schema, table in tables:
+            for schema, table in (row for row in tables if row[0] not in but):
                 rows = session.sql(f"SELECT * FROM `{schema}`.`{table}`")
                 content[f"{schema}.{table}"] = session.columns, len(rows), sum(map(hash, rows))
         return content
