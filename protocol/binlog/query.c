@@ -350,14 +350,9 @@ static void read_ddl(struct statement *s)
 /* Moves to the word that says what the statement does. */
 static void skip_prefixes(struct statement *s)
 {
-    struct query_lex ahead = s->lex;
-    while (query_lex_take(&ahead, "SET") && query_lex_take(&ahead, "STATEMENT") &&
-           query_lex_find(&ahead, "FOR")) {
-        query_lex_next(&ahead);
-        s->lex = ahead;
-    }
+    query_lex_skip_settings(&s->lex);
     /* MariaDB's ANALYZE UPDATE runs the statement */
-    ahead = s->lex;
+    struct query_lex ahead = s->lex;
     if (query_lex_is(&ahead, "WITH|ANALYZE") &&
         query_lex_find(&ahead, "TABLE|TABLES|INSERT|REPLACE|UPDATE|DELETE|SELECT") &&
         !query_lex_is(&ahead, "TABLE|TABLES")) {

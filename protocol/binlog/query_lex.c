@@ -223,6 +223,16 @@ bool query_lex_find(struct query_lex *l, const char *words)
     return l->token != QUERY_TOKEN_END;
 }
 
+void query_lex_skip_settings(struct query_lex *l)
+{
+    struct query_lex ahead = *l;
+    while (query_lex_take(&ahead, "SET") && query_lex_take(&ahead, "STATEMENT") &&
+           query_lex_find(&ahead, "FOR")) {
+        query_lex_next(&ahead);
+        *l = ahead;
+    }
+}
+
 bool query_lex_take_name(struct query_lex *l, char *name, size_t size)
 {
     struct cur c = cur_of(l->text.data, l->text.len);

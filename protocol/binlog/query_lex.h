@@ -1,5 +1,5 @@
 /* query_lex.h: splits the text of a logged statement into tokens, as the server did: with the
- * sql_mode and the client's character set that the event names. Private to query.c. */
+ * sql_mode and the client's character set that the event names. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_QUERY_LEX_H
 #define HOLDFAST_PROTOCOL_BINLOG_QUERY_LEX_H
 
@@ -49,6 +49,8 @@ bool query_lex_is(const struct query_lex *l, const char *words);
 bool query_lex_take(struct query_lex *l, const char *words);
 /* Moves on until one of the words, outside of parentheses, is the current token. False: the end. */
 bool query_lex_find(struct query_lex *l, const char *words);
+/* Moves past MariaDB's prefix SET STATEMENT ... FOR. */
+void query_lex_skip_settings(struct query_lex *l);
 /* Takes a name. False: the current token is none, or it does not fit. */
 bool query_lex_take_name(struct query_lex *l, char *name, size_t size);
 

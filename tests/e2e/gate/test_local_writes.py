@@ -183,6 +183,8 @@ def test_harmless_and_generated_statements_do_not_count(topology):
                      "ANALYZE TABLE hf_load.commits; OPTIMIZE TABLE hf_load.commits; "
                      "REPAIR TABLE hf_load.commits; ALTER TABLE hf_load.parts ANALYZE PARTITION p0; "
                      "CREATE TEMPORARY TABLE hf_load.t (a INT); INSERT INTO hf_load.t VALUES (1); DROP TABLE hf_load.t")
+    if replica.is_mariadb:
+        replica.sql("SET STATEMENT max_statement_time = 60 FOR ANALYZE TABLE hf_load.commits")
     assert replica.gtids() != before
     holds_for(lambda: not replica.closed, 3)
     check_write_closes(topology, replica, "CREATE DATABASE mine", "CREATE statement on mine")
