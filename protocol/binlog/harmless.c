@@ -8,10 +8,7 @@
 
 #include <string.h>
 
-enum {
-    VERB_MAX = 80,         /* bytes */
-    UNPACKED_MAX = 1 << 20 /* bytes; anything larger counts as a change */
-};
+enum { VERB_MAX = 80 }; /* bytes */
 
 /* A restart empties each MEMORY table, and the server notes that in its binlog. The statement
  * itself removes no row. */
@@ -79,21 +76,30 @@ static bool may_be_note_of_restart(const struct event_query *q)
            q->text[q->text_len - 1] == '`' && memmem(q->text, q->text_len, "`.`", 3);
 }
 
-static bool is_harmless_query(const struct event_format *f, const uint8_t *event, size_t n,
-                              uint8_t type, struct buf *what)
+bool harmless_read_statement(const struct event_format *f, const uint8_t *event, size_t n,
+                             uint8_t type, struct buf *text, struct event_query *q)
 {
-    LOCAL_BUF(text, UNPACKED_MAX);
-    LOCAL_BUF(tables, UNPACKED_MAX);
-    struct event_query q;
-    if (event_query_read(f, event, n, &q, NULL) ||
+    if (event_query_read(f, event, n, q, NULL) ||
         (type == EVENT_QUERY_COMPRESSED &&
-         deflated_unpack(cur_of(q.text, q.text_len), &text, NULL))) {
-        buf_str(what, "a statement");
+         deflated_unpack(cur_of(q->text, q->text_len), text, NULL))) {
         return false;
     }
     if (type == EVENT_QUERY_COMPRESSED) {
-        q.text = buf_cstr(&text);
-        q.text_len = text.len;
+        q->text = buf_cstr(text);
+        q->text_len = text->len;
+    }
+    return true;
+}
+
+static bool is_harmless_query(const struct event_format *f, const uint8_t *event, size_t n,
+                              uint8_t type, struct buf *what)
+{
+    LOCAL_BUF(text, HARMLESS_UNPACKED_MAX);
+    LOCAL_BUF(tables, HARMLESS_UNPACKED_MAX);
+    struct event_query q;
+    if (!harmless_read_statement(f, event, n, type, &text, &q)) {
+        buf_str(what, "a statement");
+        return false;
     }
     bool ends_xa = event_query_begins(&q, "XA COMMIT") || event_query_begins(&q, "XA ROLLBACK");
     enum query_kind kind = query_kind(&q);
@@ -114,7 +120,7 @@ static bool is_harmless_query(const struct event_format *f, const uint8_t *event
 static bool is_harmless_payload(const struct event_format *f, const uint8_t *event, size_t n,
                                 struct buf *what)
 {
-    LOCAL_BUF(events, UNPACKED_MAX);
+    LOCAL_BUF(events, HARMLESS_UNPACKED_MAX);
     struct event_format inner = *f;
     struct event_payload payload;
     struct event_header h;

@@ -207,7 +207,8 @@ def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
     topology.load()
     heir.restart()
     assert [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers] == [1, 1, 1]
-    heir.sql("FLUSH PRIVILEGES; OPTIMIZE TABLE hf_load.commits")
+    heir.sql("FLUSH PRIVILEGES; OPTIMIZE TABLE hf_load.commits; "
+             f"SET GLOBAL log_bin_compress = ON; ANALYZE TABLE /* {'x' * 300} */ hf_load.commits")
     topology.set("waive=writable")  # the checks must not rely on the gate's report
     third.sql("CREATE DATABASE errant")
     wait_until(lambda: "errant" in topology.conditions(third))

@@ -301,8 +301,10 @@ static bool own_judge_event(void *arg, const struct own_event *e)
     struct event_query q;
     char gtid[GTID_TEXT_SIZE];
     uint8_t type = e->header->type;
-    bool is_statement = type == EVENT_QUERY &&
-                        !event_query_read(e->format, e->bytes, e->header->size, &q, NULL);
+    LOCAL_BUF(text, HARMLESS_UNPACKED_MAX);
+    bool is_statement = (type == EVENT_QUERY || type == EVENT_QUERY_COMPRESSED) &&
+                        harmless_read_statement(e->format, e->bytes, e->header->size, type, &text,
+                                                &q);
     if (event_is_gtid(type) || type == EVENT_XID ||
         probe_may_have_event(e->format, e->bytes, e->header->size) ||
         (is_statement && harmless_statement(&q))) {
