@@ -234,14 +234,19 @@ static int generate_account(struct cli *cli, const char *dir)
     LOCAL_STR(path) = mem_printf("%s/holdfast-password", dir);
     LOCAL_SECRET(sql, FILE_MAX);
     LOCAL_SECRET(password, FILE_MAX);
-    LOCAL_RESULT(grants);
+    LOCAL_RESULT(rows);
     char text[2 * PASSWORD_BYTES + 1];
-    int rv = OUTCOME_OK;
-    if (!node_try(&cli->node, "SHOW GRANTS FOR " PROMETHEUS_ACCOUNT, &grants)) {
+    int rv = node_query(&cli->node, "SHOW USERS", &rows);
+    bool exists = false;
+    for (size_t i = 0; i < rows.nrows; i++) {
+        exists |= !strcmp(rows_text(&rows, i, USER_User), "prometheus") &&
+                  !strcmp(rows_text(&rows, i, USER_Host), "%");
+    }
+    if (exists) {
         if (access(path, F_OK)) {
             report_warn(MSG_ACCOUNT_EXISTS);
         }
-    } else if (!(rv = random_hex(text, PASSWORD_BYTES))) {
+    } else if (!rv && !(rv = random_hex(text, PASSWORD_BYTES))) {
         buf_str(&password, text);
         buf_printf(&sql, "CREATE USER %s IDENTIFIED BY '%s'", PROMETHEUS_ACCOUNT, text);
         explicit_bzero(text, sizeof text);

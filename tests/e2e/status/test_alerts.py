@@ -7,8 +7,11 @@ import re
 import urllib.parse
 import urllib.request
 
-from harness import (MARIADB, MYSQL, SOURCES, SmallDisk, Topology, Uploads, flavours, holds_for, need, wait_for,
-                     wait_until)
+import pytest
+
+from harness import (MARIADB, MYSQL, PASSWORD, SOURCES, SmallDisk, Topology, Uploads, flavours, holds_for, need,
+                     wait_for, wait_until)
+from harness.programs import built
 
 MONITORING = SOURCES / "packaging/monitoring"
 
@@ -98,3 +101,15 @@ def test_every_query_of_the_dashboard_gets_data(world):
     assert queries
     with world.load(source, clients=1):
         wait_for(lambda: [query for query in queries if not prometheus.query(query)], [], 30)
+
+
+@pytest.mark.full
+def test_a_refused_generate_keeps_the_password_of_prometheus(world):
+    cluster, password = world.cluster(1, http="tls"), world.dir / "files/holdfast-password"
+    cluster.holdfast("generate", "prometheus", password.parent)
+    before = password.read_text()
+    cluster.add_user("eye", "monitor")
+    assert world.run(built("holdfast"), "-h", cluster[1].address, "-u", "eye", "--ssl-ca", password.parent / "holdfast-ca.pem",
+                     "generate", "prometheus", password.parent, env={"HOLDFAST_PASSWORD": PASSWORD}, check=False).status
+    cluster.holdfast("generate", "prometheus", password.parent)
+    assert password.read_text() == before
