@@ -75,6 +75,10 @@ int cli_compare_gtids(struct cli *cli, const char *set)
     if (rv) {
         return rv;
     }
+    if (!set[0]) { /* an empty set has no flavour of its own */
+        gtid_set_free(given);
+        given = gtid_set_new(gtids_flavour(text));
+    }
     if (text[0] && gtids_flavour(text) != gtid_set_flavour(given)) {
         return report_usage("the cluster holds GTIDs of the other flavour: %.80s", text);
     }

@@ -135,6 +135,7 @@ def check_hold(contract, source):
 def check_lists(contract, source):
     gtids = contract.check("gtid show")["gtid_executed"]
     contract.check("check --gtids", gtids)
+    assert contract.check("check --gtids", "")["missing_there"] == gtids
     contract.check("gtid wait", gtids)
     for title in ("source show", "check --source", "member list", "log list", "log events", "setting list", "user list"):
         assert contract.check(title)
