@@ -36,7 +36,7 @@ enum {
 
 /* What the members have in common. */
 struct member_keys {
-    size_t n, with_next, with_previous, with_next_certificate, with_configured_certificate;
+    size_t n, with_next, with_previous, with_configured_certificate;
     uint64_t secret, next; /* 0: they differ */
     uint64_t newest;       /* the secret of a member that has changed over */
     uint64_t old_passwords;
@@ -73,7 +73,6 @@ static struct member_keys keys_of_rows(const struct result *rows)
             k.newest = key_number(rows, i, KEY_Secret);
         }
         k.old_passwords += key_number(rows, i, KEY_Old_passwords);
-        k.with_next_certificate += !strcmp(certificate, "next");
         k.with_configured_certificate += !strcmp(certificate, "configured");
     }
     return k;

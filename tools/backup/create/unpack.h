@@ -45,7 +45,5 @@ size_t unpack_list(struct run *r, struct archive *archive, const char *id, bool 
 bool unpack_sync(struct run *r, const char *dir, struct owner owner); /* makes its files durable */
 /* Kills the server if it still runs, and releases the lease. Call it before run_end. */
 void unpack_free(struct unpacked *u);
-#define LOCAL_UNPACKED(name) \
-    __attribute__((cleanup(unpack_free))) struct unpacked name = {.lease = NULL}
 
 #endif
