@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from harness import (BOTH, Clients, Haproxy, MARIADB, MYSQL, SqlError, Topology, flavours, holds_for, need_program,
-                     printed_line, wait_for, wait_until)
+from harness import (BOTH, DEFAULT_RECOVERY, Clients, Haproxy, MARIADB, MYSQL, Power, SqlError, Topology, flavours,
+                     holds_for, limit, need_program, printed_line, wait_for, wait_until)
 from harness.process import children_of
 
 from .test_client_drain import by_leader, refused_by_leader
@@ -204,6 +204,21 @@ def test_a_node_that_is_cut_off_does_not_keep_clients_at_the_old_source(world):
     cluster[1].kill()
     cluster[2].kill()
     holds_for(lambda: haproxy.writers.reaches() == new.port, 3)
+
+
+@flavours(full=MARIADB)
+def test_a_client_does_not_wait_for_ever_for_a_source_whose_machine_has_restarted(world):
+    """The source keeps its role, so no health check fails, and its new kernel does not know the connection."""
+    power = Power(world)
+    topology = Topology(world, gates=True, network=power.network, http="tls", options=DEFAULT_RECOVERY).prepare()
+    power.sync()
+    session = Haproxy(world, topology, power.network.place()).writers.connect(200)
+    waiting = world.background(session.sql, "SELECT SLEEP(200)")
+    holds_for(lambda: not waiting.done(), 1)
+    power.cut(topology.source)
+    power.restore(topology.source)
+    wait_until(waiting.done, limit(15))
+    assert waiting.exception()
 
 
 @flavours(full=MARIADB)
