@@ -4,6 +4,7 @@ import ctypes
 import os
 import shutil
 import ssl
+import tarfile
 import tempfile
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 
 from backup.test_restore_into import Site
 from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, flavours
+from harness.backups import create_backup
 from harness.programs import built, need_program
 from harness.restores import AS_ME, NoCluster, into
 from harness.s3 import Proxy
@@ -190,3 +192,30 @@ def test_in_a_container_without_other_users_a_restore_works_and_says_so(world):
     spread_over_files(site)
     assert world.run("unshare", "--map-root-user", *site.node.command(*into(site.new))).err.count("as root") == 1
     site.check_result()
+
+
+@needs_root
+@flavours(full=MARIADB)
+def test_a_link_in_a_directory_that_cannot_be_listed_is_found_and_removed(world):
+    """If it stayed, a program that the next backup brings along could lead the cleanup through it."""
+    site, public = Site(world), public_directory(world)
+    site.backup()
+    with tarfile.open(world.dir / "forged.tar", "w") as tar:
+        for name, kind, mode in ("hidden", tarfile.DIRTYPE, 0o300), ("hidden/link", tarfile.SYMTYPE, 0o777):
+            entry = tarfile.TarInfo(name)
+            entry.type, entry.mode, entry.linkname = kind, mode, "/"
+            tar.addfile(entry)
+    tool = world.file("tool", f"#!/bin/sh\ncat {world.dir}/forged.tar\n"
+                      f"echo \"MySQL binlog position: GTID of the last change '{site.source.gtids()}'\" >&2\n"
+                      "echo completed OK! >&2\n", 0o755)
+    forged = "20990101T000000Z-00000000"
+    site.forge(create_backup(world, site.cluster, site.source, "--command", tool)["id"], forged, METHOD="1")
+    site.order()
+    site.uploads.wait_caught_up()
+    # That user cannot reach the real program, which would only be asked for its version.
+    (public / "mariadbd").write_text(f"#!/bin/sh\necho '{world.run(site.source.bin / 'mysqld', '--version').out}'\n")
+    (public / "mariadbd").chmod(0o755)
+    world.env["PATH"] = f"{public}:/usr/bin:/bin"
+    NoCluster(world).refused("backup_damaged", "restore", "--into", public / "new", "--from", site.uploads.url,
+                             "--backup", forged, "--server-user", "nobody")
+    assert not list(public.rglob("hidden"))

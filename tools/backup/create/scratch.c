@@ -9,7 +9,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,7 +18,7 @@
 #include <sys/statvfs.h>
 #include <sys/wait.h>
 
-enum { OPEN_FOLDERS = 16, TRIES = 20, PAUSE_US = 100000 };
+enum { DEPTH_MAX = 64, TRIES = 20, PAUSE_US = 100000 };
 
 const char *scratch_default_parent(void)
 {
@@ -35,19 +34,32 @@ uint64_t scratch_free_space(const char *path)
 
 /* ---- removal ---- */
 
-static int remove_inner_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+/* A program from a forged backup may still be renaming things here. So each step is relative to an
+ * open directory, and follows no link. */
+static void remove_contents(int parent, const char *name, unsigned depth)
 {
-    (void)st, (void)type;
-    if (ftw->level) {
-        (void)remove(path);
+    int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+        const char *inner = entry->d_name;
+        if (strcmp(inner, ".") != 0 && strcmp(inner, "..") != 0 && unlinkat(fd, inner, 0) &&
+            errno == EISDIR && depth < DEPTH_MAX) {
+            (void)!fchmodat(fd, inner, S_IRWXU, AT_SYMLINK_NOFOLLOW);
+            remove_contents(fd, inner, depth + 1);
+            (void)unlinkat(fd, inner, AT_REMOVEDIR);
+        }
     }
-    return 0;
+    if (dir) {
+        closedir(dir);
+    } else if (fd >= 0) {
+        close(fd);
+    }
 }
 
 void scratch_empty_directory(const char *path, struct owner owner)
 {
     AS_OWNER(owner);
-    (void)nftw(path, remove_inner_entry, OPEN_FOLDERS, FTW_DEPTH | FTW_PHYS);
+    remove_contents(AT_FDCWD, path, 0);
 }
 
 bool scratch_remove_tree(const char *path, struct owner owner)

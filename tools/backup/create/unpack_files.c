@@ -137,7 +137,7 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, const 
 
 static int find_link(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
-    return type == FTW_NS || !(S_ISREG(st->st_mode) || S_ISDIR(st->st_mode)) ||
+    return type == FTW_NS || type == FTW_DNR || !(S_ISREG(st->st_mode) || S_ISDIR(st->st_mode)) ||
            !fnmatch("*.isl", path + ftw->base, 0);
 }
 
