@@ -238,6 +238,18 @@ def test_a_server_that_was_removed_during_a_rotation_comes_back_with_new_account
 
 
 @flavours(full=MARIADB)
+def test_a_server_that_is_removed_after_it_has_missed_a_rotation_comes_back_with_new_accounts(protected):
+    cluster, absent = protected.cluster, protected.third
+    old = own_accounts(absent)
+    absent.stop()
+    cluster.refused("accounts_remain", "rotate", "accounts", "--db-user", "ops")
+    cluster.holdfast("replica", "remove", absent.address)
+    absent.start()
+    protected.ops("rejoin", absent)
+    assert own_accounts(absent) and not own_accounts(absent) & old
+
+
+@flavours(full=MARIADB)
 def test_the_source_is_reported_as_protected_as_soon_as_its_accounts_are_rotated(protected):
     cluster, leader = protected.cluster, protected.cluster.leader()
     wait_until(lambda: cluster.holdfast("status", "--check", quiet=True))

@@ -271,8 +271,7 @@ bool failover_account_provide(struct run *r, struct server_list named)
     return run_ok(r);
 }
 
-/* A rotation cannot reach a server that was removed. If it comes back, it must get new accounts. */
-static void credentials_forget_unused(struct run *r)
+void credentials_forget_unused(struct run *r)
 {
     LOCAL_RESULT(unused);
     if (run_ok(r) && !previous_may_run(r) &&

@@ -21,5 +21,7 @@ struct account_options {
 
 void set_failover_account(struct run *r, const struct account_options *options);
 void rotate_accounts(struct run *r);
+/* A rotation cannot reach a server that was removed. If it comes back, it must get new accounts. */
+void credentials_forget_unused(struct run *r);
 
 #endif

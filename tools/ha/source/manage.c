@@ -317,4 +317,5 @@ void set_candidates(struct run *r, const struct manage_options *options)
 void remove_candidates(struct run *r, struct server_list named)
 {
     manage_alter_known(r, named, NULL);
+    credentials_forget_unused(r);
 }
