@@ -24,7 +24,6 @@ static const char RSA_FILE[] = "rsa-key.pem";
 static const char NEXT_FILE[] = "server-next.pem", TAKEN_FILE[] = "server-taken.pem";
 static const char KEY_BEGINS[] = "-----END CERTIFICATE-----\n"; /* after this */
 /* the end of the subject of a certificate that a node has made itself */
-static const char OWN_SUFFIX[] = ".self-signed.holdfast";
 
 void certificate_find_paths(const struct config *config, struct certificate_paths *p)
 {
@@ -46,7 +45,7 @@ static int generate_pair(struct env *loop, const struct config *config, struct b
     /* Of several trusted certificates with one subject, OpenSSL tries only the first. The random
      * part keeps a replaced member, and the nodes of another cluster, apart too. */
     snprintf(subject, sizeof subject, "node%llu-%08x%s", (unsigned long long)config->id,
-             (unsigned)(serial >> 32), OWN_SUFFIX);
+             (unsigned)(serial >> 32), TLS_GENERATED_SUFFIX);
     buf_reset(cert);
     buf_reset(key);
     return tls_self_signed(names, 4, (int64_t)(env_wall(loop) / 1000000), serial >> 1, cert, key,
@@ -134,7 +133,7 @@ bool certificate_any_is_own(const char *pem)
 {
     struct tls_cert_names names;
     for (size_t i = 0; tls_cert_describe(pem, i, &names); i++) {
-        if (strstr(names.subject, OWN_SUFFIX)) {
+        if (strstr(names.subject, TLS_GENERATED_SUFFIX)) {
             return true;
         }
     }

@@ -128,6 +128,7 @@ struct tls_cert_names {
     bool self_signed;
 };
 
+#define TLS_GENERATED_SUFFIX ".self-signed.holdfast" /* of the name in a node's own certificate */
 /* Describes certificate number `index` (from 0) of a PEM text. False: there is no such one. */
 bool tls_cert_describe(const char *pem, size_t index, struct tls_cert_names *names);
 /* Would a client that trusts the certificates `trusted` accept `pem`? 0, or E_TLS and the reason.

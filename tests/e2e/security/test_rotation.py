@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from gate.test_gate_token import Site
 from harness import (BOTH, MARIADB, PASSWORD, Reader, Topology, Unattended, Uploads, check_times, flavours, holds_for, now,
                      printed, wait_for, wait_until)
 from harness.backups import create_backup
@@ -152,6 +153,17 @@ def test_certificates_change_only_when_every_gate_knows_the_next_ones(world):
     absent.restart()  # its gate has to verify a node
     topology.wait_state(absent, "replica")
     assert not absent.closed
+
+
+@flavours(full=MARIADB)
+def test_a_gate_forgets_the_old_certificates_although_it_was_installed_with_them(world):
+    site = Site(world)
+    site.ops("account")
+    old = certificates(site.cluster)
+    site.install(site.token(), "--ssl-ca", world.file("holdfast-ca.pem", site.cluster.holdfast("member", "certificates").out))
+    site.start_through_gate()
+    site.cluster.holdfast("rotate", "certificates", "--yes")
+    wait_until(lambda: not any(text in (site.credentials().parent / "nodes.pem").read_text() for text in old), 30)
 
 
 @with_slack("full")

@@ -3,11 +3,14 @@
 
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
+#include "protocol/wire/tls.h"
 #include "tools/common/client/input.h"
 
 #include <string.h>
 
 #define HEADING "# The nodes of the cluster. holdfast gate guard keeps this file current."
+#define PEM_BEGIN "-----BEGIN CERTIFICATE-----"
+#define PEM_END "-----END CERTIFICATE-----"
 #define NODE_LINE "\n# node "
 
 /* Returns the length of the text before the next node. */
@@ -21,11 +24,13 @@ void node_list_begin(struct buf *list, const char *authorities, const char *addr
                      const char *certificate)
 {
     buf_str(list, HEADING "\n");
-    /* `member certificates` writes such lines too, and they must not be taken for ours. */
-    LOCAL_STR(lines) = mem_str(authorities);
-    for (char *rest = lines, *line; (line = strsep(&rest, "\n"));) {
-        if (line[0] && line[0] != '#') {
-            buf_printf(list, "%s\n", line);
+    /* The certificates that the nodes have generated must not stay trusted after a rotation. */
+    for (const char *at = authorities, *end;
+         (at = strstr(at, PEM_BEGIN)) && (end = strstr(at, PEM_END)); at = end) {
+        LOCAL_STR(pem) = mem_printf("%.*s" PEM_END "\n", (int)(end - at), at);
+        struct tls_cert_names names;
+        if (tls_cert_describe(pem, 0, &names) && !strstr(names.subject, TLS_GENERATED_SUFFIX)) {
+            buf_str(list, pem);
         }
     }
     buf_printf(list, NODE_LINE "0 %s\n%s", address, certificate);
