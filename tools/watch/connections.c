@@ -2,8 +2,8 @@
  * health checks.
  *
  * Beyond the limit, each new connection closes another one: of the address that has the most, the
- * one whose last request is the oldest. So a flood only pushes out itself. A connection stays while
- * its request is being worked on.
+ * one whose last request is the oldest. So a flood only pushes out itself. A connection whose
+ * request is being worked on goes last among those of its address.
  *
  * libmicrohttpd closes a socket only after it has reported the end of its connection. So each
  * descriptor in the list is valid. */
@@ -52,11 +52,12 @@ static void unlist_connection(struct connection *c)
     }
 }
 
-static void drop_silent_connection(void)
+static void drop_a_connection(void)
 {
     struct connection *chosen = NULL;
     for (struct connection *c = TAILQ_FIRST(&all.list); c; c = TAILQ_NEXT(c, link)) {
-        if (!c->is_busy && (!chosen || all.of_group[c->group] > all.of_group[chosen->group])) {
+        unsigned size = all.of_group[c->group], most = chosen ? all.of_group[chosen->group] : 0;
+        if (!chosen || size > most || (size == most && chosen->is_busy && !c->is_busy)) {
             chosen = c;
         }
     }
@@ -74,7 +75,7 @@ struct connection *connection_begins(int fd, const struct sockaddr *from, unsign
     TAILQ_INSERT_TAIL(&all.list, c, link);
     all.of_group[c->group]++;
     if (++all.n > limit) {
-        drop_silent_connection();
+        drop_a_connection();
     }
     pthread_mutex_unlock(&all.lock);
     return c;
