@@ -356,8 +356,9 @@ static enum guesser_trust trust_of_client(const struct session *s, const char *u
     }
     const struct record *known = records_find(&s->worker->view->records, &key);
     struct env_addr home;
+    /* A worker resolves no names, so a server that is known by one may be at any address. */
     return known && !s->is_local && !env_addr_parse(known->server.address, 0, &home, NULL) &&
-                   !strcmp(home.host, s->sql.host)
+                   (!host_is_numeric(home.host) || !strcmp(home.host, s->sql.host))
                ? GUESSER_SERVER_AT_HOME
                : GUESSER_SERVER;
 }

@@ -98,6 +98,12 @@ static bool parse_client_address(const char *text, struct address *a)
     return a->n > 0;
 }
 
+bool host_is_numeric(const char *host)
+{
+    struct address a;
+    return parse_client_address(host, &a);
+}
+
 /* Reads ADDRESS/BITS or ADDRESS/MASK. Returns the number of bits that identify the network, or -1
  * if the text is not a network. */
 static int parse_network(const char *host, struct address *base)

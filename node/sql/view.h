@@ -59,6 +59,7 @@ const struct user_account *view_account(const struct view *view, const char *nam
 
 /* False: the host has none of these forms. */
 bool account_host_ok(const char *host);
+bool host_is_numeric(const char *host); /* true for an IPv4 or IPv6 address */
 
 /* Does the host cover this client? `address` is the client's address as text, or "localhost" for a
  * client of the local socket. */

@@ -13,7 +13,7 @@ import time
 import pymysql
 import pytest
 
-from harness import MARIADB, MYSQL, PASSWORD, flavours, now, wait_for, wait_until
+from harness import MARIADB, MYSQL, PASSWORD, Topology, flavours, now, wait_for, wait_until
 from machine.test_setup import key_of, request, speak_tls
 
 BURST, ACCOUNT_BURST, FIRST_TRIES = 20, 40, 100  # protocol/policy/throttle.h
@@ -153,6 +153,18 @@ def test_guesses_lock_out_no_replica_and_no_gate_although_they_share_their_addre
         topology.check_all_equal()
 
 
+@flavours(full=MARIADB)
+def test_guesses_do_not_lock_out_a_server_that_is_known_by_its_name(world):
+    topology = Topology(world, gates=True, before=lambda server: setattr(server, "address", f"localhost:{server.port}"))
+    node, name = topology.cluster[3], f"gate_{topology.source.port}"
+    node.stop()  # it forgets where that account has logged in from
+    node.start()
+    with meanwhile(world, lambda: count_verdicts(lambda _: ask(node, name, "wrong"), 100, 2)):
+        wait_until(lambda: counter(node, "logins_failed") > BURST)
+        for _ in range(5):
+            assert answer_of(ask(node, name, PASSWORD), 2) == OK
+
+
 def test_guesses_of_tokens_are_limited(world):
     cluster = world.cluster(3)
     token = cluster.json("token", "create")
@@ -196,6 +208,26 @@ def test_a_login_that_holdfast_watch_remembers_cannot_be_guessed_faster(node):
         assert answers[-1] == 503 and answers.count(401) <= BURST + 5
         assert {status_of(prometheus, "/metrics", f"eye:{PASSWORD}") for _ in range(2 * BURST)} == {200}
     assert "account=eye@% address=127.0.0.5 " in node.log_text()
+
+
+@pytest.mark.full
+def test_busy_connections_do_not_starve_the_health_checks(world):
+    node = world.cluster(3, http=True).followers()[0]
+    port = int(node.http_address.split(":")[1])
+
+    def flood():
+        while not world.closing.wait(0.1):
+            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 10, ("127.0.0.9", 0)) as client:
+                client.sendall(b"GET /proxy/report?knows=x HTTP/1.1\r\nHost: localhost\r\n\r\n" * 1000)
+                while client.recv(65536) and not world.closing.is_set():
+                    pass
+
+    for _ in range(700):
+        threading.Thread(target=flood, daemon=True).start()
+    time.sleep(2)
+    for _ in range(40):
+        assert node.get("/voter").status == 200
+        time.sleep(0.1)
 
 
 @pytest.mark.parametrize("addresses", [pytest.param([f"127.0.0.{2 + n % 5}" for n in range(500)], id="five-addresses"),
