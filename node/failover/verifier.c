@@ -29,12 +29,14 @@ static bool verifier_is_on(const struct control *control)
                                      setting_number(state, SETTING_ID_verify_rate));
 }
 
+/* During a loss window the source may change rows without logging them, behind a pass. */
 static bool verifier_may_run(const struct control *control)
 {
     struct source_status link;
     source_get_status(control->source, &link);
     return cluster_leading(control->cluster) && verifier_is_on(control) && link.registered &&
            !source_change_unfinished(cluster_state(control->cluster)) &&
+           !state_alarm_open(cluster_state(control->cluster), ALARM_LOSS_WINDOW) &&
            !failover_is_imminent(control->failover) && !watchdog_source_hangs(control->failover);
 }
 

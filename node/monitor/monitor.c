@@ -21,6 +21,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/wire/packet.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -180,6 +181,12 @@ bool monitor_find_source(const struct monitor *m, struct source_status *link)
     return true;
 }
 
+/* The source is alive then, and may be committing without a binlog. */
+static bool dump_is_refused(const struct source_status *link)
+{
+    return link->error[0] && link->error_code == ER_DUMP_FATAL;
+}
+
 /* May commits at the source wait for our ACKs? That is also possible while we do not follow it: an
  * operator has stopped the link, or the follow rule forbids it. */
 static bool commits_may_wait(const struct monitor *m, const struct source_status *link)
@@ -189,7 +196,8 @@ static bool commits_may_wait(const struct monitor *m, const struct source_status
         return state_mode(state) != MODE_COPY ||
                loss_stored(&state->records, link->address).protected_once;
     }
-    return link->phase == SOURCE_STREAMING || link->phase == SOURCE_REFUSED;
+    return link->phase == SOURCE_STREAMING || link->phase == SOURCE_REFUSED ||
+           dump_is_refused(link);
 }
 
 void monitor_next_step(struct monitor *m)
@@ -220,7 +228,8 @@ void monitor_next_step(struct monitor *m)
         return;
     }
     struct check_set waived = state_policy(cluster_state(m->cluster)).waived;
-    bool connected_anew = link.phase == SOURCE_STREAMING && m->link_since != link.since_wall;
+    bool connected_anew = (link.phase == SOURCE_STREAMING || dump_is_refused(&link)) &&
+                          m->link_since != link.since_wall;
     bool is_due = now >= m->check_at || connected_anew ||
                   memcmp(&waived, &m->running.waived, sizeof waived) != 0;
     if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) || (is_due && now >= m->check_after)) {
@@ -253,6 +262,7 @@ static void monitor_ticked(struct env_timer *timer)
     measure_catch_up(m);
     monitor_verdict(m, reason, sizeof reason, &since);
     monitor_end_stale_window(m);
+    monitor_note_unlogged_commits(m);
     monitor_tend_probe(m);
     monitor_next_step(m);
     if (!m->client || !monitor_link_streams(m)) {

@@ -6,6 +6,7 @@
 #include "node/monitor/monitor_impl.h"
 
 #include "raft/state/mode.h"
+#include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
 #include <inttypes.h>
@@ -18,6 +19,9 @@ enum {
     SUSTAINED = 5,
     KEPT_INTERVALS = 4096 /* a GTID set with more intervals is not copied every second */
 };
+
+#define MSG_UNLOGGED \
+    "the source has committed without a binlog, so no replica, node or archive has these transactions; its error log says why. Restart it, verify the replicas, and take a new backup of the source"
 
 /* Stores the source's semi-sync counters in the replicated state, for the next leader. Does so when
  * the source is first protected, and whenever its count of commits without an ACK has changed. */
@@ -111,8 +115,39 @@ static void end_loss_window(struct monitor *m, const struct alarm *open)
     struct alarm a = *open;
     const struct gtid_set *end = m->window_target ? m->window_target
                                                   : cluster_state(m->cluster)->executed;
-    loss_text(a.text, sizeof a.text, a.from, end, m->loss.lost);
+    if (strcmp(a.text, MSG_UNLOGGED) != 0) { /* those transactions have no GTIDs */
+        loss_text(a.text, sizeof a.text, a.from, end, m->loss.lost);
+    }
     monitor_propose_alarm(m, ALARM_END, &a, end);
+}
+
+/* The window ends when the GTIDs agree again, but only a comparison of the rows can show that a
+ * replica is complete. */
+void monitor_note_unlogged_commits(struct monitor *m)
+{
+    const struct state *state = cluster_state(m->cluster);
+    const struct alarm *open = state_alarm_open(state, ALARM_LOSS_WINDOW);
+    const struct record_server *s;
+    if (!m->leading || !m->last.logs_nothing || m->proposals || state_mode(state) == MODE_COPY ||
+        !m->loss.protected_once || source_change_unfinished(state)) {
+        return;
+    }
+    for (size_t at = 0; (s = servers_next(state, &at));) {
+        LOCAL_BUF(entry, ENTRY_MAX);
+        if (s->server_id != servers_source_id(state) &&
+            servers_status(state, s->server_id).data != DATA_SUSPECT &&
+            servers_put_entry(state, &(struct entry_server){1u << ON_SUSPECTED, *s}, &entry)) {
+            monitor_propose(m, &entry);
+        }
+    }
+    if (!open || strcmp(open->text, MSG_UNLOGGED) != 0) {
+        struct alarm a = {
+            .kind = ALARM_LOSS_WINDOW, .since = open ? open->since : 0, .text = MSG_UNLOGGED};
+        if (open) {
+            end_loss_window(m, open);
+        }
+        monitor_propose_alarm(m, ALARM_BEGIN, &a, state->executed);
+    }
 }
 
 void monitor_remember_held(struct monitor *m)
@@ -218,15 +253,15 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     const struct gtid_set *held;
     struct source_status link = monitor_link(m);
     uint64_t now = env_wall(m->loop);
-    struct loss_sample s = {.counters = m->counters,
-                            .unprotected = received_unprotected(m),
-                            .streaming = link.phase == SOURCE_STREAMING && !link.catching_up,
-                            .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000
-                                                                 : 0,
-                            .expected = state_mode(cluster_state(m->cluster)) != MODE_COPY,
-                            .read_only = m->last.read_only,
-                            .open = open != NULL,
-                            .caught_up = caught_up && !monitor_returns_early(m)};
+    struct loss_sample s = {
+        .counters = m->counters,
+        .unprotected = received_unprotected(m),
+        .streaming = link.phase == SOURCE_STREAMING && !link.catching_up,
+        .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000 : 0,
+        .expected = state_mode(cluster_state(m->cluster)) != MODE_COPY,
+        .read_only = m->last.read_only,
+        .open = open != NULL,
+        .caught_up = caught_up && !monitor_returns_early(m) && !m->last.logs_nothing};
     /* Skip the sample while a proposed entry may still open or close a loss window. Never skip the
      * first one: later counters are compared with it, so a commit without an ACK could be missed.
      */

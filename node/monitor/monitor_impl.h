@@ -186,5 +186,7 @@ void monitor_end_stale_window(struct monitor *m);
 
 /* Opens a loss window from the last good probe on, if commits return early and none is open. */
 void monitor_begin_probe_window(struct monitor *m);
+/* If the source commits without a binlog: keeps a loss window open, and distrusts all replicas. */
+void monitor_note_unlogged_commits(struct monitor *m);
 
 #endif

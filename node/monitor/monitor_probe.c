@@ -102,6 +102,7 @@ static void probe_note_good(struct monitor *m)
 static void probe_note_early(struct monitor *m)
 {
     m->probe.good_in_a_row = 0;
+    m->check_at = 0; /* the check may find the cause */
     probe_finish(m, PAUSE_S, "the probe returned before its ACK");
     probe_store_early_server(m, servers_source_id(cluster_state(m->cluster)));
 }

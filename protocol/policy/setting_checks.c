@@ -551,6 +551,7 @@ void setting_checks_answer(struct setting_checks *c, int status, const struct re
         return;
     }
     c->n++;
+    c->logs_nothing |= row->id == CHECK_filters && !status && !r->nrows && !c->read_only;
     if (missing && row->id == CHECK_semi_sync) {
         if (c->tried_both) {
             /* go back to the names that fit the server's version */

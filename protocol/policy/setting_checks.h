@@ -75,7 +75,10 @@ struct setting_checks {
 
     struct check_result results[SETTING_CHECKS_MAX];
     size_t n;
-    bool read_only;                  /* the server was read-only when the check began */
+    bool read_only; /* the server was read-only when the check began */
+    /* The server is writable, and has no open binlog. MariaDB turns it off if it cannot create the
+     * next file. */
+    bool logs_nothing;
     struct source_counters counters; /* as they were during the check */
 
     /* the rest is for setting_checks.c only */

@@ -1,0 +1,52 @@
+"""MariaDB turns its binlog off if it cannot create the next file, and keeps committing."""
+import resource
+
+import pytest
+
+from harness import MARIADB, MARIADB_11, SqlError, Unattended, flavours, holds_for, limit, wait_for
+
+from .test_availability import under_load
+
+pytestmark = pytest.mark.background
+
+
+def break_binlog(server):
+    pid = server.database().pid
+    with server.connect() as session, pytest.raises(SqlError):
+        usual = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, usual[1]))
+        try:
+            session.sql("FLUSH BINARY LOGS")
+        finally:
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, usual)
+    assert not server.sql("SHOW MASTER STATUS")
+
+
+def trusted_replicas(topology):
+    return [server for server in (topology.heir, topology.third)
+            if topology.cluster.any().rows(f"SHOW SERVERS {server.port}")[0]["Data"] == "trusted"]
+
+
+@flavours(default=MARIADB, soak=MARIADB_11)
+def test_no_replica_is_promoted_after_the_source_has_restarted_with_its_binlog(world):
+    topology = under_load(Unattended(world))
+    source = topology.source
+    break_binlog(source)
+    wait_for(lambda: trusted_replicas(topology), [], limit(15))
+    topology.switch_off(source)
+    topology.switch_on(source)
+    topology.wait_writes()
+    topology.cluster.wait_protected()
+    assert topology.cluster.variable("failover") != "ready"
+    topology.switch_off(source)
+    holds_for(lambda: topology.heir.read_only and topology.third.read_only, 3)
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_new_leader_does_not_take_such_a_source_for_one_that_hangs(world):
+    topology = Unattended(world, settings=["probe=off", "failover_stall=5"])
+    break_binlog(topology.source)
+    topology.cluster.leader().kill()
+    topology.load()
+    holds_for(lambda: topology.heir.read_only and topology.third.read_only, 25)
+    assert not trusted_replicas(topology)
