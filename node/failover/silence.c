@@ -11,8 +11,8 @@
  * Failure modes:
  * - The source answers with an error, such as "too many connections" or "access denied". It is
  *   alive, so any byte from it counts as an answer.
- * - This node cannot even try, because the source's name is unknown or a TLS file is missing. That
- *   says nothing about the source, and does not count as silence.
+ * - This node cannot even try, because the source's name has never resolved or a TLS file is
+ *   missing. That says nothing about the source, and does not count as silence.
  * - The leader changes. The new leader counts from the last answer that either of them has had.
  *
  * While commits wait on MariaDB, the query asks for the end of its last confirmed commit, because

@@ -4,11 +4,15 @@
  * threads. Then its addresses are tried one after the other, each for CONNECT_MS, until one
  * answers.
  *
+ * If a name stops resolving, the address that last answered under it is tried. A resolver may be
+ * down, and container platforms drop the name of a dead server, which would hide its death.
+ *
  * Failure modes: closed() gets the error of the last address that was tried. If the stream is
  * closed while its name is being resolved, the resolution frees itself when it ends. */
 #include "node/uv/env_uv_impl.h"
 #include "protocol/base/mem.h"
 
+#include <net/if.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,14 +20,20 @@
 
 /* CONNECT_MS: time limit for each address */
 enum { CONNECT_MS = 10000, ADDR_TEXT_BYTES = 300 };
+enum { KNOWN_HOSTS_MAX = 1024 }; /* more than all members and database servers */
+
+struct known_host {
+    struct env_addr name;
+    char ip[INET6_ADDRSTRLEN + IF_NAMESIZE];
+};
 
 struct connecting {
     uv_getaddrinfo_t req;
     struct env_stream *stream; /* NULL: the stream was closed while the name was being resolved */
-    bool resolving;
+    bool resolving, is_name;
     struct env_addr addr;
     struct addrinfo *list;
-    struct addrinfo *next;
+    struct addrinfo *tried, *next;
     int error; /* libuv's error code for the last address */
 };
 
@@ -47,6 +57,32 @@ void connect_end(struct env_stream *stream)
         uv_cancel((uv_req_t *)&c->req); /* name_resolved is called in any case, and frees c */
     } else {
         connecting_free(c);
+    }
+}
+
+/* ---- names that have worked ---- */
+
+static struct known_host *known_host_find(const struct loop *l, const struct env_addr *name)
+{
+    for (size_t i = 0; i < l->n_hosts; i++) {
+        if (!strcmp(l->hosts[i].name.host, name->host)) {
+            return &l->hosts[i];
+        }
+    }
+    return NULL;
+}
+
+static void known_host_note(struct loop *l, const struct connecting *c)
+{
+    struct known_host *known = known_host_find(l, &c->addr);
+    if (!known && l->n_hosts < KNOWN_HOSTS_MAX) {
+        l->hosts = mem_grow(l->hosts, ++l->n_hosts, sizeof *l->hosts);
+        known = &l->hosts[l->n_hosts - 1];
+        *known = (struct known_host){.name = c->addr};
+    }
+    if (known) {
+        (void)getnameinfo(c->tried->ai_addr, c->tried->ai_addrlen, known->ip, sizeof known->ip,
+                          NULL, 0, NI_NUMERICHOST);
     }
 }
 
@@ -84,6 +120,9 @@ void connect_done(struct link *link, int status)
     if (!stream->connecting->addr.is_path) {
         socket_tune(link_fd(link));
     }
+    if (stream->connecting->is_name) {
+        known_host_note(stream->loop, stream->connecting);
+    }
     connect_end(stream);
     stream_connected(stream);
 }
@@ -100,6 +139,7 @@ static void try_next_address(struct env_stream *stream)
     while (c->next) {
         struct link *link = link_new(stream, false);
         int rv = uv_tcp_connect(&link->connect, &link->h.tcp, c->next->ai_addr, connect_answered);
+        c->tried = c->next;
         c->next = c->next->ai_next;
         if (rv == 0) {
             stream->link = link;
@@ -116,6 +156,22 @@ static void try_next_address(struct env_stream *stream)
 
 /* ---- resolving ---- */
 
+/* False: `host` is a name. getaddrinfo does not block for a numeric address. */
+static bool try_numeric_host(struct connecting *c, const char *host)
+{
+    char port[8];
+    snprintf(port, sizeof port, "%u", (unsigned)c->addr.port);
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
+                             .ai_flags = AI_NUMERICSERV | AI_NUMERICHOST};
+    if (getaddrinfo(host, port, &hints, &c->list)) {
+        c->list = NULL;
+        return false;
+    }
+    c->next = c->list;
+    try_next_address(c->stream);
+    return true;
+}
+
 static void name_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *list)
 {
     struct connecting *c = CONTAINER_OF(req, struct connecting, req);
@@ -124,13 +180,16 @@ static void name_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *li
     c->next = list;
     if (!c->stream) {
         connecting_free(c);
-    } else if (status < 0) {
+        return;
+    }
+    const struct known_host *known = known_host_find(c->stream->loop, &c->addr);
+    if (status >= 0) {
+        try_next_address(c->stream);
+    } else if (!known || !try_numeric_host(c, known->ip)) {
         struct errmsg em;
         (void)err_set(&em, E_NOTFOUND, "cannot resolve host '%s': %s", c->addr.host,
                       uv_strerror(status));
         stream_failed(c->stream, E_NOTFOUND, em.text);
-    } else {
-        try_next_address(c->stream);
     }
 }
 
@@ -150,18 +209,13 @@ int connect_start(struct env_stream *stream, const struct env_addr *addr)
                         connect_answered);
         return 0;
     }
-    char port[8];
-    snprintf(port, sizeof port, "%u", (unsigned)addr->port);
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
-                             .ai_flags = AI_NUMERICSERV | AI_NUMERICHOST};
-    /* getaddrinfo does not block for a numeric address */
-    if (getaddrinfo(addr->host, port, &hints, &c->list) == 0) {
-        c->next = c->list;
-        try_next_address(stream);
+    if (try_numeric_host(c, addr->host)) {
         return 0;
     }
-    c->list = NULL;
-    hints.ai_flags = AI_NUMERICSERV;
+    char port[8];
+    snprintf(port, sizeof port, "%u", (unsigned)addr->port);
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+    c->is_name = true;
     int rv = uv_getaddrinfo(&stream->loop->uv, &c->req, name_resolved, addr->host, port, &hints);
     if (rv < 0) { /* no memory, or an invalid name */
         (void)err_set(&stream->why, E_NOTFOUND, "cannot resolve host '%s': %s", addr->host,

@@ -78,6 +78,8 @@ struct loop {
 
     struct loop_turns turns;
     struct loop_signal *signals;
+    struct known_host *hosts; /* env_uv_connect.c */
+    size_t n_hosts;
     uint8_t *read_buf; /* LOOP_READ_BYTES, used by one readable() at a time */
 };
 

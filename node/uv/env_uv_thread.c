@@ -331,6 +331,7 @@ void loop_end(struct loop *l)
     close(l->wake_fd);
     current = current == l ? NULL : current;
     mem_free(l->read_buf);
+    mem_free(l->hosts);
 }
 
 static void stop_arrived(struct env_msg *msg)
