@@ -28,6 +28,7 @@ enum {
     PATIENCE_S = 1,
     PREFERRED_PATIENCE_S = 5, /* one with a higher priority */
     PLANNED_PATIENCE_S = 10,  /* in a switchover, while clients still write */
+    RECONSIDER_S = 3,
     FINISH_S = 2 /* for a side run that may have stopped its server's replication for a moment */
 };
 
@@ -183,6 +184,7 @@ static void candidate_work(struct run *r, void *arg)
         }
         c->inspection_s = clock_seconds() - began_at;
         c->state = CANDIDATE_FIT;
+        c->left_out_at = 0;
         if (list->prepare) {
             list->prepare(r, c, list->arg);
         }
@@ -194,9 +196,10 @@ static void candidate_work(struct run *r, void *arg)
         server_close(&c->server);
     }
     if (!run_ok(r) && !list->is_over &&
-        (was_fit ? candidates_are_left(list) : list->options->best)) {
+        (was_fit ? candidates_are_left(list) : list->options->best && c->left_out_at <= 0)) {
         report_warn("%s: %s", was_fit ? "skipping a candidate" : "left out", r->failure.text);
     }
+    c->left_out_at = was_fit ? 0 : clock_seconds();
 }
 
 static void candidate_start(struct run *r, const char *address, void *arg)
@@ -298,15 +301,30 @@ void candidate_take(struct candidate *c, struct server *to)
     c->taken++;
 }
 
+static void candidate_restart(struct run *r, struct candidate *c)
+{
+    CHECK(c->state == CANDIDATE_OUT);
+    side_run_free(c->side_run);
+    c->side_run = side_run_start(r, candidate_work, c);
+    c->state = c->side_run ? CANDIDATE_INSPECTED : CANDIDATE_OUT;
+}
+
 void candidates_recall(struct run *r, struct candidates *list)
 {
     for (struct candidate *c = list->all; c < list->all + list->n; c++) {
         if (c->is_put_aside) {
-            CHECK(c->state == CANDIDATE_OUT);
             c->is_put_aside = false;
-            side_run_free(c->side_run);
-            c->side_run = side_run_start(r, candidate_work, c);
-            c->state = c->side_run ? CANDIDATE_INSPECTED : CANDIDATE_OUT;
+            candidate_restart(r, c);
+        }
+    }
+}
+
+void candidates_reconsider(struct run *r, struct candidates *list)
+{
+    for (struct candidate *c = list->all; list->options->best && c < list->all + list->n; c++) {
+        if (c->state == CANDIDATE_OUT && c->left_out_at > 0 &&
+            clock_seconds() - c->left_out_at >= RECONSIDER_S) {
+            candidate_restart(r, c);
         }
     }
 }

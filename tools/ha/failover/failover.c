@@ -222,6 +222,7 @@ static struct candidate *failover_await_candidate(struct failover_run *p)
         }
         best = candidates_best(&p->candidates, CANDIDATE_FIT);
         if (best) {
+            candidates_reconsider(r, &p->candidates);
             run_wait(r, &w, "%s is missing %" PRIu64 " transactions%s%s", best->address,
                      best->lacks, best->server.io_error[0] ? "; " : "", best->server.io_error);
         } else {
