@@ -184,7 +184,7 @@ static struct failover_obstacle failover_unproved(struct failover *f, struct bes
                  best->server->address);
         return (struct failover_obstacle){
             f->obstacle, "Check the server, and the network from each node to it. To see its state",
-            "holdfast replica list"};
+            "holdfast server list"};
     }
     return obstacle;
 }
