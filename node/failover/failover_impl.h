@@ -148,12 +148,12 @@ struct failover {
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
-    uint64_t reopen_hung_at;  /* when a JOB_REOPEN was last seen to hang */
-    bool wants_handover;      /* a failover has failed, and the watchdog has not seen that yet */
-    bool failover_has_failed; /* the last job was a JOB_FAILOVER that could not even begin a change
-                               */
-    uint64_t checked_change;  /* the newest source change when JOB_CHECK was last started */
-    uint64_t checked_at;      /* see failover_checked_at */
+    uint64_t reopen_failed_at; /* when a JOB_REOPEN last failed, or was seen to hang */
+    bool wants_handover;       /* a failover has failed, and the watchdog has not seen that yet */
+    bool failover_has_failed;  /* the last job was a JOB_FAILOVER that could not even begin a change
+                                */
+    uint64_t checked_change;   /* the newest source change when JOB_CHECK was last started */
+    uint64_t checked_at;       /* see failover_checked_at */
     bool wants_check;
     uint64_t switch_at; /* no requested switchover starts before this time */
 

@@ -262,6 +262,15 @@ static bool job_has_lost_new_source(const struct failover *f)
            silence_length(f) >= CUT_OFF_S * ENV_S;
 }
 
+/* Has the job stopped in the middle of its source change? No other job can begin while it runs. */
+static bool job_is_frozen(const struct failover *f)
+{
+    const struct lane *lane = &f->lanes[LANE_SOURCE];
+    return lane->running && cluster_leading(f->cluster) &&
+           source_change_unfinished(failover_state(f)) && f->runner_at > lane->began_at &&
+           env_now(f->loop) - f->runner_at >= 2 * RUNNER_SILENT_S * ENV_S;
+}
+
 /* A node that does not lead any more must leave the servers to the new leader. */
 bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
 {
@@ -271,10 +280,10 @@ bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
     }
     if (lane->running == JOB_REOPEN &&
         env_now(f->loop) - lane->began_at >= REOPEN_HANGS_S * ENV_S) {
-        f->reopen_hung_at = env_now(f->loop);
+        f->reopen_failed_at = env_now(f->loop);
     }
     return (lane->running == JOB_REOPEN && failover_is_silent(f)) || job_blocks_failover(f) ||
-           job_is_cut_off(f) || job_has_lost_new_source(f);
+           job_is_cut_off(f) || job_has_lost_new_source(f) || job_is_frozen(f);
 }
 
 /* Would a job that has reported success be chosen again at once, for the same reason? */
@@ -315,6 +324,7 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
         text_shorten(f->refusal, sizeof f->refusal, job == JOB_FAILOVER ? result : "");
         lane->next_at = now + job_failed(health, kind_of(job), 0, result);
         f->link_seen = 0;
+        f->reopen_failed_at = job == JOB_REOPEN ? now : f->reopen_failed_at;
         f->failover_has_failed = job == JOB_FAILOVER && newest_change(f) == lane->began_change;
         f->wants_handover = job == JOB_FAILOVER && failover_is_due(f) &&
                             !job_has_replaced_source(f);

@@ -34,7 +34,7 @@ enum {
     DOUBT_S = 7,          /* after this long without a finding, a failover is not called ready */
     NOTICED_MS = 1500,
     REPORTED_S = 3, /* shorter pauses are not reported */
-    REOPEN_S = 8,   /* for so long after a JOB_REOPEN has hung, the source counts as closed */
+    REOPEN_S = 8,   /* for so long after a JOB_REOPEN has hung or failed, the source is closed */
     TRANSFER_RETRY_S = 5,
     ASIDE_S = 3600 /* for so long, the lead does not return for speed to a node that gave it up */
 };
@@ -75,7 +75,7 @@ static bool source_is_closed(const struct failover *f, const struct monitor_repo
         return false;
     }
     return source_change_unfinished(failover_state(f)) ||
-           (f->reopen_hung_at && env_now(f->loop) - f->reopen_hung_at < REOPEN_S * ENV_S);
+           (f->reopen_failed_at && env_now(f->loop) - f->reopen_failed_at < REOPEN_S * ENV_S);
 }
 
 /* The server's own errors are about the login, except the one that ends a dump. A TLS error may be

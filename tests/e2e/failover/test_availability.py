@@ -1,12 +1,15 @@
 """The times of docs/modes.md#how-long-writes-can-be-down, at the clients and with the default settings."""
 import contextlib
+import ctypes
 import re
+import signal
 import time
 
 import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, PASSWORD, Power, SickDisk, SqlError, Unattended, check_times,
                      flavours, holds_for, limit, now, rounds, wait_until)
+from harness.power import CLONE_NEWNS
 from harness.probe import kinds, wait_proofs
 from harness.programs import built
 from harness.shared_machines import SharedMachines
@@ -508,3 +511,70 @@ def test_a_flood_of_statements_does_not_hold_up_a_failover(world, attack):
     assert flood.running
     flood.kill()
     check_nothing_is_lost(topology)
+
+
+# ---- faults of the remedy itself
+
+@flavours(full=MARIADB)
+def test_a_source_whose_name_has_vanished_with_it_is_replaced(world):
+    """Docker and Kubernetes drop the name of a dead instance."""
+    network, hosts = world.network(), world.file("hosts", "127.0.0.1 localhost\n")
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) or world.run("mount", "--make-rslave", "/", check=False).status:
+        pytest.skip("mount namespaces cannot be made here")
+    for name, file in ("hosts", hosts), ("nsswitch.conf", world.file("nsswitch.conf", "hosts: files\n")):
+        world.run("mount", "--bind", file, f"/etc/{name}")
+        world.cleanup.callback(world.run, "umount", "--lazy", f"/etc/{name}")
+
+    def give_name(server):
+        hosts.write_text(f"{hosts.read_text()}{server.host} {server}.shop\n")
+        server.address = f"{server}.shop:{server.port}"
+
+    topology = under_load(Unattended(world, network=network, before=give_name))
+    hosts.write_text(hosts.read_text().replace(f"{topology.source}.shop", "gone"))
+    began = now()
+    topology.switch_off(topology.source)
+    check_writes_resume(topology, began)
+
+
+@flavours(full=MYSQL)
+def test_a_restarted_source_that_cannot_be_opened_is_replaced(world):
+    topology = under_load(Unattended(world, settings=["recovery_wait=10"]))
+    old = topology.source
+    for node in topology.cluster:
+        node.kill()
+    topology.switch_off(old)
+    (old.dir / "data/mysqld-auto.cnf.backup").mkdir()  # so SET PERSIST fails
+    topology.switch_on(old)
+    topology.cluster.start()
+    old.wait_up()
+    check_writes_resume(topology, now(), PROMISE + 10)
+    assert topology.ledger.commits()[-1].target is not old
+
+
+@flavours(full=MARIADB)
+def test_a_candidate_that_returns_is_promoted_instead_of_one_that_lags(world):
+    topology = under_load(Unattended(world))
+    lagging, absent = topology.heir, topology.third
+    topology.source.sql("CREATE TABLE hf_load.slow (id INT PRIMARY KEY); INSERT INTO hf_load.slow VALUES (1); "
+                        "SET binlog_format = STATEMENT; "
+                        f"DELETE FROM hf_load.slow WHERE SLEEP(IF(@@port = {lagging.port}, 150, 0)) = 5")
+    absent.catch_up(topology.source)
+    absent.restarts_itself = False
+    absent.stop()
+    topology.switch_off(topology.source)
+    time.sleep(2)
+    absent.start()
+    check_writes_resume(topology, now())
+
+
+@flavours(full=MARIADB)
+def test_a_failover_whose_process_is_frozen_is_finished_by_another_one(world):
+    topology = under_load(Unattended(world, cables=True))
+    topology.ops("set", topology.heir, "--priority", "10")
+    flush = topology.cables[topology.heir].hold(matching="^FLUSH LOCAL BINARY")
+    began = now()
+    topology.switch_off(topology.source)
+    wait_until(lambda: flush.statement)
+    topology.kill_runners("failover", number=signal.SIGSTOP)
+    flush.release()
+    check_writes_resume(topology, began)

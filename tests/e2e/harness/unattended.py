@@ -56,14 +56,14 @@ class Unattended(Supervised):
         self.wait_whole()
         self.began, self.number = now(), self.change_number()
 
-    def kill_runners(self, *words):
+    def kill_runners(self, *words, number=signal.SIGKILL):
         """Kills the commands that the nodes are running, if they have one of these words."""
-        self.world.note("the nodes' commands get SIGKILL:", *words)
+        self.world.note(f"the nodes' commands get {number.name}:", *words)
         for node in self.cluster:
             with contextlib.suppress(OSError):  # the node is dead, or the command has just ended
                 for pid in Path(f"/proc/{node.process.pid}/task/{node.process.pid}/children").read_text().split():
                     if set(words) & set(Path(f"/proc/{pid}/cmdline").read_text().split("\0")):
-                        os.kill(int(pid), signal.SIGKILL)
+                        os.kill(int(pid), number)
 
     def refusals(self):
         """The servers that the cluster has given up, each with the reason."""
