@@ -188,10 +188,12 @@ static void add_shut_out_member(const struct control *control, const char *node,
         problem_add(list, PROBLEM_member_cannot_reach_source, node,
                     "%s cannot log in to the source: commits stop if it becomes leader", node);
     if (own_account_meant_by(cluster_state(control->cluster)->source.user) == OWN_REPLICATION) {
-        verdict_advise_protect(
+        problem_advise(
             p,
             "Check the firewall. If the source has no account for this node's address, create it",
-            "HOST");
+            servers_account(cluster_state(control->cluster))
+                ? "holdfast source account --db-user USER"
+                : "holdfast source protect HOST --db-user USER");
     } else {
         problem_advise(
             p,

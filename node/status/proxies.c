@@ -112,12 +112,6 @@ void problems_put_unrouted(const struct control *control, struct buf *addresses)
     }
 }
 
-static void proxies_advise(struct problem *p)
-{
-    problem_advise(p, "Install a new configuration there, and reload HAProxy. To print it",
-                   "holdfast generate haproxy");
-}
-
 void problems_find_of_proxies(const struct control *control, struct problem_list *list)
 {
     const struct outdated_proxy *all = problems_proxies(control->problems), *first = NULL;
@@ -137,13 +131,19 @@ void problems_find_of_proxies(const struct control *control, struct problem_list
     const struct state *state = cluster_state(control->cluster);
     const struct outdated_proxy *blind = proxies_find_without(control, servers_source_id(state));
     if (blind) {
-        proxies_advise(problem_add(
-            list, PROBLEM_source_unrouted, "cluster",
-            "the HAProxy on %s does not know the source %s, so its clients cannot write%s",
-            blind->address, servers_get(state, servers_source_id(state)).address, more));
+        /* After a reload, the old process would keep its clients on the old source. */
+        problem_advise(
+            problem_add(
+                list, PROBLEM_source_unrouted, "cluster",
+                "the HAProxy on %s does not know the source %s, so its clients cannot write%s",
+                blind->address, servers_get(state, servers_source_id(state)).address, more),
+            "Install a new configuration there, and restart HAProxy; a reload is not enough. To print it",
+            "holdfast generate haproxy");
     } else if (first) {
-        proxies_advise(problem_add(list, PROBLEM_proxy_outdated, "cluster",
+        problem_advise(problem_add(list, PROBLEM_proxy_outdated, "cluster",
                                    "the HAProxy on %s does not know %s%s", first->address,
-                                   first->missing, more));
+                                   first->missing, more),
+                       "Install a new configuration there, and reload HAProxy. To print it",
+                       "holdfast generate haproxy");
     }
 }

@@ -104,7 +104,7 @@ enum {
     C(one_ack, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster sends one ACK, so commits would wait forever", "Set the number of ACKs to 1 there") \
     C(semi_sync_clients, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "they would send ACKs in place of the cluster", "Disable semi-sync on its replicas, or move them to a node with holdfast replica move") \
     C(semi_sync_replica, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, BLOCKS, "it could acknowledge the commits of a source that was replaced", "Move it to a node: holdfast replica move HOST") \
-    C(released, ADMIN, OF_BOTH, DANGER_TWO_SOURCES | DANGER_REWIND, BLOCKS, "the source may have commits that the cluster lacks, and may continue to commit", "Protect the source again with holdfast source protect HOST") \
+    C(released, ADMIN, OF_BOTH, DANGER_TWO_SOURCES | DANGER_REWIND, BLOCKS, "the source may have commits that the cluster lacks, and may continue to commit", "Protect the source again with holdfast source protect, giving the address of the source") \
     C(gate, ADMIN, OF_BOTH, DANGER_TWO_SOURCES, IGNORED, "an old source without the gate may accept writes after a restart, and cannot be rewound", "Run holdfast source manage, which prints the command that installs the gate") \
     C(guard, ADMIN, OF_SOURCE | OF_REPLICAS, 0, ADVISES, "clients could still connect after a write on a replica, or after a demotion", "Restart the server once; switch over first if it is the source") \
     C(package_scripts, ADMIN, OF_SOURCE | OF_REPLICAS, 0, ADVISES, "the upgrade would hang, with the server down", "Install the gate. Otherwise upgrade with the temporary options in \"Without the gate\" of docs/server-maintenance.md") \

@@ -25,7 +25,7 @@
     "The nodes still use the old certificates. A gate fetches the new ones while its server runs; one that you have configured manually needs holdfast member certificates, with its own account.\n" \
     "If a host is gone, drop its account with holdfast user drop. Then run this command again."
 #define MSG_CLIENTS_NEED_FILE \
-    "Clients that verify the nodes need the new certificates now: holdfast member certificates prints the old and the new ones, and holdfast generate puts them into its files. Gates and backup hosts have fetched them"
+    "HAProxy and other clients that verify the nodes need the new certificates now, or they will miss the next failover: holdfast member certificates prints the old and the new ones, and holdfast generate puts them into its files. Gates and backup hosts have fetched them"
 /* clang-format on */
 
 enum {
@@ -284,6 +284,9 @@ void rotate_certificates(struct run *r)
         keys_take_step(r, "ALTER CLUSTER CERTIFICATES PREPARE");
         /* Now all have theirs, and the members count anew who has fetched them. */
         keys_take_step(r, "ALTER CLUSTER CERTIFICATES PREPARE");
+        run_say(
+            r,
+            "A backup host fetches them within five minutes, or at systemctl start holdfast-backup.");
         certificates_await_readers(r);
         if (run_ok(r)) {
             consent_continue(r, MSG_CLIENTS_NEED_FILE);
