@@ -132,7 +132,8 @@ static enum stall watchdog_find_stall(struct failover *f, const struct voters *v
         .oldest_commit_s = sessions.oldest_commit_s,
         .oldest_writer_s = sessions.oldest_writer_s,
         .statements_hang = sessions_hang(f) && monitor.unseen_s >= QUIET_S,
-        .redo_hangs = monitor.disk_hangs_s != 0});
+        .redo_hangs = monitor.disk_hangs_s != 0,
+        .commits_fail = monitor.proof.cannot_write});
 }
 
 /* ---- the evidence ---- */

@@ -25,6 +25,7 @@ struct proof_report {
     uint64_t unproved_s;  /* for how long the leader has tried in vain to get a new one */
     const char *obstacle; /* why the newest probe has proved nothing */
     bool lacks_account;
+    bool cannot_write; /* the obstacle is an I/O error on the source */
 };
 
 struct monitor_report {

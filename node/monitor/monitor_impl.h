@@ -40,6 +40,7 @@ struct monitor_probe {
     bool is_logged;     /* the present link has received a probe */
     char obstacle[300];
     bool lacks_account;
+    bool cannot_write; /* the source has answered the last probe with an I/O error */
 };
 
 struct monitor {

@@ -69,7 +69,7 @@ static void probe_finish(struct monitor *m, unsigned pause_s, const char *obstac
     source_forget_probe(m->source);
     p->step = STEP_IDLE;
     p->next_at = env_now(m->loop) + pause_s * ENV_S;
-    p->lacks_account = false;
+    p->lacks_account = p->cannot_write = false;
 }
 
 void monitor_cancel_probe(struct monitor *m, unsigned pause_s, const char *why)
@@ -208,6 +208,13 @@ static void probe_send(struct monitor *m, enum probe_step step)
     client_query(p->client, buf_cstr(&sql), ANSWER_S * ENV_S << p->abandoned, probe_answered);
 }
 
+/* MySQL aborts if it cannot write its binlog. MariaDB keeps running, and fails each commit. */
+static bool error_is_of_disk(uint16_t code)
+{
+    enum { WRITE_FAILED = 3, DISK_FULL = 1021, ERROR_ON_WRITE = 1026 };
+    return code == WRITE_FAILED || code == DISK_FULL || code == ERROR_ON_WRITE;
+}
+
 static void probe_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
@@ -219,7 +226,9 @@ static void probe_answered(void *owner, int status, const struct result *r)
         obstacle = "the probe needs binlog_format = ROW, and InnoDB for its table";
     }
     if (obstacle) {
+        bool cannot_write = status && error_is_of_disk(r->code);
         monitor_cancel_probe(m, PAUSE_S, obstacle);
+        p->cannot_write = cannot_write;
     } else if (p->step != STEP_COMMIT) {
         probe_send(m, p->step + 1);
     } else if (source_probe_progress(m->source) == PROBE_ACKNOWLEDGED) {
@@ -344,6 +353,7 @@ struct proof_report monitor_get_proof(const struct monitor *m)
     uint64_t tried_since = p->proved_at > p->wanted_since ? p->proved_at : p->wanted_since;
     return (struct proof_report){.is_enabled = probe_is_enabled(m),
                                  .returns_early = monitor_returns_early(m),
+                                 .cannot_write = p->cannot_write,
                                  .has_proof = p->proved_at != 0,
                                  .age_s = (now - p->proved_at) / ENV_S,
                                  .unproved_s = p->wanted_since ? (now - tried_since) / ENV_S : 0,

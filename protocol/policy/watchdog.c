@@ -58,7 +58,7 @@ enum stall decide_stall(const struct stall_facts *f)
     if (f->statements_hang) {
         return STALL_HUNG;
     }
-    if (f->probes && f->redo_hangs) {
+    if (f->probes && (f->redo_hangs || f->commits_fail)) {
         return STALL_DISK;
     }
     if (commit_is_stuck(f)) {

@@ -67,6 +67,7 @@ struct stall_facts {
     uint64_t oldest_commit_s; /* the age of the oldest statement that is committing */
     uint64_t oldest_writer_s; /* the age of the oldest transaction that may be committing */
     bool redo_hangs;
+    bool commits_fail;    /* with an I/O error */
     bool statements_hang; /* on two connections, although the source greets new ones */
 };
 

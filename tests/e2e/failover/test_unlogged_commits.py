@@ -1,9 +1,10 @@
-"""MariaDB turns its binlog off if it cannot create the next file, and keeps committing."""
+"""MariaDB keeps running if it cannot write its binlog. If it cannot create the next file, it even keeps committing."""
 import resource
 
 import pytest
 
-from harness import MARIADB, MARIADB_11, SqlError, Unattended, flavours, holds_for, limit, wait_for
+from harness import MARIADB, MARIADB_11, SqlError, Unattended, flavours, holds_for, limit, wait_for, wait_until
+from harness.probe import kinds
 
 from .test_availability import under_load
 
@@ -50,3 +51,14 @@ def test_a_new_leader_does_not_take_such_a_source_for_one_that_hangs(world):
     topology.load()
     holds_for(lambda: topology.heir.read_only and topology.third.read_only, 25)
     assert not trusted_replicas(topology)
+
+
+@pytest.mark.on_disk
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_status_says_that_writes_are_down_while_the_binlog_cannot_be_written(world):
+    topology = under_load(Unattended(world))
+    binlog = topology.source.binlogs()[-1]
+    if world.run("chattr", "+i", binlog, check=False).status:
+        pytest.skip("a file cannot be made immutable here")
+    world.cleanup.callback(world.run, "chattr", "-i", binlog)
+    wait_until(lambda: kinds(topology.cluster) & {"source_disk_hangs", "commits_stalled"}, limit(20))
