@@ -48,10 +48,8 @@ def a_change_of_the_setting(topology):
         wait_until(mark.exists, limit(60))
     cut(topology, topology.source)
     topology.wait_writes()
-    topology.rest()  # on a slow machine, a recovered server applies DDL no faster than the source runs it
     topology.wait_whole()
     wait_until(lambda: topology.set("durability=cluster") or True)
-    topology.work(ddl=False)
 
 
 ROUND = [the_source, all_machines, the_source_and_its_recovery, a_change_of_the_setting, all_machines, the_source]
@@ -70,7 +68,6 @@ def play(world, cuts, file_system="ext4"):
         time.sleep(random.uniform(0.2, 2))
         hit(topology)
         topology.wait_writes()
-        topology.rest()
         counts.update({hit.__name__: 1, "rebuilds": topology.check()})
         print(world.flavour, n + 1, "cuts:", dict(counts), len(world.ledger.commits()), "commits", flush=True)
     assert not counts["rebuilds"]
