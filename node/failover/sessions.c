@@ -9,6 +9,7 @@
 
 #include "node/monitor/source_variables.h"
 #include "node/source/client.h"
+#include "protocol/admin/limits.h"
 #include "protocol/binlog/probe.h"
 
 #include <fnmatch.h>
@@ -129,6 +130,7 @@ static void sessions_answered(void *owner, int status, const struct result *r)
     bool may_queue = concurrency && strcmp(concurrency, "0") != 0;
     LOCAL_BUF(sql, QUERY_MAX);
     buf_printf(&sql, WRITERS_QUERY, quiet_s, quiet_s);
+    size_t running = 0; /* each may be waiting for a row lock */
     for (size_t i = 0; i < r->nrows; i++) {
         if (MATCHES(cell(r, i, COMMAND), "Sleep", "Daemon", "Binlog Dump*") ||
             MATCHES(cell(r, i, USER), "system user")) {
@@ -136,6 +138,7 @@ static void sessions_answered(void *owner, int status, const struct result *r)
         }
         enum sessions_state state = session_state(r, i, may_queue);
         uint64_t seconds = strtoull(cell(r, i, SECONDS), NULL, 10);
+        running += state == SESSIONS_IDLE;
         looking->state = state > looking->state ? state : looking->state;
         if (state == SESSIONS_COMMIT && seconds > looking->oldest_commit_s) {
             looking->oldest_commit_s = looking->oldest_writer_s = seconds;
@@ -146,7 +149,10 @@ static void sessions_answered(void *owner, int status, const struct result *r)
         }
     }
     buf_str(&sql, ")");
-    if (looking->state == SESSIONS_COMMIT && looking->oldest_commit_s) {
+    if (running > LOCK_WAITERS_MAX) { /* MariaDB lists all pairs of waiters, and blocks InnoDB */
+        looking->oldest_writer_s = UINT32_MAX;
+        sessions_finish_look(f);
+    } else if (looking->state == SESSIONS_COMMIT && looking->oldest_commit_s) {
         sessions_query(f, buf_cstr(&sql), writers_answered);
     } else {
         sessions_finish_look(f);

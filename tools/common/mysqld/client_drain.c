@@ -7,6 +7,7 @@
  * error. Without a proxy that holds new connections, the drain uses its whole time. */
 #include "tools/common/mysqld/client_drain.h"
 
+#include "protocol/admin/limits.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
 
@@ -25,6 +26,7 @@ enum {
     TRANSACTIONS_MS = 105,
     KILLING_MS = 100, /* one list of sessions is used for this long, because it becomes stale */
     LONG_IDLE_S = 2,  /* a session that has been idle for this long is not serving a request */
+    KILL_LONG_S = 10,
     ROLLBACK_S = 20
 };
 
@@ -83,8 +85,12 @@ bool client_drain_kill_long(struct run *r, struct server *s, unsigned seconds)
     run_say(r, "On %s, %s:", s->name, buf_cstr(&text));
     run_show(r, s->name, "KILL ..., for each long statement");
     buf_printf(&condition, "INFO IS NOT NULL AND TIME >= %u AND %s", seconds, IS_NOT_COMMITTING);
-    if (!r->options.dry_run && drain_acks_flow(r, s)) {
-        drain_kill(r, s, buf_cstr(&condition));
+    for (double end = clock_seconds() + KILL_LONG_S;
+         !r->options.dry_run && drain_acks_flow(r, s);) {
+        double listed_at = drain_kill(r, s, buf_cstr(&condition));
+        if (clock_seconds() - listed_at < KILLING_MS / 1000.0 || clock_seconds() >= end) {
+            break; /* it has reached the end of the list, or of our patience */
+        }
     }
     struct waiting w = run_begin_wait(r, ROLLBACK_S);
     while (!r->options.dry_run && drain_list(r, s, "COMMAND = 'Killed'", &ids) && ids.nrows) {
@@ -99,6 +105,10 @@ bool client_drain_await_idle(struct run *r, struct server *s)
     LOCAL_RESULT(ids);
     LOCAL_BUF(long_idle, RUN_TEXT_MAX);
     buf_printf(&long_idle, "TIME >= %d AND " IS_IDLE, LONG_IDLE_S);
+    if (!r->options.dry_run && drain_list(r, s, "COMMAND <> 'Sleep'", &ids) &&
+        ids.nrows > LOCK_WAITERS_MAX) {
+        return true; /* the search for idle sessions could freeze the server */
+    }
     double began = clock_seconds(), kill_at_ms = PROXY_MS;
     run_show(r, s->name, "KILL ..., for each client as soon as it is idle");
     while (!r->options.dry_run && drain_list(r, s, "TRUE", &ids)) {
