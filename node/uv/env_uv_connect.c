@@ -156,7 +156,8 @@ static void try_next_address(struct env_stream *stream)
 
 /* ---- resolving ---- */
 
-/* False: `host` is a name. getaddrinfo does not block for a numeric address. */
+/* Begins to connect if `host` is an IP address, for which getaddrinfo does not block. Returns false
+ * if it is a name. */
 static bool try_numeric_host(struct connecting *c, const char *host)
 {
     char port[8];
