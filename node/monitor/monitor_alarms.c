@@ -57,7 +57,9 @@ static void monitor_propose_alarm(struct monitor *m, enum alarm_verb verb, struc
     if (verb == ALARM_BEGIN) {
         alarm->since = alarm->since ? alarm->since : env_wall(m->loop);
         snprintf(alarm->source, sizeof alarm->source, "%s", m->address);
-        print_held(m, held, alarm->from, sizeof alarm->from);
+        if (!alarm->from[0]) {
+            print_held(m, held, alarm->from, sizeof alarm->from);
+        }
     } else {
         alarm->until = env_wall(m->loop);
         print_held(m, held, alarm->to, sizeof alarm->to);
@@ -110,12 +112,17 @@ void monitor_begin_probe_window(struct monitor *m)
     monitor_propose_alarm(m, ALARM_BEGIN, &a, p->proved_held ? p->proved_held : state->executed);
 }
 
+static bool window_is_unlogged(const struct alarm *window)
+{
+    return !strcmp(window->from, ALARM_UNLOGGED);
+}
+
 static void end_loss_window(struct monitor *m, const struct alarm *open)
 {
     struct alarm a = *open;
     const struct gtid_set *end = m->window_target ? m->window_target
                                                   : cluster_state(m->cluster)->executed;
-    if (strcmp(a.text, MSG_UNLOGGED) != 0) { /* those transactions have no GTIDs */
+    if (!window_is_unlogged(open)) {
         loss_text(a.text, sizeof a.text, a.from, end, m->loss.lost);
     }
     monitor_propose_alarm(m, ALARM_END, &a, end);
@@ -140,9 +147,11 @@ void monitor_note_unlogged_commits(struct monitor *m)
             monitor_propose(m, &entry);
         }
     }
-    if (!open || strcmp(open->text, MSG_UNLOGGED) != 0) {
-        struct alarm a = {
-            .kind = ALARM_LOSS_WINDOW, .since = open ? open->since : 0, .text = MSG_UNLOGGED};
+    if (!open || !window_is_unlogged(open)) {
+        struct alarm a = {.kind = ALARM_LOSS_WINDOW,
+                          .since = open ? open->since : 0,
+                          .from = ALARM_UNLOGGED,
+                          .text = MSG_UNLOGGED};
         if (open) {
             end_loss_window(m, open);
         }

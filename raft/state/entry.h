@@ -243,7 +243,8 @@ struct alarm {
     /* host:port of the source, or the name of the replica that the alarm is about */
     char source[300];
     /* The GTIDs that were held when the alarm began, or file:position. For an errant replica: the
-     * transactions that only it has. Ends in "..." if it is too long. */
+     * transactions that only it has. Ends in "..." if it is too long. For a loss window whose
+     * transactions are in no binlog: ALARM_UNLOGGED. */
     char from[512];
     /* The GTIDs, or file:position, when the alarm ended. For an errant replica: ALARM_NONE_LEFT,
      * when it no longer has transactions of its own. */
@@ -252,6 +253,7 @@ struct alarm {
 };
 
 #define ALARM_NONE_LEFT "none"
+#define ALARM_UNLOGGED "unlogged"
 
 enum alarm_verb {
     ALARM_BEGIN = 1, /* has no effect if an alarm of this kind is still open */
