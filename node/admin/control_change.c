@@ -146,7 +146,7 @@ static void change_proposed(void *arg, int status)
     /* The workers learn of a change through a message, too. So both happen before the loop accepts
      * another connection, and the client can log in at once with an account that it has created.
      * Another member gets its answer now, because the change may be about to disconnect it. */
-    if (!status && change->request && change->request->worker != control->loop) {
+    if (!status && change->request && !change->request->is_forwarded) {
         env_post_run(control->loop, &change->msg, change_has_ended);
     } else {
         change_has_ended(&change->msg);

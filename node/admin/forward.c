@@ -244,9 +244,9 @@ void forward_asked(struct control *control, struct view *view, uint64_t from, ui
     if (!cur_done(body) || control->closing) {
         return; /* Do not answer: the asking node has a time limit. */
     }
-    struct remote_request *v = MEM_NEW(struct remote_request, .from = from, .ticket = ticket,
-                                       .request.control = control, .request.worker = control->loop,
-                                       .request.connection_id = session.connection_id,
-                                       .request.done = remote_request_done);
+    struct remote_request *v =
+        MEM_NEW(struct remote_request, .from = from, .ticket = ticket, .request.control = control,
+                .request.worker = control->loop, .request.connection_id = session.connection_id,
+                .request.is_forwarded = true, .request.done = remote_request_done);
     sql_run_as(control, session, (const char *)text, n, &v->request);
 }

@@ -162,6 +162,7 @@ struct sql_request {
     struct env *worker;
     struct sql_statement *statement; /* the loop frees it when it has the reply */
     uint32_t connection_id;
+    bool is_forwarded; /* by another member */
     /* the reply must contain everything that was committed before the statement came: see
      * sql_wants_current */
     bool wants_current;

@@ -2,6 +2,7 @@
 import base64
 import contextlib
 import hashlib
+import os
 import http.client
 import selectors
 import socket
@@ -260,8 +261,9 @@ def test_silent_connections_do_not_starve_the_health_checks(world, node, address
 @pytest.mark.full
 def test_an_account_works_as_soon_as_it_is_created(node):
     """Such a refusal would count as a guess. It can only occur if the node's main thread is preempted."""
+    os.setpriority(os.PRIO_PROCESS, node.process.pid, 19)  # on Linux, this affects only the main thread
     with node.connect() as admin:
-        for n in range(300):
+        for n in range(3000):
             admin.sql(f"CREATE USER app{n} IDENTIFIED WITH mysql_native_password BY '{PASSWORD}'")
             assert answer_of(ask(node, f"app{n}", PASSWORD)) == OK
             admin.sql(f"DROP USER app{n}")
