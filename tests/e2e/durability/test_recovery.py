@@ -123,14 +123,14 @@ def test_an_unacknowledged_commit_is_rolled_back_and_its_gtid_is_not_reused(worl
     topology = Relaxed(world)
     topology.set("probe=off")
     old, identity = topology.source, topology.source.value("SELECT @@server_uuid")
-    directory = os.open(old.dir / "data", os.O_RDONLY)
-    fcntl.flock(directory, fcntl.LOCK_EX)  # or the guard restores the syncs if the next steps are slow
+    lock = os.open(old.dir / "data" / "holdfast-gate.lock", os.O_RDONLY)
+    fcntl.flock(lock, fcntl.LOCK_EX)  # or the guard restores the syncs if the next steps are slow
     topology.power.cut(*topology.cluster)
     world.background(old.sql, "INSERT INTO hf_load.a VALUES (1)")
     wait_until(lambda: old.semi_sync()["wait_sessions"])
     topology.power.sync()
     topology.power.signal_all(old, signal.SIGSTOP)
-    os.close(directory)
+    os.close(lock)
     topology.power.cut(old)
     topology.power.restore(old)
     holds_for(lambda: not old.socket.exists(), 25)  # it never starts without a majority
@@ -353,12 +353,12 @@ def test_a_replay_that_times_out_on_a_lock_is_retried(world):
 def test_a_server_is_left_alone_after_a_loss_window(world):
     topology = Relaxed(world)
     old = topology.source
-    directory = os.open(old.dir / "data", os.O_RDONLY)
-    fcntl.flock(directory, fcntl.LOCK_EX)  # the guard cannot restore the syncs
+    lock = os.open(old.dir / "data" / "holdfast-gate.lock", os.O_RDONLY)
+    fcntl.flock(lock, fcntl.LOCK_EX)  # the guard cannot restore the syncs
     old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; INSERT INTO hf_load.a VALUES (1)")
     topology.cluster.wait_variable("source_rewindable", "^no$")
     topology.power.signal_all(old, signal.SIGSTOP)
-    os.close(directory)
+    os.close(lock)
     topology.power.cut(old)
     topology.power.restore(old)
     wait_until(lambda: "may have commits" in topology.record(old)["Durability_note"])

@@ -1,5 +1,7 @@
 """When the cluster lets its source commit without syncs, and what it says about that."""
 import contextlib
+import fcntl
+import os
 from pathlib import Path
 
 import pytest
@@ -192,3 +194,14 @@ def test_a_source_outside_the_profile_syncs(world):
     topology = relaxed(world)
     topology.source.sql("SET GLOBAL binlog_checksum = NONE")
     wait_durable(topology, "outside the server profile")
+
+
+@flavours(full=MYSQL)
+def test_a_lock_on_the_data_directory_does_not_keep_the_syncs_off(world):
+    """Any local user can take that lock if the directory is readable, as it is in some packages."""
+    topology = relaxed(world)
+    directory = os.open(topology.source.dir / "data", os.O_RDONLY)
+    world.cleanup.callback(os.close, directory)
+    fcntl.flock(directory, fcntl.LOCK_EX)
+    topology.cluster.holdfast(*DISABLE)
+    wait_durable(topology, "^$")

@@ -283,7 +283,7 @@ static void uninstall_remove(struct run *r, const struct installation *in)
 {
     static const char *const files[] = {GATE_INIT_FILE, GATE_LAST_FILE,   GATE_MARKER_FILE,
                                         GATE_NEWS_FILE, GATE_STRICT_FILE, GATE_CRASH_FILE,
-                                        GATE_LEFT_FILE};
+                                        GATE_LEFT_FILE, GATE_LOCK_FILE};
     LOCAL_STR(mark) = server_config_path(in->data_dir, GATE_UNSYNCED_FILE, "");
     if (!access(mark, F_OK)) {
         run_fail(r, ERROR_needs_recovery, MSG_DISK_MAY_MISS_COMMITS, in->unit);

@@ -1,11 +1,12 @@
 /* relax.c: switches the syncs of the running server off and on. */
 #include "tools/ha/gate/relax.h"
 
+#include "tools/common/client/file.h"
 #include "tools/common/client/parent.h"
 #include "tools/ha/gate/recovery.h"
+#include "protocol/base/mem.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/file.h>
@@ -13,15 +14,17 @@
 
 enum { RETRY_S = 1, LOCK_WAIT_S = 30 };
 
-/* Serializes the changes of the mark. Returns the descriptor that holds the lock, or -1. */
+/* Serializes the changes of the mark. Returns the descriptor that holds the lock, or -1. Any user
+ * who can read the data directory could lock that, so the lock is on a private file. */
 static int relax_lock(struct run *r, const struct local_server *s, double seconds)
 {
-    int fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    LOCAL_STR(path) = server_config_path(s->dir, GATE_LOCK_FILE, "");
+    int fd = file_create(path, 0600);
     for (double end = clock_seconds() + seconds; fd < 0 || flock(fd, LOCK_EX | LOCK_NB);
          clock_nap()) {
         if (errno != EWOULDBLOCK || clock_seconds() >= end) {
             run_fail(r, errno == EWOULDBLOCK ? ERROR_already_running : ERROR_file_error,
-                     "cannot lock %s: %s", s->dir,
+                     "cannot lock %s: %s", path,
                      errno == EWOULDBLOCK ? "another gate command is running" : strerror(errno));
             if (fd >= 0) {
                 close(fd);

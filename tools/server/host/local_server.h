@@ -10,6 +10,7 @@
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *     holdfast-gate.crash  names the binlog file with which the last crash recovery began
  *     holdfast-gate.left   `gate leave` has proved that no commit waits, or can begin to
+ *     holdfast-gate.lock   is locked while the syncs are being switched off or on
  *     holdfast-gate.unsynced exists while the disk may lack commits (unsynced.h)
  *
  * Errors are recorded in the run. The caller owns the struct, which needs no freeing. */
@@ -30,6 +31,7 @@
 #define GATE_UNSYNCED_FILE GATE_NAME ".unsynced"
 #define GATE_CRASH_FILE GATE_NAME ".crash"
 #define GATE_LEFT_FILE GATE_NAME ".left"
+#define GATE_LOCK_FILE GATE_NAME ".lock"
 #define GATE_STRICT_FILE GATE_NAME ".strict"
 
 /* NULL: not given. */
