@@ -259,11 +259,15 @@ def test_silent_connections_do_not_starve_the_health_checks(world, node, address
 
 
 @pytest.mark.full
-def test_an_account_works_as_soon_as_it_is_created(node):
+def test_an_account_works_as_soon_as_it_is_created(world, node):
     """Such a refusal would count as a guess. It can only occur if the node's main thread is preempted."""
     os.setpriority(os.PRIO_PROCESS, node.process.pid, 19)  # on Linux, this affects only the main thread
+    usual = os.sched_getaffinity(0)
+    world.cleanup.callback(os.sched_setaffinity, 0, usual)
+    for thread in 0, *map(int, os.listdir(f"/proc/{node.process.pid}/task")):
+        os.sched_setaffinity(thread, {min(usual)})
     with node.connect() as admin:
-        for n in range(3000):
+        for n in range(300):
             admin.sql(f"CREATE USER app{n} IDENTIFIED WITH mysql_native_password BY '{PASSWORD}'")
             assert answer_of(ask(node, f"app{n}", PASSWORD)) == OK
             admin.sql(f"DROP USER app{n}")
