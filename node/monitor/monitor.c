@@ -368,7 +368,7 @@ static void monitor_begin_anew(struct monitor *m)
     m->checked_wall = m->check_at = m->retry_at = m->link_since = m->check_after = m->abandoned = 0;
     m->redo_since = m->redo_wait_s = 0;
     m->error[0] = 0;
-    m->others_for = m->alone_for = 0;
+    m->old_dumps = m->others_for = m->alone_for = 0;
     m->off_seen = m->moving_in = false;
     monitor_forget_proof(m);
     monitor_forget_window_target(m);

@@ -62,12 +62,18 @@ static void finish_check(struct monitor *m)
                             &(struct monitor_answer){.checks = &m->last});
 }
 
-/* Called before a statement and after its answer, because the record may change in between. */
-static void note_relaxed_source(struct monitor *m)
+/* Called before a statement and after its answer. A check can take seconds, in which the source may
+ * be relaxed, and the link may connect. */
+static void note_changed_facts(struct monitor *m)
 {
     const struct state *state = cluster_state(m->cluster);
+    struct source_status link = monitor_link(m);
     m->running.is_relaxed |= servers_durability(state, servers_source_id(state)).state !=
                              SYNC_DURABLE;
+    m->running.settling |= source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT);
+    if (link.phase == SOURCE_STREAMING && !link.catching_up) {
+        m->running.ours = 1 + m->old_dumps;
+    }
 }
 
 static void check_answered(void *owner, int status, const struct result *r)
@@ -75,7 +81,7 @@ static void check_answered(void *owner, int status, const struct result *r)
     struct monitor *m = owner;
     m->answering = false;
     m->answered_at = env_now(m->loop);
-    note_relaxed_source(m);
+    note_changed_facts(m);
     setting_checks_answer(&m->running, status, r);
     monitor_send_next_check(m);
 }
@@ -85,7 +91,7 @@ void monitor_send_next_check(struct monitor *m)
     const char *sql = setting_checks_query(&m->running);
     if (sql) {
         m->answering = true;
-        note_relaxed_source(m);
+        note_changed_facts(m);
         monitor_query(m, sql, check_answered);
     } else {
         finish_check(m);
@@ -97,12 +103,31 @@ void monitor_send_next_check(struct monitor *m)
     }
 }
 
+static void old_dumps_counted(void *owner, int status, const struct result *r)
+{
+    monitor_count_old_dumps(owner, status, r);
+    monitor_send_next_check(owner);
+}
+
+/* The samples count these dumps too, but none may run between two checks that are slow. An old dump
+ * would then pass for another replica, and prevent the failover from a source that cannot commit.
+ */
+static void count_old_dumps(struct monitor *m)
+{
+    LOCAL_BUF(sql, OLD_DUMP_QUERY_MAX);
+    if (source_put_old_dump_query(m->source, &sql)) {
+        monitor_query(m, buf_cstr(&sql), old_dumps_counted);
+    } else {
+        monitor_send_next_check(m);
+    }
+}
+
 static void first_variables_answered(void *owner, int status, const struct result *r)
 {
     if (!status) {
         monitor_store_variables(owner, r);
     }
-    monitor_send_next_check(owner);
+    count_old_dumps(owner);
 }
 
 void monitor_begin_check(struct monitor *m)
@@ -110,9 +135,7 @@ void monitor_begin_check(struct monitor *m)
     const struct state *state = cluster_state(m->cluster);
     struct source_status link = monitor_link(m);
     uint64_t give_up_ms = setting_number(state, SETTING_ID_give_up_after) * 1000;
-    setting_checks_begin(&m->running, client_dialect(m->client),
-                         link.phase == SOURCE_STREAMING && !link.catching_up ? 1 + m->old_dumps : 0,
-                         source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT));
+    setting_checks_begin(&m->running, client_dialect(m->client), 0, false);
     m->running.has_gate = servers_has_gate(state, servers_source_id(state));
     m->running.waived = state_policy(state).waived;
     /* the operator has chosen a shorter timeout */
@@ -131,6 +154,6 @@ void monitor_begin_check(struct monitor *m)
     if (link.phase == SOURCE_STREAMING && !source_variables_known(&state->records)) {
         monitor_query(m, SOURCE_VARIABLES_QUERY, first_variables_answered);
     } else {
-        monitor_send_next_check(m);
+        count_old_dumps(m);
     }
 }

@@ -160,6 +160,8 @@ void monitor_send_next_check(struct monitor *m);
 void monitor_begin_sample(struct monitor *m);
 /* Takes the answer to SOURCE_VARIABLES_QUERY, and replicates the values that have changed. */
 void monitor_store_variables(struct monitor *m, const struct result *r);
+/* Takes the answer to source_put_old_dump_query. Returns the id of the newest dump; 0: none. */
+uint64_t monitor_count_old_dumps(struct monitor *m, int status, const struct result *r);
 
 /* ---- monitor_probe.c */
 

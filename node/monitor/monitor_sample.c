@@ -74,9 +74,8 @@ static void old_dump_ended(void *owner, int status, const struct result *r)
     monitor_next_step(owner);
 }
 
-static void old_dumps_answered(void *owner, int status, const struct result *r)
+uint64_t monitor_count_old_dumps(struct monitor *m, int status, const struct result *r)
 {
-    struct monitor *m = owner;
     const char *list = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
     uint64_t id, newest = 0;
     m->old_dumps = 0;
@@ -84,6 +83,13 @@ static void old_dumps_answered(void *owner, int status, const struct result *r)
         m->old_dumps++;
         newest = id;
     }
+    return newest;
+}
+
+static void old_dumps_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    uint64_t newest = monitor_count_old_dumps(m, status, r);
     if (!m->client || !client_idle(m->client)) {
         return;
     }
@@ -102,7 +108,7 @@ static void old_dumps_answered(void *owner, int status, const struct result *r)
 /* Called after the semi-sync counters of this second were read, so that it never delays them. */
 static void query_variables(struct monitor *m)
 {
-    LOCAL_BUF(old_dump, 8192);
+    LOCAL_BUF(old_dump, OLD_DUMP_QUERY_MAX);
     if (!m->client || !client_idle(m->client) || !monitor_link_streams(m) || m->proposals) {
         return;
     }

@@ -257,6 +257,23 @@ def test_large_packets_from_the_source_are_lost(world, towards):
     check_nothing_is_lost(topology)
 
 
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_the_dump_of_the_previous_leader_does_not_prevent_the_failover(world):
+    """Commits hang before the new leader has seen that the second semi-sync client of the source is that dump."""
+    topology, network = networked(world)
+    old, previous, new = topology.source, topology.cluster.leader(), topology.cluster.followers()[0]
+    topology.load(old, clients=4)
+    network.mute(previous, old)
+    lead(topology, new)
+    topology.ledger.wait_commits(3)
+    network.lose_large_packets(old, *topology.cluster)
+    began = now()
+    send_large_packet(topology)
+    check_writes_resume(topology, began)
+    network.heal()
+    check_nothing_is_lost(topology)
+
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_only_a_node_with_a_hung_disk_reaches_the_source(world):
     power = Power(world)
