@@ -2,8 +2,8 @@
 switchovers and rotations of the secrets, all during DDL.
 
 Everything is on: archive, backups, verification, rebuilds, and on MySQL durability=cluster. A pool writes through the
-generated HAProxy configuration, and never pauses. Debezium and `holdfast log show` read. No commit may be lost, no
-operator may be needed, no pause may exceed the promise, and nothing may accumulate.
+generated HAProxy configuration, and pauses only when memory is measured. Debezium and `holdfast log show` read. No
+commit may be lost, no operator may be needed, no pause may exceed the promise, and nothing may accumulate.
 
 HOLDFAST_SEED repeats the choice of faults. HOLDFAST_MINUTES and HOLDFAST_MEGABYTES shorten a run.
 """
@@ -15,6 +15,7 @@ import os
 import random
 import re
 import statistics
+import time
 
 import pytest
 
@@ -35,6 +36,7 @@ pytestmark = pytest.mark.background
 SIZES = {MYSQL: (60, 2000), MARIADB: (60, 200)}  # minutes, and megabytes of data
 BACKUPS = 4  # that become due in a run
 HEALING = 600  # seconds in which a server is rebuilt, catches up and is verified, while the clients keep writing
+RESTING = 35  # seconds in which an idle node drops its Raft log and returns its free memory
 # The logs themselves grow, and so do the files that docs/gate.md says are kept for the operator.
 EXPECTED_FILES = re.compile(r"mysql-bin\.|/hf_|/hf@|/\.holdfast/old-|/#innodb")
 
@@ -59,7 +61,7 @@ def descriptors_by_kind(pid):
 
 
 class Application:
-    """One machine with HAProxy, a connection pool and Debezium. Nothing on it is ever restarted."""
+    """One machine with HAProxy, a connection pool and Debezium. Only Debezium is ever restarted."""
 
     def __init__(self, world, topology):
         place, self.topology = topology.power.network.place(), topology
@@ -68,9 +70,20 @@ class Application:
         topology.busy_schemas.append("inventory")
         self.haproxy = Haproxy(world, topology, place)
         self.pool = Pool(world, self.haproxy.writers.number, place, database="inventory")
-        self.debezium = Debezium(world, place=place).start(
-            topology.cluster[1], printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
+        self.debezium, self.restarts = Debezium(world, place=place), 0
+        self.start_debezium()
         self.debezium.wait_streaming(self.inventory.start(clients=1))
+
+    def start_debezium(self):
+        self.debezium.start(self.topology.cluster[1], printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
+
+    def supervise_debezium(self):
+        """It exits if its node is still unreachable when it reconnects, so the guide asks for a supervisor."""
+        if not self.debezium.process.running:
+            failure = self.debezium.process.output.rpartition("Engine has failed")[2]
+            assert re.search(r"java\.net\.\w+Exception|java\.io\.EOFException", failure), "Debezium has given up for another reason"
+            self.restarts += 1
+            self.start_debezium()
 
     def outage(self, since):
         """The longest time in which the pool had no commit."""
@@ -81,10 +94,20 @@ class Application:
         returned = {t.id for t in self.pool.tries[:] if t.outcome == OK}
         assert not returned - {row[0] for row in self.topology.source.sql("SELECT id FROM inventory.commits")}
 
+    @contextlib.contextmanager
+    def resting(self):
+        self.inventory.stop()
+        self.pool.process.pause()
+        yield
+        self.pool.process.resume()
+        self.inventory.start(clients=1)
+        self.pool.wait_commits()
+
     def check_the_end(self):
         self.pool.stop()
         self.inventory.stop()
         self.check_no_commit_is_lost()
+        self.supervise_debezium()
         self.debezium.copy.wait_equal(self.inventory.tables(), limit(300))
         assert self.debezium.copy.snapshot_rows < self.inventory.rows * 2  # one snapshot only
 
@@ -156,7 +179,8 @@ class Soak:
                 session.sql(f"UPDATE ballast.t SET n = n + 1 WHERE id = {random.randrange(rows)}")
 
         self.world.note(f"==== round {self.counts['rounds'] + 1} of HOLDFAST_SEED={self.seed}")
-        assert self.reader.running and application.debezium.process.running, "a reader has given up"
+        assert self.reader.running, "the reader has given up"
+        application.supervise_debezium()
         if isinstance(topology, Relaxed):
             topology.wait_relaxed()
         if not (self.backup and self.backup.running):
@@ -200,14 +224,22 @@ class Soak:
         wait_until(lambda: cluster.leader() is node or cluster.holdfast("member", "lead", str(node.id)), limit(30))
         self.topology.wait_whole()
         descriptors = descriptors_by_kind(node.process.pid)
-        usage = collections.Counter(kilobytes=own_memory(node.process.pid) >> 10, descriptors=descriptors.total())
+        usage = collections.Counter(descriptors=descriptors.total())
         # A backup that loses power leaves its directory, which the next one removes.
         assert len(os.listdir(self.world.dir / "staging")) <= 2
         for top in self.topology.power.disks:
             for folder, _, names in os.walk(top):
                 usage[f"files of {top.name}"] += sum(not EXPECTED_FILES.search(f"{folder}/{name}") for name in names)
-        self.world.note("the footprint:", dict(usage), dict(descriptors))
+        self.world.note("the footprint:", dict(usage), dict(descriptors), own_memory(node.process.pid) >> 10, "kB")
         return usage
+
+    def memory_at_rest(self, node):
+        """Under load, a node has some tens of megabytes of its Raft log in memory, which would hide a leak."""
+        with self.application.resting():
+            time.sleep(RESTING)
+            kilobytes = own_memory(node.process.pid) >> 10
+        self.world.note("the memory at rest:", kilobytes, "kB")
+        return kilobytes
 
     def ids_read(self):
         ids = []
@@ -238,7 +270,7 @@ def check_growth(samples):
     for name in samples[-1]:
         early, late = max(s[name] for s in samples[:third]), statistics.median_low(s[name] for s in samples[-third:])
         print(f"{name}: at most {early} at first, typically {late} at the end")
-        assert late <= early + (4096 if name == "kilobytes" else 10), name
+        assert late <= early + 10, name
 
 
 @pytest.mark.timeout(3 * 3600)
@@ -248,11 +280,13 @@ def test_everything_under_random_faults(world):
     minutes = float(os.environ.get("HOLDFAST_MINUTES", minutes))
     soak = Soak(world, minutes, int(os.environ.get("HOLDFAST_MEGABYTES", megabytes)))
     # A leak shows only in a process that lives long. One node is therefore never killed until the last quarter.
-    survivor, samples, began = soak.topology.cluster[3], [], now()
+    survivor, samples, kilobytes, began = soak.topology.cluster[3], [], [], now()
     soak.faults.busy.add(survivor)
-    while now() < began + minutes * 45:
-        soak.play_round()
-        samples.append(soak.footprint(survivor))
+    for quarters in 1, 3:
+        while now() < began + minutes * 15 * quarters:
+            soak.play_round()
+            samples.append(soak.footprint(survivor))
+        kilobytes.append(soak.memory_at_rest(survivor))
     soak.faults.busy.remove(survivor)
     while now() < began + minutes * 60:
         soak.play_round()
@@ -262,5 +296,8 @@ def test_everything_under_random_faults(world):
     print(f"the pool: {len(pool.tries) - len(pool.errors())} commits, {len(pool.errors())} errors; its pause in a round: median "
           f"{statistics.median(whole):.1f} s, longest {max(whole):.1f} s, longest under the promise {max(counted):.1f} s")
     print(f"a failover was ready again after {statistics.median(soak.healings):.0f} s, at most {max(soak.healings):.0f} s")
+    print(f"Debezium was restarted {soak.application.restarts} times")
     soak.check_the_end()
     check_growth(samples)
+    print("memory at rest: %d kB after the first quarter, %d kB after the third" % tuple(kilobytes))
+    assert kilobytes[1] <= kilobytes[0] + 4096
