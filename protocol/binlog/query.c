@@ -263,7 +263,7 @@ static void read_definition(struct statement *s)
         replaces = replaces || is(s, "REPLACE");
         is_temporary = is_temporary || is(s, "TEMPORARY");
         is_unique = is_unique || is(s, "UNIQUE|VECTOR");
-        take(s, "=|@"); /* what follows is a value, such as the name of the definer */
+        take(s, "=|@|."); /* what follows is a value, such as the definer's name or host */
         query_lex_next(&s->lex);
     }
     s->defines_tables = is(s, OBJECTS_WITH_ROWS "|DATABASE|SCHEMA|INDEX");

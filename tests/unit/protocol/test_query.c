@@ -139,6 +139,7 @@ static void other_ddl_does_not_count(void)
         "ANALYZE TABLE orders",
         "OPTIMIZE TABLE orders",
         "CREATE DEFINER=index@table TRIGGER t BEFORE UPDATE ON orders FOR EACH ROW DO 1",
+        "ALTER DEFINER=root@a.table EVENT e DO DROP TABLE orders",
         "DROP TRIGGER orders",
         "CREATE ALGORITHM=UNDEFINED DEFINER=`a`@`b` SQL SECURITY DEFINER VIEW v AS TABLE orders",
         "CREATE DEFINER=`a`@`b` PROCEDURE p() DROP TABLE orders",
