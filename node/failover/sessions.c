@@ -149,7 +149,7 @@ static void sessions_answered(void *owner, int status, const struct result *r)
         }
     }
     buf_str(&sql, ")");
-    if (running > LOCK_WAITERS_MAX) { /* MariaDB lists all pairs of waiters, and blocks InnoDB */
+    if (running > LOCK_WAITERS_MAX && client_dialect(f->sessions.client).lists_lock_waits) {
         looking->oldest_writer_s = UINT32_MAX;
         sessions_finish_look(f);
     } else if (looking->state == SESSIONS_COMMIT && looking->oldest_commit_s) {

@@ -105,8 +105,8 @@ bool client_drain_await_idle(struct run *r, struct server *s)
     LOCAL_RESULT(ids);
     LOCAL_BUF(long_idle, RUN_TEXT_MAX);
     buf_printf(&long_idle, "TIME >= %d AND " IS_IDLE, LONG_IDLE_S);
-    if (!r->options.dry_run && drain_list(r, s, "COMMAND <> 'Sleep'", &ids) &&
-        ids.nrows > LOCK_WAITERS_MAX) {
+    if (!r->options.dry_run && s->dialect.lists_lock_waits &&
+        drain_list(r, s, "COMMAND <> 'Sleep'", &ids) && ids.nrows > LOCK_WAITERS_MAX) {
         return true; /* the search for idle sessions could freeze the server */
     }
     double began = clock_seconds(), kill_at_ms = PROXY_MS;
