@@ -257,6 +257,27 @@ def test_large_packets_from_the_source_are_lost(world, towards):
     check_nothing_is_lost(topology)
 
 
+@flavours(soak=BOTH)
+def test_a_restart_of_the_candidate_ends_a_statement_that_ignores_kill(world):
+    topology = Unattended(world)
+    heir = topology.heir
+    topology.switch_off(topology.third)
+    topology.source.sql("CREATE TABLE hf_load.a (id INT PRIMARY KEY, n INT); INSERT INTO hf_load.a VALUES (1, 0)")
+    heir.catch_up(topology.source)
+    session = world.cleanup.enter_context(heir.connect("app", password=PASSWORD))
+    session.sql("BEGIN; SELECT * FROM hf_load.a LOCK IN SHARE MODE")
+    reader = session.value("SELECT CONNECTION_ID()")
+    query = b"\x03SELECT REPEAT('a', 2000000) LIKE CONCAT('%', REPEAT('a', 1000000), 'b')"
+    session.connection._sock.sendall(len(query).to_bytes(4, "little") + query)
+    topology.source.sql("UPDATE hf_load.a SET n = 1")
+    topology.switch_off(topology.source)
+    wait_until(lambda: any(re.search(rf"session {reader}\b.*{heir.address}", node.log_text()) for node in topology.cluster))
+    topology.switch_off(heir)
+    topology.switch_on(heir)
+    wait_until(lambda: not heir.read_only, limit(60))
+    assert heir.sql("SELECT n FROM hf_load.a") == [(1,)]
+
+
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_the_dump_of_the_previous_leader_does_not_prevent_the_failover(world):
     """Commits hang before the new leader has seen that the second semi-sync client of the source is that dump."""

@@ -16,9 +16,11 @@
 /* clang-format off */
 #define MSG_APPLIER_WAITS_FOR_LOCK \
     "the applier of %s is waiting for a lock, which a prepared XA transaction may hold. Run XA RECOVER there, and roll back any that did not come from the source"
+#define MSG_SESSION_IGNORES_KILL \
+    "session %s on %s was killed, but still runs and may hold the lock that the applier waits for. Restart that server if this persists"
 /* clang-format on */
 
-enum { ER_NO_SUCH_THREAD = 1094 };
+enum { ER_NO_SUCH_THREAD = 1094, KILLED_S = 10 };
 
 #define OTHER_ACCOUNTS \
     CLIENT_SESSIONS " AND CAST(USER AS BINARY) <> CAST(SUBSTRING_INDEX(USER(), '@', 1) AS BINARY)"
@@ -150,6 +152,11 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
     struct attempt attempt = run_attempt(r);
     if (server_ask(r, s, "XA RECOVER") && r->rows.nrows) {
         report_warn(MSG_APPLIER_WAITS_FOR_LOCK, s->name);
+    }
+    const char *killed = server_value(r, s, OTHER_ACCOUNTS " AND COMMAND = 'Killed' AND TIME >= %d",
+                                      KILLED_S);
+    if (killed[0]) {
+        report_warn(MSG_SESSION_IGNORES_KILL, killed, s->name);
     }
     run_recover(r, attempt, NULL);
     server_ask(r, s, OTHER_ACCOUNTS);

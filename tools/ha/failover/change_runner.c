@@ -274,6 +274,11 @@ static void change_open_replica(struct run *r, struct server *s)
 {
     CHECK(r->must_finish); /* a signal must not leave the cluster without a writable source */
     if (server_look(r, s) && s->channels) {
+        if (s->has_ca) {
+            report_warn(
+                "%s loses the CA with which it has verified the nodes. Configure it again when the server is a replica again",
+                s->name);
+        }
         replica_stop(r, s);
         server_change(r, s, "RESET %s ALL", s->dialect.replica);
     }
