@@ -82,9 +82,9 @@ static bool source_is_closed(const struct failover *f, const struct monitor_repo
  * the cluster's own mistake. */
 static bool error_denies_login(uint16_t code)
 {
-    enum { DUMP_FAILED = 1236, FIRST_OF_CLIENT = 2000, TLS_FAILED = 2026, LAST_OF_CLIENT = 2999 };
+    enum { FIRST_OF_CLIENT = 2000, TLS_FAILED = 2026, LAST_OF_CLIENT = 2999 };
     return code == TLS_FAILED ||
-           (code && code != DUMP_FAILED && (code < FIRST_OF_CLIENT || code > LAST_OF_CLIENT));
+           (code && code != ER_DUMP_FATAL && (code < FIRST_OF_CLIENT || code > LAST_OF_CLIENT));
 }
 
 static enum link_state link_state(struct failover *f, const struct source_status *link)
@@ -115,6 +115,7 @@ static enum stall watchdog_find_stall(struct failover *f, const struct voters *v
     source_get_status(f->source, &link);
     monitor_get_report(f->monitor, &monitor);
     if (failover_mode(f) == MODE_COPY ||
+        (monitor.checks->logs_nothing && source_answers(f, voters)) ||
         !(state->source.running || source_change_owns_source(state))) {
         return STALL_NONE;
     }

@@ -23,7 +23,6 @@ static const char RSA_FILE[] = "rsa-key.pem";
  * can complete the change after a crash. */
 static const char NEXT_FILE[] = "server-next.pem", TAKEN_FILE[] = "server-taken.pem";
 static const char KEY_BEGINS[] = "-----END CERTIFICATE-----\n"; /* after this */
-/* the end of the subject of a certificate that a node has made itself */
 
 void certificate_find_paths(const struct config *config, struct certificate_paths *p)
 {

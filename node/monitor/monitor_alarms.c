@@ -5,6 +5,7 @@
  * Failure mode: a proposal is lost. The next sample, or the next leader, finds the same facts. */
 #include "node/monitor/monitor_impl.h"
 
+#include "protocol/admin/columns.h"
 #include "raft/state/mode.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
@@ -21,7 +22,7 @@ enum {
 };
 
 #define MSG_UNLOGGED \
-    "the source has committed without a binlog, so no replica, node or archive has these transactions; its error log says why. Restart it, verify the replicas, and take a new backup of the source"
+    "the source has committed without a binlog, so no replica, node or archive has these transactions"
 
 /* Stores the source's semi-sync counters in the replicated state, for the next leader. Does so when
  * the source is first protected, and whenever its count of commits without an ACK has changed. */
@@ -139,21 +140,24 @@ void monitor_note_unlogged_commits(struct monitor *m)
         !m->loss.protected_once || source_change_unfinished(state)) {
         return;
     }
+    /* Marking a suspect replica again discards its unfinished pass. */
+    bool begins = !open || !window_is_unlogged(open);
     for (size_t at = 0; (s = servers_next(state, &at));) {
         LOCAL_BUF(entry, ENTRY_MAX);
         if (s->server_id != servers_source_id(state) &&
-            servers_status(state, s->server_id).data != DATA_SUSPECT &&
+            (begins || servers_status(state, s->server_id).data != DATA_SUSPECT) &&
             servers_put_entry(state, &(struct entry_server){1u << ON_SUSPECTED, *s}, &entry)) {
             monitor_propose(m, &entry);
         }
     }
-    if (!open || !window_is_unlogged(open)) {
+    if (begins) {
         struct alarm a = {.kind = ALARM_LOSS_WINDOW,
                           .since = open ? open->since : 0,
                           .from = ALARM_UNLOGGED,
                           .text = MSG_UNLOGGED};
-        if (open) {
-            end_loss_window(m, open);
+        if (open) { /* the probe has noticed it first */
+            struct alarm first = *open;
+            monitor_propose_alarm(m, ALARM_END, &first, state->executed);
         }
         monitor_propose_alarm(m, ALARM_BEGIN, &a, state->executed);
     }
@@ -176,8 +180,11 @@ void monitor_end_stale_window(struct monitor *m)
     if (!monitor_find_source(m, &link) ||
         (link.phase == SOURCE_STREAMING && strcmp(open->source, link.address) != 0)) {
         struct alarm a = *open;
-        snprintf(a.text, sizeof a.text,
-                 "it was still open when the cluster left %.200s for another source", open->source);
+        if (!window_is_unlogged(open)) {
+            snprintf(a.text, sizeof a.text,
+                     "it was still open when the cluster left %.200s for another source",
+                     open->source);
+        }
         monitor_propose_alarm(m, ALARM_END, &a, cluster_state(m->cluster)->executed);
     }
 }

@@ -215,6 +215,13 @@ static void find_link_problems(struct problem_list *list, const struct state *st
                                const struct source_status *link,
                                const struct monitor_report *report)
 {
+    if (report && report->checks->logs_nothing) {
+        problem_add(list, PROBLEM_commits_return_early, link->address,
+                    "the source %s has turned its binlog off, and commits without it",
+                    link->address)
+            ->action = "Remove the cause that its error log names, and restart it";
+        return;
+    }
     if (link->phase != SOURCE_STREAMING) {
         find_broken_link(list, state, link);
         return;

@@ -604,6 +604,11 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             p,
             "Start the reader before these files are purged; after that it needs a new snapshot. Then acknowledge the alarm",
             "holdfast alarm ack %" PRIu64, a->id);
+    } else if (a->kind == ALARM_LOSS_WINDOW && !strcmp(a->from, ALARM_UNLOGGED)) {
+        problem_advise(
+            p,
+            "When the source has its binlog again, rebuild the replicas that differ, and take a new backup. Then acknowledge the alarm",
+            "holdfast alarm ack %" PRIu64, a->id);
     } else if (a->until) {
         problem_advise(
             p, "The condition has cleared. When you have dealt with it, acknowledge the alarm",

@@ -273,4 +273,7 @@ enum answer_kind column_answer(enum answer_column column);
 /* Returns the answer that a statement of our programs gets. N_ANSWERS: it has no list. */
 enum answer_kind answer_to(const char *sql);
 
+/* From_gtid of a loss window in which the source has committed without a binlog. */
+#define ALARM_UNLOGGED "unlogged"
+
 #endif

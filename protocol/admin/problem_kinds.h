@@ -52,7 +52,7 @@ enum problem_scope {
     K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for an ACK") \
     K(settings_unchecked, UNPROTECTED, LINK, 15, "a source setting that protects commits is unknown") \
     K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a source setting lets a commit return before the cluster has it") \
-    K(commits_return_early, UNPROTECTED, SOURCE, 0, "a probe returned before the cluster's ACK, so commits do not wait for it, whatever the settings say") \
+    K(commits_return_early, UNPROTECTED, SOURCE, 0, "commits do not wait for the cluster, whatever the settings say: a probe returned before its ACK, or the source has turned its binlog off") \
     K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits are waiting for an ACK, and no semi-sync replica is registered at the source") \
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
     K(commits_stalled, URGENT, CLUSTER, 0, "no commit has been acknowledged for three seconds or more, although one is due") \

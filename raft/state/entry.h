@@ -253,7 +253,6 @@ struct alarm {
 };
 
 #define ALARM_NONE_LEFT "none"
-#define ALARM_UNLOGGED "unlogged"
 
 enum alarm_verb {
     ALARM_BEGIN = 1, /* has no effect if an alarm of this kind is still open */

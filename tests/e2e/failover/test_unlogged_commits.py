@@ -44,6 +44,40 @@ def test_no_replica_is_promoted_after_the_source_has_restarted_with_its_binlog(w
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
+def test_the_binlog_is_no_evidence_against_such_a_source(world):
+    topology = Unattended(world, settings=["probe=off", "verify_rate=100"])
+    source, cluster = topology.source, topology.cluster
+    source.sql("CREATE TABLE hf_load.a (id INT PRIMARY KEY, n INT); INSERT INTO hf_load.a VALUES (1, 100)")
+    break_binlog(source)
+    source.sql("UPDATE hf_load.a SET n = 999")
+    wait_for(lambda: trusted_replicas(topology), [], limit(70))
+    assert cluster.variable("protected") == "no"
+    topology.switch_off(source)
+    topology.switch_on(source)
+    wait_until(lambda: kinds(cluster) & {"replica_differs", "source_differs"}, limit(60))
+    holds_for(lambda: not trusted_replicas(topology), 5)
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_such_a_source_is_not_trusted_after_it_was_replaced(world):
+    topology = under_load(Unattended(world, settings=["verify_rate=0"]))
+    old = topology.source
+    old.sql("USE hf_load; CREATE TABLE a (id INT PRIMARY KEY, n INT); INSERT INTO a SELECT seq, 0 FROM seq_1_to_300000")
+    for load in topology.loads:
+        load.stop()
+    topology.heir.catch_up(old)
+    break_binlog(old)
+    old.sql("UPDATE hf_load.a SET n = 7 WHERE id = 200000")
+    wait_for(lambda: trusted_replicas(topology), [], limit(15))
+    topology.switch_off(old)
+    topology.ops("failover", topology.heir, "--accept-data-loss", "the source is gone", "--waive", "filtered", "--yes")
+    topology.switch_on(old)
+    row = lambda: topology.cluster.any().rows(f"SHOW SERVERS {old.port}")[0]
+    wait_until(lambda: row()["State"] in ("replica", "refused"), limit(60))
+    assert (row()["State"], row()["Data"]) != ("replica", "trusted")
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_new_leader_does_not_take_such_a_source_for_one_that_hangs(world):
     topology = Unattended(world, settings=["probe=off", "failover_stall=5"])
     break_binlog(topology.source)

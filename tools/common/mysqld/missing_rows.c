@@ -154,6 +154,23 @@ static bool missing_rows_own_transactions(struct run *r, struct server *s)
     return gap == OWN_ID_MAY_HAVE_SKIPPED || (gap == OWN_ID_WOULD_SKIP && s->connected);
 }
 
+bool missing_rows_had_no_binlog(struct run *r, const struct server *s)
+{
+    LOCAL_RESULT(alarms);
+    struct known_server k = known_server_find(r, s->server_id);
+    if (run_ok(r) && node_try(r->node, "SHOW ALARMS", &alarms)) {
+        run_fail_node(r, OUTCOME_FAILED);
+    }
+    for (size_t i = 0; i < alarms.nrows; i++) {
+        const char *address = rows_text(&alarms, i, ALARM_Source);
+        if (!strcmp(rows_text(&alarms, i, ALARM_From_gtid), ALARM_UNLOGGED) &&
+            (!strcmp(address, s->name) || !strcmp(address, k.address))) {
+            return true;
+        }
+    }
+    return !run_ok(r);
+}
+
 enum missing_rows missing_rows_observe(struct run *r, struct server *s, uint32_t *suspect)
 {
     struct known_server k = known_server_find(r, s->server_id);
@@ -172,6 +189,7 @@ enum missing_rows missing_rows_observe(struct run *r, struct server *s, uint32_t
                     ". It is not a candidate until holdfast verify has compared it",
                     s->name);
     } else if (!missing_rows_is_marked(r, s) && !strict_gtids_may_have_skipped(r, s) &&
+               !(k.status.replaced_by && missing_rows_had_no_binlog(r, s)) &&
                !(s->channels && missing_rows_has_cause(r, s))) {
         found = missing_rows_check_upstream(r, s);
     }

@@ -7,6 +7,7 @@
  * - events that were skipped because they had the server's own server_id (own_server_id.h)
  * - parallel appliers that strict mode has stopped (strict_gtids.h)
  * - replication through another replica, which may have any of these faults
+ * - commits of a source that had turned its binlog off
  * - a backup that was restored while newer binlog files stayed in place
  *
  * Removing the cause does not repair the data. So the server is marked `filtered` until all its
@@ -37,6 +38,8 @@ bool missing_rows_check_before_move(struct run *r, struct server *s);
  * this marks the known servers that read from it. A later check might not see the cause any more.
  */
 void missing_rows_mark_replicas_of(struct run *r, struct server *old);
+/* MariaDB: does an alarm say that this server has committed without a binlog, as the source? */
+bool missing_rows_had_no_binlog(struct run *r, const struct server *s);
 /* MariaDB: has the source logged old GTIDs again, and no new one since? */
 bool missing_rows_gtids_went_back(struct run *r, const struct server *s);
 /* Returns the GTIDs that a MySQL source counts as executed although it never logged them, as after

@@ -1,13 +1,15 @@
 /* blame.c: looks for evidence of which server has the wrong version of a row.
  *
  * The last write to the row in the cluster's log is the best evidence. Other replicas count only
- * without it, because a replica may have been copied from the wrong server.
+ * without it, because a replica may have been copied from the wrong server. Neither counts against
+ * a source that has committed without a binlog.
  *
  * Failure mode: a witness or the log cannot be read. The verdict stays unknown. */
 #include "tools/rows/verify/compare_impl.h"
 
 #include "protocol/base/crc.h"
 #include "protocol/binlog/value.h"
+#include "tools/common/mysqld/missing_rows.h"
 #include "tools/rows/verify/results.h"
 
 #include <stdlib.h>
@@ -24,6 +26,7 @@ static void blame_open_witnesses(struct comparison *c)
 {
     struct run *r = c->r;
     bool was_quick = r->connect_quickly;
+    bool has_logged_all = !missing_rows_had_no_binlog(r, &c->source);
     r->connect_quickly = c->has_opened_witnesses = true;
     for (size_t i = 0; i < c->pass->witnesses.n && i < PASS_WITNESSES_MAX; i++) {
         struct server *s = &c->witnesses[i];
@@ -32,8 +35,8 @@ static void blame_open_witnesses(struct comparison *c)
         server_ask(r, s, "SET SESSION sql_log_bin = OFF");
         pair_set_up_session(r, s);
         uint32_t replica_id = c->servers[REPLICA]->server_id;
-        c->is_independent[i] = results_was_equal(r, replica_id) ||
-                               results_was_equal(r, s->server_id);
+        c->is_independent[i] = has_logged_all && (results_was_equal(r, replica_id) ||
+                                                  results_was_equal(r, s->server_id));
         /* A server that replicates from this replica has inherited its differences. */
         if (run_recover(r, attempt, NULL) || s->delay || s->filters || s->server_id == replica_id ||
             s->server_id == c->source.server_id || s->source_id == replica_id ||
@@ -200,8 +203,9 @@ static void blame_search_log(struct comparison *c, struct doubts *doubts)
         }
     }
     log_reader_close(reader);
+    bool has_logged_all = !missing_rows_had_no_binlog(r, &c->source);
     for (size_t i = 0; i < doubts->n && run_ok(r); i++) {
-        if (search.odd[i] != ODD_UNKNOWN) {
+        if (search.odd[i] == ODD_REPLICA || (search.odd[i] == ODD_SOURCE && has_logged_all)) {
             doubts->all[i].odd = search.odd[i];
             doubts->all[i].evidence = "the log";
         }
