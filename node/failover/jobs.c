@@ -23,6 +23,8 @@
 #include "protocol/base/mem.h"
 #include "raft/state/credentials.h"
 #include "raft/state/servers.h"
+#include "node/replicas/roster.h"
+#include "protocol/admin/known_hosts.h"
 
 #include <inttypes.h>
 #include <signal.h>
@@ -91,6 +93,19 @@ static void add_switchover_options(struct command_line *line,
     }
 }
 
+static void put_known_hosts(const struct control *control, struct buf *variable)
+{
+    const struct record_server *server;
+    for (size_t at = 0; (server = roster_next_replica(control, &at));) {
+        const struct sighting *seen = roster_sighting(control, server->server_id);
+        struct env_addr addr;
+        if (seen->ip[0] && seen->state != REPLICATION_UNREACHABLE &&
+            !env_addr_parse(server->address, 0, &addr, NULL) && strcmp(addr.host, seen->ip) != 0) {
+            buf_printf(variable, " %s=%s", addr.host, seen->ip);
+        }
+    }
+}
+
 static bool start_runner(struct jobs *j, struct child *runner, enum failover_job job,
                          const char *const *addresses, size_t n_addresses)
 {
@@ -125,8 +140,16 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
         add_switchover_options(&line, failover_switchover(j->control->failover), wait);
     }
     line.words[line.n] = NULL;
+    LOCAL_BUF(hosts, SERVERS_MAX * 2 * MEMBER_ADDRESS_SIZE);
+    buf_str(&hosts, KNOWN_HOSTS_VARIABLE "=");
+    if (job != JOB_WATCH_REPLICAS) { /* that job finds these addresses */
+        put_known_hosts(j->control, &hosts);
+    }
+    /* By default, a lookup waits five seconds for each silent name server. */
+    static char quick_lookups[] = "RES_OPTIONS=timeout:1";
     /* without HOME and the other HOLDFAST_..., so that no options of a person apply */
     char *environment[] = {(char *)(uintptr_t)buf_cstr(&password),
+                           (char *)(uintptr_t)buf_cstr(&hosts), quick_lookups,
                            j->break_at[0] ? j->break_at : NULL, NULL};
     bool started = child_start(runner, line.words, environment);
     runner->quiet = job == JOB_CHECK || job == JOB_VERIFY; /* the latter may print rows */

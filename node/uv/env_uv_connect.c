@@ -4,8 +4,9 @@
  * threads. Then its addresses are tried one after the other, each for CONNECT_MS, until one
  * answers.
  *
- * If a name stops resolving, the address that last answered under it is tried. A resolver may be
- * down, and container platforms drop the name of a dead server, which would hide its death.
+ * If a name stops resolving, or takes longer than PATIENCE_MS, the address that last answered under
+ * it is tried. A resolver may be down, and container platforms drop the name of a dead server,
+ * which would hide its death. A late answer is kept for the next connection.
  *
  * Failure modes: closed() gets the error of the last address that was tried. If the stream is
  * closed while its name is being resolved, the resolution frees itself when it ends. */
@@ -19,7 +20,7 @@
 #include <sys/un.h>
 
 /* CONNECT_MS: time limit for each address */
-enum { CONNECT_MS = 10000, ADDR_TEXT_BYTES = 300 };
+enum { CONNECT_MS = 10000, PATIENCE_MS = 500, ADDR_TEXT_BYTES = 300 };
 enum { KNOWN_HOSTS_MAX = 1024 }; /* more than all members and database servers */
 
 struct known_host {
@@ -27,22 +28,30 @@ struct known_host {
     char ip[INET6_ADDRSTRLEN + IF_NAMESIZE];
 };
 
-struct connecting {
+struct lookup {
     uv_getaddrinfo_t req;
-    struct env_stream *stream; /* NULL: the stream was closed while the name was being resolved */
-    bool resolving, is_name;
+    struct loop *loop;
+    struct env_addr name;
+    struct env_timer patience;
+    struct connecting *waiting; /* NULL: nobody waits for the answer any more */
+};
+
+struct connecting {
+    struct env_stream *stream;
+    struct lookup *lookup; /* NULL: the name is not being resolved */
+    bool is_resolved;      /* `list` is the answer of a lookup */
     struct env_addr addr;
     struct addrinfo *list;
     struct addrinfo *tried, *next;
     int error; /* libuv's error code for the last address */
 };
 
-static void connecting_free(struct connecting *c)
+static void lookup_abandon(struct lookup *lookup)
 {
-    if (c->list) {
-        freeaddrinfo(c->list);
-    }
-    mem_free(c);
+    env_timer_close(&lookup->patience);
+    lookup->waiting->lookup = NULL;
+    lookup->waiting = NULL;
+    uv_cancel((uv_req_t *)&lookup->req); /* name_resolved is called in any case, and frees it */
 }
 
 void connect_end(struct env_stream *stream)
@@ -52,12 +61,13 @@ void connect_end(struct env_stream *stream)
         return;
     }
     stream->connecting = NULL;
-    c->stream = NULL;
-    if (c->resolving) {
-        uv_cancel((uv_req_t *)&c->req); /* name_resolved is called in any case, and frees c */
-    } else {
-        connecting_free(c);
+    if (c->lookup) {
+        lookup_abandon(c->lookup);
     }
+    if (c->list) {
+        freeaddrinfo(c->list);
+    }
+    mem_free(c);
 }
 
 /* ---- names that have worked ---- */
@@ -72,18 +82,33 @@ static struct known_host *known_host_find(const struct loop *l, const struct env
     return NULL;
 }
 
-static void known_host_note(struct loop *l, const struct connecting *c)
+static void known_host_note(struct loop *l, const struct env_addr *name, const struct addrinfo *at)
 {
-    struct known_host *known = known_host_find(l, &c->addr);
+    struct known_host *known = known_host_find(l, name);
     if (!known && l->n_hosts < KNOWN_HOSTS_MAX) {
         l->hosts = mem_grow(l->hosts, ++l->n_hosts, sizeof *l->hosts);
         known = &l->hosts[l->n_hosts - 1];
-        *known = (struct known_host){.name = c->addr};
+        *known = (struct known_host){.name = *name};
     }
     if (known) {
-        (void)getnameinfo(c->tried->ai_addr, c->tried->ai_addrlen, known->ip, sizeof known->ip,
-                          NULL, 0, NI_NUMERICHOST);
+        (void)getnameinfo(at->ai_addr, at->ai_addrlen, known->ip, sizeof known->ip, NULL, 0,
+                          NI_NUMERICHOST);
     }
+}
+
+/* Takes an answer that came too late for its connection, in case the name has moved. */
+static void known_host_renew(struct loop *l, const struct env_addr *name,
+                             const struct addrinfo *list)
+{
+    const struct known_host *known = known_host_find(l, name);
+    for (const struct addrinfo *at = list; known && at; at = at->ai_next) {
+        char ip[sizeof known->ip];
+        if (!getnameinfo(at->ai_addr, at->ai_addrlen, ip, sizeof ip, NULL, 0, NI_NUMERICHOST) &&
+            !strcmp(ip, known->ip)) {
+            return;
+        }
+    }
+    known_host_note(l, name, list);
 }
 
 /* ---- trying ---- */
@@ -120,8 +145,8 @@ void connect_done(struct link *link, int status)
     if (!stream->connecting->addr.is_path) {
         socket_tune(link_fd(link));
     }
-    if (stream->connecting->is_name) {
-        known_host_note(stream->loop, stream->connecting);
+    if (stream->connecting->is_resolved) {
+        known_host_note(stream->loop, &stream->connecting->addr, stream->connecting->tried);
     }
     connect_end(stream);
     stream_connected(stream);
@@ -175,22 +200,38 @@ static bool try_numeric_host(struct connecting *c, const char *host)
 
 static void name_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *list)
 {
-    struct connecting *c = CONTAINER_OF(req, struct connecting, req);
-    c->resolving = false;
-    c->list = list;
-    c->next = list;
-    if (!c->stream) {
-        connecting_free(c);
+    struct lookup *lookup = CONTAINER_OF(req, struct lookup, req);
+    struct connecting *c = lookup->waiting;
+    if (c) {
+        env_timer_close(&lookup->patience);
+        c->lookup = NULL;
+    } else if (list) {
+        known_host_renew(lookup->loop, &lookup->name, list);
+        freeaddrinfo(list);
+    }
+    mem_free(lookup);
+    if (!c) {
         return;
     }
     const struct known_host *known = known_host_find(c->stream->loop, &c->addr);
     if (status >= 0) {
+        c->list = c->next = list;
+        c->is_resolved = true;
         try_next_address(c->stream);
     } else if (!known || !try_numeric_host(c, known->ip)) {
         struct errmsg em;
         (void)err_set(&em, E_NOTFOUND, "cannot resolve host '%s': %s", c->addr.host,
                       uv_strerror(status));
         stream_failed(c->stream, E_NOTFOUND, em.text);
+    }
+}
+
+static void lookup_is_slow(struct env_timer *timer)
+{
+    struct lookup *lookup = CONTAINER_OF(timer, struct lookup, patience);
+    const struct known_host *known = known_host_find(lookup->loop, &lookup->name);
+    if (known && try_numeric_host(lookup->waiting, known->ip)) {
+        lookup_abandon(lookup);
     }
 }
 
@@ -216,14 +257,19 @@ int connect_start(struct env_stream *stream, const struct env_addr *addr)
     char port[8];
     snprintf(port, sizeof port, "%u", (unsigned)addr->port);
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-    c->is_name = true;
-    int rv = uv_getaddrinfo(&stream->loop->uv, &c->req, name_resolved, addr->host, port, &hints);
+    struct lookup *lookup = MEM_NEW(struct lookup, .loop = stream->loop, .name = *addr,
+                                    .waiting = c);
+    int rv = uv_getaddrinfo(&stream->loop->uv, &lookup->req, name_resolved, addr->host, port,
+                            &hints);
     if (rv < 0) { /* no memory, or an invalid name */
+        mem_free(lookup);
         (void)err_set(&stream->why, E_NOTFOUND, "cannot resolve host '%s': %s", addr->host,
                       uv_strerror(rv));
         stream_fail_later(stream, E_NOTFOUND);
         return 0;
     }
-    c->resolving = true;
+    c->lookup = lookup;
+    env_timer_open(&stream->loop->env, &lookup->patience, lookup_is_slow);
+    env_timer_start(&lookup->patience, PATIENCE_MS * ENV_MS);
     return 0;
 }

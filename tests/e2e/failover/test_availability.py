@@ -1,6 +1,5 @@
 """The times of docs/modes.md#how-long-writes-can-be-down, at the clients and with the default settings."""
 import contextlib
-import ctypes
 import re
 import signal
 import time
@@ -9,7 +8,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, PASSWORD, Power, SickDisk, SqlError, Unattended, check_times,
                      flavours, holds_for, limit, now, rounds, wait_until)
-from harness.power import CLONE_NEWNS
+from harness.names import NameServers
 from harness.probe import kinds, wait_proofs
 from harness.programs import built
 from harness.shared_machines import SharedMachines
@@ -556,22 +555,34 @@ def test_a_flood_of_statements_does_not_hold_up_a_failover(world, attack):
 @flavours(full=MARIADB)
 def test_a_source_whose_name_has_vanished_with_it_is_replaced(world):
     """Docker and Kubernetes drop the name of a dead instance."""
-    network, hosts = world.network(), world.file("hosts", "127.0.0.1 localhost\n")
-    if ctypes.CDLL(None).unshare(CLONE_NEWNS) or world.run("mount", "--make-rslave", "/", check=False).status:
-        pytest.skip("mount namespaces cannot be made here")
-    for name, file in ("hosts", hosts), ("nsswitch.conf", world.file("nsswitch.conf", "hosts: files\n")):
-        world.run("mount", "--bind", file, f"/etc/{name}")
-        world.cleanup.callback(world.run, "umount", "--lazy", f"/etc/{name}")
-
-    def give_name(server):
-        hosts.write_text(f"{hosts.read_text()}{server.host} {server}.shop\n")
-        server.address = f"{server}.shop:{server.port}"
-
-    topology = under_load(Unattended(world, network=network, before=give_name))
-    hosts.write_text(hosts.read_text().replace(f"{topology.source}.shop", "gone"))
+    names = NameServers(world)
+    topology = under_load(Unattended(world, network=names.network, before=names.add))
+    names.remove(topology.source)
     began = now()
     topology.switch_off(topology.source)
     check_writes_resume(topology, began)
+
+
+@pytest.mark.parametrize("silent", [1, 2])
+@flavours(full=MARIADB)
+def test_the_source_is_replaced_while_name_servers_are_silent(world, silent):
+    names = NameServers(world)
+    topology = under_load(Unattended(world, network=names.network, before=names.add))
+    names.silence(silent)
+    began = now()
+    topology.switch_off(topology.source)
+    check_writes_resume(topology, began)
+
+
+@flavours(full=MARIADB)
+def test_the_leader_reconnects_to_the_source_while_all_name_servers_are_silent(world):
+    names = NameServers(world)
+    topology = under_load(Unattended(world, network=names.network, before=names.add))
+    names.silence(2)
+    began = now()
+    topology.source.kill_sessions("USER LIKE 'holdfast_repl%'")
+    check_writes_resume(topology, began, 10)
+    assert not topology.change_number()
 
 
 @flavours(full=MYSQL)

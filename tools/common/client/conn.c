@@ -11,6 +11,7 @@
 #include "tools/common/client/conn.h"
 
 #include "build.h"
+#include "protocol/admin/known_hosts.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
 #include "protocol/wire/auth_client.h"
@@ -144,6 +145,16 @@ static void conn_print_ip(const struct addrinfo *ai, const char *host, char ip[I
     }
 }
 
+/* Returns the address that the node has passed on for `host`, or else `host`. The caller frees it.
+ */
+static char *conn_known_host(const char *host)
+{
+    LOCAL_STR(key) = mem_printf(" %s=", host);
+    const char *all = getenv(KNOWN_HOSTS_VARIABLE), *at = all ? strstr(all, key) : NULL;
+    return at ? mem_printf("%.*s", (int)strcspn(at + strlen(key), " "), at + strlen(key))
+              : mem_str(host);
+}
+
 static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct errmsg *em)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
@@ -151,9 +162,11 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
     struct addrinfo *list = NULL;
     char port[8];
     snprintf(port, sizeof port, "%u", (unsigned)addr->port);
+    LOCAL_STR(host) = conn_known_host(addr->host);
     task_step_aside();
-    int rv = getaddrinfo(addr->host, port, &hints, &list);
+    int rv = getaddrinfo(host, port, &hints, &list);
     task_resume();
+    conn_begin_step(c, c->step_ms); /* a slow name server is not the fault of this peer */
     if (rv) {
         return err_set(em, E_NOTFOUND, "the name cannot be resolved: %s",
                        rv == EAI_SYSTEM ? strerror(errno) : gai_strerror(rv));
