@@ -600,18 +600,22 @@ def test_a_restarted_source_that_cannot_be_opened_is_replaced(world):
     assert topology.ledger.commits()[-1].target is not old
 
 
+@pytest.mark.parametrize("leaves", ["before_the_failover", "while_it_catches_up"])
 @flavours(full=MARIADB)
-def test_a_candidate_that_returns_is_promoted_instead_of_one_that_lags(world):
+def test_a_candidate_that_returns_is_promoted_instead_of_one_that_lags(world, leaves):
     topology = under_load(Unattended(world))
     lagging, absent = topology.heir, topology.third
     topology.source.sql("CREATE TABLE hf_load.slow (id INT PRIMARY KEY); INSERT INTO hf_load.slow VALUES (1); "
                         "SET binlog_format = STATEMENT; "
-                        f"DELETE FROM hf_load.slow WHERE SLEEP(IF(@@port = {lagging.port}, 150, 0)) = 5")
-    absent.catch_up(topology.source)
+                        f"DELETE FROM hf_load.slow WHERE SLEEP(IF(@@port = {lagging.port}, 150, 5 * (@@port = {absent.port}))) = 5")
     absent.restarts_itself = False
-    absent.stop()
+    if leaves == "before_the_failover":
+        absent.catch_up(topology.source)
+        absent.stop()
     topology.switch_off(topology.source)
     time.sleep(2)
+    if leaves == "while_it_catches_up":
+        absent.stop()
     absent.start()
     check_writes_resume(topology, now())
 

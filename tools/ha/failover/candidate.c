@@ -31,6 +31,7 @@ enum {
     RECONSIDER_S = 3,
     FINISH_S = 2 /* for a side run that may have stopped its server's replication for a moment */
 };
+enum { DROPOUTS_MAX = 3 }; /* after more, a candidate is not reconsidered */
 
 /* ---- one server ---- */
 
@@ -199,7 +200,8 @@ static void candidate_work(struct run *r, void *arg)
         (was_fit ? candidates_are_left(list) : list->options->best && c->left_out_at <= 0)) {
         report_warn("%s: %s", was_fit ? "skipping a candidate" : "left out", r->failure.text);
     }
-    c->left_out_at = was_fit ? 0 : clock_seconds();
+    c->dropouts += was_fit && !run_ok(r);
+    c->left_out_at = run_ok(r) || c->dropouts > DROPOUTS_MAX ? 0 : clock_seconds();
 }
 
 static void candidate_start(struct run *r, const char *address, void *arg)

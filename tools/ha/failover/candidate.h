@@ -24,7 +24,8 @@ struct candidate {
     double inspection_s;        /* how long its inspection took */
     unsigned taken;             /* how often it has been taken */
     bool is_put_aside;          /* it is out until candidates_recall */
-    double left_out_at;         /* when its inspection has failed; 0: it has not */
+    double left_out_at;         /* when it has last failed; 0: it is not to be reconsidered */
+    unsigned dropouts;          /* how often it has failed while it was catching up */
     struct finding_text caveat; /* why applications may not work there; "": no reason is known */
     /* The facts that decide its rank, the most important first. */
     bool may_differ;  /* from the source, which the operator has accepted */
