@@ -11,6 +11,7 @@
 #include "tools/common/client/progress.h"
 #include "tools/common/client/random.h"
 #include "tools/setup/free_ports.h"
+#include "tools/common/client/conn.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -57,6 +58,14 @@ static int new_node_read_options(struct new_node *n)
     if (n->address.is_path || !strcmp(n->address.host, "0.0.0.0") ||
         !strcmp(n->address.host, "::")) {
         return report_usage("--address: give the address at which other machines reach this one");
+    }
+    /* Debian's installer puts the machine's name into /etc/hosts with this address. */
+    if (o->address && !env_host_is_loopback(n->address.host) &&
+        conn_is_same_endpoint(&n->address,
+                              &(struct env_addr){.host = "127.0.1.1", .port = n->address.port})) {
+        report_warn(
+            "%s is 127.0.1.1 in /etc/hosts, so other machines will not reach this node. Correct that line, or give an IP address",
+            n->address.host);
     }
     if (o->client_port && input_read_number(o->client_port, UINT16_MAX, &port)) {
         return report_usage("--client-port: invalid port %s (1-65535)", o->client_port);
