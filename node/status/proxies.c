@@ -32,6 +32,18 @@ static bool proxies_has_moved(const struct control *control, const char *knows,
     return ip[0] && strstr(knows, any) && !list_has_word(knows, word);
 }
 
+/* An operator may have given the source another address than its record has. */
+static void proxies_address_of(const struct state *state, const struct record_server *s,
+                               char address[MEMBER_ADDRESS_SIZE])
+{
+    if (s->server_id == servers_source_id(state) && state->source.host[0] &&
+        !strchr(state->source.host, ',')) {
+        source_change_address(state->source.host, state->source.port, address);
+    } else {
+        snprintf(address, MEMBER_ADDRESS_SIZE, "%s", s->address);
+    }
+}
+
 /* Notes what `knows` does not list. proxy->missing stays empty if it is complete. A proxy that can
  * verify no node lists only the word "blind" and the source at which it is stuck. */
 static void proxies_find_missing(const struct control *control, const char *knows,
@@ -43,10 +55,12 @@ static void proxies_find_missing(const struct control *control, const char *know
     char *missing = proxy->missing;
     size_t size = sizeof proxy->missing;
     for (size_t at = 0, n = 0; n < UNROUTED_MAX && (s = servers_next(state, &at));) {
-        bool is_listed = list_has_word(knows, s->address);
+        char address[MEMBER_ADDRESS_SIZE];
+        proxies_address_of(state, s, address);
+        bool is_listed = list_has_word(knows, address);
         if (s->address[0] && (!is_listed || proxies_has_moved(control, knows, s))) {
             proxy->unrouted[n++] = s->server_id;
-            snprintf(missing, size, "%s%s", is_listed ? "the new IP address of " : "", s->address);
+            snprintf(missing, size, "%s%s", is_listed ? "the new IP address of " : "", address);
         }
     }
     if (list_has_word(knows, "blind")) {
@@ -131,12 +145,15 @@ void problems_find_of_proxies(const struct control *control, struct problem_list
     const struct state *state = cluster_state(control->cluster);
     const struct outdated_proxy *blind = proxies_find_without(control, servers_source_id(state));
     if (blind) {
+        struct record_server source = servers_get(state, servers_source_id(state));
+        char address[MEMBER_ADDRESS_SIZE];
+        proxies_address_of(state, &source, address);
         /* After a reload, the old process would keep its clients on the old source. */
         problem_advise(
             problem_add(
                 list, PROBLEM_source_unrouted, "cluster",
                 "the HAProxy on %s does not know the source %s, so its clients cannot write%s",
-                blind->address, servers_get(state, servers_source_id(state)).address, more),
+                blind->address, address, more),
             "Install a new configuration there, and restart HAProxy; a reload is not enough. To print it",
             "holdfast generate haproxy");
     } else if (first) {

@@ -331,3 +331,18 @@ def test_a_proxy_that_can_verify_no_node_is_reported(world, topology):
     wait_nodes_up(haproxy, [])
     wait_for(lambda: routing_problems(cluster), {"proxy_outdated"})
     assert haproxy.writers.reaches() == topology.source.port
+
+
+@flavours(full=MARIADB)
+def test_a_server_that_is_promoted_under_another_name_gets_the_clients(world, topology):
+    haproxy = Haproxy(world, topology)
+    topology.ops("switchover", f"localhost:{topology.heir.port}")
+    wait_for(haproxy.writers.reaches, topology.heir.port, limit(10))
+
+
+@flavours(full=MARIADB)
+def test_status_reports_a_source_whose_address_is_not_in_the_file(world, topology):
+    Haproxy(world, topology)
+    topology.cluster.holdfast("source", "stop", "--yes")
+    topology.cluster.holdfast("source", "protect", f"localhost:{topology.source.port}", "--db-user", "ops", "--yes")
+    wait_until(lambda: "source_unrouted" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]], limit(20))

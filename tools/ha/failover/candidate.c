@@ -171,13 +171,31 @@ bool candidates_are_left(const struct candidates *list)
 
 /* ---- the side runs ---- */
 
+/* The proxies route by the recorded address, so another spelling of it must not become the
+ * source's. */
+static void candidate_open(struct run *r, struct candidate *c)
+{
+    struct env_addr recorded;
+    if (!server_open(r, &c->server, c->address)) {
+        return;
+    }
+    struct known_server k = known_server_find(r, c->server.server_id);
+    if (k.address[0] && strcmp(k.address, c->server.name) != 0 &&
+        !env_addr_parse(k.address, 0, &recorded, NULL) &&
+        conn_is_same_endpoint(&c->server.addr, &recorded)) {
+        snprintf(c->address, sizeof c->address, "%s", k.address);
+        server_close(&c->server);
+        server_open(r, &c->server, c->address);
+    }
+}
+
 static void candidate_work(struct run *r, void *arg)
 {
     struct candidate *c = arg;
     const struct candidates *list = c->list;
     double began_at = clock_seconds();
     run_read_cluster(r);
-    server_open(r, &c->server, c->address);
+    candidate_open(r, c);
     if (candidate_check(r, list->options, list->planned, c)) {
         if (list->options->best) {
             run_say(r, "  %s is missing %" PRIu64 " transactions%s", c->server.name, c->lacks,
