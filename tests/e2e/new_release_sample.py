@@ -41,6 +41,7 @@ def test_make_a_sample(world):
     # A candidate must not have a delay, so the cluster also stores a failed check.
     delayed = topology.heir
     delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 3600; START REPLICA")
+    cluster.holdfast("check", "--db-user", "ops", check=False)
     wait_until(lambda: node.rows(f"SHOW SERVERS {delayed.port}")[0]["Channel_delay"] == 3600, 90)
     wait_until(lambda: (delayed.port, "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")], 90)
 

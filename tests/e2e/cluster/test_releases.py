@@ -70,7 +70,8 @@ def test_a_node_starts_with_the_data_directory(world, sample):
         assert [servers["replica"][name] for name in ("Unfinished_work", "Channel_standard", "Channel_delay", "Priority")] == [
             0, "yes", 3600, 7]
         assert (servers["replica"]["Server_id"], "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")]
-        assert (servers["replica"]["Server_id"], "replication", "text") in [row[:3] for row in node.sql("SHOW SERVER FINDINGS")]
+        code = "text" if sample.parent.name == "release-0.3.0" else "delayed"  # version 0.3 stored sentences
+        assert (servers["replica"]["Server_id"], "replication", code) in [row[:3] for row in node.sql("SHOW SERVER FINDINGS")]
 
     check_servers()
     assert [name for name, state in listed("backup list", "id", "state") if state == "external"] == ["sunday"]
