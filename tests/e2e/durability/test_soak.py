@@ -31,7 +31,7 @@ from harness.ledger import OK, Load, ids_on
 from harness.programs import built
 from harness.relaxed import Powered, Relaxed
 
-pytestmark = pytest.mark.background
+pytestmark = [pytest.mark.background, pytest.mark.on_disk]  # MySQL needs about 30 GB
 
 SIZES = {MYSQL: (60, 2000), MARIADB: (60, 200)}  # minutes, and megabytes of data
 BACKUPS = 4  # that become due in a run
