@@ -88,7 +88,7 @@ enum {
     C(replicates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Start its replication, or run holdfast replica rejoin HOST") \
     C(lag, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "a failover has to wait until it has caught up", "Run SHOW PROCESSLIST there to see what delays its replication") \
     C(errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "its tables may differ from the source's", "List the transactions with holdfast check HOST") \
-    C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "once its binlog is purged, there is no way to verify that they change no data", "Run holdfast replica fill HOST; in managed mode the cluster does that") \
+    C(harmless_errant, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "on MySQL, writes stay down in a failover until the nodes have copied its binlog from the first of them on; and after a purge, nobody can verify that they change no data", "Run holdfast replica fill HOST; in managed mode the cluster usually does that") \
     C(durability, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "after a crash its data may differ although its GTIDs are complete; MariaDB is checked only in managed mode", "Set innodb_flush_log_at_trx_commit = 1 there and in its configuration") \
     C(syncs, ADMIN, OF_CANDIDATE, 0, WARNS, "with durability=cluster, the source stops syncing only while a candidate syncs every commit", "Set sync_binlog = 1 and innodb_flush_log_at_trx_commit = 1 there and in its configuration") \
     C(recovery, ADMIN, OF_SOURCE, 0, WARNS, "it could not be recovered from the cluster's binlog, so it keeps syncing despite durability=cluster", "Correct that on the source, also in its configuration, or set durability=server") \
