@@ -100,12 +100,14 @@ static bool matches_any(const char *text, const char *const *patterns)
 enum { ID, USER, HOST, DATABASE, COMMAND, SECONDS, STATE, STATEMENT };
 
 /* A hung read or write of a page stops a transaction before its commit. The probe shows that,
- * because it changes one row, and waits for a lock for only a second. */
+ * because it changes one row, and waits for a lock for only a second. If the disk hangs during DDL
+ * or a change of accounts, the probe does not even get to its table. */
 static enum sessions_state session_state(const struct result *r, size_t row, bool may_queue)
 {
     const char *state = cell(r, row, STATE);
-    if (!may_queue && MATCHES(cell(r, row, USER), PROBE_ACCOUNT "*") &&
-        MATCHES(state, "update", "updating")) {
+    if (MATCHES(cell(r, row, USER), PROBE_ACCOUNT "*") &&
+        (MATCHES(state, "Opening tables", "checking permissions") ||
+         (!may_queue && MATCHES(state, "update", "updating")))) {
         return SESSIONS_COMMIT;
     }
     if (MATCHES(state, "*semi-sync ACK*")) {

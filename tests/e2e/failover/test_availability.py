@@ -119,6 +119,19 @@ def test_the_disk_of_a_machine_with_the_source_and_the_leader_hangs(world):
     check_nothing_is_lost(topology)
 
 
+@flavours(full=MARIADB, soak=BOTH)
+def test_the_disk_hangs_while_ddl_keeps_all_tables_from_opening(world):
+    """No session gets as far as its commit."""
+    power = Power(world)
+    topology = Unattended(world, network=power.network)
+    old = topology.source
+    wait_proofs(topology.cluster)
+    with power.frozen(old):
+        world.background(old.sql, "TRUNCATE hf_load.commits")
+        time.sleep(3)  # the first commit that waits is the next probe
+        wait_until(lambda: not (topology.heir.read_only and topology.third.read_only), limit(PROMISE))
+
+
 @flavours(full=MYSQL, soak=BOTH)
 def test_the_evidence_of_a_hung_disk_survives_the_leader(world):
     power = Power(world)
