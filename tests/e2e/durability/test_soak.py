@@ -187,6 +187,8 @@ class Soak:
             self.backup = self.start_backup("--if-due")
         number, finish = self.counts["rounds"], lambda: None
         lasts = number % 4 == 1
+        if lasts:  # such a fault may take one candidate away, and a server that was rebuilt is none until it is verified
+            wait_for(lambda: {topology.record(server)["Data"] for server in (topology.heir, topology.third)}, {"trusted"}, HEALING)
         kinds = [dice.choice(Faults.UNATTENDED_KINDS)] if lasts else dice.choices(
             Faults.KINDS + Faults.POWER_KINDS, k=dice.randint(1, 3))
         if number % 4 == 2:
