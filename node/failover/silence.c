@@ -28,6 +28,7 @@
 
 enum {
     ANSWER_S = 10,      /* time limit of the query that tests whether the source answers */
+    DISK_ANSWER_S = 2,  /* the same before a source with a hung disk is replaced */
     WAITING_S = 1,      /* no commit was acknowledged for this long before the query changes */
     HURRY_S = 2,        /* ping often for this long after the source has closed a connection */
     FLAP_FAILOVERS = 2, /* after this many within failover_pause, the next one waits longer */
@@ -180,6 +181,12 @@ bool silence_awaits_committed_end(struct failover *f)
     if (!f->decision_asked_at) {
         f->decision_asked_at = env_now(f->loop);
         env_timer_start(&f->tick, 0);
+    }
+    /* SHOW STATUS can hang with the disk. It would answer again before a commit could be written.
+     */
+    if (f->watchdog.stall == STALL_DISK &&
+        env_now(f->loop) - f->decision_asked_at >= DISK_ANSWER_S * ENV_S) {
+        return false;
     }
     return f->committed_end.asked_at < f->decision_asked_at;
 }
