@@ -146,6 +146,8 @@ class Powered(Unattended):
         self.twin.replicate_from(wait_until(self.cluster.leader), user="twin")
         self.twin.catch_up(self.source)
         for server in servers:
+            if server is not self.source:
+                server.catch_up(self.source, limit(300))  # one that was just rebuilt has a backlog
             wait_for(lambda: {name for name, _ in parts(server) ^ parts(self.twin)}, set(), limit(30), f"{server} equals the twin")
             if self.ledger.commits():
                 self.ledger.check(server)
