@@ -186,9 +186,10 @@ class Soak:
         if not (self.backup and self.backup.running):
             self.backup = self.start_backup("--if-due")
         number, finish = self.counts["rounds"], lambda: None
-        lasts = number % 4 == 1
-        if lasts:  # such a fault may take one candidate away, and a server that was rebuilt is none until it is verified
-            wait_for(lambda: {topology.record(server)["Data"] for server in (topology.heir, topology.third)}, {"trusted"}, HEALING)
+        # A lasting fault may take one candidate away, and a server that was rebuilt is none until it is verified.
+        is_verified = all(topology.record(server)["Data"] == "trusted" for server in (topology.heir, topology.third))
+        lasts = is_verified and number % 4 != 2 and self.counts["lasting faults"] * 4 < number
+        self.counts.update(["lasting faults"] * lasts)
         kinds = [dice.choice(Faults.UNATTENDED_KINDS)] if lasts else dice.choices(
             Faults.KINDS + Faults.POWER_KINDS, k=dice.randint(1, 3))
         if number % 4 == 2:
