@@ -37,8 +37,8 @@ SIZES = {MYSQL: (60, 2000), MARIADB: (60, 200)}  # minutes, and megabytes of dat
 BACKUPS = 4  # that become due in a run
 HEALING = 600  # seconds in which a server is rebuilt, catches up and is verified, while the clients keep writing
 RESTING = 35  # seconds in which an idle node drops its Raft log and returns its free memory
-# The logs themselves grow, and so do the files that docs/gate.md says are kept for the operator.
-EXPECTED_FILES = re.compile(r"mysql-bin\.|/hf_|/hf@|/\.holdfast/old-|/#innodb")
+# The logs and the clients' tables grow, and so do the files that docs/gate.md says are kept for the operator.
+EXPECTED_FILES = re.compile(r"mysql-bin\.|/hf_|/hf@|/inventory/|/\.holdfast/old-|/#innodb")
 
 
 def fill_ballast(topology, megabytes):
