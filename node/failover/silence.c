@@ -28,7 +28,7 @@
 
 enum {
     ANSWER_S = 10,      /* time limit of the query that tests whether the source answers */
-    DISK_ANSWER_S = 2,  /* the same before a source with a hung disk is replaced */
+    DISK_ANSWER_S = 2,  /* a failover waits this long for that answer if the disk hangs */
     WAITING_S = 1,      /* no commit was acknowledged for this long before the query changes */
     HURRY_S = 2,        /* ping often for this long after the source has closed a connection */
     FLAP_FAILOVERS = 2, /* after this many within failover_pause, the next one waits longer */
