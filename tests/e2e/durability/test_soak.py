@@ -129,6 +129,8 @@ class Soak:
         assert self.start_backup().wait(1800) == 0
         topology.set(f"backup_interval={int(minutes * 60 / BACKUPS)}")
         topology.set("verify_interval=60")
+        # A pass has to fit between two crashes of its server. At the default rate, 2 GB take twenty minutes.
+        topology.set(f"verify_rate={min(max(5, megabytes // 50), 100)}")
         cluster.holdfast("user", "add", "cdc", "--role", "replica,monitor", "--hold", "1d", input=PASSWORD)
         self.reader = world.start(*topology.twin.place.enter, built("holdfast"), "--host", cluster[1].address, "--user", "cdc",
                                   "--format", "json", "log", "show", "--follow", "--since", "1d", "--wait", "10m",
@@ -263,7 +265,7 @@ class Soak:
         self.start_backup().wait(1800)
         assert not list((self.world.dir / "staging").iterdir())
         topology.acknowledge_failovers()
-        wait_for(lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(120))
+        wait_for(lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(HEALING))
         topology.uploads.offline("verify", timeout=900)
 
 
