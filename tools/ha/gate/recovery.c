@@ -14,6 +14,7 @@
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/rows/log/reader.h"
+#include "tools/server/host/schema_directories.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -332,7 +333,7 @@ bool recovery_replay(struct run *r, const struct local_server *s)
     if (recovery_remove_channel(&c) && run_read_changes(r) && run_read_status_and_gtids(r) &&
         recovery_read_stored_gtids(&c) && recovery_check_server(&c) && recovery_fill_gaps(&c)) {
         CHECK(!c.has_diverged); /* a replay would bury the only copy of some commits */
-        recovery_repair_schemas(r, s, &session);
+        schema_directories_repair(r, s->dir, &session, NULL);
         recovery_create_channel(&c);
         recovery_start_channel(&c);
         recovery_await_end(&c);

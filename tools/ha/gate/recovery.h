@@ -6,8 +6,8 @@
  *
  *     recovery_files.c     the gate replaces the binlog with an empty one, so that the server rolls
  *                          back all prepared transactions, and believes only InnoDB
- *     recovery_schemas.c   the guard makes the schema directories match the data dictionary,
- *     recovery.c           completes the GTIDs of the prefix, and replays the rest from a node
+ *     recovery.c           the guard makes the schema directories match the data dictionary,
+ *                          completes the GTIDs of the prefix, and replays the rest from a node
  *
  * The server stays offline throughout. After any interruption the recovery begins again. */
 #ifndef HOLDFAST_TOOLS_HA_GATE_RECOVERY_H
@@ -26,7 +26,6 @@ bool recovery_was_bypassed(const struct unsynced *mark);
 bool recovery_prepare(struct run *r, const struct local_server *s);
 /* After a failure that a retry cannot fix, the mark says so. */
 bool recovery_replay(struct run *r, const struct local_server *s);
-bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct server *session);
 
 /* Any crash during CREATE or DROP DATABASE can leave an empty directory, at which replication
  * stops. The guard of a replica calls this repeatedly; it acts once after each crash. */

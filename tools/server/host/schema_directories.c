@@ -1,20 +1,18 @@
-/* recovery_schemas.c: makes MySQL's schema directories match its data dictionary.
- *
- * The server neither syncs these directories nor rolls them back. A missing one makes DROP DATABASE
- * fail, and a leftover one CREATE DATABASE.
+/* schema_directories.c: makes MySQL's schema directories match its data dictionary.
  *
  * In the name of a directory, only ASCII letters, digits and the underscore stand for themselves.
  * Letters of some alphabets become "@" and two characters, by a table that only the server has. Any
  * other character becomes "@" and four hexadecimal digits. */
-#include "tools/ha/gate/recovery.h"
+#include "tools/server/host/schema_directories.h"
 
 #include "protocol/base/mem.h"
-#include "tools/common/mysqld/channel_repair.h"
+#include "tools/common/mysqld/server_config.h"
 #include "tools/rows/verify/lines.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,11 +66,11 @@ static char *directory_key(const char *name)
     return mem_str(buf_cstr(&key));
 }
 
-static void schema_make_directory(struct run *r, const struct local_server *s, const char *name,
+static void schema_make_directory(struct run *r, const char *data_dir, const char *name,
                                   const char *codes)
 {
     LOCAL_BUF(path, RUN_TEXT_MAX);
-    buf_printf(&path, "%s/", s->dir);
+    buf_printf(&path, "%s/", data_dir);
     for (char text[DIGITS + 2]; strlen(codes) >= DIGITS; codes += DIGITS) {
         if (schema_encode_first(codes, text)) {
             report_warn("the schema %s has no directory; creating a table in it restores that",
@@ -88,14 +86,14 @@ static void schema_make_directory(struct run *r, const struct local_server *s, c
 }
 
 /* The server may use an empty directory for something else, such as temporary files. */
-static bool schema_is_configured(struct run *r, const struct local_server *s,
+static bool schema_is_configured(struct run *r, const char *data_dir,
                                  const struct result *variables, const char *directory)
 {
-    LOCAL_STR(path) = server_config_path(s->dir, directory, "");
+    LOCAL_STR(path) = server_config_path(data_dir, directory, "");
     for (size_t i = 0; i < variables->nrows; i++) {
         LOCAL_STR(value) = mem_str(run_cell_in(r, variables, i, "Value"));
         for (char *rest = value, *part, real[PATH_MAX]; (part = strsep(&rest, ":;"));) {
-            LOCAL_STR(named) = server_config_path(s->dir, part, "");
+            LOCAL_STR(named) = server_config_path(data_dir, part, "");
             if (access(named, F_OK)) { /* a file that does not exist yet */
                 *strrchr(named, '/') = 0;
             }
@@ -115,10 +113,8 @@ static bool schema_is_older(DIR *dir, const char *name, const struct timespec *l
             (st.st_mtim.tv_sec == limit->tv_sec && st.st_mtim.tv_nsec < limit->tv_nsec));
 }
 
-/* With `started`, DDL may be running, so only directories from before that time are removed, and
- * none is created. Returns whether one was removed. */
-static bool schema_repair_all(struct run *r, const struct local_server *s, struct server *session,
-                              const struct timespec *started)
+bool schema_directories_repair(struct run *r, const char *data_dir, struct server *session,
+                               const struct timespec *started)
 {
     LOCAL_RESULT(schemas);
     LOCAL_RESULT(variables);
@@ -129,12 +125,13 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
         "FROM information_schema.SCHEMATA WHERE SCHEMA_NAME <> 'information_schema'",
         &schemas);
     if (run_ok(r) && !rows_find(&schemas, "", "mysql")) {
-        return run_fail(r, ERROR_missing_privilege, "the gate's account cannot see all schemas");
+        return run_fail(r, ERROR_missing_privilege,
+                        "Holdfast's account on %s cannot see all schemas", session->name);
     }
     bool has_removed = false;
-    DIR *dir = run_ok(r) ? opendir(s->dir) : NULL;
+    DIR *dir = run_ok(r) ? opendir(data_dir) : NULL;
     if (!dir) {
-        return run_fail(r, ERROR_file_error, "cannot read %s: %s", s->dir, strerror(errno));
+        return run_fail(r, ERROR_file_error, "cannot read %s: %s", data_dir, strerror(errno));
     }
     LOCAL_LINES(known);
     LOCAL_LINES(directories);
@@ -149,7 +146,7 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
         bool is_leftover = !name[strspn(name, PLAIN "@")] && !lines_have(&known, key);
         lines_add(&directories, key);
         if (is_leftover && (!started || schema_is_older(dir, name, started)) &&
-            !schema_is_configured(r, s, &variables, name) &&
+            !schema_is_configured(r, data_dir, &variables, name) &&
             !unlinkat(dirfd(dir), name, AT_REMOVEDIR)) {
             run_say(r, "Removed the empty directory %s, which belongs to no schema.", name);
             has_removed = true;
@@ -160,40 +157,9 @@ static bool schema_repair_all(struct run *r, const struct local_server *s, struc
     for (size_t i = 0; !started && i < schemas.nrows; i++) {
         LOCAL_STR(key) = schema_key(run_cell_in(r, &schemas, i, "codes"));
         if (!lines_have(&directories, key)) {
-            schema_make_directory(r, s, run_cell_in(r, &schemas, i, "name"),
+            schema_make_directory(r, data_dir, run_cell_in(r, &schemas, i, "name"),
                                   run_cell_in(r, &schemas, i, "codes"));
         }
     }
     return has_removed;
-}
-
-bool recovery_repair_schemas(struct run *r, const struct local_server *s, struct server *session)
-{
-    schema_repair_all(r, s, session, NULL);
-    return run_ok(r);
-}
-
-void recovery_remove_leftovers(struct run *r, const struct local_server *s, struct leftovers *l)
-{
-    enum { APPLIER_S = 10 }; /* for an applier that has just met a leftover to stop */
-    LOCAL_SERVER(session);
-    if (!l->has_crashed || !s->dialect.has_atomic_ddl ||
-        (l->is_done && clock_seconds() > l->watch_until) ||
-        unsynced_read(s).stage != UNSYNCED_NONE) {
-        return;
-    }
-    struct attempt attempt = run_attempt(r);
-    local_server_log_in(r, s, &session);
-    server_identify(r, &session);
-    if (run_recover(r, attempt, NULL)) {
-        return; /* it is still starting */
-    }
-    if (!l->is_done && schema_repair_all(r, s, &session, &l->started)) {
-        l->watch_until = clock_seconds() + APPLIER_S;
-    }
-    l->is_done = true;
-    if (server_look(r, &session) && channel_has_met_leftover(&session)) {
-        server_change(r, &session, "START %s SQL_THREAD", session.dialect.replica);
-    }
-    run_recover(r, attempt, "cannot check the schema directories");
 }
