@@ -473,3 +473,19 @@ def test_clone_does_not_outlive_a_killed_command(world):
     backup.kill()
     wait_for(lambda: shop.replica.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('holdfast_staging_', ID))"), [], 30)
     shop.check_nothing_left()
+
+
+@flavours(full=[MYSQL], soak=["mysql-8.0", "mysql-8.4"])
+def test_a_schema_that_is_dropped_during_a_clone_can_be_created_again(world):
+    """CLONE deletes the copies of the schema's tables, but leaves their directory."""
+    shop = Shop(world)
+    shop.source.sql("CREATE DATABASE `hf-twice`; CREATE TABLE `hf-twice`.t (id INT PRIMARY KEY); CREATE DATABASE hf_empty; "
+                    "CREATE TABLE hf_load.large (id INT PRIMARY KEY, b LONGBLOB); "
+                    "INSERT INTO hf_load.large VALUES (1, REPEAT('x', 20000000)), (2, REPEAT('x', 20000000))")
+    shop.cluster.holdfast("setting", "set", f"backup_rate={10 << 20}")
+    backup = world.background(shop.create)
+    wait_until(lambda: list(world.dir.glob("staging/*/data/hf@002dtwice/t.ibd")), limit(60))
+    shop.source.sql("DROP DATABASE `hf-twice`")
+    backup = backup.result(limit(120))["id"]
+    shop.source.sql("CREATE DATABASE `hf-twice`; DROP DATABASE hf_empty")
+    assert restore(shop, backup, "restored").content() == shop.source.content()

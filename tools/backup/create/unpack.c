@@ -9,6 +9,7 @@
 #include "tools/backup/archive/reader.h"
 #include "tools/backup/create/catalog.h"
 #include "tools/common/client/progress.h"
+#include "tools/server/host/schema_directories.h"
 
 #include <stdio.h>
 #include <sys/statvfs.h>
@@ -225,7 +226,13 @@ static bool unpack_one(struct run *r, const struct unpack_options *o, const char
         unpack_judge_failure(r, u, u->private.process);
         return false;
     }
-    return unpack_check_position(r, o, u, noted) &&
+    if (u->private.server.dialect.has_atomic_ddl) {
+        AS_OWNER(o->server.owner);
+        struct attempt attempt = run_attempt(r);
+        schema_directories_repair(r, dir, &u->private.server, NULL);
+        run_recover(r, attempt, "cannot check the schema directories");
+    }
+    return run_ok(r) && unpack_check_position(r, o, u, noted) &&
            unpack_set_position(r, &u->private.server, m->gtids);
 }
 
