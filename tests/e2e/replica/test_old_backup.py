@@ -72,6 +72,14 @@ def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(t
     topology.source.sql("INSERT INTO hf_load.commits VALUES (3, 0, 'last')")
     server.catch_up(topology.source)
 
+    # This check has read the list of servers, and will only get to the server after its comparison.
+    cluster, source = topology.cluster, topology.source
+    source.process.pause()
+    late_check = topology.world.start(*cluster.any().command("check", "--db-user", "ops"), log="late_check.log")
+    wait_until(lambda: f"pid={late_check.pid}," in topology.world.run("ss", "-tnp", "dport", f"= :{source.port}", quiet=True).out)
+    late_check.pause()
+    source.process.resume()
+
     # An old dump, loaded without RESET MASTER, leaves the binlog and sets the position back.
     position = server.value("SELECT @@gtid_slave_pos")
     server.sql("STOP REPLICA; SET GLOBAL gtid_strict_mode = OFF; "
@@ -81,6 +89,9 @@ def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(t
     server.sql(f"RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}', gtid_strict_mode = ON")
     topology.refused("needs_comparison", "rejoin", server, "--no-checksum")
     assert "the data that was compared" in topology.ops("rejoin", server).text
+    late_check.resume()
+    late_check.wait()
+    assert not is_marked(cluster, server)
     topology.ops("check", server)
     topology.switch(server)
 

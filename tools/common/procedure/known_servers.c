@@ -128,6 +128,20 @@ bool known_server_read_local(struct run *r, uint32_t server_id, struct known_ser
     return run_ok(r);
 }
 
+bool known_server_refresh(struct run *r, uint32_t server_id)
+{
+    struct known_server k;
+    if (!known_server_read(r, server_id, &k)) {
+        return false;
+    }
+    for (size_t i = 0; i < known_servers_count(r); i++) {
+        if (r->servers[i].server_id == server_id && !strcmp(r->servers[i].address, k.address)) {
+            r->servers[i] = k;
+        }
+    }
+    return true;
+}
+
 size_t known_servers_count(const struct run *r)
 {
     CHECK(!run_ok(r) || r->asked_servers);

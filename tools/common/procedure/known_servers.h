@@ -42,6 +42,8 @@ bool known_servers_read_local(struct run *r);
 /* Asks for one server, which need not be known. An account with the role `gate` may do that. */
 bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k);
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k);
+/* Reads one entry of r->servers again. Pointers into the list stay valid. */
+bool known_server_refresh(struct run *r, uint32_t server_id);
 /* The length of r->servers. The procedure must have read the list: only it knows whether a majority
  * is needed, and which facts have to be newer than the list. */
 size_t known_servers_count(const struct run *r);

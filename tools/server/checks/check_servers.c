@@ -304,6 +304,9 @@ static unsigned check_server(struct run *r, const struct known_server *k,
                  s.server_id, k->server_id);
     }
     check_await_channel(r, &s);
+    /* A rejoin may have compared the server meanwhile. The old entry would make it suspect again.
+     */
+    known_server_refresh(r, k->server_id);
     inspect_server(r, &s, &in);
     if (is_source) {
         variables_read(r, &s, source_variables);
