@@ -563,7 +563,7 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
         world.mysql(source, input=script)
 
     cluster, first, second, third = topology.cluster, *topology.servers
-    topology.set("waive=gtid_strict_mode")
+    topology.waive("gtid_strict_mode")
     topology.set("probe=off")  # like any other transaction, a probe would be the remedy
     for server in topology.servers:
         server.sql("SET GLOBAL gtid_strict_mode = OFF")

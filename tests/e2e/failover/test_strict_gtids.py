@@ -46,7 +46,7 @@ def test_only_the_source_is_strict_and_maintenance_on_a_candidate_loses_nothing(
 @pytest.mark.background
 @flavours(full=MARIADB)
 def test_parallel_appliers_that_were_stopped_make_a_candidate_suspect(topology):
-    topology.set("waive=gtid_strict_mode")
+    topology.waive("gtid_strict_mode")
     topology.set("verify_rate=0")
     topology.heir.options += ["--gtid-strict-mode=ON", "--slave-parallel-threads=4"]
     topology.heir.restart()

@@ -132,7 +132,7 @@ def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old
 @flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
 def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     heir = topology.heir
-    topology.set("waive=gtid_strict_mode,writable")  # the checks must not rely on the gate's report
+    topology.waive("gtid_strict_mode,writable")  # the checks must not rely on the gate's report
     if heir.is_mariadb:  # in strict mode its replication would stop
         heir.sql("SET GLOBAL gtid_strict_mode = OFF")
     heir.catch_up(topology.source)
@@ -151,7 +151,7 @@ def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
 @flavours(full=MARIADB)
 def test_an_operator_can_accept_older_errant_transactions_such_as_the_load_of_a_dump(topology):
     heir = topology.heir
-    topology.set("waive=gtid_strict_mode,writable")
+    topology.waive("gtid_strict_mode,writable")
     heir.sql("SET GLOBAL gtid_strict_mode = OFF")
     heir.catch_up(topology.source)
     heir.locally("SET sql_log_bin = 1; INSERT INTO hf_load.commits VALUES (1, 0, 'local')")

@@ -4,7 +4,9 @@
 old source `third`. All servers start read-only, by their files or by the gate.
 Commands log in as `ops`. The nodes have the account that `source account` creates, and a hook.
 """
+import contextlib
 import re
+from pathlib import Path
 
 from .network import LOOPBACK
 from .pages import printed
@@ -107,6 +109,25 @@ class Topology:
 
     def set(self, setting):
         self.cluster.holdfast("setting", "set", setting)
+
+    def waive(self, checks):
+        """A check that is already running still acts on the earlier waivers, so this waits until it has ended."""
+        self.set(f"waive={checks}")
+        earlier = self.runners("--servers")
+        wait_until(lambda: not earlier & self.runners("--servers"))
+
+    def runners(self, *words):
+        """The process ids of the commands that the nodes are running, if they have one of these words."""
+        pids = set()
+        for node in self.cluster:
+            children = []
+            with contextlib.suppress(OSError):  # the node is dead
+                children = Path(f"/proc/{node.process.pid}/task/{node.process.pid}/children").read_text().split()
+            for pid in children:
+                with contextlib.suppress(OSError):  # the command has just ended
+                    if set(words) & set(Path(f"/proc/{pid}/cmdline").read_text().split("\0")):
+                        pids.add(int(pid))
+        return pids
 
     # ---- source changes
 

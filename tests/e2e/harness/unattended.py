@@ -2,7 +2,6 @@
 import contextlib
 import os
 import signal
-from pathlib import Path
 
 from .timing import limit, now, wait_for, wait_until
 from .topology import Topology
@@ -59,11 +58,9 @@ class Unattended(Supervised):
     def kill_runners(self, *words, number=signal.SIGKILL):
         """Kills the commands that the nodes are running, if they have one of these words."""
         self.world.note(f"the nodes' commands get {number.name}:", *words)
-        for node in self.cluster:
-            with contextlib.suppress(OSError):  # the node is dead, or the command has just ended
-                for pid in Path(f"/proc/{node.process.pid}/task/{node.process.pid}/children").read_text().split():
-                    if set(words) & set(Path(f"/proc/{pid}/cmdline").read_text().split("\0")):
-                        os.kill(int(pid), number)
+        for pid in self.runners(*words):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
     def refusals(self):
         """The servers that the cluster has given up, each with the reason."""

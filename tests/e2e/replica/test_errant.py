@@ -72,7 +72,7 @@ def test_mariadb_finds_errant_transactions_in_any_of_its_files(protected):
 @flavours(full=BOTH, soak=[MARIADB_11, *OLDER])
 def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
     cluster = topology.cluster
-    topology.set("waive=gtid_strict_mode")  # or the check that follows the switchover may enable it again, after the unmanage
+    topology.waive("gtid_strict_mode")  # or the check that follows the switchover may enable it again, after the unmanage
     cluster.add_user("repl")
     topology.switch(topology.heir)
     source, former = topology.source, topology.third
