@@ -57,6 +57,14 @@ static int dial(size_t i)
     return fd;
 }
 
+/* If the listen queue overflows, connect() can succeed although the node never gets the connection.
+ * The server speaks first, so only a deadline for its greeting reveals that. */
+static bool is_greeted(int fd)
+{
+    enum { GREETING_MS = 5000 };
+    return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, GREETING_MS) > 0;
+}
+
 static bool log_in(int fd, struct wire *w)
 {
     return raw_log_in(
@@ -216,7 +224,7 @@ static void *attacker(void *arg)
     for (size_t i = (size_t)arg; !is_over(); i += n_ports) {
         int fd = dial(i);
         struct wire *w = wire_new(1 << 20);
-        bool in = fd >= 0 && log_in(fd, w);
+        bool in = fd >= 0 && is_greeted(fd) && log_in(fd, w);
         struck += !strcmp(kind, "guess") && fd >= 0;
         if (in && !strcmp(kind, "statements")) {
             statements(fd, w);
