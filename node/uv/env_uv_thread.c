@@ -207,7 +207,8 @@ static void before_sleep(uv_prepare_t *before)
     for (int i = 0; i < ROUNDS && run_inbox(l) && uv_hrtime() - began < TURN_NS; i++) {
     }
     loop_turned(l);
-    atomic_store(&l->asleep, true);
+    /* A plain store would do on real processors, but qemu-user lets the next load pass it. */
+    (void)atomic_exchange(&l->asleep, true);
     if (atomic_load(&l->inbox) && atomic_exchange(&l->asleep, false)) {
         wake_loop(l);
     }
