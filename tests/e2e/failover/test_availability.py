@@ -427,9 +427,13 @@ def test_the_disk_of_the_chosen_candidate_hangs(world, statement):
     check_nothing_is_lost(topology)
 
 
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
 def test_an_abandoned_candidate_gets_a_second_try(world):
-    """The network loses a statement to the first candidate, and the disk of the second one hangs."""
+    """The network loses a statement to the first candidate, and the disk of the second one hangs.
+
+    The first one is tried again only if its promotion is rolled back within a second.
+    """
     topology, disks = with_sick_disks(world, cables=True)
     under_load(topology)
     old, first, second = topology.source, topology.heir, topology.third

@@ -25,8 +25,10 @@ def stop_following(topology):
 
 # ---- candidates that are slow, or fail
 
+@pytest.mark.alone
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(world, topology):
+    """The source has about a second to return, because the failover then ends the sessions that hold the locks."""
     source = topology.source
     topology.enable_failover()
     with topology.heir.connect() as dump, topology.third.connect() as other_dump:
