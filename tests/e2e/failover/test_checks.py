@@ -78,7 +78,8 @@ def test_a_source_whose_file_relaxes_durability_syncs_after_each_start(world, to
     topology.cluster.wait_protected()
 
     source.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
-    topology.cluster.wait_variable("protected_reason", "innodb_flush_log_at_trx_commit", 5)
+    # The restart has ended the connection that watches the settings, and the leader reopens it after five seconds.
+    topology.cluster.wait_variable("protected_reason", "innodb_flush_log_at_trx_commit", 5 + 5)
     assert topology.cluster.variable("protected") == "no"
 
 
