@@ -858,7 +858,8 @@ def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world,
         assert [row["Id"] for row in readiness if row["Trouble"]] == [1], "a drain must not count on it"
         disks[1].fill(0.02)
         outputs.expect("out_of_room", source.address, "holdfast -C holdfast log purge")
-        assert "stopped reading" in cluster.json("status")["protected_but"]
+        # While a member's report is late, the leader assumes that it has room, and reads again.
+        wait_until(lambda: "stopped reading" in (cluster.json("status")["protected_but"] or ""), 15)
         source.kill()  # a link that does not read has to notice this, too
         wait_until(lambda: outputs.listed("source_unreachable"), 15)
         source.start()
