@@ -64,8 +64,9 @@ class S3:
     def temporary_credentials(self, policy=None):
         """Returns the lines of a credentials file with a session token. `policy` limits what they may do."""
         form = {"Action": "AssumeRole", "Version": "2011-06-15", **({"Policy": policy} if policy else {})}
-        answer = ElementTree.fromstring(self.request("POST", "/", body=urllib.parse.urlencode(form).encode(), service="sts",
-                                                     headers={"content-type": "application/x-www-form-urlencoded"}))
+        answer = ElementTree.fromstring(wait_until(  # MinIO serves buckets before it can answer this
+            lambda: self.request("POST", "/", body=urllib.parse.urlencode(form).encode(), service="sts",
+                                 headers={"content-type": "application/x-www-form-urlencoded"})))
         values = [answer.findtext(f".//{{*}}{name}") for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
         self.secrets += values
         return "aws_access_key_id={}\naws_secret_access_key={}\naws_session_token={}\n".format(*values)
