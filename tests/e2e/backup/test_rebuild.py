@@ -24,7 +24,7 @@ def with_backup(world):
               cluster.json("token", "create", "--for", "backup")["token"])
     source.gate_options = ["--backup-dir", source.dir / "etc"]
     topology.set("auto_rebuild=on")
-    topology.set("verify_rate=5")  # a rebuilt server rejoins when it has been verified
+    topology.set("verify_rate=40")  # a rebuilt server rejoins when it has been verified
     topology.load()
     topology.wait_failover_ready()
     topology.wait_rewindable()
