@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum { BYTES = 100000, GTIDS = 50 };
 
@@ -124,6 +125,33 @@ static void saves_an_eighth_at_least(void)
     }
 }
 
+/* Returns the processor time of 20 attempts to pack a full entry. Its bytes are chosen at random
+ * from the first `letters` values. */
+static clock_t time_to_pack(int letters, bool is_packed)
+{
+    LOCAL_STR(bytes) = mem_new(ENTRY_EVENTS_TARGET);
+    LOCAL_BUF(txns, ENTRY_MAX);
+    LOCAL_BUF(entry, ENTRY_MAX);
+    struct entry_events e = {.era = 1, .name = "bin.000001", .offset = 4, .boundary = 4};
+    srand(7);
+    for (size_t i = 0; i < ENTRY_EVENTS_TARGET; i++) {
+        bytes[i] = (char)((rand() >> 7) % letters);
+    }
+    entry_put_events(&entry, &e, &txns, bytes, ENTRY_EVENTS_TARGET);
+    clock_t began = clock();
+    for (unsigned i = 0; i < 20; i++) {
+        LOCAL_BUF(packed, ENTRY_MAX);
+        UNIT_TRUE(entry_pack(&entry, &packed) == is_packed);
+    }
+    return clock() - began;
+}
+
+/* lz4 saves a sixth of 16 KiB of random digits, but only a twentieth of a megabyte. */
+static void gives_up_early_on_random_digits(void)
+{
+    UNIT_TRUE(time_to_pack(10, false) < time_to_pack(4, true) / 8);
+}
+
 static struct state *state_with(struct buf *entry, int *rv, struct state_effect *effect)
 {
     struct state *s = state_new();
@@ -235,5 +263,6 @@ static void no_changed_byte_does_harm(void)
 }
 
 UNIT_MAIN("entry_pack", UNIT_TEST(reads_back), UNIT_TEST(what_saves_nothing_stays),
-          UNIT_TEST(saves_an_eighth_at_least), UNIT_TEST(the_state_is_the_same),
-          UNIT_TEST(refuses_what_was_made_to_harm), UNIT_TEST(no_changed_byte_does_harm))
+          UNIT_TEST(saves_an_eighth_at_least), UNIT_TEST(gives_up_early_on_random_digits),
+          UNIT_TEST(the_state_is_the_same), UNIT_TEST(refuses_what_was_made_to_harm),
+          UNIT_TEST(no_changed_byte_does_harm))
