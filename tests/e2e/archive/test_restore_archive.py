@@ -4,8 +4,10 @@ HOLDFAST_MOMENTS is the number of random moments, HOLDFAST_TRANSACTIONS the size
 """
 import os
 import random
+import re
 import shlex
 import shutil
+import socket
 import time
 
 import pytest
@@ -172,6 +174,28 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     line = printed_line("roll-forward.md", "holdfast restore db4 --from")
     new.restore(*shlex.split(line.replace("s3://backups/binlog", url).replace("--db-user ops", ""))[3:])
     assert (orders(new), new.settings(), new.server.replica_status()) == (9, settings, {})
+
+
+@flavours(full=MARIADB)
+def test_no_other_program_can_take_the_ports_of_the_temporary_node(world):
+    shop, archive, temporary = Shop(world), world.dir / "archive", world.dir / "tmp"
+    archive.mkdir()
+    temporary.mkdir()
+    start_archive(shop.cluster, f"file://{archive}")
+    spare = shop.spare("spare")
+    shop.order()
+    wait_archived(shop.cluster, shop.source)
+    world.env["TMPDIR"], spare.node, ports = str(temporary), None, []
+    restore = world.background(spare.restore, "--from", f"file://{archive}")
+    while len(ports) < 2 and not restore.done():  # no pause: the node binds them within milliseconds
+        ports = [port for file in temporary.glob("*/holdfast.conf")
+                 for port in re.findall(r":(\d+)$", file.read_text(), re.M)]
+    with socket.socket() as first, socket.socket() as second:
+        for thief, port in zip((first, second), ports, strict=True):
+            with pytest.raises(OSError, match="in use"):
+                thief.bind(("127.0.0.1", int(port)))
+    restore.result(60)
+    assert orders(spare) == 1
 
 
 @flavours(soak=[*BOTH, MYSQL_8_4])

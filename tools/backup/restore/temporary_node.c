@@ -37,40 +37,51 @@ enum { CACHE_BYTES = 256 << 20 };
 
 /* ---- addresses ---- */
 
-/* Finds the address from which this machine reaches `host`, and a free port there. Connecting a
+/* Binds a socket to a port that is free on all addresses of this machine. While that socket is
+ * open, the kernel gives the port to no other connection. The node can still listen on it, because
+ * both set SO_REUSEADDR and this socket never listens. */
+static bool reserve_port(int family, int *reservation, uint16_t *port)
+{
+    struct sockaddr_storage addr = {.ss_family = (sa_family_t)family};
+    socklen_t size = sizeof addr;
+    *reservation = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool ok = !setsockopt(*reservation, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) &&
+              !bind(*reservation, (struct sockaddr *)&addr, size) &&
+              !getsockname(*reservation, (struct sockaddr *)&addr, &size);
+    *port = ntohs(((struct sockaddr_in *)&addr)->sin_port); /* IPv6 has it at the same place */
+    return ok;
+}
+
+/* Finds the address from which this machine reaches `host`, and reserves a port. Connecting a
  * datagram socket sends nothing. */
-static bool find_own_address(const char *host, struct env_addr *own)
+static bool find_own_address(const char *host, struct env_addr *own, int *reservation)
 {
     struct addrinfo *found;
     struct sockaddr_storage addr;
     socklen_t size = sizeof addr;
-    char port[8];
     if (getaddrinfo(host, "9", &(struct addrinfo){.ai_socktype = SOCK_DGRAM}, &found)) {
         return false;
     }
-    int route = socket(found->ai_family, SOCK_DGRAM, 0),
-        probe = socket(found->ai_family, SOCK_STREAM, 0);
+    int route = socket(found->ai_family, SOCK_DGRAM, 0);
     bool ok = !connect(route, found->ai_addr, found->ai_addrlen) &&
-              !getsockname(route, (struct sockaddr *)&addr, &size);
-    ((struct sockaddr_in *)&addr)->sin_port = 0; /* IPv6 has it at the same place */
-    ok = ok && !bind(probe, (struct sockaddr *)&addr, size) &&
-         !getsockname(probe, (struct sockaddr *)&addr, &size) &&
-         !getnameinfo((struct sockaddr *)&addr, size, own->host, sizeof own->host, port,
-                      sizeof port, NI_NUMERICHOST | NI_NUMERICSERV);
-    own->port = ok ? (uint16_t)strtoul(port, NULL, 10) : 0;
+              !getsockname(route, (struct sockaddr *)&addr, &size) &&
+              !getnameinfo((struct sockaddr *)&addr, size, own->host, sizeof own->host, NULL, 0,
+                           NI_NUMERICHOST) &&
+              reserve_port(found->ai_family, reservation, &own->port);
     close(route);
-    close(probe);
     freeaddrinfo(found);
     return ok;
 }
 
 /* --via may name a router in front of this machine, so then the node listens on all addresses. */
-static bool write_config(struct run *r, struct temporary_node *t, const struct server *s)
+static bool write_config(struct run *r, struct temporary_node *t, const struct server *s,
+                         int reservations[2])
 {
     struct env_addr listen = {.port = 0}, raft = {.port = 0}, via;
     char listen_text[SERVER_NAME_SIZE];
     LOCAL_BUF(text, RUN_TEXT_MAX);
-    if (!find_own_address(s->addr.host, &listen) || !find_own_address("127.0.0.1", &raft)) {
+    if (!find_own_address(s->addr.host, &listen, &reservations[0]) ||
+        !reserve_port(AF_INET, &reservations[1], &raft.port)) {
         return run_fail(r, ERROR_system_error, "cannot find an address of this machine for %s: %s",
                         s->name, strerror(errno));
     }
@@ -170,7 +181,8 @@ bool temporary_node_fill_cache(struct run *r, struct temporary_node *t,
            run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
 }
 
-bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s)
+static bool start_node(struct run *r, struct temporary_node *t, const struct server *s,
+                       int reservations[2])
 {
     LOCAL_STR(socket_path) = mem_printf("%s/sock", t->dir.path);
     pid_t parent = getpid();
@@ -179,7 +191,7 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
     if (env_addr_parse(socket_path, 0, r->node->addrs, &em)) {
         return run_fail(r, ERROR_system_error, "%s", em.text);
     }
-    if (!write_config(r, t, s) || (t->pid = fork()) < 0) {
+    if (!write_config(r, t, s, reservations) || (t->pid = fork()) < 0) {
         t->pid = 0;
         return run_fail(r, ERROR_system_error, "cannot start a temporary node: %s",
                         strerror(errno));
@@ -200,6 +212,15 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
         usleep(POLL_US);
     }
     return run_ok(r);
+}
+
+bool temporary_node_start(struct run *r, struct temporary_node *t, const struct server *s)
+{
+    int reservations[2] = {-1, -1};
+    bool ok = start_node(r, t, s, reservations);
+    close(reservations[0]);
+    close(reservations[1]);
+    return ok;
 }
 
 void temporary_node_end(struct run *r, struct temporary_node *t)
