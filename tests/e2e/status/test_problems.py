@@ -852,14 +852,13 @@ def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world,
     for disk in disks:
         disk.share()
     with world.load(source, pause=0.1):
-        disks[0].fill(0.02)
+        disks[0].fill(0.01)  # a quiet Raft log frees 16 MB, which must not make room again
         holds_for(lambda: not outputs.listed("out_of_room"), 5)  # the other two are a majority
         readiness = cluster[3].rows("SHOW CLUSTER READINESS")
         assert [row["Id"] for row in readiness if row["Trouble"]] == [1], "a drain must not count on it"
-        disks[1].fill(0.02)
+        disks[1].fill(0.01)
         outputs.expect("out_of_room", source.address, "holdfast -C holdfast log purge")
-        # While a member's report is late, the leader assumes that it has room, and reads again.
-        wait_until(lambda: "stopped reading" in (cluster.json("status")["protected_but"] or ""), 15)
+        assert "stopped reading" in cluster.json("status")["protected_but"]
         source.kill()  # a link that does not read has to notice this, too
         wait_until(lambda: outputs.listed("source_unreachable"), 15)
         source.start()
