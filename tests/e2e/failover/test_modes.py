@@ -262,7 +262,7 @@ def test_a_release_and_a_repeated_setup_keep_the_mode_and_its_profile(topology):
     for server in topology.servers:
         server.sql("SET GLOBAL gtid_strict_mode = OFF")  # as a restart in copy mode does
     topology.ops("protect", topology.source)
-    wait_for(lambda: [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers], [1, 0, 0])
+    wait_for(lambda: [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers], [1, 1, 1])
     topology.wait_failover_ready()
 
 
