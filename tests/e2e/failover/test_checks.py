@@ -286,7 +286,8 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
 
         # This time it is prepared after the checks. The drain would close a session without a transaction.
         client.sql(write)
-        held = topology.cables[source].hold(matching="read_only = ON", user="ops")
+        # This query comes just before read_only is set. If that statement were delayed, all clients would be killed.
+        held = topology.cables[source].hold(matching="SELECT CONNECTION_ID", user="ops")
         switch = world.background(topology.refused, "timeout: XA RECOVER", "switchover", topology.heir, "--yes")
         wait_until(lambda: held.statement)
         client.sql("XA PREPARE 'x'")
