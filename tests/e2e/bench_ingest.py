@@ -35,12 +35,15 @@ class Receivers:
 
     def measure(self, kind, n):
         """Returns the source's result, and what the threads of each node have used. The leader comes first."""
-        nodes = [self.cluster.leader(), *self.cluster.followers()]
-        before = [thread_usage(node.process.pid) for node in nodes]
-        result = self.source.run(kind, n, SECONDS)
-        used = [thread_usage(node.process.pid) - earlier for node, earlier in zip(nodes, before)]
-        assert self.cluster.leader() is nodes[0]
-        return result, used
+        for _ in range(3):
+            nodes = [self.cluster.leader(), *self.cluster.followers()]
+            before = [thread_usage(node.process.pid) for node in nodes]
+            result = self.source.run(kind, n, SECONDS)
+            used = [thread_usage(node.process.pid) - earlier for node, earlier in zip(nodes, before)]
+            if self.cluster.leader() is nodes[0]:
+                return result, used
+            self.world.note("the leader has changed, as it does if its disk stalls; measuring again")
+        pytest.fail("the leader has changed during three measurements in a row")
 
     def system_calls_per_commit(self, kind, n):
         count, result = count_system_calls(self.world, [node.process.pid for node in self.cluster], 2,
