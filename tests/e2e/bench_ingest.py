@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
 FLOOR, NATIVE = "the floor", "a native replica"
 MINUTES = int(os.environ.get("HOLDFAST_BENCH_MINUTES", 60))
+RATE = int(os.environ.get("HOLDFAST_BENCH_RATE", 20000))
 
 
 class Receivers:
@@ -156,7 +157,8 @@ def checksum_of(path):
 def test_a_sustained_load(world):
     """20,000 transactions and 50 MB a second, with purging, an archive that expires, and a reader.
 
-    After a sixth of the time the leader is restarted. HOLDFAST_BENCH_MINUTES makes the run shorter than an hour.
+    After a sixth of the time the leader is restarted. HOLDFAST_BENCH_MINUTES makes the run shorter than an hour,
+    and HOLDFAST_BENCH_RATE sets fewer transactions a second for a machine that cannot keep up.
     """
     receivers = Receivers(world, record_sample(world, 12), built("holdfastd"))
     cluster, source, compared = receivers.cluster, receivers.source, set()
@@ -191,7 +193,7 @@ def test_a_sustained_load(world):
             "a node's files": max(len(node.binlogs()) for node in cluster) * source.file_bytes}.items()}
 
     processors, began, seen = ProcessorTime(), now(), []
-    source.begin("rate", 20000, 60 * MINUTES)
+    source.begin("rate", RATE, 60 * MINUTES)
     for step in range(1, 6 * MINUTES):
         time.sleep(max(began + 10 * step - now(), 0))
         if step == MINUTES:
