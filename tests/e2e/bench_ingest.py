@@ -182,10 +182,9 @@ def test_a_sustained_load(world):
             return int(newest.suffix[1:]) * source.file_bytes + newest.stat().st_size
 
         ends, (replica,) = [end_of(node) for node in cluster], serving.status()["replicas"]
-        children = [pid for node in cluster for pid in footprint.family(node.process.pid)[1:]]
         return {what: value / 1e6 for what, value in {
             **{f"memory of {node}": footprint.own_memory(node.process.pid) for node in cluster},
-            "memory of their children": sum(map(footprint.own_memory, children)),
+            "memory of their children": sum(footprint.own_memory_of_descendants(node.process.pid) for node in cluster),
             "a follower's lag": max(ends) - min(ends),
             "the reader's lag": replica["unsent_bytes"],
             "the archive's lag": uploads.show()["archive"]["lag_bytes"],

@@ -4,10 +4,21 @@ import re
 from pathlib import Path
 
 
+def read_unless_ended(path):
+    """Reads a file in /proc. Returns an empty string if its thread or process has ended."""
+    try:
+        return path.read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return ""
+
+
 def family(pid):
     """The process and all its descendants."""
-    children = [int(child) for task in Path(f"/proc/{pid}/task").iterdir()
-                for child in (task / "children").read_text().split()]
+    try:
+        tasks = list(Path(f"/proc/{pid}/task").iterdir())
+    except (FileNotFoundError, ProcessLookupError):
+        tasks = []
+    children = [int(child) for task in tasks for child in read_unless_ended(task / "children").split()]
     return [pid] + [member for child in children for member in family(child)]
 
 
@@ -19,6 +30,12 @@ def memory(pid):
 def own_memory(pid):
     """The part of memory() that more nodes on the machine do not make smaller: all but programs and libraries."""
     return int(re.search(r"^Pss_Anon: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text(), re.M)[1]) * 1024
+
+
+def own_memory_of_descendants(pid):
+    """A descendant that ends meanwhile counts as zero."""
+    rollups = "".join(read_unless_ended(Path(f"/proc/{member}/smaps_rollup")) for member in family(pid)[1:])
+    return sum(map(int, re.findall(r"^Pss_Anon: +(\d+)", rollups, re.M))) * 1024
 
 
 def threads(pid):
