@@ -191,7 +191,7 @@ def test_a_sustained_load(world):
             "the archive": int(world.run("du", "-sb", uploads.dir, quiet=True, check=False).out.split()[0]),
             "a node's files": max(len(node.binlogs()) for node in cluster) * source.file_bytes}.items()}
 
-    processors, began, seen = ProcessorTime(), now(), []
+    processors, this_minute, began, seen = ProcessorTime(), ProcessorTime(), now(), []
     source.begin("rate", RATE, 60 * MINUTES)
     for step in range(1, 6 * MINUTES):
         time.sleep(max(began + 10 * step - now(), 0))
@@ -201,10 +201,12 @@ def test_a_sustained_load(world):
             restarted.start()
         seen.append(observe())
         if step % 6 == 0:
-            world.note(f"minute {step // 6}, in MB:", {what: round(value) for what, value in seen[-1].items()})
+            world.note(f"minute {step // 6}, {this_minute.percentages()[1]:.0f} % steal time, in MB:",
+                       {what: round(value) for what, value in seen[-1].items()})
+            this_minute = ProcessorTime()
             node = cluster.nodes[step // 6 % 3]
             compare(node, node.binlogs()[-3:-2])
-    result, busy = source.result(), processors.percentages()[0]
+    result, (busy, steal) = source.result(), processors.percentages()
     assert reader.running, reader.output
     uploads.wait_caught_up()
     wait_until(lambda: len({(node.binlogs()[-1].name, node.binlogs()[-1].stat().st_size) for node in cluster}) == 1)
@@ -219,8 +221,9 @@ def test_a_sustained_load(world):
             results.add(f"quarter {4 * number // len(seen) + 1}", what, value)
     results.print()
     print({what: round(max(sample[what] for sample in seen)) for what in seen[0]}, "at most")
-    print(f"{result['commits'] / result['seconds']:,.0f} transactions/s, {result['bytes'] / result['seconds'] / 1e6:.1f} "
-          f"MB/s, {busy:.0f} % CPU, {len(compared)} files compared. ACKs in ms:",
+    print(f"{result['commits'] / result['seconds']:,.0f} transactions/s, "
+          f"{result['bytes'] / result['seconds'] / 1e6:.1f} MB/s, {busy:.0f} % CPU including {steal:.0f} % steal time, "
+          f"{len(compared)} files compared. ACKs in ms:",
           {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")})
     assert result["slowest"] < 5e6 and result["p99.9"] < 1e6, "transactions have waited for seconds"
     assert len(compared) > MINUTES
