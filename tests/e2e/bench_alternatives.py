@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 import speed_report
-from harness import BOTH, PASSWORD, SickDisk, Topology, flavours, now, wait_for, wait_until
+from harness import MARIADB, MYSQL_9_7, PASSWORD, SickDisk, Topology, flavours, now, wait_for, wait_until
 from harness.bench import RELAXED, ROUNDS, ProcessorTime, Results, Sysbench, room_for_load
 from harness.ledger import Load
 
@@ -189,7 +189,7 @@ def report():
 
 
 @pytest.mark.parametrize("name", SETUPS)
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_setup(world, name):
     if not speed_report.exists(world.flavour, name):
         pytest.skip("durability=cluster needs MySQL")

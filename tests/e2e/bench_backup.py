@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backup.test_create import Shop
-from harness import BOTH, flavours, need_program, now
+from harness import MARIADB, MYSQL_9_7, flavours, need_program, now
 from harness.backups import backup_words
 from harness.bench import Results, room_for_load, turns
 from harness.server import Server
@@ -44,7 +44,7 @@ def peak_memory(world, command):
     return peak * os.sysconf("SC_PAGESIZE") >> 20
 
 
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_backup_and_restore(world):
     need_program("zstd")
     shop = Shop(world, options=room_for_load(world.flavour))

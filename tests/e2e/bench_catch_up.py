@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from harness import MYSQL, flavours, footprint, need_program, now, wait_until
+from harness import MYSQL_9_7, flavours, footprint, need_program, now, wait_until
 from harness.bench import ROUNDS, SECONDS, Results, room_for_load
 from harness.bulk import MB, Bulk, wait_back_on_log
 
@@ -56,7 +56,7 @@ def applied(node):
 
 
 @pytest.mark.parametrize("read_from", ["memory", "disk"])
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_a_node_that_was_away(world, read_from):
     """If the other nodes have the files in memory, only one node uses the disk, as if each had its own."""
     need_program("vmtouch")
@@ -86,7 +86,7 @@ def test_a_node_that_was_away(world, read_from):
 
 
 @pytest.mark.parametrize("away_s", [3, 60])
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_a_node_returns_under_load(world, away_s):
     """The node is killed in the middle of a file of 1 GiB. The source does not sync, because it shares the disk."""
     cluster, results = world.cluster(), Results()
@@ -117,7 +117,7 @@ def test_a_node_returns_under_load(world, away_s):
     node.holdfast("log", "verify", timeout=900)
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_a_new_node(world):
     bench = Bench(world)
     bench.write_binlog()

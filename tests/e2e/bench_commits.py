@@ -4,7 +4,7 @@ import statistics
 
 import pytest
 
-from harness import MYSQL, SickDisk, flavours, wait_for
+from harness import MYSQL_9_7, SickDisk, flavours, wait_for
 from harness.bench import RELAXED, ROUNDS, Results, Sysbench, builds, cluster_of, room_for_load, turns
 from harness.programs import built
 
@@ -14,7 +14,7 @@ STAGES = {"receive": "receive", "wal": "own log on disk", "peers": "a majority h
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_the_stages_of_an_ack(world):
     cluster = world.cluster()
     source = world.protected_source(cluster, options=room_for_load(world.flavour))
@@ -32,7 +32,7 @@ def test_the_stages_of_an_ack(world):
     print("All in microseconds.")
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_against_a_lone_server(world):
     """Each sync takes 1 ms longer. The source has the settings of durability=cluster, and no replicas."""
     disks, options = SickDisk(world), room_for_load(world.flavour)
@@ -57,7 +57,7 @@ def test_against_a_lone_server(world):
     results.print_ratios("this build")
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_fifty_open_pages_and_twenty_scrapes_a_second(world):
     cluster = world.cluster(http=True)
     sysbench = Sysbench(world, world.protected_source(cluster, options=room_for_load(world.flavour)))

@@ -9,7 +9,7 @@ import zlib
 
 import pytest
 
-from harness import MYSQL, PASSWORD, Uploads, flavours, footprint, now, wait_until
+from harness import MYSQL_9_7, PASSWORD, Uploads, flavours, footprint, now, wait_until
 from harness.bench import SECONDS, ProcessorTime, Results, builds, cluster_of, turns
 from harness.long_binlog import sysbench_rows
 from harness.programs import built
@@ -80,7 +80,7 @@ def start_rivals(world, sample, warm_up):
 
 @pytest.mark.parametrize("kind, n", [("clients", 1), ("rate", 200), ("clients", 16), ("rate", 20000)],
                          ids=["one_client", "seldom", "sixteen_clients", "often"])
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_the_cost_of_a_commit(world, kind, n):
     rivals, results = start_rivals(world, record_sample(world, 1), 1), Results()
     for name in turns([*rivals, FLOOR]):
@@ -106,7 +106,7 @@ def test_the_cost_of_a_commit(world, kind, n):
 
 @pytest.mark.parametrize("rows, clients, statements", [(1, 20000, sysbench_rows), (5000, 10, sysbench_rows),
                                                        (5000, 10, orders)], ids=["small", "large", "compressible"])
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_the_cost_of_a_byte(world, rows, clients, statements):
     """The transactions have 470 bytes or 1 MB, and about 10 MB of them wait for their ACKs at any time."""
     sample, results = record_sample(world, rows, statements), Results()
@@ -126,7 +126,7 @@ def test_the_cost_of_a_byte(world, rows, clients, statements):
 
 
 @pytest.mark.parametrize("rows, clients", [(12, 200), (500, 1), (5000, 4)], ids=["2.5_kB", "100_kB", "1_MB"])
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_compression_on_narrow_links(world, rows, clients):
     """Each follower receives 500 Mbit/s, as if both shared the leader's link of 1 Gbit/s."""
     network, sample, results = world.network(), record_sample(world, rows, orders), Results()
@@ -153,7 +153,7 @@ def checksum_of(path):
 
 
 @pytest.mark.timeout(60 * MINUTES + 600)
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_a_sustained_load(world):
     """20,000 transactions and 50 MB a second, with purging, an archive that expires, and a reader.
 

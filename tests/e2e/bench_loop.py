@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from harness import MYSQL, flavours, now
+from harness import MYSQL_9_7, flavours, now
 from harness.bench import Results
 from harness.large_shop import LargeShop, loop_seconds, loop_share
 
@@ -20,7 +20,7 @@ COMMANDS = ["status", "status --verbose", "server list", "member list", "alarm l
 pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(3600)]
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_the_loop_in_a_large_installation(world):
     shop, results = LargeShop(world, FILES, UUIDS, REPLICAS), Results()
     shop.enable_failover()

@@ -4,14 +4,14 @@ import time
 
 import pytest
 
-from harness import BOTH, Topology, flavours, wait_for
+from harness import MARIADB, MYSQL_9_7, Topology, flavours, wait_for
 from scale.test_many_events import STATES, create_events
 
 EVENTS = int(os.environ.get("HOLDFAST_EVENTS", 50000))
 
 
 @pytest.mark.timeout(7200)
-@flavours(default=BOTH)
+@flavours(default=[MYSQL_9_7, MARIADB])
 def test_source_changes_with_many_events(world):
     topology = Topology(world, gates=True, http=False).prepare()
     topology.enable_failover()

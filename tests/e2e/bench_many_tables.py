@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, Topology, flavours, limit, now, wait_for, wait_until
+from harness import MARIADB, MYSQL_9_7, Topology, flavours, limit, now, wait_for, wait_until
 from harness.many_tables import use_many_tables
 from verify.test_differences import fill
 from verify.test_standing import listed
@@ -82,7 +82,7 @@ def measure_pass(topology, tables, rate, turns):
     return took * tables / done
 
 
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_many_tables(world):
     use_many_tables(world, TABLES)
     topology = manage(world)
@@ -92,7 +92,7 @@ def test_many_tables(world):
     assert rejoin < limit(30) and one_pass < limit(2 * 3600)
 
 
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_many_columns(world):
     use_many_tables(world, 1000, columns=COLUMNS // 1000)
     topology = manage(world)
@@ -102,7 +102,7 @@ def test_many_columns(world):
     assert rejoin < limit(30) and listed(topology, topology.third, "data") == "trusted"
 
 
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_many_waiting_commits(world):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     names = use_many_tables(world, 1200, per_schema=600)[:1000]

@@ -4,7 +4,7 @@ import statistics
 
 import pytest
 
-from harness import BOTH, flavours
+from harness import MARIADB, MYSQL_9_7, flavours
 from harness.bench import Sysbench, room_for_load, turns
 from harness.probe import probed_source
 
@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.background, pytest.mark.alone, pytest.mark.timeout(180
 PAIRS, SECONDS = 5, int(os.environ.get("HOLDFAST_BENCH_SECONDS", 9))
 
 
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_commits_with_and_without_the_probe(world):
     cluster = world.cluster()
     sysbench = Sysbench(world, probed_source(world, cluster, options=room_for_load(world.flavour)))

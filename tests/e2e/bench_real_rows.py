@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import MYSQL, Unattended, Uploads, flavours, now, wait_for, wait_until
+from harness import MYSQL_9_7, Unattended, Uploads, flavours, now, wait_for, wait_until
 from harness.backups import backup_words
 from harness.bench import Results, room_for_load
 from harness.footprint import family
@@ -53,7 +53,7 @@ def holdfast_memory(process):
 
 
 @pytest.mark.parametrize("megabytes", [MEGABYTES // 4, MEGABYTES])
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_procedures_with_real_rows(world, megabytes):
     topology, results = Unattended(world, options=room_for_load(world.flavour)), Results()
     cluster, old, heir = topology.cluster, topology.source, topology.heir

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from cluster.test_upgrade import Previous
-from harness import MYSQL, Uploads, flavours, now, wait_until
+from harness import MYSQL_9_7, Uploads, flavours, now, wait_until
 from harness.bench import Results, turns
 from harness.long_binlog import extend_binlog
 from undo.site import NO_SYNC
@@ -55,7 +55,7 @@ def idle_seconds():
     return sum(map(int, Path("/proc/stat").read_text().split()[4:6])) / 100
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 @pytest.mark.parametrize("file_size", [10 ** 9, 10 ** 8])
 def test_the_archive_with_a_distant_service(world, file_size):
     files = max(1, round(gigabytes(2) * 10 ** 9 / file_size))
@@ -87,7 +87,7 @@ def test_the_archive_with_a_distant_service(world, file_size):
     results.print()
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_find_and_undo_a_mistake_before_much_other_binlog(world):
     previous, source = Previous(world), world.server("source", options=NO_SYNC)
     source.add_admin("ops")

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import MYSQL, PASSWORD, flavours, footprint, wait_until
+from harness import MYSQL_9_7, PASSWORD, flavours, footprint, wait_until
 from harness.bench import ROUNDS, Results, room_for_load, turns
 from harness.programs import built
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
 
 @pytest.mark.parametrize("row_bytes", [150, 8000, 4_000_000])
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_streams_of_a_node_and_of_mysqld(world, row_bytes):
     """Both have the same binlog of 256 MiB. "copy" sends as many bytes from memory: nothing can be faster."""
     source = world.server("source", options=[*room_for_load(world.flavour), "--sync-binlog=0",
@@ -49,7 +49,7 @@ def test_streams_of_a_node_and_of_mysqld(world, row_bytes):
     results.print()
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_how_soon_a_replica_of_a_follower_has_a_commit(world):
     cluster = world.cluster()
     source = world.protected_source(cluster)
@@ -71,7 +71,7 @@ def test_how_soon_a_replica_of_a_follower_has_a_commit(world):
     results.print()
 
 
-@flavours(soak=MYSQL)
+@flavours(soak=MYSQL_9_7)
 def test_the_memory_for_a_thousand_waiting_replicas(world):
     """The kernel's memory for the sockets is not counted."""
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)

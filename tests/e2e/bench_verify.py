@@ -8,7 +8,7 @@ import time
 import pymysql
 import pytest
 
-from harness import BOTH, PASSWORD, Unattended, flavours, need_program, now, wait_for, wait_until
+from harness import MARIADB, MYSQL_9_7, PASSWORD, Unattended, flavours, need_program, now, wait_for, wait_until
 from harness.bench import ROUNDS, SECONDS, Results, Sysbench, room_for_load, turns
 from replica.test_compare import Repeating
 
@@ -34,7 +34,7 @@ def load_everywhere(servers, rows):
         loading.result(3000)
 
 
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_speed_memory_and_cost(world):
     for program in "pt-table-checksum", "/usr/bin/time":
         need_program(program)
@@ -70,7 +70,7 @@ def test_speed_memory_and_cost(world):
     results.print()
 
 
-@flavours(soak=BOTH)
+@flavours(soak=[MYSQL_9_7, MARIADB])
 def test_a_killed_source_with_a_large_hot_table_is_a_candidate_again(world):
     topology = Unattended(world, options=room_for_load(world.flavour))
     topology.set("verify_rate=0")

@@ -8,13 +8,13 @@ import statistics
 import sys
 import textwrap
 
-from harness import BUILD, MARIADB, MYSQL, SOURCES
+from harness import BUILD, MARIADB, MYSQL_9_7, SOURCES
 from harness.bench import markdown_table, rounded
 
 RESULTS = BUILD / "alternatives"
 CLIENTS = {1: "1 client", 16: "16 clients", 64: "64 clients"}
-FLAVOURS = {MYSQL: "MySQL 9.7", MARIADB: "MariaDB 10.11"}
-GROUPS = {MYSQL: "Group Replication", MARIADB: "Galera"}
+FLAVOURS = {MYSQL_9_7: "MySQL 9.7", MARIADB: "MariaDB 10.11"}
+GROUPS = {MYSQL_9_7: "Group Replication", MARIADB: "Galera"}
 DISKS = {"slow": "1 ms added to every sync (simulated)", "real": "the machine's own disk"}
 SATURATED_PERCENT = 85
 
@@ -118,9 +118,9 @@ class Report:
                 " (CPU-bound)" * (is_saturated(ours, load) or is_saturated(theirs, load)))
 
     def ratios(self):
-        return markdown_table(["relative to", "clients", "goal", FLAVOURS[MYSQL]], [
-            [title(name, MYSQL), load.split()[1] + ", appliers held" * load.startswith("held"), str(goal),
-             self.ratio(MYSQL, name, load, goal)] for name, load, goal in GOALS])
+        return markdown_table(["relative to", "clients", "goal", FLAVOURS[MYSQL_9_7]], [
+            [title(name, MYSQL_9_7), load.split()[1] + ", appliers held" * load.startswith("held"), str(goal),
+             self.ratio(MYSQL_9_7, name, load, goal)] for name, load, goal in GOALS])
 
     def details(self):
         """The tables of docs/speed.md."""

@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL_8_4, NEWEST, Topology, flavours, now, printed_line, wait_for, wait_until
+from harness import BOTH, MARIADB, NEWEST, Topology, flavours, now, printed_line, wait_for, wait_until
 from harness.ledger import ids_on
 from harness.spare import Held, Shop, Spare, last_gtid, orders, read_binlog, utc
 
@@ -198,7 +198,7 @@ def test_no_other_program_can_take_the_ports_of_the_temporary_node(world):
     assert orders(spare) == 1
 
 
-@flavours(soak=[*BOTH, MYSQL_8_4])
+@flavours(soak=BOTH)
 @pytest.mark.alone
 @pytest.mark.timeout(3600)
 def test_a_restore_is_twice_as_fast_as_piping_mysqlbinlog(world):

@@ -3,7 +3,7 @@ import re
 
 from backup.test_backup_hosts import BackupHost, checked
 from backup.test_create import Shop
-from harness import MARIADB, MYSQL, MYSQL_8_0, MYSQL_8_4, Uploads, flavours, printed
+from harness import BOTH, MARIADB, MYSQL_8_0, Uploads, flavours, printed
 from harness.backups import create_backup, host_config, tools_path
 from harness.pages import Reader
 from harness.restores import AS_ME, empty_server, into
@@ -22,7 +22,7 @@ def exclude(cluster):
     Reader(cluster[1]).follow(printed("backups.md", "## Exclude a table"))
 
 
-@flavours(full=[MYSQL_8_4, MARIADB], soak=[MYSQL, MYSQL_8_0])
+@flavours(full=BOTH, soak=MYSQL_8_0)
 def test_install_and_check_report_every_obstacle(world, protected):
     cluster, source, replica = protected.cluster, protected.source, protected.heir
     create_wiki(source)
@@ -57,7 +57,7 @@ def test_install_and_check_report_every_obstacle(world, protected):
     assert checked(host, "create")["id"]
 
 
-@flavours(full=[MYSQL_8_4, MARIADB], soak=[MYSQL, MYSQL_8_0])
+@flavours(full=BOTH, soak=MYSQL_8_0)
 def test_an_excluded_table_is_restored_empty_with_its_latest_definition(world):
     shop = Shop(world, options=["--loose-binlog-rows-query-log-events=ON"])
     cluster, source = shop.cluster, shop.source

@@ -7,14 +7,14 @@ import shutil
 
 import pytest
 
-from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, Topology, Uploads, flavours
+from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, Topology, Uploads, flavours
 from harness.backups import create_backup
 from harness.ledger import ids_on
 from harness.restores import NoCluster, empty_server, into
 from harness.spare import read_binlog, utc
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_0, MYSQL_8_4])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_0])
 @pytest.mark.timeout(1800)
 def test_restores_equal_the_ledger_after_two_failovers_and_the_loss_of_all_machines(world):
     seed = int(os.environ.get("HOLDFAST_SEED", random.randrange(10**6)))

@@ -8,7 +8,8 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from harness import MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, flavours, need_program, now, wait_for, wait_until
+from harness import (MARIADB_11, MYSQL, MYSQL_9_7, NEWEST, PASSWORD, SqlError, flavours, need_program, now, wait_for,
+                     wait_until)
 from harness.programs import E2E, clients_cache, need_npm
 
 CONNECTORS = E2E / "connectors"
@@ -64,7 +65,7 @@ def test_each_statement_of_the_list_gets_its_answer(site):
 
 @with_each_source
 def test_the_command_line_client_has_its_status_its_databases_and_its_errors(site):
-    commands = ["--commands"] * (site.source.flavour == MYSQL)  # without it, newer clients do not know \s
+    commands = ["--commands"] * (site.source.flavour == MYSQL_9_7)  # without it, newer clients do not know \s
     assert "holdfast" in site.client(*commands, "-e", r"\s").out
     assert site.client("shop", "-e", "SELECT DATABASE()").out == "shop\n"
     site.client("-e", "use shop; SELECT DATABASE()")

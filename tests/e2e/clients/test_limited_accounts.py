@@ -17,8 +17,8 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError, check_times,
-                     flavours, holds_for, wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL, PASSWORD, SqlError,
+                     check_times, flavours, holds_for, wait_for, wait_until)
 from harness.programs import E2E, built, need_npm
 from harness.topology import Topology
 
@@ -227,7 +227,7 @@ def test_servers_get_their_tables_although_their_connections_break_at_any_byte(w
     assert proxy.breaks > 8
 
 
-@flavours(full="mysql-9.7")
+@flavours(full=MYSQL)
 def test_hidden_events_of_any_size_keep_their_size_for_a_server_by_position(world):
     cluster, source = followed_source(world)
     add_account(cluster, "cdc", "--tables", TABLES)
@@ -240,7 +240,7 @@ def test_hidden_events_of_any_size_keep_their_size_for_a_server_by_position(worl
     assert events[-1].end == source.binlogs()[-1].stat().st_size
 
 
-@flavours(full="mysql-9.7")
+@flavours(full=MYSQL)
 def test_readers_that_stall_in_large_events_do_not_fill_the_memory(world):
     cluster, source = followed_source(world)
     node, size = cluster[1], 30 << 20
@@ -382,7 +382,7 @@ def test_a_server_that_has_read_only_some_tables_never_becomes_the_source(world,
     topology.prepare().switch(third)
 
 
-@flavours(full="mariadb-10.11", soak="mysql-9.7")
+@flavours(full=MARIADB, soak=MYSQL)
 def test_a_replica_of_such_a_server_never_becomes_the_source_either(world, topology):
     cluster, filtered, child = topology.cluster, topology.heir, topology.third
     add_account(cluster, "repl")
@@ -408,7 +408,7 @@ def test_the_command_names_what_a_server_would_miss(world):
                                  cluster.holdfast("user", "set", "cdc", "--tables", TABLES).err), 20)
 
 
-@flavours(soak="mysql-9.7")
+@flavours(soak=MYSQL)
 @pytest.mark.alone
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("rows_each", [1, 100])

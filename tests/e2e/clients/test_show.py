@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import MARIADB, MYSQL, MYSQL_8_4, NEWEST, SqlError, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_8_4, MYSQL_9_7, NEWEST, SqlError, flavours, wait_for, wait_until
 from harness.sql import Session
 
 EVERYWHERE = [
@@ -64,7 +64,7 @@ def test_the_columns_have_the_names_and_types_that_they_have_at_a_server(world, 
     replica.replicate_from(source, "follower")  # like a node, it is a replica that has a binlog
     replica.catch_up(source)
     statements = [*EVERYWHERE, *(IN_MARIADB if source.is_mariadb else IN_MYSQL),
-                  *(SINCE_8_4 if source.flavour in (MYSQL, MYSQL_8_4) else BEFORE_8_4)]
+                  *(SINCE_8_4 if source.flavour in (MYSQL_9_7, MYSQL_8_4) else BEFORE_8_4)]
     answers = {statement: (columns(node, statement), columns(replica, statement)) for statement in statements}
     wrong = [f"{statement}: {ours}, not {theirs}" for statement, (ours, theirs) in answers.items() if ours != theirs]
     assert not wrong, "\n".join(wrong)

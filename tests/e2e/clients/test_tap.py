@@ -7,8 +7,7 @@ import threading
 
 import pytest
 
-from harness import (BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, PASSWORD, flavours, wait_for,
-                     wait_until)
+from harness import BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, PASSWORD, flavours, wait_for, wait_until
 from harness.sql import Session
 
 
@@ -31,7 +30,7 @@ def hex_bytes(record):
     return bytes.fromhex("".join(re.findall(r"(?m)^    [0-9a-f]{4} ((?: [0-9a-f]{2})+)", record)))
 
 
-@flavours(full=BOTH, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(full=BOTH, soak=[MARIADB_11, MYSQL_8_0])
 def test_the_record_of_a_semi_sync_replica_has_each_transaction_with_its_ack(world):
     source, replica = world.server("source"), world.server("replica")
     source.add_user("repl")

@@ -5,7 +5,7 @@ import uuid
 
 import pytest
 
-from harness import BOTH, MYSQL, MYSQL_8_4, MARIADB_11, Topology, Uploads, flavours, printed_file, wait_until
+from harness import BOTH, MYSQL, MARIADB_11, Topology, Uploads, flavours, printed_file, wait_until
 from harness.network import LOOPBACK
 from harness.programs import E2E, need_maven
 
@@ -126,7 +126,7 @@ def play_source_changes(world, changes):
     print(f"RESULT {world.flavour}: {changes} source changes, {len(inventory.journal())} transactions")
 
 
-@flavours(full=BOTH, soak=[MYSQL_8_4, MARIADB_11])
+@flavours(full=BOTH, soak=MARIADB_11)
 @pytest.mark.timeout(900)
 def test_debezium_takes_its_snapshot_and_follows_source_changes(world):
     play_source_changes(world, 3)

@@ -80,6 +80,6 @@ def test_each_kind_of_cut(world):
 
 
 @pytest.mark.timeout(CUTS * 120 + 600)
-@flavours(soak=[MYSQL, MYSQL_8_4, MYSQL_8_0])
+@flavours(soak=[MYSQL, MYSQL_8_0])
 def test_a_series_of_cuts(world):
     play(world, CUTS, "xfs" if world.flavour == MYSQL_8_4 else "ext4")

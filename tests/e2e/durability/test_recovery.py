@@ -17,7 +17,7 @@ from harness.relaxed import DURABLE, RELAXED, Relaxed, relaxed_by_previous_relea
 __all__ = ["site"]  # a fixture
 
 pytestmark = pytest.mark.timeout(600)
-on_mysql = flavours(full=MYSQL_8_4, soak=[MYSQL, MYSQL_8_0])
+on_mysql = flavours(full=MYSQL, soak=MYSQL_8_0)
 
 
 def mark_of(server):
@@ -118,7 +118,7 @@ def test_schema_directories_follow_the_data_dictionary(world):
     topology.check()
 
 
-@flavours(default=MYSQL_8_4, soak=[MYSQL, MYSQL_8_0])
+@flavours(default=MYSQL, soak=MYSQL_8_0)
 def test_an_unacknowledged_commit_is_rolled_back_and_its_gtid_is_not_reused(world):
     topology = Relaxed(world)
     topology.set("probe=off")

@@ -22,7 +22,7 @@ import pytest
 from consumers.inventory import Inventory
 from consumers.test_debezium import Debezium, alter_schema
 from failover.test_nemesis import PROMISE, Faults
-from harness import BOTH, MARIADB, MYSQL, PASSWORD, flavours, limit, now, printed_file, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, MYSQL_9_7, PASSWORD, flavours, limit, now, printed_file, wait_for, wait_until
 from harness.application import Pool
 from harness.backups import backup_words
 from harness.footprint import own_memory
@@ -33,7 +33,7 @@ from harness.relaxed import Powered, Relaxed
 
 pytestmark = [pytest.mark.background, pytest.mark.on_disk]  # MySQL needs about 30 GB
 
-SIZES = {MYSQL: (60, 2000), MARIADB: (60, 200)}  # minutes, and megabytes of data
+SIZES = {MYSQL: (60, 2000), MYSQL_9_7: (60, 2000), MARIADB: (60, 200)}  # minutes, and megabytes of data
 BACKUPS = 4  # that become due in a run
 HEALING = 600  # seconds in which a server is rebuilt, catches up and is verified, while the clients keep writing
 RESTING = 35  # seconds in which an idle node drops its Raft log and returns its free memory

@@ -3,7 +3,7 @@ import socket
 
 import pytest
 
-from harness import (MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
                      flavours, holds_for, wait_for)
 from harness.sql import Session
 
@@ -62,7 +62,7 @@ def test_many_differences_are_counted_and_a_waiver_hides_them(topology):
     assert "variables" not in topology.ops("switchover", topology.heir, "--dry-run").out
 
 
-@flavours(full=[MYSQL_8_4, MARIADB], soak=[*NEWEST, MYSQL_5_7, MYSQL_8_0])
+@flavours(full=BOTH, soak=[*NEWEST, MYSQL_5_7, MYSQL_8_0])
 def test_other_machines_differ_only_by_their_time_zone(world):
     """Each server has its own address and host name. The zone of db2 only has another name."""
     topology = Topology(world, gates=True, network=world.network())
@@ -128,7 +128,7 @@ def login_error(proxy, server):
         return error.args[0]
 
 
-@flavours(full=[MYSQL_8_4, MARIADB], soak=[*NEWEST, MYSQL_8_0])
+@flavours(full=BOTH, soak=[*NEWEST, MYSQL_8_0])
 def test_one_application_cannot_lock_out_all_clients_of_a_proxy_unannounced(world):
     network = world.network()
     topology = Topology(world, gates=True, network=network).prepare()

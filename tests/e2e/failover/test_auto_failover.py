@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from harness import (MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
-                     check_times, flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
+from harness import (MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
+                     flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
 # How long a living source is in trouble: longer than failover_stall.
@@ -52,7 +52,7 @@ def test_a_failover_takes_little_longer_than_failover_after(world, topology):
 @pytest.mark.background
 @pytest.mark.alone
 @pytest.mark.timeout(1200)
-@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_4, MARIADB_11])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_with_the_gate_writes_are_back_within_a_second(world):
     """The source restarts by itself at once, as MySQL's unit does it. HOLDFAST_ROUNDS=6 makes 30 kills."""
     topology, pauses, returns = Unattended(world), [], []

@@ -3,8 +3,8 @@ import shutil
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
-                     flavours, holds_for, wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, MYSQL_9_7, NEWEST, PASSWORD, SqlError,
+                     Topology, flavours, holds_for, wait_for, wait_until)
 
 pytestmark = pytest.mark.background
 
@@ -58,7 +58,7 @@ def test_a_candidate_that_has_lost_rows_in_a_crash_is_repaired_or_left_out(world
     assert (topology.source is heir) == heir.is_mariadb
 
 
-@flavours(full=MYSQL, soak=MYSQL_8_4)
+@flavours(full=MYSQL)
 def test_a_relaxed_candidate_is_one_again_when_it_was_compared(protected):
     heir = protected.heir
     heir.options.append("--innodb-flush-log-at-trx-commit=2")
@@ -182,7 +182,7 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     topology.wait_failover()
 
 
-@flavours(full=MYSQL, soak=MYSQL_8_4)
+@flavours(full=MYSQL)
 def test_a_server_that_ignores_its_persisted_variables_is_reported(protected):
     protected.heir.options.append("--persisted-globals-load=OFF")
     protected.heir.restart()
@@ -344,7 +344,7 @@ def test_candidates_are_added_and_removed_and_the_highest_priority_wins(world):
 @flavours(full=MYSQL_8_4)
 def test_a_newer_version_is_named_and_promoted_last(world):
     topology = Topology(world, gates=True)
-    newer = world.server("newer", MYSQL, gate=topology.cluster)
+    newer = world.server("newer", MYSQL_9_7, gate=topology.cluster)
     newer.replicate_from(topology.source, tls=False)
     newer.catch_up(topology.source)
     topology.ops("rejoin", newer)

@@ -46,7 +46,7 @@ def drill(topology):
     assert topology.source is not old
 
 
-@flavours(full=[MYSQL_8_4, MARIADB_11], soak=ALL)
+@flavours(full=[MYSQL, MARIADB_11], soak=ALL)
 def test_the_account_is_created_and_nobody_sees_its_password(world):
     cluster = world.cluster(config={"log": {"level": "debug"}})
     source, replica = world.server("db1"), world.server("db2")

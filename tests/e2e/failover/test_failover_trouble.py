@@ -53,7 +53,7 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
 
 @pytest.mark.background
 @pytest.mark.parametrize("visible", [False, True], ids=["unseen", "seen"])
-@flavours(full=MYSQL, soak=MYSQL_8_4)
+@flavours(full=MYSQL)
 def test_a_backup_on_the_best_candidate_does_not_delay_a_failover(world, topology, visible):
     heir, third = topology.heir, topology.third
     if visible:
@@ -269,7 +269,7 @@ def test_a_frozen_source_with_direct_replicas_is_replaced_and_does_not_commit_ag
         insert(old, 2, timeout=3)
 
 
-@flavours(full=MYSQL, soak=MYSQL_8_4)
+@flavours(full=MYSQL)
 def test_a_source_that_is_set_back_to_an_old_disk_image_does_not_commit(world, topology):
     source, image = topology.source, world.dir / "image"
     image.mkdir()

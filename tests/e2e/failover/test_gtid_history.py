@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Topology, flavours,
-                     holds_for, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, Topology, flavours, holds_for,
+                     wait_for, wait_until)
 from harness.unattended import Unattended
 
 ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance INT)"
@@ -145,7 +145,7 @@ def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(wor
 
 # ---- MySQL
 
-@flavours(full=MYSQL, soak=[MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
+@flavours(full=MYSQL, soak=[MYSQL_8_0, MYSQL_5_7])
 def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_other(world):
     def ops(*words):
         cluster.holdfast("source", *words, "--db-user", "ops", "--yes")

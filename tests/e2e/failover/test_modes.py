@@ -3,8 +3,8 @@ import re
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Unattended, flavours, holds_for,
-                     wait_for, wait_until)
+from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, Unattended, flavours, holds_for, wait_for,
+                     wait_until)
 
 pytestmark = pytest.mark.background
 
@@ -53,7 +53,7 @@ def problems(cluster):
 
 # ---- protected mode
 
-@flavours(default=MARIADB, soak=[MYSQL, MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
+@flavours(default=MARIADB, soak=[MYSQL, MYSQL_8_0, MYSQL_5_7])
 @pytest.mark.parametrize("options", [
     pytest.param([], id="usual"),
     pytest.param(["--log-slave-updates=OFF", "--binlog-format=MIXED", "--binlog-checksum=NONE"], id="no_profile",

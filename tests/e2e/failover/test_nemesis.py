@@ -17,8 +17,8 @@ from datetime import datetime
 
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, PASSWORD, Attended, Power,
-                     SqlError, Unattended, flavours, limit, now, wait_for, wait_until)
+from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, PASSWORD, Attended, Power, SqlError,
+                     Unattended, flavours, limit, now, wait_for, wait_until)
 
 pytestmark = pytest.mark.background
 
@@ -582,7 +582,7 @@ def test_a_minute_of_random_faults(world):
 
 @pytest.mark.timeout(MINUTES * 60 + 900)
 @pytest.mark.parametrize("tables", ["innodb", "mixed"])
-@flavours(soak=[MYSQL_8_4, MYSQL, MARIADB, MARIADB_11])
+@flavours(soak=[MYSQL, MARIADB, MARIADB_11])
 def test_random_faults(world, tables):
     play(world, tables == "mixed", MINUTES * 60)
 

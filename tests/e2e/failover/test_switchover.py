@@ -1,8 +1,8 @@
 """holdfast switchover: the planned source change, its refusals, and switchovers that are interrupted."""
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, Haproxy, SickDisk,
-                     Topology, check_times, flavours, holds_for, limit, now, rounds, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, NEWEST, PASSWORD, Haproxy, SickDisk, Topology,
+                     check_times, flavours, holds_for, limit, now, rounds, wait_until)
 
 
 def switch_under_load(world, count):
@@ -22,7 +22,7 @@ def switch_under_load(world, count):
     return pauses
 
 
-@flavours(quick=MARIADB, full=MYSQL, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(quick=MARIADB, full=MYSQL, soak=[MARIADB_11, MYSQL_8_0])
 def test_clients_follow_a_switchover_through_haproxy(world):
     check_times("longest pause of a client", switch_under_load(world, 2), median=5)
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, SqlError, Topology,
                      check_refusal, flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.process import children_of
 from status.test_json import differences, promised
@@ -90,7 +90,7 @@ def keep_cluster_out(server):
 
 # ---- a replaced source
 
-@flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_4, MARIADB_11])
+@flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
 def test_a_crashed_source_is_replaced_and_comes_back_without_a_person(world):
     topology = gated(world)
     topology.enable_failover()

@@ -7,8 +7,7 @@ import shutil
 
 import pytest
 
-from harness import (MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, check_refusal, flavours, holds_for, wait_for,
-                     wait_until)
+from harness import MARIADB, MYSQL, MYSQL_5_7, PASSWORD, check_refusal, flavours, holds_for, wait_for, wait_until
 from harness.machine import Machine
 from harness.server import Server
 from harness.sql import SqlEndpoint
@@ -255,7 +254,7 @@ def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(sit
     uninstall(site)
 
 
-@flavours(full=MYSQL_8_4, soak=[MYSQL, MYSQL_5_7])
+@flavours(full=MYSQL, soak=MYSQL_5_7)
 def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     machine, config = site.machine, site.machine.path("/etc/my.cnf")
     before = config.read_text()

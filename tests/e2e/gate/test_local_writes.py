@@ -3,8 +3,8 @@ import signal
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, SqlError, Topology, flavours,
-                     holds_for, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, PASSWORD, SqlError, Topology, flavours, holds_for,
+                     wait_for, wait_until)
 from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
@@ -53,7 +53,7 @@ def check_write_closes(topology, server, text, shown):
     return alarm
 
 
-@flavours(default=MARIADB, full=BOTH, soak=[MARIADB_11, MYSQL_8_4, MYSQL_5_7])
+@flavours(default=MARIADB, full=BOTH, soak=[MARIADB_11, MYSQL_5_7])
 def test_a_write_on_a_replica_takes_it_offline(topology):
     wait_writes_forbidden(topology.third)
     topology.load(topology.source)
@@ -170,7 +170,7 @@ def test_check_shows_a_guard_that_cannot_log_in(topology):
     wait_until(lambda: "guard" not in topology.cluster.holdfast("check", check=False).out)
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MYSQL_5_7, MARIADB_11, MYSQL_8_4])
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_5_7, MARIADB_11])
 def test_harmless_and_generated_statements_do_not_count(topology):
     replica = topology.third
     topology.source.sql("CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY; "

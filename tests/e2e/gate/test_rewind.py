@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, check_times, check_refusal, flavours,
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, NEWEST, check_times, check_refusal, flavours,
                      need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
@@ -87,7 +87,7 @@ def lose_sources_under_load(world, topology, count):
     return promotions, returns
 
 
-@flavours(default=MYSQL, full=MARIADB, soak=[MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(default=MYSQL, full=MARIADB, soak=[MARIADB_11, MYSQL_8_0])
 def test_a_source_dies_under_load_and_comes_back_as_a_replica(world, topology):
     lose_sources_under_load(world, topology, 2)
 

@@ -3,7 +3,7 @@ import struct
 
 import pytest
 
-from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, Topology, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, Topology, flavours, holds_for, wait_for, wait_until
 from harness.disk import SickDisk
 from gate.test_gate import gated, lone_source, server_command, wait_rejoined, writes
 
@@ -92,7 +92,7 @@ def saved_ends(source):
 
 # ---- with the gate
 
-@flavours(default=MARIADB, full=MYSQL, soak=[MARIADB_11, MYSQL_8_4])
+@flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
 def test_the_gate_removes_a_torn_end_and_writes_resume(world):
     cluster, source = lone_source(world)
     add_table(source)
@@ -184,7 +184,7 @@ def check_refused(cluster, file):
     assert cluster.variable("committed_position").startswith(file.name)
 
 
-@flavours(full=MYSQL, soak=[MARIADB, MARIADB_11, MYSQL_8_4])
+@flavours(full=MYSQL, soak=[MARIADB, MARIADB_11])
 def test_a_torn_file_is_followed_up_to_its_last_complete_transaction(world):
     cluster, source = plain_source(world)
     source.enable_semi_sync(2 ** 32 - 1)  # so commits wait from the moment at which it has restarted

@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness import (BOTH, MYSQL, PASSWORD, Pool, Requests, SqlError, flavours, limit, now, printed, printed_file,
-                     printed_line, wait_for, wait_until)
+from harness import (MARIADB, MYSQL_9_7, PASSWORD, Pool, Requests, SqlError, flavours, limit, now, printed,
+                     printed_file, printed_line, wait_for, wait_until)
 from harness.machine import Machine
 from harness.release import unstable_debian
 from harness.sql import Session
@@ -27,7 +27,7 @@ class Shop:
     """The machines of the tutorial, with a source and its replica, before Holdfast knows of them."""
 
     def __init__(self, world, others=()):
-        self.world, self.is_mysql = world, world.flavour == MYSQL
+        self.world, self.is_mysql = world, world.flavour == MYSQL_9_7
         self.unit = "mysql" if self.is_mysql else "mariadb"
         self.machines = {name: Machine(world, name, base=unstable_debian() if self.is_mysql and name in DATABASES else "/")
                          for name in [*NODES, *DATABASES, *others]}
@@ -170,7 +170,7 @@ def patch(shop, application):
     return application.measure("upgrades and reboots", began)
 
 
-@flavours(full=BOTH)
+@flavours(full=[MYSQL_9_7, MARIADB])
 def test_an_application_notices_only_pauses(world):
     shop = Shop(world, ["app1"])
     shop.manage()
@@ -252,7 +252,7 @@ def upgrade_without_the_gate(shop):
     shop.check_whole()
 
 
-@flavours(full=BOTH)
+@flavours(full=[MYSQL_9_7, MARIADB])
 def test_a_server_that_is_started_outside_its_unit_does_no_harm(world):
     shop = Shop(world)
     if shop.is_mysql:

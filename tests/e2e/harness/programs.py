@@ -56,10 +56,14 @@ def need_program(name, *trial):
             pytest.skip(f"{name} cannot run here: {done.stderr.strip()[:200]}")
 
 
+def servers_cache():
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "holdfast/servers"
+    return Path(os.environ.get("HOLDFAST_SERVERS") or cache)
+
+
 def clients_cache():
     """The directory beside the servers in which connectors are kept."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "holdfast/servers"
-    return Path(os.environ.get("HOLDFAST_SERVERS") or cache) / "clients"
+    return servers_cache() / "clients"
 
 
 def need_npm(package):

@@ -166,13 +166,15 @@ class Server(SqlEndpoint):
         index = self.dir / "binlog/mysql-bin.index"
         index.write_text(index.read_text().replace(str(other.dir), str(self.dir)))
 
+    def dump_program(self):
+        dump = self.bin.parent / "root/bin/mysqldump"
+        return dump if dump.exists() else need(f"tools-{self.flavour}") / "bin/dump"
+
     def use_dump_programs(self):
         """Puts the dump program and the client of this flavour first into the PATH of the test's commands."""
-        dump = self.bin.parent / "root/bin/mysqldump"
-        dump = dump if dump.exists() else need(f"tools-{self.flavour}") / "bin/dump"
         names = ("mariadb-dump", "mariadb") if self.is_mariadb else ("mysqldump", "mysql")
         (self.world.dir / "bin").mkdir()
-        for name, program in zip(names, (dump, self.bin / "mysql")):
+        for name, program in zip(names, (self.dump_program(), self.bin / "mysql")):
             self.world.file(f"bin/{name}", f'#!/bin/sh\nexec {program} "$@"\n', 0o700)
         self.world.env["PATH"] = f"{self.world.dir}/bin:{self.world.env['PATH']}"
 

@@ -5,7 +5,7 @@ import time
 from collections import namedtuple
 
 from .cli import check_refusal
-from .programs import built, need
+from .programs import built
 from .server import PASSWORD, Server
 from .timing import wait_until
 
@@ -56,7 +56,7 @@ class Spare:
         position = ["--gtid", "--master-data=1"] if source.is_mariadb else ["--set-gtid-purged=ON"]
         databases = [name for (name,) in source.sql("SHOW DATABASES")
                      if name not in ("mysql", "sys", "information_schema", "performance_schema")]
-        dump = self.world.run(need(f"tools-{source.flavour}") / "bin/dump", "--no-defaults", "-u", "root", "-S", source.socket,
+        dump = self.world.run(source.dump_program(), "--no-defaults", "-u", "root", "-S", source.socket,
                               "--single-transaction", *position, "--databases", *databases, quiet=True).out
         self.world.run(self.server.bin / "mysql", "--no-defaults", "-u", "root", "-S", self.server.socket, input=dump)
 

@@ -1,17 +1,22 @@
 """Which test runs in which tier, with which servers, and for how many rounds."""
 import os
+import shutil
 
 import pytest
 
-# Each tier includes those before it. "soak" is not a tier of tools/check: it only repeats tests of "full", with
-# more servers and more rounds.
+from .programs import servers_cache
+
+# Each tier includes those before it.
 TIERS = ("quick", "default", "full", "soak")
 
-MYSQL, MYSQL_8_4, MYSQL_8_0, MYSQL_5_7 = "mysql-9.7", "mysql-8.4", "mysql-8.0", "mysql-5.7"
+MYSQL_9_7, MYSQL_8_4, MYSQL_8_0, MYSQL_5_7 = "mysql-9.7", "mysql-8.4", "mysql-8.0", "mysql-5.7"
 MARIADB, MARIADB_11 = "mariadb-10.11", "mariadb-11.8"
+# Most tests use the version that most shops run. It comes through micromamba, so a machine without that program
+# gets Debian's MySQL instead of skipping half of the tests.
+MYSQL = MYSQL_8_4 if shutil.which("micromamba") or (servers_cache() / MYSQL_8_4).exists() else MYSQL_9_7
 BOTH = [MYSQL, MARIADB]
 NEWEST = [*BOTH, MARIADB_11]
-OLDER = [MYSQL_8_4, MYSQL_8_0, MYSQL_5_7]
+OLDER = [MYSQL_8_0, MYSQL_5_7]
 ALL = NEWEST + OLDER
 
 
@@ -25,19 +30,14 @@ def tier_marks(tiers):
 
 
 def flavours(**tiers):
-    """Runs a test once for each flavour, in the tier named: @flavours(default=BOTH, full=MYSQL_5_7, soak=ALL)."""
-    return pytest.mark.parametrize("flavour", [pytest.param(flavour, marks=tier)
-                                               for flavour, tier in tier_marks(tiers).items()])
+    """Runs a test once for each flavour, in the tier named: @flavours(default=BOTH, full=MYSQL_5_7, soak=ALL).
 
-
-def with_slack(strict):
-    """Runs a test that measures pauses twice. It multiplies its limits by its argument `slack`.
-
-    Among other tests the limits are generous. In the tier `strict` it also runs alone, with the real limits.
+    The tier soak repeats every test of MYSQL on the newest MySQL.
     """
-    return pytest.mark.parametrize("slack", [
-        pytest.param(4, id="generous"),
-        pytest.param(1, id="strict", marks=[pytest.mark.alone, getattr(pytest.mark, strict)])])
+    marks = tier_marks(tiers)
+    if MYSQL in marks:
+        marks.setdefault(MYSQL_9_7, pytest.mark.soak)
+    return pytest.mark.parametrize("flavour", [pytest.param(flavour, marks=tier) for flavour, tier in marks.items()])
 
 
 def rounds(count):

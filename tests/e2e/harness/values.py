@@ -10,7 +10,7 @@ import struct
 import uuid
 from collections import namedtuple
 
-from .tiers import MARIADB_11, MYSQL
+from .tiers import MARIADB_11, MYSQL_9_7
 
 Column = namedtuple("Column", "type kind edges random")
 
@@ -161,7 +161,7 @@ def others(rng, flavour):
               "GEOMETRYCOLLECTION": "GEOMETRYCOLLECTION(POINT(%r 1))"}
     for name, shape in shapes.items():
         yield Column(name, "bytes", [], lambda shape=shape: f"ST_GeomFromText('{shape % rng.uniform(1, 99)}')")
-    if flavour in (MYSQL, MARIADB_11):
+    if flavour in (MYSQL_9_7, MARIADB_11):
         yield Column("VECTOR(3)", "bytes", [f"X'{'00' * 12}'"], lambda: f"X'{struct.pack('3f', rng.random(), 1, 0).hex()}'")
     if flavour.startswith("mariadb"):
         yield Column("INET4", "bytes", ["'0.0.0.0'", "'10.0.0.0'", "'1.2.3.32'"], lambda: f"X'{rng.randbytes(4).hex()}'")

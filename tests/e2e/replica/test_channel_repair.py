@@ -4,10 +4,9 @@ A real cut damages a relay log only now and then, so most of these tests damage 
 """
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, Power, Topology, Unattended,
-                     Uploads, flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, Power, Topology, Unattended, Uploads, flavours,
+                     holds_for, limit, now, wait_for, wait_until)
 
-OTHERS = [MARIADB_11, MYSQL_8_4]
 
 
 def make_topology(world, **options):
@@ -61,7 +60,7 @@ def purge(topology):
 
 # ---- the leader repairs
 
-@flavours(default=MARIADB, full=MYSQL, soak=OTHERS)
+@flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
 def test_damaged_files_are_reset_and_the_delay_and_filters_stay(world):
     topology = make_topology(world)
     replica = topology.heir
@@ -171,7 +170,7 @@ def test_an_intact_channel_that_was_not_started_or_was_removed_is_left_alone(wor
 # ---- commands repair
 
 @pytest.mark.parametrize("damage", ["logs", "metadata"])
-@flavours(full=BOTH, soak=OTHERS)
+@flavours(full=BOTH, soak=MARIADB_11)
 def test_compensate_and_promote_repair_the_channel(world, damage):
     topology = make_topology(world)
     heir, third = topology.heir, topology.third
@@ -186,7 +185,7 @@ def test_compensate_and_promote_repair_the_channel(world, damage):
     assert heir.content() == third.content() == content
 
 
-@flavours(full=BOTH, soak=OTHERS)
+@flavours(full=BOTH, soak=MARIADB_11)
 def test_an_automatic_failover_repairs_its_candidates(world):
     topology = Unattended(world, options=DEFAULT_RECOVERY)
     replicas = [topology.heir, topology.third]
@@ -214,7 +213,7 @@ def test_a_refused_change_leaves_the_old_password_valid_and_the_leader_starts_th
     assert not [line for line in topology.cluster.log_text().splitlines() if "ALTER USER" in line and "audit:" not in line]
 
 
-@flavours(full=BOTH, soak=OTHERS)
+@flavours(full=BOTH, soak=MARIADB_11)
 def test_an_interrupted_password_change_is_finished_but_a_dropped_account_stays_dropped(world):
     topology = make_topology(world, cables=True)
     replica = topology.heir
@@ -229,7 +228,7 @@ def test_an_interrupted_password_change_is_finished_but_a_dropped_account_stays_
 
 # ---- real power cuts
 
-@flavours(full=BOTH, soak=OTHERS)
+@flavours(full=BOTH, soak=MARIADB_11)
 def test_replicas_reconnect_soon_after_all_nodes_have_lost_power(world):
     power = Power(world)
     topology = make_topology(world, network=power.network)

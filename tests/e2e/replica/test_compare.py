@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, Unattended,
-                     flavours, limit, now, wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Topology, Unattended, flavours, limit,
+                     now, wait_for, wait_until)
 from gate.test_rewind import rejoin_manually
 
 TABLES = """USE hf_load;
@@ -167,7 +167,7 @@ def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     writer.stop()
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_0])
 def test_a_table_is_compared_although_a_prepared_transaction_holds_it(topology):
     topology.source.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'")
     hang(topology, "INSERT INTO commits VALUES (2, 0, '')")
@@ -181,7 +181,7 @@ def test_a_table_is_compared_although_a_prepared_transaction_holds_it(topology):
     topology.check_all_equal()
 
 
-@flavours(full=[MYSQL, MYSQL_5_7], soak=[MYSQL_8_4, MYSQL_8_0])
+@flavours(full=[MYSQL, MYSQL_5_7], soak=MYSQL_8_0)
 def test_xa_statements_are_cut_only_where_the_server_takes_them_back(topology):
     def prepare(name, row):
         return f"XA START '{name}'; INSERT INTO hf_load.commits VALUES ({row}, 0, ''); XA END '{name}'; XA PREPARE '{name}'"

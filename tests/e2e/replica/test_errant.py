@@ -1,6 +1,5 @@
 """Errant transactions: those that change no data are filled in, and a node refuses what the source refuses."""
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, flavours, wait_for,
-                     wait_until)
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, flavours, wait_for, wait_until
 
 HARMLESS = "FLUSH TABLES; /* nightly */ analyze table hf_load.commits; FLUSH PRIVILEGES"
 
@@ -18,7 +17,7 @@ def purge(server):
     wait_until(lambda: server.sql(f"PURGE BINARY LOGS TO '{server.binlogs()[-1].name}'") or len(server.binlogs()) == 1)
 
 
-@flavours(default=MYSQL, soak=[MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
+@flavours(default=MYSQL, soak=[MYSQL_8_0, MYSQL_5_7])
 def test_only_transactions_that_change_no_data_are_filled_in(protected):
     source, heir, third = protected.servers
     commit_locally(heir, HARMLESS)

@@ -3,8 +3,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Pair, Reader, flavours,
-                     holds_for, printed, rounds, wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, MYSQL_9_7, Pair, Reader,
+                     flavours, holds_for, printed, rounds, wait_for, wait_until)
 from harness.events import Events
 from harness.tiers import tier_marks
 from harness.workload import write_workload
@@ -99,9 +99,9 @@ def replicas_of(source, by, **tiers):
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("source_flavour, flavour, by", [
-    *replicas_of(MYSQL, "gtid", full=MYSQL),
-    *replicas_of(MYSQL, "file", full=MARIADB, soak=[MYSQL, MARIADB_11]),
-    *replicas_of(MYSQL_8_4, "gtid", soak=MYSQL),
+    *replicas_of(MYSQL_9_7, "gtid", soak=MYSQL_9_7),
+    *replicas_of(MYSQL_9_7, "file", full=MARIADB, soak=[MYSQL_9_7, MARIADB_11]),
+    *replicas_of(MYSQL_8_4, "gtid", full=MYSQL_8_4, soak=MYSQL_9_7),
     *replicas_of(MYSQL_8_0, "gtid", soak=MYSQL_8_4),
     *replicas_of(MYSQL_8_0, "file", soak=[MARIADB_11, MYSQL_8_4]),
     *replicas_of(MYSQL_5_7, "gtid", full=MYSQL_8_0, soak=MYSQL_5_7),

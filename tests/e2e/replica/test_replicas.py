@@ -1,7 +1,7 @@
 """Replicas do not depend on one node, and the cluster knows what they have applied."""
 import re
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SickDisk, Topology,
-                     check_times, flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SickDisk, Topology, check_times,
+                     flavours, holds_for, limit, now, wait_for, wait_until)
 
 LIST = "SELECT Port FROM mysql.replication_asynchronous_connection_failover ORDER BY Port"
 
@@ -56,7 +56,7 @@ def wait_readable(topology):
 
 # ---- a node is lost
 
-@flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
+@flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_0, MYSQL_5_7])
 def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, topology):
     cluster, replicas = topology.cluster, (topology.heir, topology.third)
     assert node_of(cluster, replicas[0]) is not node_of(cluster, replicas[1])
@@ -122,7 +122,7 @@ def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
     topology.check_all_equal()
 
 
-@flavours(full=MYSQL, soak=[MYSQL_8_0, MYSQL_8_4])
+@flavours(full=MYSQL, soak=MYSQL_8_0)
 def test_mysql_changes_its_node_by_itself_and_never_gives_up(topology):
     cluster, replica = topology.cluster, topology.heir
     assert listed(replica) == sorted(node.port for node in cluster)

@@ -150,19 +150,19 @@ class Copy:
         shutil.rmtree(self.data, ignore_errors=True)
         self.world.note(f"{source} is copied: {how}")
 
-        tools = need(f"tools-{source.flavour}") / "bin"
         login = ["--no-defaults", "-u", "root", "-S", source.socket]
         if how == "dump":
             schemas = source.sql("SELECT schema_name FROM information_schema.schemata "
                                  f"WHERE schema_name NOT IN {SYSTEM}")
             options = (["--gtid", "--master-data=1", "--databases", *(name for name, in schemas)] if source.is_mariadb
                        else ["--source-data=2", "--set-gtid-purged=ON", "--all-databases"])
-            self.world.run(tools / "dump", *login, "--lock-all-tables", "--routines", "--events",
+            self.world.run(source.dump_program(), *login, "--lock-all-tables", "--routines", "--events",
                            f"--result-file={self.script}", *options, quiet=True)
         elif how == "backup":
-            self.world.run(tools / "backup", *login, "--backup", f"--target-dir={self.data}",
+            backup = need(f"tools-{source.flavour}") / "bin/backup"
+            self.world.run(backup, *login, "--backup", f"--target-dir={self.data}",
                            f"--datadir={source.dir}/data", quiet=True)
-            self.world.run(tools / "backup", "--prepare", f"--target-dir={self.data}", quiet=True)
+            self.world.run(backup, "--prepare", f"--target-dir={self.data}", quiet=True)
         elif how == "clone":
             if not source.value("SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'clone'"):
                 # A server that was built from a dump has the plugin's row, but not the plugin.
@@ -173,7 +173,7 @@ class Copy:
                                     "WHERE engine = 'MyISAM' AND table_schema <> 'mysql'")
             self.script.write_text("SET sql_log_bin = 0;\n" + "".join(
                 f"USE {schema};\n"
-                + self.world.run(tools / "dump", *login, "--set-gtid-purged=OFF", schema, table, quiet=True).out
+                + self.world.run(source.dump_program(), *login, "--set-gtid-purged=OFF", schema, table, quiet=True).out
                 for schema, table in left_empty))
 
     def new_server(self, name):

@@ -1,7 +1,8 @@
 """Text written by database users is data: in every character set, and on the terminal."""
 import re
 
-from harness import ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, Topology, flavours, wait_until
+from harness import (ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_9_7, NEWEST, PASSWORD, Topology, flavours,
+                     wait_until)
 from harness.spare import last_gtid
 from replica.test_replica_add import Site, add, words
 
@@ -104,7 +105,7 @@ def test_a_dump_keeps_each_definition_in_any_character_set_and_sql_mode(world):
     if source.is_mariadb:
         as_author(source, "SET sql_mode = 'ORACLE,EMPTY_STRING_IS_NULL'", "CREATE PACKAGE k AS PROCEDURE p; END",
                   "CREATE PACKAGE BODY k AS PROCEDURE p AS BEGIN NULL; END; END")
-    if world.flavour == MYSQL:
+    if world.flavour == MYSQL_9_7:
         as_author(source, "CREATE LIBRARY l LANGUAGE JAVASCRIPT AS $$ export function f() { return 1; } $$")
 
     as_author(source, "CREATE TABLE gone (id INT)", "CREATE VIEW broken AS SELECT * FROM gone", "DROP TABLE gone")
@@ -118,7 +119,7 @@ def test_a_dump_keeps_each_definition_in_any_character_set_and_sql_mode(world):
             server.sql(f"SET sql_log_bin = 0; CREATE {statement}", database="d", charset="latin1")
     add(site.cluster, new, "--yes")
     assert definitions(new) == definitions(site.donor)
-    assert world.flavour != MYSQL or new.sql("SHOW CREATE LIBRARY d.l")
+    assert world.flavour != MYSQL_9_7 or new.sql("SHOW CREATE LIBRARY d.l")
     assert not (world.dir / "ran").exists()
 
 

@@ -3,7 +3,7 @@ import uuid
 
 import pytest
 
-from harness import MYSQL, MYSQL_8_4, flavours, holds_for, wait_for, wait_until
+from harness import MYSQL, flavours, holds_for, wait_for, wait_until
 from replica.test_errant import commit_locally
 
 
@@ -30,7 +30,7 @@ def check_not_filled(topology, server, gtid):
     wait_until(lambda: "harmless_errant" not in topology.conditions(server))
 
 
-@flavours(default=MYSQL, soak=MYSQL_8_4)
+@flavours(default=MYSQL)
 def test_invented_uuids_do_not_reach_the_source_but_maintenance_does(topology):
     source, heir, third = topology.servers
     invented = [f"{n:08x}-0000-0000-0000-000000000000:1" for n in range(1, 501)]
@@ -42,7 +42,7 @@ def test_invented_uuids_do_not_reach_the_source_but_maintenance_does(topology):
     assert topology.conditions(third) == ["harmless_errant"]  # which only warns
 
 
-@flavours(full=MYSQL, soak=MYSQL_8_4)
+@flavours(full=MYSQL)
 def test_a_candidate_can_only_continue_one_interval_of_its_own(topology):
     source, heir, third = topology.servers
     own = third.value("SELECT @@server_uuid")
@@ -55,7 +55,7 @@ def test_a_candidate_can_only_continue_one_interval_of_its_own(topology):
         check_not_filled(topology, third, gtid)
 
 
-@flavours(full=MYSQL, soak=MYSQL_8_4)
+@flavours(full=MYSQL)
 def test_a_new_server_uuid_is_not_filled_in_once_the_set_is_large(topology):
     source, heir, third = topology.servers
     known = heir.value("SELECT @@server_uuid")

@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from harness import (ALL, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, Pair, flavours, holds_for,
-                     wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, Pair, flavours, holds_for, wait_for,
+                     wait_until)
 from harness.binlog import check_copy
 from harness.pair import OLD_TABLE
 
@@ -48,7 +48,7 @@ def test_a_new_cluster_starts_with_the_file_that_is_asked_for(world):
     pair.wait_refused("it cannot send mysql-bin.009999")
 
 
-@flavours(full=[MARIADB, MYSQL_8_4], soak=ALL)
+@flavours(full=BOTH, soak=ALL)
 def test_only_replicas_that_have_what_was_purged_before_the_start_are_served(world):
     pair = Pair(world)
     source, node = pair.source, pair.node

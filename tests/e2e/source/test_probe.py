@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, OLDER, Uploads, flavours, holds_for, limit,
-                     wait_for, wait_until)
+from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, Uploads, flavours, holds_for, limit, wait_for,
+                     wait_until)
 from harness.cable import Connection
 from harness.probe import kinds, probed_source, stray_ack, wait_proofs
 
@@ -38,7 +38,7 @@ def another_replica(world, cluster, source):
     replica.sql("STOP REPLICA")
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_4, MYSQL_8_0, MYSQL_5_7])
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_0, MYSQL_5_7])
 @pytest.mark.parametrize("fault", [semi_sync_off, fallen_back, another_replica, stray_ack])
 def test_the_probe_alone_notices(world, fault):
     cluster = world.cluster(start=False)

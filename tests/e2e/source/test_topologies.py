@@ -1,5 +1,5 @@
 """Sources that are not simply one server: each transaction is held once, and each replica gets it once."""
-from harness import MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, PASSWORD, flavours, wait_for, wait_until
 from harness.ledger import ids_in_files
 
 
@@ -192,7 +192,7 @@ def test_a_new_cluster_gets_all_eras_of_the_upper_one_or_begins_in_the_era_of_it
 
 # ---- replicas whose source dies
 
-@flavours(full=[MYSQL, MYSQL_5_7], soak=[*NEWEST, MYSQL_8_0, MYSQL_8_4])
+@flavours(full=[MYSQL, MYSQL_5_7], soak=[*NEWEST, MYSQL_8_0])
 def test_a_stopped_replica_is_brought_what_it_lacks_unless_it_has_two_channels(world):
     source = first_source(world)
     _, node = new_cluster(world, source)

@@ -6,7 +6,7 @@ to their keys. It has no index, so it means nothing to the server or to the comm
 """
 from dataclasses import dataclass, field
 
-from harness import MARIADB_11, MYSQL, MYSQL_5_7
+from harness import MARIADB_11, MYSQL_5_7, MYSQL_9_7
 
 NULL = "NULL"
 
@@ -136,9 +136,9 @@ def rare_type(rng, flavour):
                                 "'f47ac10b-58cc-4372-a567-0e02b2c3d400'"]),
                   Type("VARCHAR(500) COMPRESSED", ["''", "'abc'", "REPEAT('ab', 200)"], BYTES),
                   Type("BLOB COMPRESSED", ["''", "x'00'", "REPEAT('ab', 2000)"], BYTES, is_blob=True)]
-    if flavour in (MYSQL, MARIADB_11):
+    if flavour in (MYSQL_9_7, MARIADB_11):
         types.append(Type("VECTOR(2)", ["x'0000803f00000040'", "x'0000000000000000'", "x'000080bf0000803f'"], BYTES,
-                          is_blob=flavour == MYSQL))
+                          is_blob=flavour == MYSQL_9_7))
     return rng.choice(types)
 
 
@@ -267,8 +267,8 @@ def random_table(rng, flavour, name, earlier):
                                *(unique for unique in parent.uniques if not parent.columns[unique[0]].type.prefix)])
         columns = [table.add(f"f{n}{each}", parent.columns[each].type, True) for each in referred]
         # Where the binlog hides cascades they end in a refusal, so they are rarer there.
-        rules = ["CASCADE", "SET NULL"] + ["RESTRICT", "NO ACTION"] * (1 if flavour == MYSQL else 8)
-        if parent is table and flavour == MYSQL:  # it logs a wrong old row when it deletes a row that refers to itself
+        rules = ["CASCADE", "SET NULL"] + ["RESTRICT", "NO ACTION"] * (1 if flavour == MYSQL_9_7 else 8)
+        if parent is table and flavour == MYSQL_9_7:  # it logs a wrong old row when it deletes a row that refers to itself
             rules[1] = "CASCADE"
         link = ForeignKey(f"{name}_fk{n}", table, columns, parent, referred, rng.choice(rules), rng.choice(rules))
         table.parents.append(link)

@@ -1,7 +1,7 @@
 """The least that an undo needs: a source, and one node that follows it without semi-sync."""
 import json
 
-from harness import MYSQL, wait_for
+from harness import MYSQL_9_7, wait_for
 
 NO_SYNC = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2", "--innodb-doublewrite=0"]
 
@@ -12,7 +12,7 @@ class Site:
         self.world, self.flavour = world, world.flavour
         self.source = world.server("db1", wait=False, options=[*NO_SYNC, *options])
         self.replica = world.server("db2", wait=False, options=[*NO_SYNC, *options]) if replica else None
-        self.is_mariadb, self.logs_cascades = self.source.is_mariadb, self.flavour == MYSQL
+        self.is_mariadb, self.logs_cascades = self.source.is_mariadb, self.flavour == MYSQL_9_7
         self.cluster = world.cluster(1)
         self.node = self.cluster[1]
         self.source.wait_up()

@@ -12,12 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError,
-                     flavours, limit, need_program, now, printed, wait_until)
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, MYSQL_9_7, NEWEST,
+                     PASSWORD, SqlError, flavours, limit, need_program, now, printed, wait_until)
 from undo.site import Site
 
 APPLY = ["--apply", "--yes"]
-HIDE_CASCADES = [MARIADB, MYSQL_8_4]  # their binlog does not show what a cascade did
 
 
 class Shop(Site):
@@ -258,7 +257,7 @@ def test_refusal_cascade(shop):
     assert shop.undo(harmless, *APPLY)["ok"]
 
 
-@flavours(default=MYSQL)
+@flavours(default=MYSQL_9_7)
 def test_a_cascade_is_undone_where_the_binlog_shows_it(shop):
     shop.add_items("ON DELETE CASCADE ON UPDATE CASCADE")
     shop.sql("CREATE TABLE notes (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES items (id) "
@@ -269,7 +268,7 @@ def test_a_cascade_is_undone_where_the_binlog_shows_it(shop):
     shop.check_undone("REPLACE INTO orders (id) VALUES (1)")  # logged as a DELETE and an INSERT
 
 
-@flavours(full=MYSQL)
+@flavours(full=MYSQL_9_7)
 def test_a_cascade_is_refused_if_the_newest_mysql_is_told_not_to_log_it(world):
     shop = Shop(world, options=["--innodb-native-foreign-keys=ON"])
     shop.add_items("ON DELETE CASCADE")
@@ -634,7 +633,7 @@ def test_an_inserted_row_that_a_cascade_has_moved_does_not_count_as_deleted(shop
 
 # ---- row events that a server applies wrongly, without an error
 
-@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_4])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_a_generated_value_is_never_cut(shop):
     for name, generated in ("t", "TINYINT AS (a * b)"), ("u", "VARCHAR(6) AS (CONCAT(a, ' \\'', b))"):
         shop.sql(f"CREATE TABLE {name} (id INT PRIMARY KEY, a INT, b INT, g {generated} STORED); "
@@ -881,7 +880,7 @@ def test_the_privileges_of_the_manual_are_enough(shop):
     assert shop.source.content() == before
 
 
-@flavours(full=BOTH, soak=[MYSQL_8_4, MARIADB_11])
+@flavours(full=BOTH, soak=MARIADB_11)
 def test_refusal_privileges(shop):
     """A foreign key from another database is invisible to an account that has privileges on `shop` only."""
     shop.sql("CREATE DATABASE other; CREATE TABLE other.items (id INT PRIMARY KEY, order_id INT, "

@@ -2,7 +2,7 @@
 table are taken for those of the binlog if, and only if, they are."""
 import json
 
-from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, flavours
+from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, flavours
 from harness.values import all_columns
 from undo.test_log_show import Log, create_tables, draw, insert_rows, new_rng, snapshot, tables_with_hidden_columns
 
@@ -53,7 +53,7 @@ def test_times_in_the_old_formats_are_restored(world):
     check_round_trips(log, rng, [column for column in all_columns(rng, MARIADB) if column.kind == "time"])
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_4, MYSQL_8_0])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_8_0])
 def test_hidden_columns_are_no_change_of_a_table(world):
     log = Log(world)
     log.metadata("FULL")
