@@ -13,7 +13,7 @@ import pytest
 sys.dont_write_bytecode = True
 pytest.register_assert_rewrite("harness", "undo")
 
-from harness import TIERS, Topology, World  # noqa: E402
+from harness import TIERS, Topology, World, timing  # noqa: E402
 
 
 def pytest_addoption(parser):
@@ -23,6 +23,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    timing.limits_apply = config.getoption("tier") not in ("quick", "default")
     if not hasattr(config, "workerinput"):  # the workers of xdist inherit the variable
         locks = os.environ["HOLDFAST_LOCKS"] = tempfile.mkdtemp(prefix="hf-locks.")
         config.add_cleanup(lambda: shutil.rmtree(locks))
@@ -41,13 +42,17 @@ def tier_of(item):
                default=TIERS.index("default"))
 
 
+def runs_alone(item):
+    return timing.limits_apply and item.get_closest_marker("alone") is not None
+
+
 def pytest_collection_modifyitems(config, items):
     wanted = TIERS.index(config.getoption("tier"))
     shard, shards = map(int, config.getoption("shard").split("/"))
     chosen = [item for item in items if tier_of(item) <= wanted][shard - 1::shards]
     config.hook.pytest_deselected(items=list(set(items) - set(chosen)))
     items[:] = chosen
-    items.sort(key=lambda item: item.get_closest_marker("alone") is not None)
+    items.sort(key=runs_alone)
 
 
 def processor_is_free():
@@ -76,7 +81,7 @@ def pytest_runtest_protocol(item):
     """Decides when a test starts. Waiting is not part of its time limit.
 
     One test for each core always runs. Many tests mostly wait, so further ones start while the processor has time
-    left. No test runs beside one that is marked `alone`.
+    left. While times have limits, no test runs beside one that is marked `alone`.
     """
     with contextlib.ExitStack() as files:
         queue, machine, *cores = (files.enter_context(open(f"{os.environ['HOLDFAST_LOCKS']}/{name}", "w"))
@@ -84,7 +89,7 @@ def pytest_runtest_protocol(item):
         fcntl.flock(queue, fcntl.LOCK_EX)  # without it, shared locks could overtake for ever
         while not takes_a_core(cores) and not processor_is_free():
             pass
-        fcntl.flock(machine, fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH)
+        fcntl.flock(machine, fcntl.LOCK_EX if runs_alone(item) else fcntl.LOCK_SH)
         fcntl.flock(queue, fcntl.LOCK_UN)
         yield
 
@@ -94,7 +99,7 @@ def world(request):
     """Makes everything that a test needs, and ends it afterwards."""
     callspec, marked = getattr(request.node, "callspec", None), request.node.get_closest_marker
     request.node.world = World(callspec.params.get("flavour") if callspec else None, quiet=not marked("background"),
-                               on_disk=bool(marked("on_disk") or marked("alone")))
+                               on_disk=bool(marked("on_disk")) or runs_alone(request.node))
     yield request.node.world
     request.node.world.close()
 

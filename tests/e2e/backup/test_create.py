@@ -258,7 +258,7 @@ def test_a_backup_is_rate_limited_and_waits_for_the_binlog(world):
     began, backup = now(), start_backup(shop.cluster, shop.replica)
     wait_until(lambda: len(s3.keys("/backups/")) == 2)
     assert now() - began > 5  # for more than 12 MB
-    time.sleep(limit(2))
+    time.sleep(2)
     assert shop.create("--if-due")["id"] is None
     assert backup.running and not s3.keys("/manifests/")
     s3.proxy.mend()

@@ -17,7 +17,7 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL, PASSWORD, SqlError,
+from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError,
                      check_times, flavours, holds_for, wait_for, wait_until)
 from harness.programs import E2E, built, need_npm
 from harness.topology import Topology

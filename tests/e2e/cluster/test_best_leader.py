@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, BusySource, check_times, flavours, holds_for, limit, now, rounds,
-                     wait_for, wait_until, with_slack)
+from harness import (BOTH, MARIADB, MYSQL, BusySource, check_times, flavours, holds_for, limit, now, rounds, wait_for,
+                     wait_until)
 
 
 def term(cluster):
@@ -34,9 +34,9 @@ def slow_until(busy, since, slow):
 
 # ---- disks
 
-@with_slack(strict="full")
+@pytest.mark.alone
 @flavours(full=MARIADB, soak=BOTH)
-def test_commits_go_on_when_the_leaders_disk_hangs(world, slack):
+def test_commits_go_on_when_the_leaders_disk_hangs(world):
     busy = BusySource(world, clients=1, sick_disks=True)
     pauses = []
     for _ in rounds(2):
@@ -47,13 +47,13 @@ def test_commits_go_on_when_the_leaders_disk_hangs(world, slack):
         assert busy.cluster.leader().status()["survives"]["nodes"] == 0
         busy.disks[sick].heal()
         wait_settled(busy)
-    check_times("the leader's disk hangs", pauses, 1.5 * slack)
+    check_times("the leader's disk hangs", pauses, 1.5)
     busy.check_nothing_lost()
 
 
-@with_slack(strict="full")
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
-def test_commits_are_fast_again_soon_after_the_leaders_disk_gets_slow(world, slack):
+def test_commits_are_fast_again_soon_after_the_leaders_disk_gets_slow(world):
     busy = BusySource(world, clients=1, sick_disks=True)
     times = []
     for _ in rounds(2):
@@ -67,7 +67,7 @@ def test_commits_are_fast_again_soon_after_the_leaders_disk_gets_slow(world, sla
         busy.disks[sick].heal()
         sick.stop()  # it would keep the lead for longer next time
         sick.start()
-    check_times("the leader's disk takes 200 ms", times, 5 * slack)
+    check_times("the leader's disk takes 200 ms", times, 5)
     busy.check_nothing_lost()
 
 
@@ -90,9 +90,9 @@ def test_the_lead_stays_if_another_leader_would_not_help(world):
 
 # ---- the source
 
-@with_slack(strict="full")
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
-def test_a_leader_that_is_cut_from_the_source_hands_over(world, slack):
+def test_a_leader_that_is_cut_from_the_source_hands_over(world):
     network = world.network()
     busy = BusySource(world, network, clients=1)
     pauses = []
@@ -100,19 +100,19 @@ def test_a_leader_that_is_cut_from_the_source_hands_over(world, slack):
         wait_settled(busy)
         pauses.append(busy.pause_after(lambda: network.cut(busy.cluster.leader(), busy.source)))
         network.heal()
-    check_times("the leader is cut from the source", pauses, 2.5 * slack)
+    check_times("the leader is cut from the source", pauses, 2.5)
     busy.check_nothing_lost()
 
 
 # ---- distance
 
 @pytest.mark.timeout(900)
-@with_slack(strict="full")
+@pytest.mark.alone
 @pytest.mark.parametrize("distance, far_id", [
     (0.080, 1), *(pytest.param(*case, marks=pytest.mark.soak)
                   for case in [(0.030, 1), (0.150, 1), (0.030, 3), (0.080, 3), (0.150, 3)])])
 @flavours(full=MYSQL, soak=BOTH)
-def test_a_far_node_does_not_take_the_lead(world, distance, far_id, slack):
+def test_a_far_node_does_not_take_the_lead(world, distance, far_id):
     busy = BusySource(world, world.network(), [distance * (number == far_id) for number in (1, 2, 3)], clients=1)
     cluster, far = busy.cluster, busy.cluster[far_id]
     pauses = []
@@ -124,20 +124,20 @@ def test_a_far_node_does_not_take_the_lead(world, distance, far_id, slack):
         assert cluster.leader() is not far
         killed.start()
     check_times(f"the near leader is killed, node {far_id} is {distance} s away", pauses,
-                (1.5 + 10 * distance) * slack, (1.5 + 10 * distance) * slack)
+                1.5 + 10 * distance, 1.5 + 10 * distance)
 
     wait_settled(busy)
     answer = cluster.leader().holdfast("member", "lead", far_id)
     began = now()
     assert f"Node {far_id} leads" in answer.out and "leadership will move to" in answer.err
     wait_until(lambda: cluster.leader() is not far)
-    check_times("a near node leads again", [now() - began], 10 * slack)
+    check_times("a near node leads again", [now() - began], 10)
     busy.check_nothing_lost()
 
 
-@with_slack(strict="full")
+@pytest.mark.alone
 @flavours(full=MARIADB)
-def test_a_node_that_has_just_become_distant_does_not_take_the_lead(world, slack):
+def test_a_node_that_has_just_become_distant_does_not_take_the_lead(world):
     network = world.network()
     busy = BusySource(world, network, [0.080, 0, 0], clients=1)
     cluster, far = busy.cluster, busy.cluster[1]
@@ -156,7 +156,7 @@ def test_a_node_that_has_just_become_distant_does_not_take_the_lead(world, slack
         busy.source.sql(f"CREATE DATABASE after_{len(pauses)}")
         pauses.append(now() - began)
         cluster[2].start()
-    check_times("the leader is killed just after node 1 became distant", pauses, 1.3 * slack, 1.3 * slack)
+    check_times("the leader is killed just after node 1 became distant", pauses, 1.3, 1.3)
 
 
 @flavours(full=MARIADB)

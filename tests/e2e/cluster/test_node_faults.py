@@ -1,7 +1,7 @@
 """Nodes die, hang and come back while clients commit. The commits go on by themselves, and none is lost."""
 import pytest
 
-from harness import ALL, BusySource, MARIADB, MYSQL, NEWEST, check_times, flavours, rounds, wait_until, with_slack
+from harness import ALL, BusySource, MARIADB, MYSQL, NEWEST, check_times, flavours, rounds, wait_until
 
 
 @pytest.fixture
@@ -50,42 +50,42 @@ def restart_source(busy):
     busy.load = busy.world.load(busy.source)
 
 
-@with_slack(strict="full")
+@pytest.mark.alone
 @flavours(default=MARIADB, full=MYSQL, soak=ALL)
-def test_commits_go_on_when_a_node_is_killed_or_the_leader_is_transferred(busy, slack):
+def test_commits_go_on_when_a_node_is_killed_or_the_leader_is_transferred(busy):
     cluster = busy.cluster
     # Tools find the leader in the source's list of replicas.
     wait_until(lambda: (cluster.leader().host, cluster.leader().port) in
                [(row["Host"], row["Port"]) for row in busy.source.rows("SHOW REPLICAS")], 10)
 
     pauses = [kill_and_start(busy, cluster.leader()) for _ in rounds(3)]
-    check_times("the leader is killed", pauses, 0.5 * slack, 1 * slack)
+    check_times("the leader is killed", pauses, 0.5, 1)
     pauses = [kill_and_start(busy, cluster.followers()[0]) for _ in rounds(1)]
-    check_times("a follower is killed", pauses, 1 * slack, 1 * slack)
+    check_times("a follower is killed", pauses, 1, 1)
     pauses = [transfer_leader(busy) for _ in rounds(2)]
-    check_times("a leader transfer", pauses, 1 * slack, 1 * slack)
+    check_times("a leader transfer", pauses, 1, 1)
     check_no_strangers(busy)
     busy.check_nothing_lost()
 
 
-@with_slack(strict="soak")
+@pytest.mark.alone
 @flavours(full=MARIADB, soak=NEWEST)
-def test_commits_go_on_when_the_leader_hangs(busy, slack):
+def test_commits_go_on_when_the_leader_hangs(busy):
     pauses = [hang(busy, busy.cluster.leader()) for _ in rounds(3)]
-    check_times("the leader hangs", pauses, 2.5 * slack, 5 * slack)
+    check_times("the leader hangs", pauses, 2.5, 5)
     busy.check_nothing_lost()
 
 
-@with_slack(strict="soak")
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=ALL)
-def test_the_next_leader_needs_no_login(busy, slack):
+def test_the_next_leader_needs_no_login(busy):
     """On MySQL, CREATE USER holds a lock while it waits for its ACK, and every login needs that lock."""
     for number in rounds(2):
         created = []
         pause = hang(busy, busy.cluster.leader(),
                      lambda: created.append(busy.world.background(busy.source.sql, f"CREATE USER user{number}")))
         created[0].result(10)
-        check_times("the leader hangs during CREATE USER", [pause], 5 * slack)
+        check_times("the leader hangs during CREATE USER", [pause], 5)
     busy.check_nothing_lost()
 
 

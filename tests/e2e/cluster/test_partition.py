@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, NEWEST, BusySource, check_times, flavours, holds_for, now, rounds,
-                     wait_for, wait_until, with_slack)
+from harness import (BOTH, MARIADB, MYSQL, NEWEST, BusySource, check_times, flavours, holds_for, now, rounds, wait_for,
+                     wait_until)
 
 
 @pytest.fixture
@@ -56,11 +56,11 @@ def check_pauses(busy, partition, median, worst, count=3):
     check_times(partition.__name__, pauses, median, worst)
 
 
-@with_slack(strict="soak")
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=NEWEST)
-def test_a_leader_that_is_cut_off_is_replaced(busy, slack):
+def test_a_leader_that_is_cut_off_is_replaced(busy):
     for partition in (leader_alone, leader_without_followers, deaf_leader, mute_leader):
-        check_pauses(busy, partition, 2.5 * slack, 5 * slack, count=3 if slack == 1 else 1)
+        check_pauses(busy, partition, 2.5, 5)
     busy.check_nothing_lost()
 
 
@@ -83,11 +83,11 @@ def test_the_dump_of_a_silent_leader_does_not_count_as_another_replica(world):
     holds_for(is_protected, 12)
 
 
-@with_slack(strict="soak")
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=NEWEST)
-def test_a_follower_that_is_cut_off_delays_no_commit(busy, slack):
+def test_a_follower_that_is_cut_off_delays_no_commit(busy):
     for partition in (follower_alone, one_link):
-        check_pauses(busy, partition, 1 * slack, 1 * slack)
+        check_pauses(busy, partition, 1, 1)
     busy.check_nothing_lost()
 
 

@@ -106,6 +106,7 @@ def test_only_the_third_automatic_failover_waits_longer(world):
 
 # ---- disks
 
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
 def test_the_disk_of_a_machine_with_the_source_and_the_leader_hangs(world):
     machines = SharedMachines(world)
@@ -147,6 +148,7 @@ def test_the_evidence_of_a_hung_disk_survives_the_leader(world):
     check_nothing_is_lost(topology)
 
 
+@pytest.mark.alone
 @flavours(full=MARIADB, soak=BOTH)
 def test_an_old_transaction_does_not_hide_a_hung_disk(world):
     power = Power(world)

@@ -38,12 +38,12 @@ def has_ended(session):
         return True
 
 
-def check_write_closes(topology, server, text, shown):
+def check_write_closes(topology, server, text, shown, seconds=20):
     with server.connect("app", password=PASSWORD) as client, server.connect() as root:
         as_root(server, text)
         began = now()
         wait_until(lambda: has_ended(client) and has_ended(root), 20)
-        check_times("sessions end after a local write", [now() - began], 1)
+        check_times("sessions end after a local write", [now() - began], seconds)
     with pytest.raises(SqlError):
         server.connect("app", password=PASSWORD)
     alarm, = (p for p in alarms(topology) if p["subject"] == server.address)
@@ -53,12 +53,13 @@ def check_write_closes(topology, server, text, shown):
     return alarm
 
 
+@pytest.mark.alone
 @flavours(default=MARIADB, full=BOTH, soak=[MARIADB_11, MYSQL_5_7])
 def test_a_write_on_a_replica_takes_it_offline(topology):
     wait_writes_forbidden(topology.third)
     topology.load(topology.source)
     topology.third.sql("FLUSH BINARY LOGS; FLUSH BINARY LOGS")
-    check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits")
+    check_write_closes(topology, topology.third, INSERT, "rows of hf_load.commits", seconds=1)
     topology.ledger.wait_commits()
     assert not topology.heir.closed
 

@@ -8,6 +8,9 @@ from .sql import SqlError
 
 now = time.monotonic
 
+GENEROUS = 60  # a timeout that a slow and busy machine does not reach
+limits_apply = True  # conftest.py clears it in the short tiers, whose results must not depend on the machine's speed
+
 
 def describe(function):
     try:
@@ -16,13 +19,13 @@ def describe(function):
         return repr(function)
 
 
-def wait_until(condition, seconds=60, what=None):
+def wait_until(condition, seconds=GENEROUS, what=None):
     """Calls `condition` until it returns a true value, and returns that value.
 
     A failed assert, command, statement or connection in it means "not yet". The last one is reported.
     """
     __tracebackhide__ = True
-    began = now()
+    began, seconds = now(), seconds if limits_apply else limit(seconds)
     while True:
         try:
             last = condition()
@@ -35,7 +38,7 @@ def wait_until(condition, seconds=60, what=None):
         time.sleep(min(0.2, 0.01 + (now() - began) / 10))
 
 
-def wait_for(get, expected, seconds=60, what=None):
+def wait_for(get, expected, seconds=GENEROUS, what=None):
     """Waits until get() == expected. A failure shows the last value."""
     __tracebackhide__ = True
 
@@ -56,11 +59,14 @@ def holds_for(condition, seconds):
 
 
 def limit(seconds):
-    """The limit for a measured time. HOLDFAST_SLOW multiplies it, for a machine that does other work."""
-    return seconds * float(os.environ.get("HOLDFAST_SLOW", 1))
+    """The limit for a measured time. HOLDFAST_SLOW multiplies it, for a machine that does other work.
+
+    In the short tiers it is only a generous timeout.
+    """
+    return seconds * float(os.environ.get("HOLDFAST_SLOW", 1)) if limits_apply else max(seconds, GENEROUS)
 
 
 def check_times(what, times, median, worst=float("inf")):
-    """Prints measured times, and checks them against limit(median) and limit(worst)."""
+    """Prints measured times, and checks them against limit(median) and limit(worst). Mark the test `alone`."""
     print(f"{what}: median {statistics.median(times):.3f} s, worst {max(times):.3f} s, of {len(times)}")
     assert statistics.median(times) < limit(median) and max(times) <= limit(worst), what

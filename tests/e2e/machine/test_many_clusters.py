@@ -109,6 +109,7 @@ def timed(function, *arguments, **options):
 
 # ---- one view
 
+@pytest.mark.alone
 @flavours(full=MARIADB)
 def test_one_view_shows_all_clusters_and_the_worst_first(world):
     browser = Browser(world)

@@ -1,5 +1,7 @@
 """Replicas do not depend on one node, and the cluster knows what they have applied."""
 import re
+import pytest
+
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SickDisk, Topology, check_times,
                      flavours, holds_for, limit, now, wait_for, wait_until)
 
@@ -56,6 +58,7 @@ def wait_readable(topology):
 
 # ---- a node is lost
 
+@pytest.mark.alone
 @flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_0, MYSQL_5_7])
 def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, topology):
     cluster, replicas = topology.cluster, (topology.heir, topology.third)
@@ -85,6 +88,7 @@ def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, top
     topology.check_all_equal()
 
 
+@pytest.mark.alone
 @flavours(full=MARIADB, soak=BOTH)
 def test_replicas_leave_a_machine_that_goes_silent(world):
     network = world.network()
@@ -99,6 +103,7 @@ def test_replicas_leave_a_machine_that_goes_silent(world):
     wait_for(lambda: seen(victim, topology.heir)["lag_seconds"], None)
 
 
+@pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
 def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
     cluster, victim = topology.cluster, node_of(topology.cluster, topology.heir)

@@ -7,7 +7,7 @@ import pytest
 from archive.test_archive_upload import purge
 from backup.test_backup_hosts import BackupHost
 from cluster.test_upgrade import Previous
-from harness import BOTH, MARIADB, PASSWORD, Uploads, check_times, flavours, now, printed, wait_for, wait_until
+from harness import MARIADB, MYSQL, PASSWORD, Uploads, check_times, flavours, now, printed, wait_for, wait_until
 from harness.backups import create_backup, host_config, tools_path
 from harness.pages import Reader
 from harness.restores import NoCluster, empty_server, into
@@ -34,7 +34,8 @@ def check_restore(at, source, name, *words):
     server.kill()
 
 
-@flavours(full=BOTH)
+@pytest.mark.alone
+@flavours(full=MARIADB, soak=MYSQL)
 @pytest.mark.timeout(600)
 def test_the_key_is_rotated_under_load_and_everything_stays_restorable(world):
     cluster = world.cluster()

@@ -11,7 +11,6 @@ from harness import (BOTH, MARIADB, PASSWORD, Reader, Topology, Unattended, Uplo
 from harness.backups import create_backup
 from harness.restores import empty_server, into
 from harness.sql import Session
-from harness.tiers import with_slack
 
 
 def give_each_node_its_file(world, cluster):
@@ -166,10 +165,10 @@ def test_a_gate_forgets_the_old_certificates_although_it_was_installed_with_them
     wait_until(lambda: not any(text in (site.credentials().parent / "nodes.pem").read_text() for text in old), 30)
 
 
-@with_slack("full")
+@pytest.mark.alone
 @flavours(full=BOTH)
 @pytest.mark.parametrize("kills", [False, True], ids=["calm", "leader killed"])
-def test_all_secrets_are_rotated_under_load(world, kills, slack):
+def test_all_secrets_are_rotated_under_load(world, kills):
     world.gates_verify = True
     topology = Unattended(world)
     cluster = topology.cluster
@@ -209,7 +208,7 @@ def test_all_secrets_are_rotated_under_load(world, kills, slack):
         pauses[words[0]] = pause_of(lambda: rotate(words, middle))
     print("RESULT", world.flavour, f"{kills=} leader change {leader_change:.2f} s;",
           ", ".join(f"{name} {seconds:.2f} s" for name, seconds in pauses.items()))
-    check_times("the longest pause of a rotation", [max(pauses.values())], slack * max(1, 2 * leader_change))
+    check_times("the longest pause of a rotation", [max(pauses.values())], max(1, 2 * leader_change))
 
     topology.wait_whole()
     assert not [p for p in cluster.json("status")["problems"] if p["kind"] in ("server_account", "password_unreadable")]

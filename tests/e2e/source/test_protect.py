@@ -6,8 +6,7 @@ import time
 import pytest
 
 from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Reader, SqlError,
-                     check_refusal, flavours, holds_for, limit, now, printed, printed_line, wait_for, wait_until,
-                     with_slack)
+                     check_refusal, flavours, holds_for, limit, now, printed, printed_line, wait_for, wait_until)
 
 ENDLESS = 2**64 - 1  # MariaDB's longest timeout
 
@@ -102,9 +101,9 @@ class Site:
 # ---- source protect
 
 
-@with_slack(strict="soak")
+@pytest.mark.alone
 @flavours(default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=ALL)
-def test_a_source_under_load_is_protected_without_a_pause(world, slack):
+def test_a_source_under_load_is_protected_without_a_pause(world):
     site, clients = Site(world), 16
     source, ledger = site.source, world.ledger
     with world.load(source, clients=clients, pause=0):
@@ -116,7 +115,7 @@ def test_a_source_under_load_is_protected_without_a_pause(world, slack):
             ledger.wait_commits(10 * clients)
             pause = ledger.longest_pause(began)
             world.note(f"the longest pause of a client was {pause:.3f} s, and {usual:.3f} s before")
-            if pause < limit(1 * slack):
+            if pause < limit(1):
                 break
             # If the clients also pause without us, the machine is busy, and this says nothing.
             assert usual >= 0.3 and not last_try
