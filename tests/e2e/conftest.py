@@ -15,6 +15,9 @@ pytest.register_assert_rewrite("harness", "undo")
 
 from harness import TIERS, Topology, World, timing  # noqa: E402
 
+# The servers of these folders have their vendors' defaults for the performance schema and for name resolution.
+NOT_LEAN = ("failover", "gate", "source")
+
 
 def pytest_addoption(parser):
     parser.addoption("--tier", choices=TIERS, default="soak",
@@ -94,12 +97,16 @@ def pytest_runtest_protocol(item):
         yield
 
 
+def new_world(item):
+    callspec, marked = getattr(item, "callspec", None), item.get_closest_marker
+    return World(callspec.params.get("flavour") if callspec else None, quiet=not marked("background"),
+                 on_disk=bool(marked("on_disk")) or runs_alone(item), lean=item.path.parent.name not in NOT_LEAN)
+
+
 @pytest.fixture
 def world(request):
     """Makes everything that a test needs, and ends it afterwards."""
-    callspec, marked = getattr(request.node, "callspec", None), request.node.get_closest_marker
-    request.node.world = World(callspec.params.get("flavour") if callspec else None, quiet=not marked("background"),
-                               on_disk=bool(marked("on_disk")) or runs_alone(request.node))
+    request.node.world = new_world(request.node)
     yield request.node.world
     request.node.world.close()
 
@@ -126,7 +133,7 @@ def shared(request, shared_sites, flavour):
     def take(make):
         key = make, flavour
         site = shared_sites.pop(key, None)
-        request.node.world = site.world if site else World(flavour)  # for the report of a failure
+        request.node.world = site.world if site else new_world(request.node)  # for the report of a failure
         used.append([key, request.node.world, None])
         used[-1][2] = site or make(request.node.world)
         return used[-1][2]

@@ -384,6 +384,7 @@ def upgrade(server, flavour, *options):
     server.stop()
     server.flavour, server.bin = flavour, need(flavour) / "bin"
     server.command = server.world.run(E2E / "servers/server", flavour, server.dir, server.port, quiet=True).out.splitlines()
+    server.command += server.world.server_options
     server.start(*options)
 
 

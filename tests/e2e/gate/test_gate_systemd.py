@@ -36,7 +36,7 @@ def install_mysql(machine, server_id):
     """Debian has no MySQL, so a server of the harness moves in. Its file has no !includedir, as in the RPM."""
     server = Server(machine.world, f"mysql{server_id}", machine.world.flavour)
     options = [word[2:].replace(str(server.dir), "/var/lib/db") for word in server.command[2:]
-               if not word.startswith(("--user", "--log-error", "--bind-address", "--relay-log-recovery", "--performance-schema"))]
+               if not word.startswith(("--user", "--log-error", "--bind-address", "--relay-log-recovery"))]
     machine.write("/etc/my.cnf", "\n".join(
         ["[mysqld]", *options, "port=3306", f"server-id={server_id}", "socket=/run/mysqld/mysqld.sock"]))
     machine.write("/lib/systemd/system/mysqld.service", MYSQL_UNIT.format(program=server.command[0]))
@@ -69,7 +69,7 @@ class Site(SqlEndpoint):
         self.machine.install("mariadb-server")
         self.machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
             "[mysqld]\nserver-id = 1\nlog-bin\nlog-slave-updates\nbinlog-format = ROW\nsync-binlog = 1\n"
-            "skip-name-resolve\ninnodb-buffer-pool-size = 32M\n"))
+            "innodb-buffer-pool-size = 32M\n"))
         return "mariadb"
 
     def configure_nodes(self):

@@ -46,6 +46,7 @@ class Server(SqlEndpoint):
             for part in ("binlog", "relay", "tmp"):
                 (self.dir / part).mkdir()
         self.command = world.run(E2E / "servers/server", flavour, self.dir, self.port, quiet=True).out.splitlines()
+        self.command += world.server_options
         self.options = [f"--bind-address={self.host}", *options]
         self.wrapper = []  # a command that starts the server, such as env
         self.process = None
@@ -213,7 +214,7 @@ class Server(SqlEndpoint):
         """From its next start on, the server has a host cache, as by default, and finds names for these places."""
         hosts = self.world.file(f"{self}-hosts", "".join(f"{place.host} host-{n}\n" for n, place in enumerate(places)))
         self.wrapper = ["unshare", "--mount", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "sh"]
-        self.command.remove("--skip-name-resolve")
+        self.command = [word for word in self.command if word != "--skip-name-resolve"]
 
     def renew_key(self):
         """Restarts MySQL with a new certificate and key, as after a rebuild. Returns the fingerprint."""

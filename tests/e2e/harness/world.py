@@ -41,11 +41,14 @@ def scratch_parent(on_disk):
 
 
 class World:
-    def __init__(self, flavour, quiet=True, on_disk=False):
+    def __init__(self, flavour, quiet=True, on_disk=False, lean=True):
         """In a quiet world the leader checks the servers only after an event, or within allow_checks(). A Topology
         then also switches the probe and the background verification off.
+
+        Lean servers start faster, because they have no performance schema and resolve no names.
         """
         self.flavour, self.quiet = flavour, quiet
+        self.server_options = ["--performance-schema=OFF", "--skip-name-resolve"] if lean else []
         self.gates_verify = False  # the gates know the nodes' certificates, and keep that list current
         self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e.", dir=scratch_parent(on_disk)))  # short, for Unix sockets
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
