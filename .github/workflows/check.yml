@@ -14,13 +14,14 @@ concurrency:
 
 jobs:
   check:
-    name: Debian ${{ matrix.debian }}
+    name: Debian ${{ matrix.debian }} ${{ matrix.parts }}
     runs-on: ubuntu-latest
     timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
         debian: [12, 13]
+        parts: ["", sweeps sanitizers]
     container:
       image: debian:${{ matrix.debian }}
       # The tests create network namespaces and loop mounts, and leave orphans for init to reap.
@@ -29,10 +30,14 @@ jobs:
       - name: Install Git, so that the checkout is a repository
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends ca-certificates git
+          apt-get install -y --no-install-recommends bzip2 ca-certificates git
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
           persist-credentials: false
-      - run: tools/check
+      - name: Install micromamba, which provides MySQL 8.4 and MinIO
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: tools/check ${{ matrix.parts }}

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-sys.dont_write_bytecode = True
+sys.dont_write_bytecode = not sys.pycache_prefix  # the source tree stays clean
 pytest.register_assert_rewrite("harness", "undo")
 
 from harness import TIERS, Topology, World, timing  # noqa: E402
