@@ -562,8 +562,8 @@ def test_all_machines_lose_power_and_a_replica_takes_over(world):
 
 
 @pytest.mark.timeout(CUTS * 40 + 600)
-@pytest.mark.parametrize("file_system", ["ext4", "xfs"])
-@flavours(soak=BOTH)
+@pytest.mark.parametrize("file_system", ["ext4", pytest.param("xfs", marks=pytest.mark.soak)])
+@flavours(full=BOTH)
 def test_power_cuts(world, file_system):
     nemesis = Nemesis(world, file_system=file_system)
     while nemesis.power.cuts < CUTS * {"ext4": 0.75, "xfs": 0.25}[file_system]:
@@ -574,28 +574,17 @@ def test_power_cuts(world, file_system):
     nemesis.print_counts()
 
 
-@pytest.mark.timeout(600)
-@flavours(full=MARIADB)
-def test_a_minute_of_random_faults(world):
-    play(world, mixed=False, seconds=60)
-
-
 @pytest.mark.timeout(MINUTES * 60 + 900)
-@pytest.mark.parametrize("tables", ["innodb", "mixed"])
-@flavours(soak=[MYSQL, MARIADB, MARIADB_11])
+@pytest.mark.parametrize("tables", ["innodb", pytest.param("mixed", marks=pytest.mark.soak)])
+@flavours(full=BOTH, soak=MARIADB_11)
 def test_random_faults(world, tables):
     play(world, tables == "mixed", MINUTES * 60)
 
 
-@pytest.mark.timeout(600)
-@flavours(full=MARIADB)
-def test_a_minute_of_random_faults_in_protected_mode(world):
-    ProtectedNemesis(world, account=False).play(60)
-
-
 @pytest.mark.timeout(MINUTES * 60 + 900)
-@pytest.mark.parametrize("account", [pytest.param(False, id="plain"), pytest.param(True, id="account")])
-@flavours(soak=BOTH)
+@pytest.mark.parametrize("account", [pytest.param(False, id="plain"),
+                                     pytest.param(True, id="account", marks=pytest.mark.soak)])
+@flavours(full=BOTH)
 def test_random_faults_in_protected_mode(world, account):
     """With a failover account, the leader also checks and repairs the replicas."""
     ProtectedNemesis(world, account).play(MINUTES * 60)
