@@ -4,7 +4,7 @@
  * character set. So each family's list is stored only once. MariaDB also computes some numbers. A
  * NOPAD collation has the number of the collation that pads with blanks, plus 1024. From 2048 on,
  * the bits of the number are the character set, the language, the padding and the sensitivity.
- * tests/e2e/clients/test_table_columns.py compares all names with real servers. */
+ * tests/e2e/undo/test_log_show.py compares all names with real servers. */
 #include "protocol/binlog/collation.h"
 
 #include <stdio.h>

@@ -6,21 +6,19 @@ import random
 import re
 import subprocess
 
-import pytest
-
-from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_9_7, flavours, rounds, wait_until
+from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_9_7, NEWEST, flavours, rounds, wait_until
 from harness.values import all_columns, selected
 
 
 class Log:
     """One node that follows a source, and a session on that source."""
 
-    def __init__(self, world, sees_columns=True, **options):
+    def __init__(self, world, **options):
         self.world, self.source = world, world.server("source", wait=False, **options)
         cluster = world.cluster(1)
         self.node = cluster[1]
         self.source.wait_up()
-        self.source.add_user("follower", "REPLICATION SLAVE, REPLICATION CLIENT" + ", REFERENCES" * sees_columns + " ON *.*")
+        self.source.add_user("follower")
         self.source.add_admin()
         cluster.follow(self.source, "start=oldest")
         self.session = self.source.connect(charset="utf8mb4")
@@ -42,7 +40,7 @@ class Log:
             self.source.sql(f"SET GLOBAL binlog_row_metadata = {how or ('NO_LOG' if self.source.is_mariadb else 'MINIMAL')}")
 
     def lines(self, *words, command="show"):
-        result = self.node.holdfast("--format", "json", "log", command, *words, quiet=True)
+        result = self.node.holdfast("--format", "json", "log", command, *words, "--db-user", "ops", quiet=True)
         self.warnings = result.err
         return [json.loads(line, parse_int=Number, parse_float=Number) for line in result.out.split("\n")[:-1]]
 
@@ -111,7 +109,7 @@ def snapshot(log, name, table):
     return {str(row[0]): dict(zip(table, row[1:])) for row in rows}
 
 
-def check_all_types(log, rng, n_random, *options, columns=None):
+def check_all_types(log, rng, n_random, columns=None):
     """Inserts, updates and deletes rows with all types, and compares each logged value with a SELECT."""
     columns = columns or all_columns(rng, log.world.flavour)
     tables = create_tables(log, rng, columns)
@@ -125,7 +123,7 @@ def check_all_types(log, rng, n_random, *options, columns=None):
             log.session.sql(f"UPDATE {name} SET id = id + 100000, {', '.join(changes)} WHERE id = {i}")
         states[name] = {**inserted, **snapshot(log, name, table)}
         log.session.sql(f"DELETE FROM {name}")
-    rows = log.rows(log.commit("COMMIT"), *options)
+    rows = log.rows(log.commit("COMMIT"))
     assert not log.warnings
     assert len(rows) == sum(len(state) for state in states.values()) // 2 * 3
 
@@ -163,7 +161,7 @@ def test_values_come_back_exactly_however_they_are_logged(world):
                 log.source.sql(f"SET GLOBAL log_bin_compress = {is_compressed}, GLOBAL log_bin_compress_min_len = 10")
             elif world.flavour != MYSQL_5_7:
                 log.session.sql(f"SET binlog_transaction_compression = {is_compressed}")
-            check_all_types(log, rng, 25, *["--db-user", "ops"] * is_compressed)
+            check_all_types(log, rng, 25)
 
 
 @flavours(full=[MARIADB, MARIADB_11])
@@ -208,7 +206,7 @@ def test_a_partial_json_update_shows_its_changes(world):
         assert row["changed"] == ["b", "c"] and row["after"]["c"] == f'["{image}"]'
         assert row["after"]["b"]["json_diff"] == [{"operation": "replace", "path": "$.k", "value": f'"{image[:3]}"'},
                                                   *[{"operation": "remove", "path": "$.gone"}] * (image == "FULL")]
-    assert '* b   (not logged) -> (in part) replace $.k = "MIN"\n' in log.node.holdfast("log", "show", gtid).out
+    assert '* b   (not logged) -> (in part) replace $.k = "MIN"\n' in log.node.holdfast("log", "show", gtid, "--db-user", "ops").out
 
 
 # ---- names
@@ -244,9 +242,8 @@ def tables_with_hidden_columns(log):
 def test_a_table_with_hidden_columns_has_its_names(world):
     log = Log(world)
     for table, gtid in tables_with_hidden_columns(log):
-        for options in [], ["--db-user", "ops"]:
-            [row] = log.after(gtid, *options)
-            assert (row.get("a"), row.get("b")) == ("-1", "x"), f"{table}: {log.warnings}"
+        [row] = log.after(gtid)
+        assert (row.get("a"), row.get("b")) == ("-1", "x"), f"{table}: {log.warnings}"
 
 
 @flavours(full=MARIADB, soak=ALL)
@@ -256,8 +253,7 @@ def test_names_that_differ_by_case_or_need_quotes_are_kept_apart(world):
     for name, column in names.items():
         log.session.sql(f"CREATE TABLE `{name}` ({column} INT)")
     gtid = log.commit("BEGIN; " + "".join(f"INSERT INTO `{name}` VALUES (1); " for name in names) + "COMMIT")
-    for options in [], ["--db-user", "ops"]:
-        assert {row["table"]: list(row["after"]) for row in log.rows(gtid, *options)} == {t: [c] for t, c in names.items()}
+    assert {row["table"]: list(row["after"]) for row in log.rows(gtid)} == {t: [c] for t, c in names.items()}
     log.commit("SET sql_log_bin = 0; DROP TABLE `T`, `tä`; SET sql_log_bin = 1")
     assert [list(row) for row in log.after(gtid)] == [["small"], ["@1"], ["@1"], ["plain"], ["wild"], ["odd"]]
 
@@ -294,7 +290,7 @@ def test_names_come_from_the_source_only_if_no_ddl_came_between(world):
 
     log.node.holdfast("source", "stop", "--yes")  # now the cluster does not see all DDL
     log.source.sql("ALTER TABLE shop.t MODIFY a INT FIRST")
-    assert log.after(second, "--db-user", "ops") == [{"@1": "5", "@2": "4"}]
+    assert log.after(second) == [{"@1": "5", "@2": "4"}]
 
 
 @flavours(full=BOTH, soak=MYSQL_5_7)
@@ -313,29 +309,44 @@ def test_a_table_that_was_changed_behind_the_binlog_gives_no_names(world):
 
 
 @flavours(full=MARIADB)
-def test_an_account_on_the_source_gives_the_names_that_the_node_cannot(world):
-    log = Log(world, sees_columns=False)
-    gtid = log.commit("CREATE TABLE t (a INT UNSIGNED); INSERT INTO t VALUES (4294967295)")
-    result = log.node.holdfast("log", "show", gtid)
-    assert "@1  -1 (4294967295 if unsigned)" in result.out and "--db-user" in result.err
-    assert log.after(gtid, "--db-user", "ops") == [{"a": "4294967295"}]
+def test_names_need_an_account_on_the_source_or_full_metadata(world):
+    log = Log(world)
+
+    def shown(gtid, *options):
+        result = log.node.holdfast("--format", "json", "log", "show", gtid, "--changed", *options)
+        return json.loads(result.out.splitlines()[-2])["before"], "--db-user" in result.err
+
+    gtid = log.commit("CREATE TABLE t (id INT PRIMARY KEY, a INT UNSIGNED, b INT); INSERT INTO t VALUES (1, 4294967295, 3)")
+    assert "@2  -1 (4294967295 if unsigned)" in log.node.holdfast("log", "show", gtid).out
+    gtid = log.commit("UPDATE t SET b = 4")
+    assert shown(gtid) == ({"@1": 1, "@2": {"signed": -1, "unsigned": 4294967295}, "@3": 3}, True)
+    log.source.add_user("looker", "REFERENCES ON shop.*")
+    assert shown(gtid, "--db-user", "looker") == ({"id": 1, "b": 3}, False)
     log.node.refused("login_refused", "log", "show", gtid, "--db-user", "nobody")
+    log.metadata("FULL")
+    assert shown(log.commit("UPDATE t SET b = 5")) == ({"id": 1, "b": 4}, False)
 
 
-@flavours(full=MARIADB, soak=BOTH)
-@pytest.mark.parametrize("may_grant", [True, False])
-def test_changed_rows_can_be_told_apart_after_the_standard_setup(world, may_grant):
-    source, cluster = world.server("db1"), world.cluster(1)
-    source.add_admin("ops")
-    if not may_grant:
-        source.sql("REVOKE REFERENCES ON *.* FROM ops")
-    setup = cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
-    assert ("may be missing column names" in setup.err) != may_grant
-    source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, a INT, b INT); "
-               "INSERT INTO shop.t VALUES (1, 2, 3); UPDATE shop.t SET b = 4")
-    shown = cluster.holdfast("--format", "json", "log", "show", "--since", "1h", "--changed").out
-    [before] = [line["before"] for line in map(json.loads, shown.splitlines()) if line["type"] == "update"]
-    assert before == ({"id": 1, "b": 3} if may_grant else {"@1": 1, "@2": 2, "@3": 3})
+@flavours(full=[MYSQL, MARIADB_11], soak=NEWEST)
+def test_every_collation_in_the_binlog_has_the_name_that_the_source_gives_it(world):
+    """The source's names are used only if its collations equal those in the binlog. With full metadata the source is
+    not asked, and a text in an unknown collation is shown as hex.
+    """
+    log = Log(world)
+    name = "FULL_COLLATION_NAME" if world.flavour == MARIADB_11 else "COLLATION_NAME"
+    table = "COLLATION_CHARACTER_SET_APPLICABILITY" if log.source.is_mariadb else "COLLATIONS"
+    collations = log.source.sql(f"SELECT DISTINCT CHARACTER_SET_NAME, {name} FROM INFORMATION_SCHEMA.{table} "
+                                "WHERE CHARACTER_SET_NAME IS NOT NULL")
+    assert len(collations) > 200
+    for first in range(0, len(collations), 200):
+        columns = ", ".join(f"c{number} VARCHAR(2) CHARACTER SET {charset} COLLATE {collation}"
+                            for number, (charset, collation) in enumerate(collations[first:first + 200]))
+        log.commit(f"CREATE TABLE from{first} (id INT, {columns})")
+        rows = []
+        for metadata in "MINIMAL", "FULL":
+            log.metadata(metadata)
+            rows += log.after(log.commit(f"INSERT INTO from{first} VALUES (1" + ", 'a'" * columns.count("VARCHAR") + ")"))
+        assert rows[0] == rows[1]
 
 
 # ---- the command
@@ -347,7 +358,7 @@ def test_the_text_marks_changes_and_is_safe_for_a_terminal(world):
     ddl = log.commit("CREATE TABLE orders (id INT PRIMARY KEY, status ENUM('new', 'x'), note TEXT, raw BLOB, f FLOAT)")
     log.commit("CREATE TABLE audit (`a\x1bb` INT); INSERT INTO orders VALUES (1, 'new', 'it''s \\\\ \x1b[2J\n', X'00ff', 0.1)")
     gtid = log.commit("BEGIN; UPDATE orders\nSET status = 'x', f = NULL; INSERT INTO audit VALUES (1); DELETE FROM orders; COMMIT")
-    heading, *lines = log.node.holdfast("log", "show", gtid).out.splitlines()
+    heading, *lines = log.node.holdfast("log", "show", gtid, "--db-user", "ops").out.splitlines()
     assert heading.startswith(gtid + "  20")
     assert lines[:9] == ["  -- UPDATE orders", "  -- SET status = 'x', f = NULL", "  UPDATE shop.orders",
                          "      id      1", "    * status  'new' -> 'x'", r"      note    'it''s \\ \x1b[2J\n'",

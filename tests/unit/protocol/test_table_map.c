@@ -229,8 +229,7 @@ static void compressed_transactions(void)
     UNIT_TRUE(payloads > 5);
 }
 
-/* A few examples. tests/e2e/clients/test_table_columns.py compares all collations with the servers.
- */
+/* A few examples. tests/e2e/undo/test_log_show.py compares all collations with the servers. */
 static void collations(void)
 {
     static const struct {

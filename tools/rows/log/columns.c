@@ -191,10 +191,7 @@ static bool ask_source(struct log_columns *c, struct known_table *t)
         return false;
     }
     struct attempt attempt = run_attempt(r);
-    if (r->options.user) {
-        connect_to_source(c);
-    }
-    if (schema_read(r, r->options.user ? &c->source : NULL, t->db, t->name, &t->schema) &&
+    if (connect_to_source(c) && schema_read(r, &c->source, t->db, t->name, &t->schema) &&
         check_caught_up(r)) {
         return true;
     }
@@ -228,11 +225,12 @@ static char *describe_table(struct log_columns *c, struct known_table *t,
 {
     struct errmsg em;
     char name[LOG_NAME_SIZE];
+    if (!c->r->options.user) {
+        return mem_str("the source is only asked with --db-user");
+    }
     t->is_unanswered = !ask_source(c, t);
     if (t->is_unanswered) {
-        return mem_printf("the source cannot provide them%s: %s",
-                          c->r->options.user ? "" : " through the node (try --db-user)",
-                          c->trouble);
+        return mem_printf("the source cannot provide them: %s", c->trouble);
     }
     if (!t->schema.n) {
         return mem_str("the source has no such table now, or the account may not see it");

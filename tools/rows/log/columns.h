@@ -1,8 +1,8 @@
 /* columns.h: finds the names of the columns for the rows that a reader (reader.h) returns.
  *
- * They come from the binlog where it has them. Otherwise they come from the source, but only if no
- * DDL on that table is in the binlog after those rows. The source is asked through the node, or
- * directly if the run has an account for it. Where neither works, a warning says why.
+ * They come from the binlog where it has them. Otherwise they come from the source, but only if the
+ * run has an account for it, and no DDL on that table is in the binlog after those rows. Where
+ * neither works, a warning says why.
  *
  * The caller owns the struct and uses it on one thread. Errors are recorded in the run. */
 #ifndef HOLDFAST_TOOLS_ROWS_LOG_COLUMNS_H

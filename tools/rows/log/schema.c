@@ -25,7 +25,7 @@ static bool ask_about_table(struct run *r, struct server *s, const char *select,
     sql_literal(&sql, " WHERE TABLE_SCHEMA = ", db);
     sql_literal(&sql, " AND TABLE_NAME = ", table);
     buf_str(&sql, rest);
-    return s ? server_ask(r, s, "%s", buf_cstr(&sql)) : run_sql(r, "%s", buf_cstr(&sql));
+    return server_ask(r, s, "%s", buf_cstr(&sql));
 }
 
 /* Reads the values of a type such as enum('a','it''s'). */
@@ -76,9 +76,8 @@ static void read_column(struct run *r, const struct result *rows, size_t row,
 bool schema_read(struct run *r, struct server *s, const char *db, const char *table,
                  struct table_schema *schema)
 {
-    *schema = (struct table_schema){.may_hide_key = !s};
-    schema->has_old_json_text = s && s->dialect.has_old_json_text;
-    if (s && s->dialect.has_invisible_primary_keys) {
+    *schema = (struct table_schema){.has_old_json_text = s->dialect.has_old_json_text};
+    if (s->dialect.has_invisible_primary_keys) {
         server_ask(r, s, "SET SESSION show_gipk_in_create_table_and_information_schema = ON");
     }
     ask_about_table(r, s, "SELECT TABLE_TYPE FROM information_schema.TABLES", db, table, "");
@@ -280,19 +279,6 @@ static bool are_hidden(const struct table_schema *schema, const struct table_map
            (!times || (times == 2 && schema->is_versioned));
 }
 
-/* With show_gipk_in_create_table_and_information_schema=OFF, the first column is not listed. */
-static bool begins_with_hidden_key(const struct table_schema *schema, const struct table_map *map)
-{
-    for (size_t i = 0; i < schema->n; i++) {
-        if (schema->columns[i].is_key) {
-            return false;
-        }
-    }
-    return schema->may_hide_key && map->flavour == FLAVOUR_MYSQL && map->logged & TABLE_MAP_SIGNS &&
-           map->n == schema->n + 1 && map->columns[0].type == TYPE_LONGLONG &&
-           map->columns[0].is_unsigned && !map->columns[0].is_nullable;
-}
-
 static void complete_column(const struct table_map *map, struct table_map_column *column,
                             const struct table_map_column *now)
 {
@@ -311,32 +297,27 @@ static void complete_column(const struct table_map *map, struct table_map_column
 
 int schema_describe(const struct table_schema *schema, struct table_map *map, struct errmsg *em)
 {
-    size_t first = begins_with_hidden_key(schema, map);
-    if (!schema->n || map->n < schema->n || !are_hidden(schema, map, first + schema->n)) {
+    if (!schema->n || map->n < schema->n || !are_hidden(schema, map, schema->n)) {
         return err_set(em, E_CONTRADICTION, "the table has %zu columns, but %zu in the binlog",
                        schema->n, map->n);
     }
     for (size_t i = 0; i < schema->n; i++) {
         const struct schema_column *from = &schema->columns[i];
         struct table_map_column now = expect_column(from, map->flavour);
-        const char *difference = find_difference(map, &map->columns[first + i], &now);
+        const char *difference = find_difference(map, &map->columns[i], &now);
         if (!now.type) {
             return err_set(em, E_CONTRADICTION, "the column %s has the unknown type %s", from->name,
                            from->data_type);
         }
         if (difference) {
             return err_set(em, E_CONTRADICTION, "column %zu is %s %.200s, but has %s in the binlog",
-                           first + i + 1, from->name, from->column_type, difference);
+                           i + 1, from->name, from->column_type, difference);
         }
     }
     for (size_t i = 0; i < schema->n; i++) {
         struct table_map_column now = expect_column(&schema->columns[i], map->flavour);
-        complete_column(map, &map->columns[first + i], &now);
-        map->columns[first + i].has_old_json_text = schema->has_old_json_text;
-    }
-    if (first) {
-        snprintf(map->columns[0].name, sizeof map->columns[0].name, "my_row_id");
-        map->columns[0].is_key = true;
+        complete_column(map, &map->columns[i], &now);
+        map->columns[i].has_old_json_text = schema->has_old_json_text;
     }
     map->is_described = true;
     return 0;

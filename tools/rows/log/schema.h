@@ -29,11 +29,9 @@ struct table_schema {
     size_t hash_keys;   /* MariaDB: each long unique key has a column for its hash */
     size_t expressions; /* MySQL: each expression in an index has one */
     bool is_versioned;  /* MariaDB: row_start and row_end */
-    bool may_hide_key;  /* MySQL's generated my_row_id; only if the node was asked */
 };
 
-/* Asks the server `s`. NULL: asks through the node, with the cluster's account on the source. The
- * caller frees the schema, also after a failure. */
+/* Asks the server `s`. The caller frees the schema, also after a failure. */
 bool schema_read(struct run *r, struct server *s, const char *db, const char *table,
                  struct table_schema *schema);
 void schema_free(struct table_schema *schema); /* a zeroed struct is allowed */
