@@ -21,8 +21,6 @@
 /* clang-format off */
 #define MSG_NEEDS_ROW_FORMAT \
     "the source has binlog_format=%s. The account gets no statement texts, so its readers stop at the first change of their tables that is logged as a statement. Set binlog_format=ROW there"
-#define MSG_FOREIGN_KEY_OUTSIDE_LIST \
-    "%s.%s has a foreign key to %s.%s, which is not in the list. A server that reads through this account needs both: the binlog does not have the rows that a cascade changes"
 #define MSG_REPLICAS_HAVE_OLD_PASSWORD \
     "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast server list shows %s)"
 /* clang-format on */
@@ -176,41 +174,17 @@ static int user_read_options(const struct cli *cli, struct buf *sql)
     return sql->err ? report_usage("--tables: the list is too long; use wildcards") : OUTCOME_OK;
 }
 
+/* Says nothing where the source's format is unknown. */
 static void user_warn_of_statements(struct cli *cli)
 {
+    const char *tables = cli->options.user.tables;
+    if (!tables || !strcmp(tables, "all")) {
+        return;
+    }
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SELECT @@binlog_format", &r);
     if (r.nrows && strcmp(rows_single(&r), "ROW") != 0) {
         report_note(MSG_NEEDS_ROW_FORMAT, rows_single(&r));
-    }
-}
-
-static void user_warn_of_foreign_keys(struct cli *cli, const char *tables)
-{
-    LOCAL_RESULT(r);
-    (void)node_try(
-        &cli->node,
-        "SELECT CONSTRAINT_SCHEMA, TABLE_NAME, UNIQUE_CONSTRAINT_SCHEMA, REFERENCED_TABLE_NAME "
-        "FROM information_schema.REFERENTIAL_CONSTRAINTS",
-        &r);
-    for (size_t i = 0; i < r.nrows; i++) {
-        const char *db = result_value(&r, i, 0, NULL), *table = result_value(&r, i, 1, NULL);
-        const char *parent_db = result_value(&r, i, 2, NULL),
-                   *parent = result_value(&r, i, 3, NULL);
-        if (db && table && parent_db && parent && pattern_matches(tables, db, table) &&
-            !pattern_matches(tables, parent_db, parent)) {
-            report_note(MSG_FOREIGN_KEY_OUTSIDE_LIST, db, table, parent_db, parent);
-        }
-    }
-}
-
-/* Says nothing where the source does not answer. */
-static void user_warn_of_source(struct cli *cli)
-{
-    const char *tables = cli->options.user.tables;
-    if (tables && strcmp(tables, "all") != 0) {
-        user_warn_of_statements(cli);
-        user_warn_of_foreign_keys(cli, tables);
     }
 }
 
@@ -265,7 +239,7 @@ int cmd_user_add(struct cli *cli)
                 : "the account was not created");
     }
     if (!rv) {
-        user_warn_of_source(cli);
+        user_warn_of_statements(cli);
     }
     return cli_done(cli, rv, "The account was created.");
 }
@@ -285,7 +259,7 @@ int cmd_user_set(struct cli *cli)
                  : user_run_statement(cli, "ALTER USER", &account, NULL, NULL, buf_cstr(&options));
     }
     if (!rv) {
-        user_warn_of_source(cli);
+        user_warn_of_statements(cli);
     }
     return cli_done(cli, rv, "The account was changed.");
 }

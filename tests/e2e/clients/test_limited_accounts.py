@@ -18,7 +18,7 @@ import pymysql
 import pytest
 
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError,
-                     check_times, flavours, holds_for, wait_for, wait_until)
+                     check_times, flavours, holds_for, printed_line, wait_for, wait_until)
 from harness.programs import E2E, built, need_npm
 from harness.topology import Topology
 
@@ -398,14 +398,14 @@ def test_a_replica_of_such_a_server_never_becomes_the_source_either(world, topol
 
 
 @flavours(full=MYSQL, soak=BOTH)
-def test_the_command_names_what_a_server_would_miss(world):
+def test_the_command_and_the_guide_name_what_a_server_would_miss(world):
     cluster, source = followed_source(world)
-    source.locally("GRANT REFERENCES ON *.* TO follower")
     source.sql("CREATE TABLE shop.pay (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES classified.audit (id));"
                "SET GLOBAL binlog_format = MIXED")
     add_account(cluster)
-    wait_until(lambda: re.search("(?s)binlog_format=MIXED.*shop.pay has a foreign key to classified.audit",
-                                 cluster.holdfast("user", "set", "cdc", "--tables", TABLES).err), 20)
+    wait_until(lambda: "binlog_format=MIXED" in cluster.holdfast("user", "set", "cdc", "--tables", TABLES).err, 20)
+    query = printed_line("change-data-capture.md", "SELECT CONSTRAINT_SCHEMA")
+    assert source.sql(query) == [("shop", "pay", "classified", "audit")]
 
 
 @flavours(soak=MYSQL)
