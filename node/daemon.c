@@ -27,7 +27,6 @@
 #include "node/serve/serve.h"
 #include "node/services.h"
 #include "node/source/login_policy.h"
-#include "node/source/schema_query.h"
 #include "node/source/source.h"
 #include "node/sql/view.h"
 #include "protocol/dialect/dialect.h"
@@ -576,7 +575,6 @@ static int open_parts(struct daemon *d, struct errmsg *em)
         .address = own,
         .certificate_readers.max = RUN_TEXT_MAX,
         .use_keys = use_keys,
-        .tables = source_tables_new(d->loop, d->cluster),
         .started_wall = env_wall(d->loop),
         .server_uuid = d->identity.server_uuid,
         .server_id = d->identity.server_id,
@@ -664,7 +662,6 @@ static void cluster_closed(void *arg)
     void *stopped_arg = d->stopped_arg;
     monitor_free(d->monitor);
     mem_free(d->control.failover);
-    source_tables_free(d->control.tables);
     source_free(d->source);
     services_free(&d->control);
     pem_end(d->reloading);
@@ -690,7 +687,6 @@ static void stop_parts(struct daemon *d)
     env_timer_close(&d->renewal_timer);
     failover_stop(d->control.failover);
     monitor_stop(d->monitor);
-    source_tables_stop(d->control.tables);
     services_stop(&d->control);
     source_stop(d->source);
     lag_free(d->control.lag);

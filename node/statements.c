@@ -22,8 +22,7 @@ static void sql_help(struct sql_call *call);
  * of another, the longer row must come first. */
 static const struct sql_row rows[] = {
     {"SELECT", "expression [[AS] alias], ...", SQL_ANYBODY, ON_EITHER, sql_select,
-     "show variables and the results of a few functions; answer questions about one table of INFORMATION_SCHEMA from the source",
-     "SELECT @@server_id, VERSION() AS v"},
+     "show variables and the results of a few functions", "SELECT @@server_id, VERSION() AS v"},
     {"DO", "expression, ...", SQL_ANYBODY, ON_EITHER, sql_do, "run expressions without a result",
      "DO 1"},
     {"SET PASSWORD", "[FOR 'user'@'host'] = 'password' | PASSWORD('password') | 'hash'",
@@ -34,8 +33,8 @@ static const struct sql_row rows[] = {
      ON_EITHER | AT_LEADER, sql_set,
      "set user variables, session variables or, with CLUSTER_ADMIN, a setting of the cluster (see SHOW SETTINGS)",
      "SET GLOBAL holdfast_max_connections = 500"},
-    {"USE", "database", SQL_ANYBODY, ON_EITHER, sql_use,
-     "select a database of the source as the default; a node itself has no databases", "USE test"},
+    {"USE", "database", SQL_ANYBODY, ON_WORKER, sql_use,
+     "accept any name as the default database; a node has no databases", "USE test"},
     {"BEGIN|COMMIT|ROLLBACK", "", SQL_ANYBODY, ON_WORKER | MORE_WORDS, sql_nothing,
      "do nothing; a node has no transactions", "COMMIT"},
     {"UNLOCK TABLES", "", SQL_ANYBODY, ON_WORKER | MORE_WORDS, sql_nothing,
@@ -59,29 +58,16 @@ static const struct sql_row rows[] = {
      "list the errors of the previous statement", "SHOW ERRORS"},
     {"SHOW COUNT", "(*) WARNINGS | (*) ERRORS", SQL_ANYBODY, ON_WORKER, sql_show_count,
      "count the warnings or errors of the previous statement", "SHOW COUNT(*) WARNINGS"},
-    {"SHOW DATABASES|SCHEMAS", "[LIKE 'pattern' | WHERE condition]", SQL_READER,
-     ON_EITHER | IF_LIMITED, sql_show_databases, "list the databases of the source",
-     "SHOW DATABASES"},
-    {"SHOW [FULL] TABLES", "[FROM database] [LIKE 'pattern' | WHERE condition]", SQL_READER,
-     ON_EITHER | IF_LIMITED, sql_show_tables, "list the tables of a database on the source",
-     "SHOW TABLES FROM shop"},
-    {"SHOW TABLE STATUS", "[FROM database] [LIKE 'pattern' | WHERE condition]", SQL_READER,
-     ON_EITHER | IF_LIMITED, sql_show_tables,
-     "list the tables of a database on the source, with their sizes",
-     "SHOW TABLE STATUS FROM shop"},
     {"SHOW [STORAGE] ENGINES", "", SQL_ANYBODY, ON_WORKER, sql_show_nothing,
      "return an empty list; a node has no storage engines", "SHOW ENGINES"},
-    {"SHOW [FULL] COLUMNS|FIELDS", "FROM [database.]table [FROM database] [LIKE 'pattern']",
-     SQL_READER, ON_EITHER | IF_LIMITED, sql_show_columns,
-     "list the columns that a table has on the source now", "SHOW FULL COLUMNS FROM shop.orders"},
-    {"DESCRIBE|DESC", "[database.]table", SQL_READER, ON_EITHER | IF_LIMITED, sql_show_columns,
-     "list a table's columns, like SHOW COLUMNS", "DESCRIBE shop.orders"},
-    {"SHOW INDEX|INDEXES|KEYS", "FROM [database.]table [FROM database]", SQL_READER,
-     ON_EITHER | IF_LIMITED, sql_show_index, "list a table's indexes on the source",
-     "SHOW INDEX FROM shop.orders"},
-    {"SHOW CREATE TABLE", "[database.]table", SQL_READER, ON_EITHER | IF_LIMITED,
-     sql_show_create_table, "show the statement that creates the table on the source",
+    {"SHOW [FULL] DATABASES|SCHEMAS|TABLES|TABLE|COLUMNS|FIELDS|INDEX|INDEXES|KEYS|TRIGGERS", "",
+     SQL_ANYBODY, ON_WORKER | MORE_WORDS, sql_refuse_tables,
+     "return an error; only the relay answers questions about tables", "SHOW TABLES FROM shop"},
+    {"SHOW CREATE DATABASE|SCHEMA|TABLE|VIEW", "", SQL_ANYBODY, ON_WORKER | MORE_WORDS,
+     sql_refuse_tables, "return an error; only the relay answers questions about tables",
      "SHOW CREATE TABLE shop.orders"},
+    {"DESCRIBE|DESC", "", SQL_ANYBODY, ON_WORKER | MORE_WORDS, sql_refuse_tables,
+     "return an error; only the relay answers questions about tables", "DESCRIBE shop.orders"},
     {"SHOW PLUGINS", "", SQL_ANYBODY, ON_WORKER, sql_show_nothing,
      "return an empty list; a node has no plugins", "SHOW PLUGINS"},
     {"SHOW CLUSTER STATUS", "[LIKE 'pattern' | WHERE condition]", SQL_MONITOR | ROLE_GATE,
@@ -497,12 +483,8 @@ static const struct sql_row rows[] = {
 
 enum { N_ROWS = sizeof rows / sizeof *rows };
 
-const struct sql_language SQL_LANGUAGE = {.rows = rows,
-                                          .n_rows = N_ROWS,
-                                          .names = &SQL_NAMES,
-                                          .tell = sql_variable_tell,
-                                          .ask_source = sql_ask_source,
-                                          .columns_of_binlog = sql_columns_of_binlog};
+const struct sql_language SQL_LANGUAGE = {
+    .rows = rows, .n_rows = N_ROWS, .names = &SQL_NAMES, .tell = sql_variable_tell};
 
 enum sql_outcome sql_execute(struct sql_session *session, const char *text, size_t n,
                              struct reply *reply, struct sql_statement **statement)

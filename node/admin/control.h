@@ -25,9 +25,6 @@ struct control {
     struct monitor *monitor;
     struct env_addr address; /* where replicas reach this node */
     struct serve *serve;
-    /* asks the source about its databases and tables; NULL in some tests, where every database name
-     * is accepted */
-    struct source_tables *tables;
     struct lag *lag;
     uint64_t started_wall;   /* start of this process, microseconds since 1970 */
     const char *server_uuid; /* of this node */

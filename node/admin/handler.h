@@ -73,10 +73,6 @@ struct sql_language {
     /* On the loop: returns the value that a worker has asked for (sql_ask). The caller frees it.
      * NULL: the name is unknown. */
     char *(*tell)(struct sql_call *call, const char *name);
-    /* On the loop: replies to a statement that the source has to answer (sql_statement.schema). */
-    void (*ask_source)(struct sql_request *request);
-    /* On the worker: answers the SELECT of SQL_COLUMNS. False: the binlog has no answer. */
-    bool (*columns_of_binlog)(struct sql_call *call);
 };
 
 /* Handlers on the loop call this if their reply must contain everything that was committed before
@@ -102,9 +98,6 @@ const char *sql_ask(struct sql_call *call, const char *name);
 /* For a handler on a worker whose reader has returned `rv`. True: the file is not ready, and the
  * handler must return. The statement runs again in a moment, or has failed after some seconds. */
 bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em);
-/* The loop adds a value with this name to an error if the binlog may contain the columns of a
- * table. The value is a SELECT that the worker can answer from the binlog. */
-#define SQL_COLUMNS "columns"
 
 /* ---- helpers of several handlers ---- */
 

@@ -181,25 +181,6 @@ enum sql_outcome sql_dispatch(const struct sql_language *language, struct sql_se
         reply, statement);
 }
 
-/* The source could not answer a question about columns. Replies with the columns from the binlog,
- * or else with the loop's error. */
-static void reply_binlog_columns(const struct sql_language *language, struct sql_session *session,
-                                 const struct reply *from_loop, struct reply *reply)
-{
-    const char *select = sql_vars_get(from_loop->loop_values, SQL_COLUMNS);
-    struct sql_statement s = {
-        .language = language, .text = (char *)(uintptr_t)select, .n = select ? strlen(select) : 0};
-    bool found = false;
-    if (select && read_statement_tokens(session, &s, reply)) {
-        struct sql_call call = make_call(&s, session, reply);
-        found = sql_take_word(&call, "SELECT") && language->columns_of_binlog(&call);
-        sql_tokens_free(&s.tokens);
-    }
-    if (!found) {
-        reply_error(reply, from_loop->code, from_loop->state, "%s", from_loop->message);
-    }
-}
-
 enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply *from_loop,
                                       struct reply *reply, struct sql_statement **statement)
 {
@@ -214,8 +195,6 @@ enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply 
     } else if (ON_WHICH(s->row->where) == ON_BOTH) {
         sql_filter_rows(&call, from_loop->table);
         from_loop->table = NULL;
-    } else if (from_loop->kind == REPLY_ERROR) {
-        reply_binlog_columns(s->language, session, from_loop, reply);
     } else {
         session->loop_values = from_loop->loop_values;
         goes_on = run_handler(&call);
@@ -463,10 +442,6 @@ void sql_run(struct control *control, struct sql_request *request)
     struct sql_statement *s = request->statement;
     if (control->closing) {
         control_reply_closing(request, false);
-        return;
-    }
-    if (s->schema) {
-        s->language->ask_source(request);
         return;
     }
     if (!s->asks && s->row->where & AT_LEADER && !cluster_leading(control->cluster) &&

@@ -20,22 +20,9 @@ char *sql_variable_tell(struct sql_call *call, const char *name);
 bool sql_variable_find_fixed(const char *name);
 bool sql_variable_settable(const struct sql_variable *variable);
 
-/* ---- questions about tables, and refusals for tools ---- */
+/* ---- tool_refusals.c ---- */
 
-/* Does the SELECT read from INFORMATION_SCHEMA? Then sql_select_schema handles it
- * (schema_select.c). */
-bool sql_names_schema(const struct sql_call *call);
-void sql_select_schema(struct sql_call *call);
-/* On the loop: sends the query that a worker has left in the statement to the source, and replies
- * (schema_ask.c). */
-void sql_ask_source(struct sql_request *request);
-/* sql_asks_columns: does the SELECT ask only for the columns of one table? The binlog may have
- * them, too. sql_columns_of_binlog looks there, on the worker, and returns false if it finds
- * nothing (schema_from_binlog.c). For both, the next token is the one after SELECT. */
-bool sql_asks_columns(struct sql_call *call);
-bool sql_columns_of_binlog(struct sql_call *call);
-
-/* tool_refusals.c. True: the statement would mislead a tool, and has got an error. */
+/* True: the statement would mislead a tool, and has got an error. */
 bool sql_refuse_tool_select(struct sql_call *call);
 bool sql_refuse_tool_set(struct sql_call *call, const char *name); /* `name`: a session variable */
 

@@ -9,19 +9,13 @@ void sql_show_replica_status(struct sql_call *call);
 void sql_show_all_slaves(struct sql_call *call);
 void sql_show_named_slave(struct sql_call *call);
 
-/* schema.c */
-void sql_show_databases(struct sql_call *call);
-void sql_show_tables(struct sql_call *call);
-void sql_show_columns(struct sql_call *call);
-void sql_show_index(struct sql_call *call);
-void sql_show_create_table(struct sql_call *call);
-void sql_use(struct sql_call *call);
-
 /* select.c */
 void sql_select(struct sql_call *call);
 void sql_do(struct sql_call *call);
 void sql_set(struct sql_call *call);
 void sql_nothing(struct sql_call *call);
+void sql_use(struct sql_call *call);
+void sql_refuse_tables(struct sql_call *call);
 void sql_refuse_lock(struct sql_call *call);
 
 /* show.c */

@@ -1,5 +1,6 @@
 /* select.c: SELECT of expressions, DO and SET, and statements such as COMMIT, which do nothing
- * here but get OK because tools send them. Locks, snapshots and rows of tables are refused.
+ * here but get OK because tools send them. Locks, snapshots and questions about tables are refused:
+ * only the relay (node/serve/relay.h) can answer them.
  *
  * The name of a result column is its alias, or else the text of the expression exactly as the
  * client sent it. Clients find their columns by this name. */
@@ -10,7 +11,9 @@
 #include "protocol/base/mem.h"
 #include "protocol/wire/packet.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 struct select_list {
     struct table *table; /* the heads of the columns that were read so far */
@@ -75,20 +78,79 @@ static bool reads_table(const struct sql_call *call)
     return t->kind != TOKEN_END && sql_is_name(t + 1) && !sql_is_word(t + 1, "DUAL");
 }
 
+static bool is_named(const struct sql_token *token, const char *name)
+{
+    return sql_is_name(token) && strcasecmp(token->text, name) == 0;
+}
+
+/* Returns the token FROM of FROM information_schema, or NULL. */
+static const struct sql_token *find_from_schema(const struct sql_call *call)
+{
+    for (const struct sql_token *t = sql_peek(call); t->kind != TOKEN_END; t++) {
+        if (sql_is_word(t, "FROM") && is_named(t + 1, "information_schema")) {
+            return t;
+        }
+    }
+    return NULL;
+}
+
+/* Does the SELECT describe the server that gets it, and not the users' tables? That is so for the
+ * tables INNODB_..., and if the WHERE requires TABLE_SCHEMA = 'information_schema'. */
+static bool is_about_server(const struct sql_token *from)
+{
+    static const char AFTER_WHERE[] = "GROUP|HAVING|ORDER|LIMIT";
+    bool own_schema = false;
+    if (from[2].kind != TOKEN_END && strncasecmp(from[3].text, "INNODB_", 7) == 0) {
+        return true;
+    }
+    for (const struct sql_token *t = from; t->kind != TOKEN_END && !sql_is_one_of(t, AFTER_WHERE);
+         t++) {
+        if (sql_is_one_of(t, "OR|XOR|NOT|BETWEEN|CASE|JOIN|UNION") || sql_is_mark(t, "||") ||
+            sql_is_mark(t, "(")) {
+            return false;
+        }
+        own_schema = own_schema ||
+                     (sql_is_one_of(t, "WHERE|AND") && is_named(t + 1, "TABLE_SCHEMA") &&
+                      sql_is_mark(t + 2, "=") && t[3].kind == TOKEN_STRING &&
+                      strcasecmp(t[3].text, "information_schema") == 0 &&
+                      (t[4].kind == TOKEN_END || sql_is_word(t + 4, "AND") ||
+                       sql_is_one_of(t + 4, AFTER_WHERE)));
+    }
+    return own_schema;
+}
+
+/* Monitoring tools ask so, and get an empty table. */
+static void answer_about_server(struct sql_call *call, const struct sql_token *from)
+{
+    struct table *table = table_new();
+    for (const struct sql_token *t = sql_peek(call); t < from; t++) {
+        /* the name of a column is its last word */
+        if (t + 1 == from || sql_is_mark(t + 1, ",")) {
+            table_column(table, t->text, TABLE_TEXT);
+            t++;
+        }
+    }
+    if (table_columns(table) == 0 || table_columns(table) > SQL_COLUMNS_MAX) {
+        table_free(table);
+        sql_syntax(call);
+    } else {
+        reply_rows(call->reply, table);
+    }
+}
+
 void sql_select(struct sql_call *call)
 {
     uint64_t from, count;
     if (sql_refuse_tool_select(call)) {
         return;
     }
-    if (sql_names_schema(call)) {
-        sql_select_schema(call);
+    const struct sql_token *from_schema = find_from_schema(call);
+    if (from_schema && is_about_server(from_schema)) {
+        answer_about_server(call, from_schema);
         return;
     }
-    if (reads_table(call)) {
-        sql_error(
-            call, 1235, "42000",
-            "a node has no tables; read rows on a database server, or let the node relay them: holdfast user set NAME --relay");
+    if (from_schema || reads_table(call)) {
+        sql_refuse_tables(call);
         return;
     }
     while (sql_take_word(call, "DISTINCT") || sql_take_word(call, "ALL") ||
@@ -298,6 +360,29 @@ void sql_nothing(struct sql_call *call)
     if (sql_expect_end(call)) {
         reply_ok(call->reply);
     }
+}
+
+/* A node has no databases, so it accepts every name. */
+void sql_use(struct sql_call *call)
+{
+    const char *name = sql_take_name(call);
+    if (!sql_expect_end(call)) {
+        return;
+    }
+    if (strlen(name) >= sizeof call->session->db) {
+        sql_error(call, 1059, "42000", "Identifier name '%.64s' is too long", name);
+    } else {
+        snprintf(call->session->db, sizeof call->session->db, "%s", name);
+        reply_ok(call->reply);
+    }
+}
+
+/* An empty answer would make a reader believe that the source has no such tables. */
+void sql_refuse_tables(struct sql_call *call)
+{
+    sql_error(
+        call, 1235, "42000",
+        "a node has no tables; ask a database server, or let the node relay the query: holdfast user set NAME --relay");
 }
 
 /* A lock on the source would stop its writers. An OK without a lock would make a tool believe that

@@ -220,15 +220,6 @@ static void admit_client(struct session *s)
     wire_set_max_packet(s->wire, s->sql.roles & ROLE_REPLICA ? REPLICA_PACKET_MAX : PACKET_MAX);
 }
 
-/* Runs the statement USE for this database. */
-static void session_use(struct session *s, const char *name)
-{
-    LOCAL_BUF(sql, 256);
-    buf_str(&sql, "USE ");
-    sql_put_name(&sql, name);
-    session_run(s, buf_cstr(&sql), sql.len, false);
-}
-
 /* Each database server has an account for its replication and one for its gate, which are named
  * after its server_id. Returns that id, or 0 for any other name. */
 static uint32_t server_of_account(const char *user)
@@ -299,38 +290,11 @@ static void session_logged_in(struct session *s)
     log_login(s, r);
     session_enter(s, SESSION_READY);
     note_login(s, NOTE_SESSION_BEGINS, s->sql.user);
+    snprintf(s->sql.db, sizeof s->sql.db, "%.64s", r->db);
     if (session_account(s) && session_account(s)->relay.is_on) {
         s->relay = relay_new(s, r->charset, r->db); /* the server will check the database */
-        admit_client(s);
-    } else if (r->db[0]) {
-        char db[sizeof s->sql.db];
-        snprintf(db, sizeof db, "%.64s", r->db);
-        /* the answer to USE decides about the login: see finish_login_with_database */
-        session_use(s, db);
-        if (s->state != SESSION_WAITING) {
-            session_send_and_end(s);
-        }
-    } else {
-        admit_client(s);
     }
-}
-
-/* The login named a database, and the answer to USE has arrived. Completes the login, or refuses
- * it. */
-static void finish_login_with_database(struct session *s, struct reply *reply)
-{
-    bool known = reply->kind == REPLY_OK;
-    if (!known) {
-        session_put_reply(s, reply);
-    } else {
-        sql_session_noted(&s->sql, reply);
-        reply_free(reply);
-    }
-    if (known) {
-        admit_client(s);
-    } else {
-        session_send_and_end(s);
-    }
+    admit_client(s);
 }
 
 static void refuse_login(struct session *s, int code, const char *why)
@@ -513,7 +477,8 @@ static int run_init_db_command(struct session *s, const struct packet *p, struct
     char name[sizeof s->sql.db];
     int rv = command_init_db(p, name, sizeof name, em);
     if (!rv) {
-        session_use(s, name);
+        memcpy(s->sql.db, name, sizeof name);
+        put_ok_info(s->wire, s->caps, &(struct ok_info){.status = session_status(s)});
     }
     return rv;
 }
@@ -627,7 +592,11 @@ static void session_command(struct session *s, const struct packet *p)
     case COM_STMT_RESET: rv = session_reset_statement(s, p, &em); break;
     case COM_STMT_CLOSE: session_close_statement(s, p); break;
     case COM_SET_OPTION: rv = take_set_option(s, p, &em); break;
-    case COM_FIELD_LIST: put_eof(s->wire, session_status(s), 0); break;
+    case COM_FIELD_LIST:
+        put_err_text(
+            s->wire, ER_NOT_SUPPORTED_YET, NULL,
+            "a node cannot list fields; use SHOW COLUMNS and the relay: holdfast user set NAME --relay");
+        break;
     case COM_REGISTER_SLAVE: rv = register_replica(s, p, &em); break;
     case COM_BINLOG_DUMP:
     case COM_BINLOG_DUMP_GTID: dump_begin(s, p); break;
@@ -762,16 +731,12 @@ void session_answered(struct session *s, struct reply *reply)
 {
     CHECK(s->state == SESSION_WAITING);
     session_enter(s, SESSION_READY);
-    if (s->auth) {
-        finish_login_with_database(s, reply);
+    if (reply->again) {
+        session_run_again(s, reply);
     } else {
-        if (reply->again) {
-            session_run_again(s, reply);
-        } else {
-            session_put_reply(s, reply);
-        }
-        session_run_rest(s);
+        session_put_reply(s, reply);
     }
+    session_run_rest(s);
     session_flush(s);
     update_paused(s);
     process_packets(s);

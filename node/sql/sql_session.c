@@ -40,7 +40,6 @@ void sql_statement_free(struct sql_statement *statement)
     }
     mem_free(statement->text);
     sql_vars_free(statement->asks);
-    mem_free(statement->schema);
     sql_tokens_free(&statement->tokens);
     if (statement->view) {
         sql_vars_free(statement->session.vars);
@@ -53,10 +52,6 @@ void sql_statement_free(struct sql_statement *statement)
 
 void sql_session_noted(struct sql_session *session, struct reply *reply)
 {
-    if (session->wanted_db[0] && reply->kind == REPLY_OK) {
-        memcpy(session->db, session->wanted_db, sizeof session->db);
-    }
-    session->wanted_db[0] = '\0';
     if (reply->keeps_notes) {
         return;
     }

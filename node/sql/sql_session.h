@@ -16,7 +16,6 @@
 #include "storage/store.h"
 
 struct control;
-struct schema_question;
 struct sql_language;
 struct sql_row;
 struct sql_statement;
@@ -77,9 +76,7 @@ struct sql_session {
     uint32_t roles;           /* ROLE_* bits; root on the local socket has all of them */
     struct reply_note *notes; /* notes of the last statement, for SHOW WARNINGS; NULL: none */
     size_t n_notes;
-    /* db: the database in use. wanted_db: the database that a running USE names; it becomes `db` if
-     * the USE succeeds. */
-    char db[65], wanted_db[65];
+    char db[65];             /* the default database, or "" */
     const char *tls_version; /* NULL: the connection is not encrypted */
     const char *tls_cipher;
 };
@@ -91,8 +88,7 @@ enum sql_outcome {
 };
 
 /* Keeps the notes of a reply for the next SHOW WARNINGS. An error counts as a note. The worker
- * calls this with every reply to a statement, before it frees the reply. Also changes the database
- * after a successful USE. */
+ * calls this with every reply to a statement, before it frees the reply. */
 void sql_session_noted(struct sql_session *session, struct reply *reply);
 void sql_session_free(struct sql_session *session); /* frees its variables and notes */
 
@@ -139,8 +135,6 @@ struct sql_statement {
     struct gtid awaited;
     /* For sql_waits_for_file: the loop sends the values no sooner than `again_at`. */
     uint64_t waits_since, again_at;
-    /* If this is set, the source answers the statement (node/compat/schema.h). */
-    struct schema_question *schema;
 };
 
 /* Copies everything that the loop needs of the session. */

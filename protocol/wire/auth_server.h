@@ -77,7 +77,7 @@ struct server_auth_opts {
      * clients need not send the password again. May be NULL. */
     void (*learned)(void *arg, const char *user, const struct account_secret *secret);
 
-    /* SERVER_AUTH_DONE comes before the OK packet. The owner checks the database and its limits,
+    /* SERVER_AUTH_DONE comes before the OK packet. The owner checks its limits,
      * and then calls server_auth_admit, which puts that packet. */
     bool owner_admits;
 

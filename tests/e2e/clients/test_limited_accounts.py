@@ -325,13 +325,18 @@ def test_libraries_and_a_server_get_each_row_once_across_reconnects_and_a_failov
     cluster, ids = topology.cluster, itertools.count(1)
     for server in topology.servers:
         log_everything(server)
-    add_account(cluster, "cdc", "--tables", TABLES, "--unpack")
+    add_account(cluster, "cdc", "--tables", TABLES, "--unpack", "--relay")  # the libraries ask for columns
+    add_account(cluster, "partial", "--tables", TABLES, "--unpack")
     make_tables(topology.source)
+    topology.source.add_user("cdc", "SELECT ON shop.*")
+    topology.source.sql("GRANT SELECT ON crm.people TO cdc")
+    for replica in (topology.heir, topology.third):
+        replica.catch_up(topology.source)
     replicas = [world.server("by-gtid"), world.server("by-position")]
     for replica in replicas:
         cluster.holdfast("sql", f"ALTER SERVER {replica.port} READS FILTERED")
-    replicas[0].replicate_from(cluster[1], "cdc")
-    follow_by_position(replicas[1], cluster[2], "cdc")
+    replicas[0].replicate_from(cluster[1], "partial")
+    follow_by_position(replicas[1], cluster[2], "partial")
 
     for round in range(6):
         for job in jobs:

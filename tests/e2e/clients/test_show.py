@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import MARIADB, MYSQL, MYSQL_8_4, MYSQL_9_7, NEWEST, SqlError, flavours, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_8_4, MYSQL_9_7, NEWEST, SqlError, flavours, wait_until
 from harness.sql import Session
 
 EVERYWHERE = [
@@ -92,28 +92,3 @@ def test_events_are_shown_word_for_word_as_by_the_source(cluster, source):
         places = [f"'{file}', {place}" for place in [*(event[1] for event in shown), shown[-1][4], 5]]
         for place in [*places, "'nosuch.000001', 4", "NULL, 4"]:
             assert node.sql(f"SELECT binlog_gtid_pos({place})") == source.sql(f"SELECT binlog_gtid_pos({place})"), place
-
-
-@flavours(full=MARIADB, soak=NEWEST)
-def test_a_database_that_the_source_lacks_is_an_error_as_long_as_the_source_can_tell(cluster, source):
-    node = cluster[1]
-
-    def log_in(database):
-        try:
-            return node.value("SELECT DATABASE()", database=database)
-        except SqlError as error:
-            return error.args[0]
-
-    assert log_in("nosuch") == "nosuch"
-    source.sql("GRANT REFERENCES ON *.* TO follower")
-    node.stop()
-    node.start()
-    wait_for(lambda: log_in("nosuch"), 1049, 30)
-    assert log_in("hf") == node.value("USE hf; SELECT DATABASE()") == "hf"
-    with node.connect() as session, pytest.raises(SqlError, match="1049"):
-        session.connection.select_db("nosuch")
-    for statement in ("SHOW DATABASES", "USE nosuch"):
-        assert columns(node, statement) == columns(source, statement)
-
-    source.stop()
-    assert log_in("nosuch") == "nosuch"

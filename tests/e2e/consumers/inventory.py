@@ -33,7 +33,7 @@ class Inventory:
             "seen TIMESTAMP NULL); CREATE TABLE journal (id INT PRIMARY KEY); INSERT INTO customers VALUES " +
             ", ".join(f"({n}, 'Zoë {n}', 0, '2026-07-01 12:00:00')" for n in range(rows)), charset="utf8mb4")
         add_reader_account(topology.cluster, topology.source)
-        for replica in (topology.heir, topology.third):
+        for replica in set(topology.servers) - {topology.source}:
             replica.catch_up(topology.source)
 
     def start(self, clients=2):

@@ -168,12 +168,10 @@ def test_an_incremental_snapshot_is_right_although_its_replica_lags(world):
 
 
 @flavours(full=BOTH)
-def test_without_the_relay_debezium_streams_from_its_first_start(world):
+def test_debezium_returns_soon_after_an_orderly_restart_of_its_node(world):
     topology = Topology(world).prepare()
-    debezium, inventory = Debezium(world), Inventory(topology)
-    topology.cluster.holdfast("user", "set", "debezium", "--no-relay")
-    debezium.start(topology.cluster[1], printed_file("change-data-capture.md", "snapshot.mode=no_data") +
-                   printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
+    debezium, inventory = Debezium(world), Inventory(topology, rows=10)
+    debezium.start(topology.cluster[1], printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
     wait_until(lambda: "Connected to binlog" in debezium.process.output)
     debezium.wait_streaming(inventory.start())
     topology.cluster[1].stop()

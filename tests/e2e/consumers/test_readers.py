@@ -91,9 +91,11 @@ def from_maxwell(event):
             "before": is_delete and event["data"], "after": not is_delete and event["data"]}
 
 
-@flavours(full=MYSQL_5_7, soak=MYSQL_8_0)
-def test_maxwell_bootstraps_a_table_and_follows_a_failover(world):
-    jars, inventory = need_maven("maxwell", "com.zendesk:maxwell:1.22.6"), start_inventory(world)
+def need_maxwell():
+    return need_maven("maxwell", "com.zendesk:maxwell:1.22.6")
+
+
+def bootstrap_maxwell(world, jars, inventory):
     state = world.server("state", MYSQL_5_7)
     state.add_admin("maxwell")
     config = at_node(printed_file("change-data-capture.md", "host=db.example.com"), inventory)
@@ -103,34 +105,70 @@ def test_maxwell_bootstraps_a_table_and_follows_a_failover(world):
     wait_until(lambda: not maxwell.process.running or maxwell.copy.journal(), 90)
     state.sql("INSERT INTO maxwell.bootstrap (database_name, table_name) VALUES ('inventory', 'customers')")
     wait_until(lambda: state.value("SELECT is_complete FROM maxwell.bootstrap"))
+    return maxwell
 
-    check_stream(maxwell, inventory)
+
+def check_customers(maxwell, inventory):
     customers = {key: {"id": row["id"], "visits": row["visits"]} for key, row in inventory.tables()["customers"].items()}
     maxwell.copy.wait_equal({"customers": customers})
 
 
-@flavours(full=MYSQL_8_0, soak=[MYSQL_5_7, MARIADB])
-def test_canal_follows_a_failover(world):
-    jars, inventory = need_maven("canal", "com.alibaba.otter:canal.parse:1.1.7"), start_inventory(world)
+@flavours(full=MYSQL_5_7, soak=MYSQL_8_0)
+def test_maxwell_bootstraps_a_table_and_follows_a_failover(world):
+    jars, inventory = need_maxwell(), start_inventory(world)
+    maxwell = bootstrap_maxwell(world, jars, inventory)
+    check_stream(maxwell, inventory)
+    check_customers(maxwell, inventory)
+
+
+def need_canal():
+    return need_maven("canal", "com.alibaba.otter:canal.parse:1.1.7")
+
+
+def start_canal(world, jars, inventory):
     inventory.topology.source.sql("FLUSH BINARY LOGS")  # canal cannot parse the empty GTID list of MariaDB's first file
     config = printed_file("change-data-capture.md", "canal.instance.master.address=node1:3307")
-    check_stream(Consumer(world, "canal").launch(*java(
-        jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory)))), inventory)
+    return Consumer(world, "canal").launch(*java(
+        jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory))))
+
+
+@flavours(full=MYSQL_8_0, soak=[MYSQL_5_7, MARIADB])
+def test_canal_follows_a_failover(world):
+    jars, inventory = need_canal(), start_inventory(world)
+    check_stream(start_canal(world, jars, inventory), inventory)
 
 
 # ---- libraries
 
+each_library = pytest.mark.parametrize("library", ["go-mysql", "python-mysql-replication"])
+
+
+def need_library(library):
+    """Returns the command of a program that uses the library, and its environment."""
+    if library == "go-mysql":
+        return [need_go_program(PROGRAMS / "stream.go", "github.com/go-mysql-org/go-mysql@v1.16.0")], None
+    return ["python3", PROGRAMS / "stream.py"], need_pypi("mysql-replication==1.0.17")
+
+
+def start_library(world, program, env, topology):
+    flavour = world.flavour.partition("-")[0]
+    return [world.start(*program, flavour, topology.cluster[1].port, mode, start, env=env, log=f"{mode}.log")
+            for mode, start in (("gtid", topology.source.gtids()), ("position", "1.mysql-bin.000001"))]
+
+
+def check_library(readers, inventory):
+    for reader in readers:
+        wait_for(lambda: sorted(map(int, re.findall(r"(?m)^\d+$", reader.output))), sorted(inventory.journal()), 30)
+
+
 @flavours(full=BOTH)
-@pytest.mark.parametrize("library", ["go-mysql", "python-mysql-replication"])
+@each_library
 def test_a_library_gets_each_row_once_by_gtid_and_by_position(world, library):
-    program, env = ([need_go_program(PROGRAMS / "stream.go", "github.com/go-mysql-org/go-mysql@v1.16.0")], None) if (
-        library == "go-mysql") else (["python3", PROGRAMS / "stream.py"], need_pypi("mysql-replication==1.0.17"))
+    program, env = need_library(library)
     topology = Topology(world, gates=True, cables=True).prepare()
-    inventory, flavour = Inventory(topology), world.flavour.partition("-")[0]
-    readers = [world.start(*program, flavour, topology.cluster[1].port, mode, start, env=env, log=f"{mode}.log")
-               for mode, start in (("gtid", topology.source.gtids()), ("position", "1.mysql-bin.000001"))]
+    inventory = Inventory(topology)
+    readers = start_library(world, program, env, topology)
     inventory.start().fail_over()
     inventory.switch()
     inventory.stop()
-    for reader in readers:
-        wait_for(lambda: sorted(map(int, re.findall(r"(?m)^\d+$", reader.output))), sorted(inventory.journal()), 30)
+    check_library(readers, inventory)

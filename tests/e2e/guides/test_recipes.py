@@ -96,10 +96,9 @@ def test_a_wrong_update_is_found_shown_and_undone(site):
 @flavours(full=MARIADB)
 def test_accounts_are_made_for_readers(site):
     node = site.node
-    site.source.add_user("follower@'127.0.0.1'")  # the page has a GRANT for those who made the account themselves
     for add in printed("change-data-capture.md", "holdfast user add cdc"):
-        site.follow([add, *printed("change-data-capture.md", "GRANT REFERENCES", "## Compressed events")])
-        assert node.sql("SHOW TABLES FROM shop", user="cdc", password=PASSWORD) == [("orders",)]
+        site.follow([add, *printed("change-data-capture.md", "## Compressed events")])
+        assert node.sql("SHOW BINARY LOGS", user="cdc", password=PASSWORD)
         node.holdfast("sql", "DROP USER cdc")
 
 

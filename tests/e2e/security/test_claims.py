@@ -177,18 +177,6 @@ def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind
     assert not old.sql("SELECT * FROM hf_load.notes")
 
 
-@flavours(default=MARIADB, soak=BOTH)
-def test_an_account_without_privileges_cannot_probe_for_databases(world):
-    cluster = world.cluster(1)
-    world.followed_source(cluster).sql("CREATE DATABASE shop; GRANT REFERENCES ON *.* TO follower")
-    cluster.add_user("repl")
-    cluster[1].sql(f"CREATE USER guest IDENTIFIED BY '{PASSWORD}'")
-    with pytest.raises(SqlError, match="Unknown database"):
-        cluster[1].sql("USE missing", user="repl", password=PASSWORD)
-    for name in ("shop", "missing"):
-        cluster[1].sql(f"USE {name}", user="guest", password=PASSWORD)
-
-
 @flavours(default=MARIADB)
 def test_no_role_but_admin_changes_the_cluster_or_speaks_for_a_server(world):
     cluster = world.cluster(1)

@@ -140,8 +140,7 @@ static void account_grant_if_allowed(struct run *r, struct server *s, const char
     }
 }
 
-/* The link must get into a source that the gate has closed to ordinary accounts. REFERENCES shows
- * the definitions of tables, but no rows. */
+/* The link must get into a source that the gate has closed to ordinary accounts. */
 static void account_grant_replication(struct run *r, struct server *s,
                                       const struct account_set *set, const char *name)
 {
@@ -164,9 +163,6 @@ static void account_grant_replication(struct run *r, struct server *s,
         account_grant_if_allowed(r, s, name, "SYSTEM_VARIABLES_ADMIN",
                                  "holdfast source release will need --db-user");
     }
-    account_grant_if_allowed(
-        r, s, name, "REFERENCES",
-        "holdfast log show may be missing column names until the cluster's account has REFERENCES");
 }
 
 static void account_create(struct run *r, struct server *s, const char *name,

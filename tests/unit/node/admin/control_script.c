@@ -11,7 +11,6 @@
 #include "node/monitor/monitor.h"
 #include "node/services.h"
 #include "node/source/source.h"
-#include "node/source/schema_query.h"
 #include "node/statements.h"
 #include "tests/unit/unit.h"
 
@@ -273,7 +272,6 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
         .cluster = run->cluster,
         .source = run->source,
         .monitor = monitor_new(env, run->cluster, run->source, &(struct env_addr){.port = 0}),
-        .tables = source_tables_new(env, run->cluster),
         .started_wall = env_wall(env)};
     run->control.failover = failover_new(&run->control);
     failover_resume_release(run->control.failover, "/d", 0);
@@ -298,7 +296,6 @@ static void cluster_closed(void *arg)
     struct sim_process *process = run->process;
     mem_free(run->control.failover);
     monitor_free(run->control.monitor);
-    source_tables_free(run->control.tables);
     source_free(run->source);
     services_free(&run->control);
     view_unref(run->view);
@@ -343,7 +340,6 @@ static void node_run_stop(struct sim_process *process, void *arg)
     env_timer_close(&run->busy);
     failover_stop(run->control.failover);
     monitor_stop(run->control.monitor);
-    source_tables_stop(run->control.tables);
     services_stop(&run->control);
     services_close(&run->control);
     serve_close(run->serve, serve_closed, run);

@@ -4,6 +4,7 @@
  * answer. */
 #include "node/admin/control.h"
 #include "node/admin/handler.h"
+#include "node/compat/handlers.h"
 #include "node/serve/serve.h"
 #include "node/source/source.h"
 #include "node/statements.h"
@@ -360,7 +361,8 @@ static void read_examples(enum flavour flavour, const char *after, const char *w
     for (size_t i = 0; i < n && used < CONTROL_STATEMENTS_MAX; i++) {
         bool mariadbs = !strcmp(rows[i].words, "SHOW REPLICA|SLAVE") ||
                         !strncmp(rows[i].words, "SHOW ALL SLAVES", 15);
-        if (rows[i].where != ON_WORKER && strncmp(rows[i].words, "CHECK REPLICATION", 17) != 0) {
+        if (rows[i].where != ON_WORKER && rows[i].run != sql_refuse_tables &&
+            strncmp(rows[i].words, "CHECK REPLICATION", 17) != 0) {
             snprintf(texts[used], sizeof texts[used], "%s%s", rows[i].example, after);
             steps[used][0] = texts[used];
             steps[used++][1] = mariadbs && flavour == FLAVOUR_MYSQL ? "1064 " : want;

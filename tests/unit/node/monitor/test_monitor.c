@@ -9,7 +9,6 @@
 #include "node/monitor/lag.h"
 #include "node/monitor/loss.h"
 #include "node/monitor/monitor.h"
-#include "node/source/schema_query.h"
 #include "node/monitor/source_variables.h"
 #include "node/monitor/verdict.h"
 #include "protocol/wire/auth_server.h"
@@ -938,69 +937,6 @@ static void what_goes_wrong_is_said_once(void)
     UNIT_UINT(freed.failures, 0);
 }
 
-/* ---- questions about tables ---- */
-
-struct tables_run {
-    struct cluster cluster;
-    struct source_tables *tables;
-    char why[200];
-    unsigned answers;
-};
-
-static void tables_answered(void *arg, const struct source_answer *answer)
-{
-    struct tables_run *t = arg;
-    UNIT_TRUE(answer->rows == NULL);
-    snprintf(t->why, sizeof t->why, "%s", answer->error);
-    t->answers++;
-}
-
-static void tables_start(struct sim_process *process, struct env *env, void *arg)
-{
-    struct tables_run *t = arg;
-    (void)process;
-    t->tables = source_tables_new(env, &t->cluster);
-    source_tables_ask(t->tables, "SELECT 1", tables_answered, t);
-    source_tables_ask(t->tables, "SELECT 2", tables_answered, t);
-}
-
-static void tables_stop(struct sim_process *process, void *arg)
-{
-    struct tables_run *t = arg;
-    source_tables_stop(t->tables);
-    source_tables_free(t->tables);
-    sim_exit(process);
-}
-
-/* Each address lets us log in, and none answers. */
-static void a_query_is_sent_to_each_address_once(void)
-{
-    static const struct sim_program tables_program = {tables_start, tables_stop, NULL};
-    struct client_run fake = {.hang = true};
-    struct tables_run t = {.cluster.state = state_new()};
-    struct source_settings *set = &t.cluster.state->source;
-    struct sim *sim = sim_new(unit_seed());
-    struct sim_host *db = sim_host_new(sim, "db1"), *node = sim_host_new(sim, "node");
-    *set = (struct source_settings){.host = "db1,db1",
-                                    .port = PORT,
-                                    .user = "hf",
-                                    .password = "geheim",
-                                    .ssl_mode = "disabled",
-                                    .compression = "none"};
-    account_secret_set(&fake.secret, "geheim", 6);
-    sim_start(db, &server_program, &fake);
-    sim_run(sim, ENV_S);
-    sim_start(node, &tables_program, &t);
-    sim_run(sim, 25 * ENV_S);
-    UNIT_UINT(t.answers, 2);
-    UNIT_STR(t.why, "a statement timed out");
-    sim_stop(node);
-    sim_stop(db);
-    sim_run(sim, ENV_S);
-    sim_free(sim);
-    state_free(t.cluster.state);
-}
-
 /* ---- errant transactions ---- */
 
 #define UUID_A "aaaaaaaa-0000-0000-0000-000000000000"
@@ -1149,5 +1085,4 @@ UNIT_MAIN("monitor", UNIT_TEST(a_denied_privilege_is_not_granted),
           UNIT_TEST(an_alarm_names_them_although_there_are_500_uuids),
           UNIT_TEST(a_restarted_source_counts_from_zero), UNIT_TEST(the_next_leader_goes_on),
           UNIT_TEST(the_verdict_says_why), UNIT_TEST(the_client_asks),
-          UNIT_TEST(what_goes_wrong_is_said_once), UNIT_TEST(a_query_is_sent_to_each_address_once),
-          UNIT_TEST(only_what_nobody_else_has_is_errant))
+          UNIT_TEST(what_goes_wrong_is_said_once), UNIT_TEST(only_what_nobody_else_has_is_errant))

@@ -4,6 +4,7 @@
 #include "node/admin/sql.h"
 #include "node/admin/handler.h"
 #include "node/sql/sql_lex.h"
+#include "node/compat/handlers.h"
 #include "node/statements.h"
 #include "tests/unit/unit.h"
 
@@ -97,8 +98,6 @@ static const char *answer(struct rig *rig, const char *text)
     buf_free(&line);
     buf_init(&line, 1 << 20);
     if (run(rig, text) == SQL_LOOP) {
-        reply_ok(&rig->reply); /* the loop's answer to USE */
-        sql_session_noted(&rig->session, &rig->reply);
         return "LOOP";
     }
     const struct reply *r = &rig->reply;
@@ -392,7 +391,7 @@ static const struct exchange exchanges[] = {
     {"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", "OK", NULL},
     {"select @@version_comment limit 1", "@@version_comment|Holdfast", NULL},
     {"SELECT DATABASE()", "DATABASE()|~", NULL},
-    {"USE test", "LOOP", NULL},
+    {"USE test", "OK", NULL},
     {"SELECT DATABASE()", "DATABASE()|test", NULL},
     {"select USER()", "USER()|repl@10.0.0.7", NULL},
     {"select DATABASE(), USER() limit 1", "DATABASE(),USER()|test,repl@10.0.0.7", NULL},
@@ -401,9 +400,6 @@ static const struct exchange exchanges[] = {
     {"SET NAMES utf8mb4", "OK", NULL},
     {"set names 'binary'", "OK", NULL},
     {"SET NAMES utf8 COLLATE utf8_bin", "OK", NULL},
-    {"show databases", "LOOP", NULL},
-    {"show tables", "LOOP", NULL},
-    {"SHOW FULL TABLES FROM `x` LIKE 'a%'", "LOOP", NULL},
     {"SHOW WARNINGS", "Level,Code,Message", NULL},
     {"SHOW WARNINGS LIMIT 10", "Level,Code,Message", NULL},
     {"select @@character_set_client, @@character_set_connection, @@character_set_server, "
@@ -556,71 +552,38 @@ static void jdbc_asks_for_many_at_once(void)
     rig_close(&rig);
 }
 
-/* tests/e2e/clients/test_schema_queries.py sends such texts through to real servers. */
-static void only_harmless_questions_go_to_the_source(void)
+static void tables_and_locks_need_the_relay(void)
 {
 #define TABLES " FROM information_schema.TABLES"
-    static const char *const cases[][2] = {
-        {"SELECT COUNT(*), t.* " TABLES " t WHERE TABLE_SCHEMA = DATABASE() LIMIT 1", "LOOP"},
-        {"SELECT 1" TABLES " WHERE TABLE_SCHEMA = 'a' OR TABLE_SCHEMA = 'information_schema'",
-         "LOOP"},
-        {"SELECT 1" TABLES " ORDER BY TABLE_SCHEMA = 'information_schema'", "1235"},
-        {"SELECT 1" TABLES " WHERE TABLE_COMMENT = 'information_schema'", "LOOP"},
-        {"SELECT DISTINCT a b" TABLES
-         " WHERE a NOT IN (1, 'b') AND c IS NOT NULL OR d NOT LIKE '%e%' ORDER BY 1 DESC, t.a",
-         "LOOP"},
-        {"SELECT (a IN (1, '1')) IN (1, '1')" TABLES, "1235"},
-        {"SELECT 1" TABLES " WHERE a IN (1, '1') IN (1, '1')", "1235"},
-        {"SELECT 1" TABLES " WHERE a IN (b IN (1))", "1235"},
-        {"SELECT 1" TABLES " ORDER BY NULLIF(a, 1)", "1235"},
-        {"SELECT CASE a WHEN 1 THEN 1 END" TABLES, "1235"},
-        {"SELECT 1" TABLES " WHERE a LIKE '%a%a%b'", "1235"},
-        {"SHOW TABLES FROM shop LIKE '%a%a%b'", "1235"},
-        {"SELECT a.b.nextval" TABLES, "1235"},
-        {"SELECT db.f()" TABLES, "1235"},
-        {"SELECT REPLACE(a, 'a', 'aa')" TABLES, "1235"},
-        {"SELECT 1" TABLES " WHERE 1) OR (1", "1235"},
-        {"SELECT 1" TABLES " JOIN information_schema.COLUMNS ON 1", "1235"},
-        {"SELECT 1" TABLES
-         " JOIN information_schema.COLLATION_CHARACTER_SET_APPLICABILITY ON 1 = 1",
-         "1235"},
-        {"SELECT 1 FROM information_schema", "1235"},
-        {"SET STATEMENT a FROM information_schema FOR SELECT 1", "1|1"},
-        {"SHOW DATABASES WHERE SLEEP(1)", "1235"},
-        {"SELECT * FROM shop.orders", "1235"},
-        {"FLUSH TABLES WITH READ LOCK", "1235"},
-        {"LOCK TABLES t READ", "1235"},
-        {"START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT", "1235"},
+    static const char *const cases[] = {
+        "show databases",
+        "show tables",
+        "SHOW FULL TABLES FROM `x` LIKE 'a%'",
+        "SHOW TABLE STATUS",
+        "SHOW FULL COLUMNS FROM `shop`.`orders`",
+        "SHOW KEYS FROM t",
+        "SHOW CREATE TABLE shop.orders",
+        "DESC t",
+        "SELECT COUNT(*), t.* " TABLES " t WHERE TABLE_SCHEMA = DATABASE() LIMIT 1",
+        "SELECT 1" TABLES " WHERE TABLE_SCHEMA = 'a' OR TABLE_SCHEMA = 'information_schema'",
+        "SELECT 1" TABLES " ORDER BY TABLE_SCHEMA = 'information_schema'",
+        "SELECT 1" TABLES " WHERE TABLE_COMMENT = 'information_schema'",
+        "SELECT 1 FROM information_schema",
+        "SELECT * FROM shop.orders",
+        "FLUSH TABLES WITH READ LOCK",
+        "LOCK TABLES t READ",
+        "START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT",
     };
 #undef TABLES
     struct rig rig;
     rig_open(&rig, FLAVOUR_MYSQL, SQL_ALL_ROLES);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        const char *got = answer(&rig, cases[i][0]);
-        if (!UNIT_TRUE(strncmp(got, cases[i][1], strlen(cases[i][1])) == 0)) {
-            printf("# %s: %s\n", cases[i][0], got);
+        const char *got = answer(&rig, cases[i]);
+        if (!UNIT_TRUE(!strncmp(got, "1235 ", 5) && strstr(got, "--relay"))) {
+            printf("# %s: %s\n", cases[i], got);
         }
     }
-    /* the beginning, a part that is repeated, and the end */
-    static const char *const long_texts[][3] = {
-        {"SELECT a", ", a", " FROM information_schema.TABLES"},
-        {"SELECT a FROM information_schema.TABLES ORDER BY a", ", a", ""},
-        {"SHOW DATABASES WHERE a = 1", " OR a = 1", ""},
-        {"SHOW DATABASES WHERE a IN (1", ", 1", ")"},
-        {"SHOW DATABASES WHERE a = '", "a", "'"},
-        {"SHOW DATABASES WHERE a", "a", " = 1"},
-    };
-    for (size_t i = 0; i < sizeof long_texts / sizeof *long_texts; i++) {
-        for (size_t n = 1; n <= 1000; n += 999) {
-            LOCAL_BUF(text, SQL_TEXT_MAX);
-            buf_str(&text, long_texts[i][0]);
-            for (size_t k = 0; k < n; k++) {
-                buf_str(&text, long_texts[i][1]);
-            }
-            buf_str(&text, long_texts[i][2]);
-            UNIT_TRUE(strncmp(answer(&rig, buf_cstr(&text)), n == 1 ? "LOOP" : "1235", 4) == 0);
-        }
-    }
+    UNIT_STR(answer(&rig, "SET STATEMENT a FROM information_schema FOR SELECT 1"), "1|1");
     rig_close(&rig);
 }
 
@@ -774,7 +737,9 @@ static void every_row_is_whole(void)
         }
         snprintf(broken, sizeof broken, "%s geheim )", row->example);
         outcome = run(&rig, broken);
-        UNIT_TRUE(outcome == SQL_LOOP || (rig.reply.kind == REPLY_ERROR && rig.reply.code == 1064));
+        UNIT_TRUE(outcome == SQL_LOOP ||
+                  (rig.reply.kind == REPLY_ERROR &&
+                   rig.reply.code == (row->run == sql_refuse_tables ? 1235 : 1064)));
         rig_close(&rig);
         rig_open(&rig, FLAVOUR_MYSQL, 0);
         (void)run(&rig, row->example);
@@ -800,7 +765,6 @@ UNIT_MAIN("sql", UNIT_TEST(tools_are_kept_from_harm), UNIT_TEST(views_are_counte
           UNIT_TEST(every_truncation), UNIT_TEST(random_texts), UNIT_TEST(deep_and_long_texts),
           UNIT_TEST(values_are_bounded), UNIT_TEST(clients_get_what_they_need),
           UNIT_TEST(before_any_source_we_speak_as_mysql), UNIT_TEST(numbers_have_number_columns),
-          UNIT_TEST(jdbc_asks_for_many_at_once),
-          UNIT_TEST(only_harmless_questions_go_to_the_source),
+          UNIT_TEST(jdbc_asks_for_many_at_once), UNIT_TEST(tables_and_locks_need_the_relay),
           UNIT_TEST(syntax_errors_quote_the_place), UNIT_TEST(passwords_stay_out_of_errors),
           UNIT_TEST(roles_decide), UNIT_TEST(help_prints_the_table), UNIT_TEST(every_row_is_whole))
