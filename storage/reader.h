@@ -80,9 +80,6 @@ struct reader_event {
  * begins with the event there; reader_format gives the description to send before it. */
 int reader_open_position(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
                          struct reader **out, struct errmsg *em);
-/* Like reader_open_position, but begins with the first event at or after the position. */
-int reader_open_near(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                     struct reader **out, struct errmsg *em);
 /* Like reader_open_position, but if the position is inside a transaction or an event, begins where
  * that one begins. */
 int reader_open_before(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,

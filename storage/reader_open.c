@@ -37,8 +37,8 @@ void reader_close(struct reader *r)
     }
 }
 
-/* Where a reader begins: see reader_open_position, reader_open_near and reader_open_before. */
-enum begin_at { AT_POSITION, AT_NEXT_EVENT, AT_TRANSACTION };
+/* Where a reader begins: see reader_open_position and reader_open_before. */
+enum begin_at { AT_POSITION, AT_TRANSACTION };
 
 /* Moves to the first event at or after the position. Reads the format description, jumps to the
  * last indexed offset before the position, and reads the events from there. So the reader knows
@@ -151,12 +151,6 @@ int reader_open_position(struct store_sub *sub, uint64_t era, const char *file, 
                          struct reader **out, struct errmsg *em)
 {
     return reader_open_unpurged(sub, era, file, position, AT_POSITION, out, em);
-}
-
-int reader_open_near(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                     struct reader **out, struct errmsg *em)
-{
-    return reader_open_unpurged(sub, era, file, position, AT_NEXT_EVENT, out, em);
 }
 
 int reader_open_before(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,

@@ -135,19 +135,3 @@ size_t collation_charset_length(const char *name)
 {
     return strcspn(name, "_");
 }
-
-unsigned collation_char_size(const char *name)
-{
-    static const struct {
-        const char *charset;
-        unsigned size;
-    } sizes[] = {{"utf8mb4_", 4}, {"utf8mb3_", 3}, {"utf16_", 4}, {"utf16le_", 4}, {"utf32_", 4},
-                 {"ucs2_", 2},    {"gb18030_", 4}, {"gbk_", 2},   {"gb2312_", 2},  {"big5_", 2},
-                 {"sjis_", 2},    {"cp932_", 2},   {"euckr_", 2}, {"ujis_", 3},    {"eucjpms_", 3}};
-    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
-        if (strncmp(name, sizes[i].charset, strlen(sizes[i].charset)) == 0) {
-            return sizes[i].size;
-        }
-    }
-    return 1;
-}

@@ -13,7 +13,4 @@ bool collation_name(enum flavour flavour, uint64_t id, char name[COLLATION_NAME_
 /* The length of the character set's name, with which the name of the collation begins. */
 size_t collation_charset_length(const char *name);
 
-/* Max bytes of a character in the collation's character set. */
-unsigned collation_char_size(const char *name);
-
 #endif

@@ -37,41 +37,39 @@ enum {
 enum { NUMBER = 1, TEXT = 2, TEXT_OF_MARIADB = 4, GEOMETRY = 8, VECTOR = 16, ENUM = 32, SET = 64 };
 
 static const struct {
-    const char *name; /* NULL: this type is not used in binlogs */
+    bool is_logged; /* false: this type is not used in binlogs */
     uint8_t classes;
     uint8_t n_meta; /* bytes of metadata in the event */
     uint8_t bytes; /* of a value, without the digits after the point; 0: it depends on the column */
-    /* display widths that MariaDB prints: signed, as in int(11), and unsigned, as in int(10) */
-    uint8_t width[2];
 } types[256] = {
-    [TYPE_TINY] = {.name = "tinyint", .bytes = 1, .classes = NUMBER, .width = {4, 3}},
-    [TYPE_SHORT] = {.name = "smallint", .bytes = 2, .classes = NUMBER, .width = {6, 5}},
-    [TYPE_INT24] = {.name = "mediumint", .bytes = 3, .classes = NUMBER, .width = {9, 8}},
-    [TYPE_LONG] = {.name = "int", .bytes = 4, .classes = NUMBER, .width = {11, 10}},
-    [TYPE_LONGLONG] = {.name = "bigint", .bytes = 8, .classes = NUMBER, .width = {20, 20}},
-    [TYPE_FLOAT] = {.name = "float", .bytes = 4, .classes = NUMBER, .n_meta = 1},
-    [TYPE_DOUBLE] = {.name = "double", .bytes = 8, .classes = NUMBER, .n_meta = 1},
-    [TYPE_NEWDECIMAL] = {.name = "decimal", .classes = NUMBER, .n_meta = 2},
-    [TYPE_YEAR] = {.name = "year", .bytes = 1, .classes = NUMBER, .width = {4, 4}},
-    [TYPE_BIT] = {.name = "bit", .n_meta = 2},
-    [TYPE_DATE] = {.name = "date", .bytes = 3},
-    [TYPE_TIME] = {.name = "time", .bytes = 3},
-    [TYPE_DATETIME] = {.name = "datetime", .bytes = 8},
-    [TYPE_TIMESTAMP] = {.name = "timestamp", .bytes = 4},
-    [TYPE_TIME2] = {.name = "time", .bytes = 3, .n_meta = 1},
-    [TYPE_DATETIME2] = {.name = "datetime", .bytes = 5, .n_meta = 1},
-    [TYPE_TIMESTAMP2] = {.name = "timestamp", .bytes = 4, .n_meta = 1},
-    [TYPE_VARCHAR] = {.name = "varchar", .classes = TEXT, .n_meta = 2},
-    [TYPE_VAR_STRING] = {.name = "varchar", .classes = TEXT, .n_meta = 2},
-    [TYPE_STRING] = {.name = "char", .classes = TEXT, .n_meta = 2},
-    [TYPE_BLOB] = {.name = "text", .classes = TEXT, .n_meta = 1},
-    [TYPE_VARCHAR_COMPRESSED] = {.name = "varchar", .classes = TEXT, .n_meta = 2},
-    [TYPE_BLOB_COMPRESSED] = {.name = "text", .classes = TEXT, .n_meta = 1},
-    [TYPE_ENUM] = {.name = "enum", .classes = ENUM, .n_meta = 2},
-    [TYPE_SET] = {.name = "set", .classes = SET, .n_meta = 2},
-    [TYPE_JSON] = {.name = "json", .n_meta = 1},
-    [TYPE_GEOMETRY] = {.name = "geometry", .classes = TEXT_OF_MARIADB | GEOMETRY, .n_meta = 1},
-    [TYPE_VECTOR] = {.name = "vector", .classes = TEXT | VECTOR, .n_meta = 1},
+    [TYPE_TINY] = {.is_logged = true, .bytes = 1, .classes = NUMBER},
+    [TYPE_SHORT] = {.is_logged = true, .bytes = 2, .classes = NUMBER},
+    [TYPE_INT24] = {.is_logged = true, .bytes = 3, .classes = NUMBER},
+    [TYPE_LONG] = {.is_logged = true, .bytes = 4, .classes = NUMBER},
+    [TYPE_LONGLONG] = {.is_logged = true, .bytes = 8, .classes = NUMBER},
+    [TYPE_FLOAT] = {.is_logged = true, .bytes = 4, .classes = NUMBER, .n_meta = 1},
+    [TYPE_DOUBLE] = {.is_logged = true, .bytes = 8, .classes = NUMBER, .n_meta = 1},
+    [TYPE_NEWDECIMAL] = {.is_logged = true, .classes = NUMBER, .n_meta = 2},
+    [TYPE_YEAR] = {.is_logged = true, .bytes = 1, .classes = NUMBER},
+    [TYPE_BIT] = {.is_logged = true, .n_meta = 2},
+    [TYPE_DATE] = {.is_logged = true, .bytes = 3},
+    [TYPE_TIME] = {.is_logged = true, .bytes = 3},
+    [TYPE_DATETIME] = {.is_logged = true, .bytes = 8},
+    [TYPE_TIMESTAMP] = {.is_logged = true, .bytes = 4},
+    [TYPE_TIME2] = {.is_logged = true, .bytes = 3, .n_meta = 1},
+    [TYPE_DATETIME2] = {.is_logged = true, .bytes = 5, .n_meta = 1},
+    [TYPE_TIMESTAMP2] = {.is_logged = true, .bytes = 4, .n_meta = 1},
+    [TYPE_VARCHAR] = {.is_logged = true, .classes = TEXT, .n_meta = 2},
+    [TYPE_VAR_STRING] = {.is_logged = true, .classes = TEXT, .n_meta = 2},
+    [TYPE_STRING] = {.is_logged = true, .classes = TEXT, .n_meta = 2},
+    [TYPE_BLOB] = {.is_logged = true, .classes = TEXT, .n_meta = 1},
+    [TYPE_VARCHAR_COMPRESSED] = {.is_logged = true, .classes = TEXT, .n_meta = 2},
+    [TYPE_BLOB_COMPRESSED] = {.is_logged = true, .classes = TEXT, .n_meta = 1},
+    [TYPE_ENUM] = {.is_logged = true, .classes = ENUM, .n_meta = 2},
+    [TYPE_SET] = {.is_logged = true, .classes = SET, .n_meta = 2},
+    [TYPE_JSON] = {.is_logged = true, .n_meta = 1},
+    [TYPE_GEOMETRY] = {.is_logged = true, .classes = TEXT_OF_MARIADB | GEOMETRY, .n_meta = 1},
+    [TYPE_VECTOR] = {.is_logged = true, .classes = TEXT | VECTOR, .n_meta = 1},
 };
 
 /* ---- the fixed part ---- */
@@ -215,7 +213,7 @@ static int read_types(struct table_map *map, struct cur *body, struct errmsg *em
                    column->type == TYPE_BLOB_COMPRESSED) {
             set_compressed(column);
         }
-        if (!types[column->type].name) {
+        if (!types[column->type].is_logged) {
             return err_set(em, E_UNSUPPORTED, "unknown column type %u", column->type);
         }
         if (!measure_values(column)) {
@@ -397,18 +395,6 @@ static int read_table(enum flavour flavour, struct cur body, struct table_map *m
     return rv;
 }
 
-int table_map_read(const struct event_format *f, const uint8_t *event, size_t n,
-                   struct table_map *map, struct errmsg *em)
-{
-    struct cur body;
-    int rv = event_body(f, event, n, &body, em);
-    if (rv) {
-        return rv;
-    }
-    cur_skip(&body, f->post_header[EVENT_TABLE_MAP]);
-    return read_table(f->flavour, body, map, em);
-}
-
 int table_map_read_body(enum flavour flavour, struct span body, struct table_map *map,
                         struct errmsg *em)
 {
@@ -417,97 +403,8 @@ int table_map_read_body(enum flavour flavour, struct span body, struct table_map
     return read_table(flavour, c, map, em);
 }
 
-bool table_map_is_complete(const struct table_map *map)
-{
-    for (size_t i = 0; i < map->n; i++) {
-        if (strcmp(map->columns[i].collation, COLLATION_UNKNOWN) == 0) {
-            return false;
-        }
-    }
-    return map->logged & TABLE_MAP_NAMES;
-}
-
 void table_map_free(struct table_map *map)
 {
     mem_free(map->columns);
     *map = (struct table_map){.n = 0};
-}
-
-/* ---- types as text ---- */
-
-/* Prints the values of an ENUM or SET. The event has them in the character set of the column. If
- * that is not UTF-8, only ASCII is printed: the zero bytes of wide characters are left out, and
- * other bytes become question marks. */
-static void put_choices(const struct table_map_column *column, struct buf *out)
-{
-    struct cur values = column->values;
-    bool utf8 = strncmp(column->collation, "utf8", 4) == 0;
-    buf_u8(out, '(');
-    for (uint64_t i = 0; i < column->detail; i++) {
-        size_t n;
-        const uint8_t *value = cur_lenenc_bytes(&values, &n);
-        buf_str(out, i ? ",'" : "'");
-        for (size_t k = 0; k < n; k++) {
-            if (value[k]) {
-                buf_u8(out, utf8 || value[k] < 0x80 ? value[k] : '?');
-                buf_str(out, value[k] == '\'' ? "'" : "");
-            }
-        }
-        buf_u8(out, '\'');
-    }
-    buf_u8(out, ')');
-}
-
-static void put_geometry(const struct table_map *map, uint64_t kind, struct buf *out)
-{
-    static const char *const kinds[] = {"geometry",   "point",           "linestring",  "polygon",
-                                        "multipoint", "multilinestring", "multipolygon"};
-    buf_str(out, kind < sizeof kinds / sizeof *kinds ? kinds[kind]
-                 : map->flavour == FLAVOUR_MARIADB   ? "geometrycollection"
-                                                     : "geomcollection");
-}
-
-void table_map_type(const struct table_map *map, const struct table_map_column *column,
-                    struct buf *out)
-{
-    static const char *const blob_sizes[] = {"", "tiny", "", "medium", "long"};
-    const char *name = types[column->type].name;
-    bool is_binary = !column->collation[0];
-    uint8_t width = map->flavour == FLAVOUR_MARIADB ? types[column->type].width[column->is_unsigned]
-                                                    : 0;
-    switch (column->type) {
-    case TYPE_VARCHAR:
-    case TYPE_VAR_STRING:
-    case TYPE_STRING:
-        buf_printf(out, "%s(%u)",
-                   !is_binary                    ? name
-                   : column->type == TYPE_STRING ? "binary"
-                                                 : "varbinary",
-                   column->size / collation_char_size(column->collation));
-        break;
-    case TYPE_BLOB:
-        buf_printf(out, "%s%s", column->size <= 4 ? blob_sizes[column->size] : "",
-                   is_binary ? "blob" : name);
-        break;
-    case TYPE_ENUM:
-    case TYPE_SET:
-        buf_str(out, name);
-        put_choices(column, out);
-        break;
-    case TYPE_GEOMETRY: put_geometry(map, column->detail, out); break;
-    case TYPE_VECTOR: buf_printf(out, "vector(%llu)", (unsigned long long)column->detail); break;
-    case TYPE_NEWDECIMAL:
-        buf_printf(out, "decimal(%u,%u)", column->size & 0xff, column->size >> 8);
-        break;
-    case TYPE_BIT:
-        buf_printf(out, "bit(%u)", (column->size & 0xff) + 8 * (column->size >> 8));
-        break;
-    case TYPE_TIME2:
-    case TYPE_DATETIME2:
-    case TYPE_TIMESTAMP2: width = (uint8_t)column->size; /* fall through */
-    default: buf_printf(out, width ? "%s(%u)" : "%s", name, width); break;
-    }
-    buf_str(out, column->is_unsigned     ? " unsigned"
-                 : column->is_compressed ? " /*M!100301 COMPRESSED*/"
-                                         : "");
 }

@@ -67,16 +67,11 @@ int table_map_read_head(const struct event_format *f, const uint8_t *event, size
 bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t n, const char *db,
                      const char *table);
 
-/* E_UNSUPPORTED: a type is unknown. If the function returns 0, the caller must free the map. */
-int table_map_read(const struct event_format *f, const uint8_t *event, size_t n,
-                   struct table_map *map, struct errmsg *em);
-/* The same for the body of such an event, without header and checksum. */
+/* Reads the body of such an event, without header and checksum. E_UNSUPPORTED: a type is unknown.
+ * If the function returns 0, the caller must free the map. */
 int table_map_read_body(enum flavour flavour, struct span body, struct table_map *map,
                         struct errmsg *em);
 void table_map_free(struct table_map *map);
-
-/* Does the map have the names and all collations, as table_map_type needs them? */
-bool table_map_is_complete(const struct table_map *map);
 
 /* Is it a TIME, DATETIME or TIMESTAMP in the format from before MySQL 5.6? In MariaDB such a column
  * may have digits after the point, and its values are then longer. The event does not say so; a
@@ -87,12 +82,5 @@ void table_map_set_old_digits(struct table_map_column *column, unsigned digits);
 
 /* Bytes of a value of the type DECIMAL(digits, scale). 0: there is no such type. */
 size_t decimal_size(unsigned digits, unsigned scale);
-
-/* Appends the type of a column as the server prints it, such as varchar(20), int(10) unsigned or
- * enum('a','b'). The event does not have display widths or the lengths of floats. So float(7,4) is
- * printed as float, and tinyint(1) as tinyint (MySQL) or with the default width, tinyint(4)
- * (MariaDB). */
-void table_map_type(const struct table_map *map, const struct table_map_column *column,
-                    struct buf *out);
 
 #endif

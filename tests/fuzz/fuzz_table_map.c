@@ -1,8 +1,7 @@
 /* fuzz_table_map: a TABLE_MAP event with the names of the columns, and compressed transactions.
  *
- * Input: flags (1: MariaDB), then the body of an event. Properties: columns that were read can be
- * printed. Their text is not longer than the event allows. Nothing unpacks to more than the
- * maximum. */
+ * Input: flags (1: MariaDB), then the body of an event. Properties: the names and collations of the
+ * columns end with a NUL. Nothing unpacks to more than the maximum. */
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/table_map.h"
 #include "tests/fuzz/fuzz.h"
@@ -13,23 +12,18 @@ static void check_columns(const struct event_format *f, const uint8_t *event, si
 {
     struct table_map map;
     struct errmsg em = {.text = ""};
-    struct buf type;
     (void)table_map_is_of(f, event, n, "shop", "orders");
-    if (table_map_read(f, event, n, &map, &em)) {
+    if (table_map_read_body(f->flavour,
+                            (struct span){event + EVENT_HEADER_SIZE, n - EVENT_HEADER_SIZE}, &map,
+                            &em)) {
         MUST(em.text[0]);
         return;
     }
-    /* quotes are doubled, and each value gets two more quotes and a comma */
-    buf_init(&type, 3 * n + 256);
     for (size_t i = 0; i < map.n; i++) {
         const struct table_map_column *column = &map.columns[i];
         MUST(strnlen(column->name, sizeof column->name) < sizeof column->name);
         MUST(strnlen(column->collation, sizeof column->collation) < sizeof column->collation);
-        buf_reset(&type);
-        table_map_type(&map, column, &type);
-        MUST(!type.err && type.len > 0);
     }
-    buf_free(&type);
     table_map_free(&map);
 }
 

@@ -79,7 +79,10 @@ static void recorded_rows_have_their_values(void)
         for (const struct sample_event *e = s->events; e < s->events + s->count; e++) {
             if (e->type == EVENT_TABLE_MAP) {
                 table_map_free(&map);
-                UNIT_REQUIRE(!table_map_read(&f, s->data + e->offset, e->size, &map, NULL));
+                struct cur body;
+                UNIT_REQUIRE(!event_body(&f, s->data + e->offset, e->size, &body, NULL));
+                UNIT_REQUIRE(!table_map_read_body(f.flavour, (struct span){body.p, cur_left(&body)},
+                                                  &map, NULL));
             } else if (event_is_rows((uint8_t)e->type)) {
                 UNIT_REQUIRE(
                     !rows_event_read(&f, s->data + e->offset, e->size, &unpacked, &rows, NULL));

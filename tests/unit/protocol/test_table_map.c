@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The body of a recorded event, and the first five columns of SHOW FULL COLUMNS on its server.
- * tests/e2e/clients/test_table_columns.py tests more types. */
+/* The body of a recorded event, and its columns as put_columns writes them. They agree with SHOW
+ * FULL COLUMNS on the server. tests/e2e/undo/test_log_show.py tests more types. */
 static const struct recorded {
     enum flavour flavour;
     const char *body, *columns;
@@ -21,54 +21,54 @@ static const struct recorded {
      "6d05736d616c6c017905707269636502617405666c616773026a730163047769646503726177046e6f7465037069630473697a65047461677305706c"
      "616365046b696e64037665630263310263320263330263340263350263360b04fcff0008050502017801e9060b030161046974277302c3bc09040107"
      "00000c03ffffff",
-     "id|int unsigned|NULL|NO|PRI\n"
-     "item|varchar(30)|latin1_swedish_ci|NO|PRI\n"
-     "small|smallint|NULL|YES|\n"
-     "y|year|NULL|YES|\n"
-     "price|decimal(10,3) unsigned|NULL|YES|\n"
-     "at|datetime(6)|NULL|YES|\n"
-     "flags|bit(13)|NULL|YES|\n"
-     "js|json|NULL|YES|\n"
-     "c|char(5)|utf8mb4_0900_ai_ci|YES|\n"
-     "wide|char(255)|utf8mb4_0900_ai_ci|YES|\n"
-     "raw|binary(16)|NULL|YES|\n"
-     "note|text|utf8mb4_0900_ai_ci|YES|\n"
-     "pic|mediumblob|NULL|YES|\n"
-     "size|enum('a','it''s','ü')|utf8mb4_0900_ai_ci|YES|\n"
-     "tags|set('x','?')|latin1_swedish_ci|YES|\n"
-     "place|point|NULL|YES|\n"
-     "kind|varchar(9)|utf8mb4_bin|YES|\n"
-     "vec|vector(3)|NULL|YES|\n"
-     "c1|char(1)|utf8mb4_0900_ai_ci|YES|\n"
-     "c2|char(1)|utf8mb4_0900_ai_ci|YES|\n"
-     "c3|char(1)|utf8mb4_0900_ai_ci|YES|\n"
-     "c4|char(1)|utf8mb4_0900_ai_ci|YES|\n"
-     "c5|char(1)|utf8mb4_0900_ai_ci|YES|\n"
-     "c6|char(1)|utf8mb4_0900_ai_ci|YES|\n"},
+     "id|3 0 0 unsigned|NULL|NO|PRI\n"
+     "item|15 30 0|latin1_swedish_ci|NO|PRI\n"
+     "small|2 0 0|NULL|YES|\n"
+     "y|13 0 0|NULL|YES|\n"
+     "price|246 778 0 unsigned|NULL|YES|\n"
+     "at|18 6 0|NULL|YES|\n"
+     "flags|16 261 0|NULL|YES|\n"
+     "js|245 4 0|NULL|YES|\n"
+     "c|254 20 0|utf8mb4_0900_ai_ci|YES|\n"
+     "wide|254 1020 0|utf8mb4_0900_ai_ci|YES|\n"
+     "raw|254 16 0|NULL|YES|\n"
+     "note|252 2 0|utf8mb4_0900_ai_ci|YES|\n"
+     "pic|252 3 0|NULL|YES|\n"
+     "size|247 1 3|utf8mb4_0900_ai_ci|YES|\n"
+     "tags|248 1 2|latin1_swedish_ci|YES|\n"
+     "place|255 4 1|NULL|YES|\n"
+     "kind|15 36 0|utf8mb4_bin|YES|\n"
+     "vec|242 4 3|NULL|YES|\n"
+     "c1|254 4 0|utf8mb4_0900_ai_ci|YES|\n"
+     "c2|254 4 0|utf8mb4_0900_ai_ci|YES|\n"
+     "c3|254 4 0|utf8mb4_0900_ai_ci|YES|\n"
+     "c4|254 4 0|utf8mb4_0900_ai_ci|YES|\n"
+     "c5|254 4 0|utf8mb4_0900_ai_ci|YES|\n"
+     "c6|254 4 0|utf8mb4_0900_ai_ci|YES|\n"},
     {FLAVOUR_MARIADB,
      "12000000000001000473686f7000066f72646572730013030f020df61210fcfefefefcfcfefeff0f8d8c1a1e000a0306050104fe14cefcfe100203f7"
      "01f801042400910102fcff070101b00313082efc0009fc00093ffc00093f3f2efc00093f0701010451026964046974656d05736d616c6c0179057072"
      "69636502617405666c616773026a730163047769646503726177046e6f7465037069630473697a65047461677305706c616365046b696e6402766302"
      "62630b04fc000908050502017801e9060b030161046974277302c3bc090401070000",
-     "id|int(10) unsigned|NULL|NO|PRI\n"
-     "item|varchar(30)|latin1_swedish_ci|NO|PRI\n"
-     "small|smallint(6)|NULL|YES|\n"
-     "y|year(4)|NULL|YES|\n"
-     "price|decimal(10,3) unsigned|NULL|YES|\n"
-     "at|datetime(6)|NULL|YES|\n"
-     "flags|bit(13)|NULL|YES|\n"
-     "js|longtext|utf8mb4_bin|YES|\n"
-     "c|char(5)|utf8mb4_uca1400_ai_ci|YES|\n"
-     "wide|char(255)|utf8mb4_uca1400_ai_ci|YES|\n"
-     "raw|binary(16)|NULL|YES|\n"
-     "note|text|utf8mb4_uca1400_ai_ci|YES|\n"
-     "pic|mediumblob|NULL|YES|\n"
-     "size|enum('a','it''s','ü')|utf8mb4_uca1400_ai_ci|YES|\n"
-     "tags|set('x','?')|latin1_swedish_ci|YES|\n"
-     "place|point|NULL|YES|\n"
-     "kind|varchar(9)|utf8mb4_bin|YES|\n"
-     "vc|varchar(100) /*M!100301 COMPRESSED*/|utf8mb4_uca1400_ai_ci|YES|\n"
-     "bc|blob /*M!100301 COMPRESSED*/|NULL|YES|\n"},
+     "id|3 0 0 unsigned|NULL|NO|PRI\n"
+     "item|15 30 0|latin1_swedish_ci|NO|PRI\n"
+     "small|2 0 0|NULL|YES|\n"
+     "y|13 0 0|NULL|YES|\n"
+     "price|246 778 0 unsigned|NULL|YES|\n"
+     "at|18 6 0|NULL|YES|\n"
+     "flags|16 261 0|NULL|YES|\n"
+     "js|252 4 0|utf8mb4_bin|YES|\n"
+     "c|254 20 0|utf8mb4_uca1400_ai_ci|YES|\n"
+     "wide|254 1020 0|utf8mb4_uca1400_ai_ci|YES|\n"
+     "raw|254 16 0|NULL|YES|\n"
+     "note|252 2 0|utf8mb4_uca1400_ai_ci|YES|\n"
+     "pic|252 3 0|NULL|YES|\n"
+     "size|247 1 3|utf8mb4_uca1400_ai_ci|YES|\n"
+     "tags|248 1 2|latin1_swedish_ci|YES|\n"
+     "place|255 4 1|NULL|YES|\n"
+     "kind|15 36 0|utf8mb4_bin|YES|\n"
+     "vc|15 400 0 compressed|utf8mb4_uca1400_ai_ci|YES|\n"
+     "bc|252 2 0 compressed|NULL|YES|\n"},
 };
 
 enum { EVENT_MAX = 4096, TEXT_MAX = 1 << 16, TABLE_MAP_HEAD = 8 };
@@ -96,20 +96,31 @@ static void put_size(uint8_t *event, size_t n)
     }
 }
 
-/* Writes the columns as SHOW FULL COLUMNS prints them. Writes nothing if the event cannot be
- * read. */
+static int read_map(const struct event_format *f, const uint8_t *event, size_t n,
+                    struct table_map *map)
+{
+    struct cur body;
+    int rv = event_body(f, event, n, &body, NULL);
+    return rv ? rv
+              : table_map_read_body(f->flavour, (struct span){body.p, cur_left(&body)}, map, NULL);
+}
+
+/* Writes name|type size detail|collation|nullable|key for each column. Writes nothing if the event
+ * cannot be read. */
 static void put_columns(const struct event_format *f, const uint8_t *event, size_t n,
                         struct buf *text)
 {
     struct table_map map;
     buf_reset(text);
-    if (table_map_read(f, event, n, &map, NULL)) {
+    if (read_map(f, event, n, &map)) {
         return;
     }
     for (size_t i = 0; i < map.n; i++) {
         const struct table_map_column *c = &map.columns[i];
-        buf_printf(text, "%s|", c->name);
-        table_map_type(&map, c, text);
+        buf_printf(text, "%s|%u %u %u%s", c->name, c->type, c->size, (unsigned)c->detail,
+                   c->is_unsigned     ? " unsigned"
+                   : c->is_compressed ? " compressed"
+                                      : "");
         buf_printf(text, "|%s|%s|%s\n", c->collation[0] ? c->collation : "NULL",
                    c->is_nullable ? "YES" : "NO", c->is_key ? "PRI" : "");
     }
@@ -177,10 +188,9 @@ static void events_without_names(void)
             const struct sample_event *e = &list[i].events[k];
             if (e->type == EVENT_TABLE_MAP) {
                 maps++;
-                UNIT_REQUIRE(table_map_read(&f, list[i].data + e->offset, e->size, &map, NULL) ==
-                             0);
+                UNIT_REQUIRE(!read_map(&f, list[i].data + e->offset, e->size, &map));
                 UNIT_TRUE(map.db[0] && map.table[0] && !map.columns[0].name[0]);
-                UNIT_TRUE(!(map.logged & TABLE_MAP_NAMES) && !table_map_is_complete(&map));
+                UNIT_TRUE(!(map.logged & TABLE_MAP_NAMES));
                 table_map_free(&map);
             }
         }
@@ -236,29 +246,27 @@ static void collations(void)
         enum flavour flavour;
         uint64_t id;
         const char *name; /* NULL: there is no such collation */
-        unsigned size;
-    } cases[] = {{FLAVOUR_MYSQL, 8, "latin1_swedish_ci", 1},
-                 {FLAVOUR_MYSQL, 63, "binary", 1},
-                 {FLAVOUR_MYSQL, 255, "utf8mb4_0900_ai_ci", 4},
-                 {FLAVOUR_MYSQL, 213, "utf8mb3_croatian_ci", 3},
-                 {FLAVOUR_MARIADB, 213, "utf8mb3_croatian_mysql561_ci", 3},
-                 {FLAVOUR_MARIADB, 576, "utf8mb3_croatian_ci", 3},
-                 {FLAVOUR_MARIADB, 1248, "utf8mb4_unicode_nopad_ci", 4},
-                 {FLAVOUR_MARIADB, 2304, "utf8mb4_uca1400_ai_ci", 4},
-                 {FLAVOUR_MYSQL, 0, NULL, 0},
-                 {FLAVOUR_MYSQL, 17, NULL, 0},
-                 {FLAVOUR_MYSQL, 1248, NULL, 0},
-                 {FLAVOUR_MYSQL, UINT64_MAX, NULL, 0},
-                 {FLAVOUR_MARIADB, 1024, NULL, 0},
-                 {FLAVOUR_MARIADB, 2048 + (5 << 8), NULL, 0},
-                 {FLAVOUR_MARIADB, 2048 + (31 << 3), NULL, 0},
-                 {FLAVOUR_MARIADB, UINT64_MAX, NULL, 0}};
+    } cases[] = {{FLAVOUR_MYSQL, 8, "latin1_swedish_ci"},
+                 {FLAVOUR_MYSQL, 63, "binary"},
+                 {FLAVOUR_MYSQL, 255, "utf8mb4_0900_ai_ci"},
+                 {FLAVOUR_MYSQL, 213, "utf8mb3_croatian_ci"},
+                 {FLAVOUR_MARIADB, 213, "utf8mb3_croatian_mysql561_ci"},
+                 {FLAVOUR_MARIADB, 576, "utf8mb3_croatian_ci"},
+                 {FLAVOUR_MARIADB, 1248, "utf8mb4_unicode_nopad_ci"},
+                 {FLAVOUR_MARIADB, 2304, "utf8mb4_uca1400_ai_ci"},
+                 {FLAVOUR_MYSQL, 0, NULL},
+                 {FLAVOUR_MYSQL, 17, NULL},
+                 {FLAVOUR_MYSQL, 1248, NULL},
+                 {FLAVOUR_MYSQL, UINT64_MAX, NULL},
+                 {FLAVOUR_MARIADB, 1024, NULL},
+                 {FLAVOUR_MARIADB, 2048 + (5 << 8), NULL},
+                 {FLAVOUR_MARIADB, 2048 + (31 << 3), NULL},
+                 {FLAVOUR_MARIADB, UINT64_MAX, NULL}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char name[COLLATION_NAME_SIZE];
         UNIT_TRUE(collation_name(cases[i].flavour, cases[i].id, name) == (cases[i].name != NULL));
         if (cases[i].name) {
             UNIT_STR(name, cases[i].name);
-            UNIT_UINT(collation_char_size(name), cases[i].size);
         }
     }
 }

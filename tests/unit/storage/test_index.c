@@ -164,14 +164,6 @@ static int sum_of(struct reader *r, uint32_t *crc, unsigned *n)
     return rv;
 }
 
-static bool reader_is_at(const struct reader *r, uint64_t offset)
-{
-    uint64_t era, at;
-    const char *file;
-    reader_where(r, &era, &file, &at);
-    return at == offset;
-}
-
 /* The GTIDs that a replica sends if it has the first n transactions of the file. */
 static struct gtid_set *having(const struct binlog *b, size_t n)
 {
@@ -233,9 +225,6 @@ static void same_starts(const char *dir, unsigned first, const char *name)
         reader_close(y);
         right = right && reader_open_position(&with.sub, 1, b->name, at + 1, &x, NULL) ==
                              READER_BAD_POSITION;
-        right = right && reader_open_near(&with.sub, 1, b->name, at + 1, &x, NULL) == 0 &&
-                reader_is_at(x, b->events[i].end);
-        reader_close(x);
     }
     UNIT_TRUE(right);
     UNIT_TRUE(b->n_txns > 2);
