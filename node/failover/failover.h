@@ -13,7 +13,7 @@
  * - switchovers.c: has anybody asked for a switchover?
  *
  * The folder also has the statements about database servers (sql_*.c), and what else the leader
- * decides about them: durability.h, verifier.h and flow_control.c.
+ * decides about them: durability.h and verifier.h.
  *
  * The daemon owns struct failover; everything runs on its loop. */
 #ifndef HOLDFAST_NODE_FAILOVER_FAILOVER_H

@@ -8,10 +8,6 @@
 void sql_show_durability(struct sql_call *call);
 void sql_alter_durability(struct sql_call *call);
 
-/* flow_control.c */
-void sql_report_replica(struct sql_call *call);
-void sql_report_progress(struct sql_call *call);
-
 /* sql_servers.c */
 void sql_show_servers(struct sql_call *call);
 void sql_show_checks(struct sql_call *call);

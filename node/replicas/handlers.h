@@ -4,6 +4,9 @@
 
 #include "node/admin/handler.h"
 
+/* roster.c */
+void sql_report_replica(struct sql_call *call);
+
 /* sql_replicas.c */
 void sql_show_cluster_replicas(struct sql_call *call);
 

@@ -6,7 +6,7 @@
  * remains valid for SIGHTING_VALID_S. After that the server's state is unknown. */
 #include "node/replicas/roster.h"
 
-#include "node/admin/handler.h"
+#include "node/replicas/handlers.h"
 #include "node/replicas/roster_impl.h"
 #include "protocol/admin/replica_user.h"
 #include "protocol/base/check.h"
@@ -196,11 +196,6 @@ const char *roster_ip(const struct control *control, const struct record_server 
                : "";
 }
 
-struct sighting *roster_next_sighting(const struct control *control, size_t *at)
-{
-    return *at < control->roster->n_sightings ? &control->roster->sightings[(*at)++] : NULL;
-}
-
 static void read_sighting(struct sql_call *call, struct sighting *s)
 {
     const char *name = sql_take_string(call);
@@ -236,7 +231,6 @@ static void carry_over(const struct sighting *last, struct sighting *s)
 {
     enum { ROUNDING_S = 2 };
     uint64_t lag_if_stuck = last->advanced_lag + (s->at - last->advanced_at) / ENV_S;
-    s->flow = last->flow;
     if (!s->ip[0]) {
         memcpy(s->ip, last->ip, sizeof s->ip);
         s->starts = last->starts;
@@ -247,7 +241,7 @@ static void carry_over(const struct sighting *last, struct sighting *s)
     }
 }
 
-struct sighting *roster_take_report(struct sql_call *call)
+void sql_report_replica(struct sql_call *call)
 {
     struct roster *roster = call->control->roster;
     struct sighting s = {.at = env_now(call->control->loop)};
@@ -255,14 +249,14 @@ struct sighting *roster_take_report(struct sql_call *call)
     sql_read_number(call, &id);
     read_sighting(call, &s);
     if (!sql_expect_end(call)) {
-        return NULL;
+        return;
     }
     s.server_id = (uint32_t)id;
     if (id != s.server_id ||
         !servers_get(cluster_state(call->control->cluster), s.server_id).address[0]) {
         sql_fail(call, ERROR_unknown_server, "unknown server %llu; see holdfast server list",
                  (unsigned long long)id);
-        return NULL;
+        return;
     }
     size_t i = roster_sighting_at(roster, s.server_id);
     s.starts = servers_get(cluster_state(call->control->cluster), s.server_id).starts;
@@ -274,5 +268,5 @@ struct sighting *roster_take_report(struct sql_call *call)
         carry_over(&roster->sightings[i], &s);
     }
     roster->sightings[i] = s;
-    return &roster->sightings[i];
+    reply_ok(call->reply);
 }

@@ -15,11 +15,9 @@
 #include "node/sql/table.h"
 #include "protocol/admin/states.h"
 #include "protocol/base/env.h"
-#include "protocol/policy/flow.h"
 #include "raft/state/servers.h"
 
 struct control;
-struct sql_call;
 
 struct sighting {
     uint32_t server_id;
@@ -36,7 +34,6 @@ struct sighting {
     uint64_t starts; /* how often it had been started by then */
     uint64_t advanced_at,
         advanced_lag; /* when it last applied something or had no lag; its lag then */
-    struct flow_candidate flow;
 };
 
 /* Free it with mem_free after roster_close, when cluster_close is done. */
@@ -64,11 +61,6 @@ uint64_t connection_number(const struct table *connections, size_t row, size_t c
 bool connection_is(const struct table *connections, size_t row, enum replica_status status);
 /* Names a client by its report_host, or else by the host from which it connects. */
 void connection_host(const struct table *connections, size_t row, char host[MEMBER_ADDRESS_SIZE]);
-
-/* Reads the rest of REPORT REPLICA, and stores the sighting. NULL: the call has failed. */
-struct sighting *roster_take_report(struct sql_call *call);
-/* Gives one sighting after the other, however old it is. Begin with *at = 0. */
-struct sighting *roster_next_sighting(const struct control *control, size_t *at);
 
 /* Asks the other members whether a client that this node has refused reads from one of them now.
  * Such a client is no longer listed as refused (sql_replicas.c). */

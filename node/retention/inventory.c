@@ -43,20 +43,6 @@ static bool inventory_has_lease(const struct control *control, const struct base
     return leases->term != cluster_term(control->cluster) || (age < LEASE_S && !blocks);
 }
 
-bool inventory_is_copying(const struct control *control, uint32_t server_id)
-{
-    const struct state *state = cluster_state(control->cluster);
-    for (size_t i = 0; i < state->records.n; i++) {
-        const struct base_backup *b = &state->records.all[i].base_backup;
-        if (state->records.all[i].kind == RECORD_BASE_BACKUP && b->state == BACKUP_RUNNING &&
-            b->server_id == server_id &&
-            inventory_has_lease(control, b, setting_number(state, SETTING_ID_backup_interval))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static int inventory_by_number(const void *a, const void *b)
 {
     const struct backup_facts *x = a, *y = b;

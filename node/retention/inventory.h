@@ -34,8 +34,6 @@ bool inventory_external_has_binlog(const struct state *state, const struct recor
 
 void inventory_note_term(struct control *control); /* starts the leases of a new leader */
 void inventory_renew(struct control *control, uint32_t slot);
-/* Is a backup of this server under way? */
-bool inventory_is_copying(const struct control *control, uint32_t server_id);
 /* Returns why the records forbid a backup of this server; NULL: they do not. The text may be in
  * `room`. */
 const char *inventory_refusal(const struct control *control, uint32_t server_id,

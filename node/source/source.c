@@ -267,7 +267,6 @@ void source_settings_changed(struct source *s)
 {
     source_ready_look(s->ready);
     if (!source_is_wanted(s)) {
-        source_pace_flush(s);
         source_forget_probe(s); /* do not leave it waiting for a delayed ACK */
         source_disconnect(s);
         source_drop_tail(s);
@@ -393,7 +392,6 @@ struct source *source_new(struct env *loop, struct cluster *cluster)
     env_timer_open(loop, &s->timer, source_timer_fired);
     source_early_ack_open(s);
     source_probe_open(s);
-    source_pace_open(s);
     source_phase(s, SOURCE_OFF);
     return s;
 }
@@ -415,7 +413,6 @@ void source_free(struct source *s)
     env_timer_close(&s->timer);
     env_timer_close(&s->early_ack.timer);
     env_timer_close(&s->probe.timer);
-    env_timer_close(&s->pace.timer);
     buf_free(&s->batch.bytes);
     buf_free(&s->batch.txns);
     buf_free(&s->tail);

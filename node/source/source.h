@@ -44,7 +44,6 @@ struct source_status {
     uint64_t acked;
     uint64_t acks; /* ACKs sent since this process started */
     uint64_t events, transactions, bytes;
-    uint64_t last_ddl; /* its number among `transactions`, or slightly less; 0: none */
     /* The source waits for our ACKs, as far as this connection can tell. */
     bool semi_sync;
     /* This connection asked for semi-sync, whether or not the source waits for ACKs now. */
@@ -136,17 +135,6 @@ int source_add_tail(struct source *source, uint64_t offset, const uint8_t *bytes
 /* Proposes the upload, and does not wait for its commit. Call it right after source_add_tail.
  * `checksum` is that of the cluster's newest file with the uploaded events at its end. */
 int source_commit_tail(struct source *source, uint32_t checksum, struct errmsg *em);
-
-/* ---- source_pace.c: flow control ---- */
-
-/* Limits the source to this many transactions per second, for FLOW_VALID_S. 0: no limit. */
-void source_limit_rate(struct source *source, double rate);
-
-struct source_pacing {
-    uint64_t rate;    /* the limit, if it has recently delayed an ACK; otherwise 0 */
-    uint64_t delayed; /* the sum of all delays since this process started, ns */
-};
-struct source_pacing source_get_pacing(const struct source *source);
 
 /* ---- source_probe.c: the ACK of a probe ---- */
 

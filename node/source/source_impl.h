@@ -12,7 +12,6 @@
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/probe.h"
 #include "protocol/binlog/txn.h"
-#include "protocol/policy/flow.h"
 #include "protocol/wire/auth_client.h"
 #include "protocol/wire/command.h"
 #include "protocol/wire/result.h"
@@ -165,18 +164,6 @@ struct source_probe {
     uint64_t ack_position;
 };
 
-/* Flow control (source_pace.c). */
-struct source_pace {
-    struct flow_pacer pacer;
-    uint64_t charged; /* status.transactions at the last flow_charge */
-    struct env_timer timer;
-    /* the newest delayed ACK; position 0: none */
-    char ack_file[FILE_NAME_SIZE];
-    uint64_t ack_position;
-    uint64_t delayed_at, shown_rate; /* when the last delay began, and the rate at that time */
-    uint64_t delayed;                /* the sum of all delays, ns */
-};
-
 struct source {
     struct env *loop;
     struct cluster *cluster;
@@ -235,7 +222,6 @@ struct source {
 
     struct source_early_ack early_ack;
     struct source_probe probe;
-    struct source_pace pace;
     struct event_format format;
     struct txn txn;
     char file[FILE_NAME_SIZE];
@@ -355,13 +341,6 @@ void source_early_ack_begin(struct source *s, uint32_t server_id);
 void source_early_ack_send(struct source *s, const char *file, uint64_t position);
 void source_early_ack_end(struct source *s);
 void source_early_ack_open(struct source *s);
-
-/* source_pace.c */
-void source_pace_open(struct source *s);
-/* True: this ACK will be sent later. */
-bool source_pace_delay_ack(struct source *s, const char *file, uint64_t position);
-void source_pace_flush(struct source *s);  /* sends a delayed ACK at once */
-void source_pace_cancel(struct source *s); /* drops it */
 
 /* source_probe.c */
 void source_probe_open(struct source *s);

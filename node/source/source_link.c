@@ -80,7 +80,6 @@ void source_disconnect(struct source *s)
     client_free(&s->client);
     client_link_close(&s->link);
     source_early_ack_end(s);
-    source_pace_cancel(s);
     env_timer_stop(&s->probe.timer);
     s->probe.progress = PROBE_UNKNOWN;
     s->status.semi_sync = s->status.catching_up = s->silent = false;

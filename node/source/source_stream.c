@@ -96,10 +96,7 @@ static void source_send_ack(struct source *s, const struct inflight_entry *f)
     }
     const struct state_file *committed = state_file(cluster_state(s->cluster));
     CHECK(committed && (strcmp(committed->name, f->file) != 0 || f->ack <= committed->size));
-    if (source_probe_delay_ack(s, f->probe, f->file, f->ack)) {
-        /* The probe must know when its ACK is sent, so that one is never paced. */
-        source_pace_flush(s);
-    } else if (!source_pace_delay_ack(s, f->file, f->ack)) {
+    if (!source_probe_delay_ack(s, f->probe, f->file, f->ack)) {
         source_stream_ack(s, f->file, f->ack);
         record_ack_latency(s, f);
     }
@@ -366,11 +363,6 @@ static void add_event(struct source *s, const struct event_header *h, const uint
         struct store_txn txn = {.end = end, .gtid = s->txn.gtid};
         entry_txn_put(&s->batch.txns, &s->batch.last, &txn);
         s->batch.transactions++;
-        struct event_query q;
-        if (h->type == EVENT_QUERY && !event_query_read(&s->format, event, n, &q, NULL) &&
-            !event_query_is(&q, "COMMIT") && !event_query_begins(&q, "XA ")) {
-            s->status.last_ddl = s->status.transactions + 1;
-        }
     }
     if (wants_ack && !source_has_old_name(s, s->file)) {
         s->batch.ack = end;

@@ -362,11 +362,6 @@ static void put_gtids(struct table *t, const char *name, const struct gtid_set *
 static void put_progress(const struct status_facts *f, struct table *t)
 {
     const struct state_file *file = state_file(f->state);
-    struct source_pacing pacing = source_get_pacing(f->control->source);
-    char seconds[32];
-    snprintf(seconds, sizeof seconds, "%.3f", (double)pacing.delayed / ENV_S);
-    TABLE_ROW(t, NAME(flow_control_rate), pacing.rate);
-    TABLE_ROW(t, NAME(flow_control_seconds), seconds);
     TABLE_ROW(t, NAME(acks), f->source.acks);
     TABLE_ROW(t, NAME(acks_timed), source_latency(f->control->source, STAGE_TOTAL)->count);
     put_ack_times(f->control->source, t);

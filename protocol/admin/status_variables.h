@@ -101,8 +101,6 @@
     V(alarms_dropped, "", false, "alarms that were dropped to make room, before they were acknowledged") \
     V(damaged_files, "holdfast_damaged_files", false, "binlog files of this node with damage") \
     V(damage, "", false, "what is damaged in them") \
-    V(flow_control_rate, "holdfast_flow_control_rate", true, "commits per second to which max_candidate_lag limits the source; 0: no ACK was delayed in the last two seconds") \
-    V(flow_control_seconds, "holdfast_flow_control_seconds_total", false, "seconds for which this node has delayed ACKs because of max_candidate_lag") \
     V(acks, "holdfast_acks_total", false, "ACKs sent to the source") \
     V(acks_timed, "", false, "ACKs from which the following times are computed") \
     V(ack_receive_us_p50, "", false, "median and 99th percentile of each stage of an ACK, in microseconds") \

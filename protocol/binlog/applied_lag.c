@@ -69,19 +69,3 @@ void applied_lag_free(struct applied_lag *lag)
     mem_free(lag->marks);
     *lag = (struct applied_lag){.n = 0};
 }
-
-uint64_t applied_lag_backlog(const struct gtid_set *held, const struct gtid_set *position)
-{
-    if (gtid_set_flavour(held) != FLAVOUR_MARIADB) {
-        LOCAL_GTIDS(lacking) = gtid_lacking(held, position, NULL);
-        return gtid_set_count(lacking);
-    }
-    uint64_t backlog = 0;
-    struct gtid applied, newest;
-    for (size_t at = 0; gtid_set_next(position, &at, &applied, NULL);) {
-        if (gtid_set_newest(held, applied.domain, &newest) && newest.gno > applied.gno) {
-            backlog += newest.gno - applied.gno;
-        }
-    }
-    return backlog;
-}

@@ -28,8 +28,4 @@ struct lag_reading applied_lag_read(struct applied_lag *lag, const struct gtid_s
                                     const struct gtid_set *applied, double now);
 void applied_lag_free(struct applied_lag *lag);
 
-/* The number of transactions in `held` that a replica has not applied. `position` is its
- * gtid_executed, or on MariaDB its gtid_slave_pos. */
-uint64_t applied_lag_backlog(const struct gtid_set *held, const struct gtid_set *position);
-
 #endif

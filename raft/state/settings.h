@@ -98,8 +98,6 @@ enum setting_kind {
       "seconds for which a commit must be due, and none be acknowledged, before a source that still answers is replaced; 0: never") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
       "after two automatic failovers within this many seconds, the next one waits six times as long for the source") \
-    X(max_candidate_lag, SETTING_SECONDS, 0, 3600, NULL, "0", \
-      "seconds of lag within which the leader keeps the best candidate, by delaying each ACK for up to 100 ms; 0: off") \
     X(verify_rate, SETTING_NUMBER, 0, 100, NULL, "5", \
       "percentage of the time in which the leader queries the source to verify the replicas, in managed mode; 0: off") \
     X(verify_interval, SETTING_SECONDS, 1, 31536000, NULL, "600", \

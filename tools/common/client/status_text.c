@@ -124,10 +124,6 @@ static void put_mode_and_failover(struct buf *b, const struct result *status)
     } else if (failover[0]) {
         put_line(b, "failover: %s%s%s", failover, reason[0] ? ": " : "", reason);
     }
-    if (VALUE(flow_control_rate)[0] && strcmp(VALUE(flow_control_rate), "0") != 0) {
-        put_line(b, "flow control: limiting the source to %s commits/s (max_candidate_lag)",
-                 VALUE(flow_control_rate));
-    }
     put_durability_line(b, status);
     if (waivers && waivers[0]) {
         put_line(b, "waived checks: %s", waivers);

@@ -295,7 +295,7 @@ static int server_read_gtids(const struct server *s, const char *text, struct gt
     return gtid_set_parse(*set, text ? text : "", text ? strlen(text) : 0, em);
 }
 
-bool server_look_at_gtids(struct run *r, struct server *s)
+static bool server_look_at_gtids(struct run *r, struct server *s)
 {
     struct errmsg em;
     LOCAL_RESULT(answer);

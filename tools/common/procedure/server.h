@@ -199,7 +199,6 @@ bool server_release(struct run *r, struct server *s);
 
 /* Asks which GTIDs the server has, and what it says of its replication. Fails if GTIDs are off. */
 bool server_look(struct run *r, struct server *s);
-bool server_look_at_gtids(struct run *r, struct server *s);
 bool server_look_at_replication(struct run *r, struct server *s);
 bool server_find_plugin(struct run *r, struct server *s);
 bool server_identify(struct run *r, struct server *s); /* sets s->server_id */

@@ -13,7 +13,6 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
-#include "protocol/policy/flow.h"
 #include "tools/common/client/parent.h"
 #include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/missing_rows.h"
@@ -90,7 +89,6 @@ struct watched {
     uint64_t missed_period; /* in which that check was made */
     double examine_at;
     double source_lost_at; /* 0: the source answers */
-    bool reports_progress; /* the node has asked for that, for flow control */
     struct auto_move move;
     double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
@@ -185,27 +183,7 @@ static void watched_report(struct watched *w, struct attempt attempt, enum repli
     if (state != REPLICATION_UNREACHABLE && s->conn && !previous_may_run(r)) {
         sql_literal(&sql, " AT ", conn_ip(s->conn));
     }
-    w->reports_progress = run_try(r, buf_cstr(&sql)) && r->rows.nrows;
-}
-
-/* Replaces the pause between two looks. */
-static void watched_report_progress(struct watched *w)
-{
-    struct run *r = w->r;
-    struct server *s = &w->server;
-    struct attempt attempt = run_attempt(r);
-    for (double end = clock_seconds() + ms_until_look(LOOK_MS) / 1000.0; clock_seconds() < end;) {
-        usleep(1000 * FLOW_SAMPLE_MS);
-        if (s->conn && server_look_at_gtids(r, s)) {
-            LOCAL_BUF(sql, RUN_TEXT_MAX);
-            buf_printf(&sql, "REPORT PROGRESS %" PRIu32 " '", w->known->server_id);
-            gtid_set_print(s->applied ? s->applied : s->has, &sql);
-            buf_str(&sql, "'");
-            run_try(r, buf_cstr(&sql));
-        }
-    }
-    run_recover(r, attempt, NULL);
-    w->reports_progress = false;
+    run_try(r, buf_cstr(&sql));
 }
 
 static void watched_move(struct watched *w)
@@ -294,12 +272,7 @@ void watch_one_server(struct run *r, const struct known_server *known)
         }
         run_recover(r, attempt, NULL);
         buf_reset(&r->statements);
-        if (w.reports_progress) {
-            watched_report_progress(&w);
-        } else {
-            usleep(1000 *
-                   ms_until_look(state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
-        }
+        usleep(1000 * ms_until_look(state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
     }
     applied_lag_free(&w.lag);
     server_close(&w.server);
