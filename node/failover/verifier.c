@@ -126,8 +126,7 @@ void verifier_log_passes(const struct control *control)
     for (const struct verifier_replica *r = v->turn; r < v->turn + v->n; r++) {
         enum server_match match = servers_status(state, r->server_id).match;
         if (!r->has_failed && !verifications_get(state, r->server_id)->passes[LEADER_FULL].number) {
-            env_log(control->loop,
-                    match == MATCH_DIFFERS || match == MATCH_SOURCE_ODD ? ENV_WARN : ENV_INFO,
+            env_log(control->loop, match == MATCH_DIFFERS ? ENV_WARN : ENV_INFO,
                     "verify: a pass has ended server=%s result=%s",
                     servers_get(state, r->server_id).address, SERVER_MATCH_NAMES[match]);
         }
@@ -203,29 +202,19 @@ void verifier_find_problems(const struct control *control, struct problem_list *
 {
     const struct state *state = cluster_state(control->cluster);
     const struct record_server *s;
-    bool has_odd_source = false;
     for (size_t at = 0; (s = roster_next_replica(control, &at));) {
         const struct verification *v = verifications_get(state, s->server_id);
         LOCAL_BUF(differing, 1024);
-        LOCAL_BUF(odd, 1024);
         verification_put_objects(v, MATCH_DIFFERS, &differing);
-        verification_put_objects(v, MATCH_SOURCE_ODD, &odd);
         if (differing.len) {
+            /* A refused server does not replicate, so holdfast verify cannot compare it. */
+            bool is_refused = servers_status(state, s->server_id).state == STATE_REFUSED;
             problem_advise(
                 problem_add(list, PROBLEM_replica_differs, s->address,
                             "%s differs from the source in %s", s->address, buf_cstr(&differing)),
-                "Keep both servers until you know which is correct. To see both versions, and any evidence",
-                "holdfast verify %s --db-user USER", s->address);
-        }
-        if (odd.len && !has_odd_source) {
-            has_odd_source = true;
-            problem_advise(
-                problem_add(
-                    list, PROBLEM_source_differs, "source",
-                    "the source differs in %s from %s, with which the log or another replica agrees",
-                    buf_cstr(&odd), s->address),
                 "Keep both servers until you know which is correct. To see both versions",
-                "holdfast verify %s --db-user USER", s->address);
+                "holdfast %s %s --db-user USER", is_refused ? "replica rejoin" : "verify",
+                s->address);
         }
         verifier_find_stall(control, s, v, list);
     }

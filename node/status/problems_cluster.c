@@ -15,6 +15,7 @@
 #include "raft/state/servers.h"
 #include "node/source/login_policy.h"
 #include "raft/core/message.h"
+#include "raft/state/verifications.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,6 +25,8 @@
     "Check whether the storage of that machine is hung or full. To fail over at once, switch the machine off"
 #define MSG_LOOK_FOR_SLOW_PATH \
     "A very large transaction causes this while it is being copied. Otherwise check the network from the source, and look for members that are slow or behind"
+#define MSG_EITHER_MAY_BE_CORRECT \
+    "It may have the only correct data, so do not rebuild it until you know. To see both versions, and again after you have repaired or waived the difference"
 #define MSG_REBUILD_ONLY_IF_SURE \
     "Repeat replica rejoin only if you have removed the cause. Otherwise save any data that only this server has, and rebuild it"
 #define MSG_REVERT_LOCAL_WRITE \
@@ -445,6 +448,9 @@ static void add_server_for_operator(const struct control *control, const struct 
             p,
             "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, save what only it has, and rebuild it",
             "holdfast replica add %s --replace --db-user USER", s->address);
+    } else if (verifications_get(cluster_state(control->cluster), s->server_id)->objects.n) {
+        problem_advise(p, MSG_EITHER_MAY_BE_CORRECT, "holdfast replica rejoin %s --db-user USER",
+                       s->address);
     } else {
         problem_advise(p, MSG_REBUILD_ONLY_IF_SURE,
                        "holdfast replica add %s --replace --db-user USER", s->address);

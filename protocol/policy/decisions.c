@@ -44,7 +44,7 @@ struct promotion decide_promotion(const struct policy *policy, struct server_sta
     all.has[CHECK_differs] = status.match == MATCH_DIFFERS && !MUTATED(PROMOTE_DIFFERING);
     p.may_differ = status.match == MATCH_WAIVED;
     p.is_newer = failed->has[CHECK_version];
-    p.is_verified = status.match == MATCH_VERIFIED || status.match == MATCH_SOURCE_ODD;
+    p.is_verified = status.match == MATCH_VERIFIED;
     all.has[CHECK_gtid_strict_mode] = false; /* the promotion sets it */
     if (status.is_unsynced && p.by_state > FIT_WITH_LOSS) {
         p.by_state = FIT_WITH_LOSS;

@@ -14,8 +14,8 @@
 const char *const SERVER_STATE_NAMES[SERVER_STATES] = {SERVER_STATE_ROWS(NAME)};
 const char *const SERVER_STATE_MEANINGS[SERVER_STATES] = {SERVER_STATE_ROWS(MEANING)};
 const char *const SERVER_DATA_NAMES[SERVER_DATA_STATES] = {"trusted", "crashed", "suspect"};
-const char *const SERVER_MATCH_NAMES[SERVER_MATCHES] = {"unverified", "verified", "source_differs",
-                                                        "waived", "differs"};
+const char *const SERVER_MATCH_NAMES[SERVER_MATCHES] = {"unverified", "verified", "waived",
+                                                        "differs"};
 
 #define IN(state) (1u << STATE_##state)
 #define ANY (~0u)

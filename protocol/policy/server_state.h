@@ -43,8 +43,7 @@ enum server_data {
 enum server_match {
     MATCH_UNVERIFIED,
     MATCH_VERIFIED,
-    MATCH_SOURCE_ODD, /* it differs only where the source is known to be wrong */
-    MATCH_WAIVED,     /* it differs, and an operator has accepted that */
+    MATCH_WAIVED, /* it differs, and an operator has accepted that */
     MATCH_DIFFERS,
     SERVER_MATCHES
 };

@@ -30,7 +30,15 @@ const struct field verification_fields[] = {
 void verification_put_hex(const struct verification *v, struct buf *out)
 {
     LOCAL_BUF(bytes, 2 * sizeof *v);
-    fields_put(&bytes, v, FIELDS(verification_fields));
+    struct verification sent = *v;
+    for (struct differing_object *o = sent.objects.all; o < sent.objects.all + sent.objects.n;
+         o++) {
+        o->known.blame = BLAME_UNKNOWN;
+        for (enum pass_kind kind = 0; kind < PASS_KINDS; kind++) {
+            o->found[kind].blame = BLAME_UNKNOWN;
+        }
+    }
+    fields_put(&bytes, &sent, FIELDS(verification_fields));
     for (size_t i = 0; i < bytes.len; i++) {
         buf_printf(out, "%02x", bytes.data[i]);
     }
@@ -57,9 +65,6 @@ bool verification_read_hex(const char *text, struct verification *v)
 
 enum server_match differing_match(const struct differing_object *o)
 {
-    if (o->known.blame == BLAME_SOURCE) {
-        return o->is_waived ? MATCH_UNVERIFIED : MATCH_SOURCE_ODD; /* nothing against the replica */
-    }
     return o->is_waived ? MATCH_WAIVED : MATCH_DIFFERS;
 }
 
@@ -77,21 +82,19 @@ bool verification_has_extra_accounts(const struct verification *v)
     bool has = false;
     for (const struct differing_object *o = v->objects.all; o < v->objects.all + v->objects.n;
          o++) {
-        has |= o->known.is_harmless && o->known.blame != BLAME_SOURCE;
+        has |= o->known.is_harmless;
     }
     return has;
 }
 
 enum server_match verification_match(const struct verification *v)
 {
-    enum server_match worst = v->objects.n    ? MATCH_SOURCE_ODD
-                              : v->covered_at ? MATCH_VERIFIED
-                                              : MATCH_UNVERIFIED;
+    enum server_match worst = v->covered_at && !v->gap[0] ? MATCH_VERIFIED : MATCH_UNVERIFIED;
     for (size_t i = 0; i < v->objects.n; i++) {
         enum server_match match = differing_match(&v->objects.all[i]);
         worst = match > worst ? match : worst;
     }
-    return v->gap[0] && worst <= MATCH_SOURCE_ODD ? MATCH_UNVERIFIED : worst;
+    return worst;
 }
 
 bool verification_casts_doubt(const struct verification *v, uint64_t copied_at)
@@ -99,8 +102,8 @@ bool verification_casts_doubt(const struct verification *v, uint64_t copied_at)
     bool may_be_wrong = false;
     for (const struct differing_object *o = v->objects.all; o < v->objects.all + v->objects.n;
          o++) {
-        may_be_wrong |= differing_match(o) >= MATCH_WAIVED && !o->known.is_harmless &&
-                        !o->by_rejoin; /* a later crash has caused that one */
+        /* A difference that only a rejoin has seen was caused by a later crash. */
+        may_be_wrong |= !o->known.is_harmless && !o->by_rejoin;
     }
     return may_be_wrong && copied_at >= v->equal_at;
 }
@@ -195,14 +198,10 @@ static void differing_remove(struct differing_objects *list, size_t i)
 static struct tally tally_sum(struct tally a, struct tally b)
 {
     int count = a.count + b.count;
-    /* The replica is known to be wrong only if that is known of every mismatch, and so is the
-     * source. */
-    return (struct tally){(uint16_t)(count < VERIFY_COUNT_MAX ? count : VERIFY_COUNT_MAX),
-                          !a.count || a.blame == b.blame                         ? b.blame
-                          : a.blame >= BLAME_REPLICA || b.blame >= BLAME_REPLICA ? BLAME_MIXED
-                                                                                 : BLAME_UNKNOWN,
-                          a.needs_operator || b.needs_operator,
-                          (!a.count || a.is_harmless) && b.is_harmless};
+    return (struct tally){.count = (uint16_t)(count < VERIFY_COUNT_MAX ? count : VERIFY_COUNT_MAX),
+                          .blame = BLAME_UNKNOWN,
+                          .needs_operator = a.needs_operator || b.needs_operator,
+                          .is_harmless = (!a.count || a.is_harmless) && b.is_harmless};
 }
 
 void differing_add(struct differing_objects *list, const char *name, bool is_table,
@@ -223,13 +222,10 @@ void verification_begin(struct verification *v, enum pass_kind kind, const struc
     }
 }
 
-/* Evidence is not forgotten only because the log has been purged, or a witness is down. */
 static void differing_update(struct differing_object *o, struct tally now)
 {
     if (now.count > o->known.count) {
         o->is_waived = false;
-    } else if (now.blame == BLAME_UNKNOWN) {
-        now.blame = o->known.blame;
     }
     o->is_waived = now.is_harmless || (o->is_waived && !o->known.is_harmless);
     o->known = now;
@@ -244,8 +240,6 @@ void verification_note(struct verification *v, enum pass_kind kind,
         o->by_rejoin = f->by_rejoin && (o->by_rejoin || !o->known.count);
         if (sum.count >= o->known.count) {
             differing_update(o, sum);
-        } else if (sum.blame >= BLAME_REPLICA && o->known.blame == BLAME_SOURCE) {
-            o->known.blame = BLAME_MIXED;
         }
         if (!will_repeat) {
             o->found[kind] = sum;
@@ -278,7 +272,6 @@ void verification_finish(struct verification *v, enum pass_kind kind, uint32_t i
     }
     if (pass->is_conclusive && !pass->gap[0] && pass->began_at > v->covered_at) {
         v->covered_at = pass->began_at;
-        v->was_equal = v->was_equal || verification_match(v) != MATCH_DIFFERS;
     }
     if (pass->is_conclusive && pass->began_at > v->equal_at && !verification_casts_doubt(v, now)) {
         v->equal_at = pass->began_at;
@@ -290,7 +283,17 @@ void verification_finish(struct verification *v, enum pass_kind kind, uint32_t i
     *pass = (struct stored_pass){.owner = pass->owner};
 }
 
-/* ---- other events ---- */
+/* ---- for the code that applies log entries ---- */
+
+bool verification_is_against_replica(const struct verification *v)
+{
+    bool is_against = false;
+    for (size_t i = 0; i < v->objects.n; i++) {
+        const struct differing_object *o = &v->objects.all[i];
+        is_against |= !o->is_waived && o->known.blame != BLAME_SOURCE;
+    }
+    return is_against;
+}
 
 void verification_invalidate(struct verification *v)
 {

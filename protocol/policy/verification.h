@@ -25,13 +25,10 @@ enum {
 /* One pass of each kind may be under way. A partial pass covers only some tables. */
 enum pass_kind { LEADER_FULL, LEADER_PARTIAL, OPERATOR_FULL, OPERATOR_PARTIAL, PASS_KINDS };
 
-/* The server that is known to be wrong. */
-enum blame {
-    BLAME_SOURCE,
-    BLAME_UNKNOWN,
-    BLAME_REPLICA,
-    BLAME_MIXED /* the replica, in some rows */
-};
+/* Version 0.4 stored which server it considered wrong. This version stores only BLAME_UNKNOWN, and
+ * ignores other values except while it applies a log entry, because the replicated state has to be
+ * the same on members of both versions. */
+enum blame { BLAME_SOURCE, BLAME_UNKNOWN, BLAME_REPLICA };
 
 struct tally {
     uint16_t count;      /* of mismatches */
@@ -75,17 +72,16 @@ struct verification {
     uint64_t finished_at; /* the end of the last full pass; 0: one is due */
     uint64_t recheck_at;  /* when the differences are compared again; 0: at once, also if waived */
     char gap[200];        /* of the last full pass */
-    /* A pass has found it equal, or it has been the source. So it does not share a fault with
-     * another replica merely because both were loaded from one dump. */
-    bool was_equal;
-    uint64_t equal_at; /* the start of the last conclusive pass that found nothing against it */
+    bool was_equal;       /* only version 0.4 reads it */
+    uint64_t equal_at;    /* the start of the last conclusive pass that found nothing against it */
     struct stored_pass passes[PASS_KINDS];
     struct differing_objects objects;
 };
 
 enum { VERIFICATION_FIELDS = 9 + 10 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
 extern const struct field verification_fields[VERIFICATION_FIELDS];
-/* The form in which nodes and commands exchange the record. False: the text is invalid. */
+/* The form in which nodes and commands exchange the record. It never blames a server. False: the
+ * text is invalid. */
 void verification_put_hex(const struct verification *v, struct buf *out);
 bool verification_read_hex(const char *text, struct verification *v);
 
@@ -126,8 +122,10 @@ void verification_note(struct verification *v, enum pass_kind kind,
 void verification_finish(struct verification *v, enum pass_kind kind, uint32_t in_scope,
                          uint64_t now);
 
-/* ---- other events ---- */
+/* ---- for the code that applies log entries ---- */
 
+/* Does the replica have a difference that is neither waived nor stored with BLAME_SOURCE? */
+bool verification_is_against_replica(const struct verification *v);
 /* The replica's data is in doubt: no earlier pass counts. Its differences stay. */
 void verification_invalidate(struct verification *v);
 /* Restates the results of `v` for a new source. `promoted` has that server's results. */

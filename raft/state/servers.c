@@ -275,7 +275,8 @@ static bool servers_may_forget(const struct state *s, const struct record_server
     }
     struct server_status status = servers_status(s, server->server_id);
     return status.state == STATE_REPLICA && status.data == DATA_TRUSTED && !status.replaced_by &&
-           !status.is_unsynced && status.match != MATCH_DIFFERS;
+           !status.is_unsynced &&
+           !verification_is_against_replica(verifications_get(s, server->server_id));
 }
 
 static const struct record_server *servers_find_forgettable(const struct state *s)

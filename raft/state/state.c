@@ -855,8 +855,7 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
     }
     if (record.kind == RECORD_VERIFICATION) {
         effect->status = verifications_apply(s, &record.verification) ? 0 : E_CONTRADICTION;
-        effect->configures =
-            verification_time(&record.verification); /* it may not be suspect any more */
+        effect->configures = record.verification.covered_at; /* it may not be suspect any more */
         return 0;
     }
     if (record.kind == RECORD_SERVER && !servers_may_store(s, &record.server)) {

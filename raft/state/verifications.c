@@ -36,7 +36,8 @@ bool verifications_apply(struct state *s, const struct verification *v)
     }
     verifications_set(s, v);
     struct server_status status = servers_status(s, v->server_id);
-    if (status.data == DATA_SUSPECT && status.state == STATE_REPLICA && verification_time(v)) {
+    if (status.data == DATA_SUSPECT && status.state == STATE_REPLICA && v->covered_at &&
+        !verification_is_against_replica(v)) {
         struct record_server server = servers_get(s, v->server_id);
         (void)server_transition(&status, ON_COMPARED, 0);
         servers_set(s, &server, status);

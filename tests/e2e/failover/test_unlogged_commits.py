@@ -44,7 +44,7 @@ def test_no_replica_is_promoted_after_the_source_has_restarted_with_its_binlog(w
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
-def test_the_binlog_is_no_evidence_against_such_a_source(world):
+def test_a_verification_does_not_clear_the_replicas_of_such_a_source(world):
     topology = Unattended(world, settings=["probe=off", "verify_rate=100"])
     source, cluster = topology.source, topology.cluster
     source.sql("CREATE TABLE hf_load.a (id INT PRIMARY KEY, n INT); INSERT INTO hf_load.a VALUES (1, 100)")
@@ -54,7 +54,7 @@ def test_the_binlog_is_no_evidence_against_such_a_source(world):
     assert cluster.variable("protected") == "no"
     topology.switch_off(source)
     topology.switch_on(source)
-    wait_until(lambda: kinds(cluster) & {"replica_differs", "source_differs"}, limit(60))
+    wait_until(lambda: "replica_differs" in kinds(cluster), limit(60))
     holds_for(lambda: not trusted_replicas(topology), 5)
 
 

@@ -63,9 +63,7 @@ class Outputs:
 
             calls = [call for call in self.hook.calls() if call[1:3] == [kind, p["subject"]]]
             assert calls and calls[-1][0] == "begins" and calls[-1][4] == p["severity"], self.hook.calls()
-            # The hook has the advice from the beginning. For source_differs, another replica may be named since.
-            told = calls[-1][6:]
-            assert advice in told or kind == "source_differs" and told[-1].startswith(command), told
+            assert advice in calls[-1][6:], calls[-1]
 
             screen = node.holdfast("status", quiet=True)
             assert re.fullmatch(r"(protected|writes): [^()]{1,88}", screen.out.splitlines()[0]), screen.out
@@ -571,7 +569,7 @@ def test_a_source_that_blocks_a_host(world, outputs):
 
 
 @flavours(full=MARIADB)
-@raises("replica_differs", "source_differs", "verification_stalled")
+@raises("replica_differs", "verification_stalled")
 def test_servers_that_differ_or_cannot_be_compared(world, outputs):
     cluster = outputs.new_cluster()
     candidate = manage(world, cluster)
@@ -588,10 +586,8 @@ def test_servers_that_differ_or_cannot_be_compared(world, outputs):
 
     source.sql("SET sql_log_bin = 0; INSERT INTO shop.orders VALUES (2)")
     assert "Keep both" in outputs.expect("replica_differs", candidate.address, "holdfast verify")["action"]
-    witness = world.replica(cluster[1], "witness")
-    witness.catch_up(source)
-    cluster.holdfast("replica", "rejoin", witness.address, "--db-user", "ops")
-    outputs.expect("source_differs", "source", "holdfast verify")
+    source.sql("SET sql_log_bin = 0; DELETE FROM shop.orders WHERE id = 2")
+    cluster.holdfast("verify", candidate.address, "--db-user", "ops")
     outputs.expect_end("replica_differs")
 
 

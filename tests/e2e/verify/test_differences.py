@@ -118,7 +118,7 @@ def test_200_planted_differences_are_found_under_load(protected):
     stop(clients)
     assert rows_found(report) == sorted(planted)
     assert sorted(found["object"] for found in report["differences"] if not found["is_row"]) == sorted(DEFINITIONS.values())
-    assert all(found["source"] != found["replica"] and found["odd"] != "source" for found in report["differences"])
+    assert all(found["source"] != found["replica"] for found in report["differences"])
     protected.world.note(len(report["differences"]), "differences")
 
 
@@ -133,9 +133,8 @@ MARIADB_KEYS = {"UUID": "CONCAT(LEFT(MD5(n), 12), '10008', RIGHT(MD5(n), 15))", 
 
 
 @flavours(full=BOTH, soak=ALL)
-def test_every_kind_of_key_is_walked_completely_and_found_in_the_log(protected):
+def test_every_kind_of_key_is_walked_completely(protected):
     source, replica = protected.source, protected.heir
-    protected.third.sql("STOP REPLICA")
     keys = {**KEYS, **(MARIADB_KEYS if source.is_mariadb else {})}
     tables = [(f"k {type_}, n INT, v INT, PRIMARY KEY (k)", value) for type_, value in keys.items()] + [
         ("a YEAR, b CHAR(3), c INT, n INT, v INT, PRIMARY KEY (a, b DESC, c)", "n % 3 + 2000, n % 7, n"),
@@ -148,31 +147,23 @@ def test_every_kind_of_key_is_walked_completely_and_found_in_the_log(protected):
         replica.locally(f"{LOOSE}; DELETE FROM hf_load.k{i} WHERE n % 500 < 2")
         report = verify(protected, replica, "--table", f"hf_load.k{i}")
         assert len(rows_found(report)) == 14 and report["rows"] == 3500, columns
-        assert {found["evidence"] for found in report["differences"]} == {None if "DOUBLE" in columns else "the log"}, columns
 
 
 @flavours(default=MARIADB, full=BOTH)
-def test_both_versions_are_printed_with_the_evidence_for_one(protected):
-    source, replica, witness = protected.servers
+def test_both_versions_are_printed(protected):
+    source, replica = protected.source, protected.heir
     source.sql("USE hf_load; CREATE TABLE pay (id INT PRIMARY KEY, amount DECIMAL(6,2), note TEXT);"
-               "INSERT INTO pay VALUES (1, 4.99, ''), (2, 4.99, ''), (3, 4.99, ''), (4, 4.99, ''); DELETE FROM pay WHERE id = 4")
-    verify(protected, witness)
-    for server, unlogged in (source, 1), (replica, 2), (witness, 2):
-        if server is not source:
-            server.catch_up(source)
-        server.locally(f"USE hf_load; INSERT INTO pay VALUES (5, {unlogged}, ''), (6, {server.port % 9999}, '{server}');"
-                       f"UPDATE pay SET amount = 999 WHERE id = {unlogged}")
-    replica.locally("DELETE FROM hf_load.pay WHERE id = 3; INSERT INTO hf_load.pay VALUES (7, 0, '')")
-    witness.locally("UPDATE hf_load.pay SET amount = 999 WHERE id = 1")  # as if it were a copy of the source
-    source.locally("INSERT INTO hf_load.pay VALUES (4, 1, 'a\x1b[2J')")
+               "INSERT INTO pay VALUES (1, 4.99, ''), (2, 4.99, 'a,b')")
+    replica.catch_up(source)
+    source.locally("USE hf_load; UPDATE pay SET amount = 999 WHERE id = 1; INSERT INTO pay VALUES (3, 1, 'a\x1b[2J')")
+    replica.locally("USE hf_load; UPDATE pay SET note = NULL WHERE id = 2; INSERT INTO pay VALUES (4, 0, '')")
 
-    found = verify(protected, replica)["differences"]
-    assert [(row["odd"], row["evidence"]) for row in found] == [
-        ("source", "the log"), ("replica", "the log"), ("replica", "the log"), ("source", "the log"),
-        ("source", witness.address), ("unknown", None), ("replica", witness.address)]
-    assert [found[0][side] for side in ("key", "source", "replica")] == ["id = 1", "amount = 999.00", "amount = 4.99"]
+    found = [(row["key"], row["source"], row["replica"]) for row in verify(protected, replica)["differences"]]
+    assert found == [("id = 1", "amount = 999.00", "amount = 4.99"), ("id = 2", "note = 'a,b'", "note = NULL"),
+                     ("id = 3", "id = 3, amount = 1.00, note = 'a\x1b[2J'", None),
+                     ("id = 4", None, "id = 4, amount = 0.00, note = ''")]
     said = protected.cluster.holdfast(*verify_words(protected, replica), check=False).text
-    assert "amount = 999.00" in said and "\x1b" not in said
+    assert "amount = 999.00" in said and "amount = 4.99" in said and "\x1b" not in said
     protected.world.note(said)
 
 

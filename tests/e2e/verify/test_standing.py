@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, NEWEST, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, flavours, holds_for, wait_for, wait_until
 from harness.pages import Reader, printed
 
 pytestmark = pytest.mark.background
@@ -90,7 +90,7 @@ def test_a_drifted_candidate_is_found_and_not_promoted(topology):
     wait_listed(topology, drifted, "verified")
 
 
-@flavours(full=MARIADB, soak=NEWEST)
+@flavours(full=[MYSQL_8_4, MARIADB], soak=NEWEST)
 def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     old, drifted, good = topology.servers
     topology.set("verify_rate=0")
@@ -99,22 +99,28 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     topology.wait_rewindable()
     old.kill()
     topology.promote(drifted)
-    topology.bring_back(old)
+    old.start()
     # MariaDB's rejoin compares the first rows of each table, and so finds the difference already.
-    assert listed(topology, old) == ("source_differs" if old.is_mariadb else "unverified")
-    topology.ops("switchover", old, "--dry-run")  # it is a candidate at once
+    topology.wait_state(old, "refused" if old.is_mariadb else "replica")
 
     verify_continuously(topology)
     for server in old, good:
-        wait_listed(topology, server, "source_differs")
-    status = topology.cluster.holdfast("status").out
-    assert "the source differs" in status and "--replace" not in status
-    old.use_dump_programs()
-    topology.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
+        wait_listed(topology, server, "differs")
+        server.use_dump_programs()
+        topology.cluster.refused("loss_not_accepted", "replica", "add", server.address, "--replace", "--yes", "--db-user", "ops")
+    advice = {problem["command"] for problem in topology.cluster.json("status", check=False)["problems"]
+              if problem["kind"] in ("replica_differs", "server_refused")}
+    assert len(advice) == 2 and "--replace" not in str(advice), advice
+    for command in advice:
+        said = topology.cluster.holdfast(*command.replace("USER", "ops").split()[1:], check=False).text
+        assert "total = 987654" in said and "total = 499" in said, said
 
     topology.set("verify_rate=0")
-    topology.switch(old)
-    assert (listed(topology, drifted), listed(topology, good)) == ("differs", "verified")
+    topology.refused("differs", "switchover", good)
+    topology.switch(good, "--accept-data-loss", "the source has drifted")
+    topology.ops("rejoin", old)
+    assert verify(topology, old).status == 0
+    assert (listed(topology, drifted), listed(topology, old)) == ("waived", "verified")
     wait_for(lambda: drifted.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog%'"), 0)
     rebuild = topology.world.background(topology.cluster.holdfast, "replica", "add", drifted.address, "--replace",
                                         "--yes", "--accept-data-loss", "drift", "--db-user", "ops")
@@ -276,14 +282,6 @@ def test_a_difference_that_a_rejoin_finds_is_kept_and_can_be_waived(topology):
     topology.switch(old)
 
 
-@flavours(full=MARIADB)
-def test_replicas_from_one_dump_do_not_outvote_the_source(protected):
-    create_shop(protected)
-    protected.source.locally("CREATE PROCEDURE shop.report() BEGIN END; INSERT INTO shop.orders VALUES (3, 0)")
-    for replica in protected.heir, protected.third, protected.heir:
-        assert "agrees" not in verify(protected, replica).out and listed(protected, replica) == "differs"
-
-
 @flavours(full=MARIADB, soak=BOTH)
 def test_what_operators_do_on_each_server_does_not_end_failover(topology):
     source, heir, third = topology.servers
@@ -318,18 +316,6 @@ def test_a_replica_with_a_damaged_page_differs(protected):
     damaged.start()
     wait_until(damaged.replicates)
     assert verify(protected, damaged).status == 1 and listed(protected, damaged) == "differs"
-
-
-@flavours(full=MARIADB)
-def test_the_verdict_on_a_table_follows_its_rows(protected):
-    source, replica, _ = protected.servers
-    create_shop(protected, 1)
-    for changes, verdict in [([(source, 1, 0), (source, 2, 0)], "source_differs"), ([(source, 2, 499), (replica, 3, 0)], "differs"),
-                             ([(replica, 3, 499)], "source_differs")]:
-        for server, row, total in changes:
-            drift(server, row=row, total=total)
-        verify(protected, replica, "--table", "shop.orders")
-        assert listed(protected, replica) == verdict
 
 
 @flavours(full=MARIADB)

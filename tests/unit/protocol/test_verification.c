@@ -14,11 +14,10 @@ static void begin(struct verification *v, enum pass_kind kind)
         &(struct stored_pass){.owner = 1, .began_at = 100, .is_conclusive = kind == LEADER_FULL});
 }
 
-static void note(struct verification *v, enum pass_kind kind, const char *table, uint16_t rows,
-                 enum blame blame)
+static void note(struct verification *v, enum pass_kind kind, const char *table, uint16_t rows)
 {
     struct differing_objects found = {.n = 0};
-    differing_add(&found, table, true, (struct tally){rows, (uint8_t)blame, false, false});
+    differing_add(&found, table, true, (struct tally){.count = rows});
     v->clock++;
     verification_note(v, kind, &found, false);
 }
@@ -29,18 +28,17 @@ static enum server_match finish(struct verification *v, enum pass_kind kind)
     return verification_match(v);
 }
 
-static enum server_match full_pass(struct verification *v, const char *table, uint16_t rows,
-                                   enum blame blame)
+static enum server_match full_pass(struct verification *v, const char *table, uint16_t rows)
 {
     begin(v, LEADER_FULL);
-    note(v, LEADER_FULL, table, rows, blame);
+    note(v, LEADER_FULL, table, rows);
     return finish(v, LEADER_FULL);
 }
 
 static void a_partial_pass_completes_a_full_one(void)
 {
     struct verification v = {0};
-    UNIT_UINT(full_pass(&v, "a", 1, BLAME_UNKNOWN), MATCH_DIFFERS);
+    UNIT_UINT(full_pass(&v, "a", 1), MATCH_DIFFERS);
     UNIT_UINT(verification_time(&v), 0);
     begin(&v, OPERATOR_PARTIAL);
     verification_finish(&v, OPERATOR_PARTIAL, 0, 200); /* another table */
@@ -57,7 +55,7 @@ static void neither_a_gap_nor_an_older_pass_clears_a_difference(void)
     struct verification v = {0};
     begin(&v, LEADER_FULL);
     begin(&v, OPERATOR_PARTIAL);
-    note(&v, OPERATOR_PARTIAL, "a", 1, BLAME_UNKNOWN);
+    note(&v, OPERATOR_PARTIAL, "a", 1);
     UNIT_UINT(finish(&v, LEADER_FULL), MATCH_DIFFERS);
     verification_invalidate(&v);
     begin(&v, LEADER_FULL);
@@ -72,25 +70,25 @@ static void neither_a_gap_nor_an_older_pass_clears_a_difference(void)
 static void a_waiver_covers_only_what_was_known(void)
 {
     struct verification v = {0};
-    full_pass(&v, "a", 2, BLAME_REPLICA);
+    full_pass(&v, "a", 2);
     v.objects.all[0].is_waived = true;
-    UNIT_UINT(full_pass(&v, "a", 2, BLAME_REPLICA), MATCH_WAIVED);
+    UNIT_UINT(full_pass(&v, "a", 2), MATCH_WAIVED);
     struct verification other = v;
-    UNIT_UINT(full_pass(&other, "b", 1, BLAME_REPLICA), MATCH_DIFFERS);
-    UNIT_UINT(full_pass(&v, "a", 3, BLAME_REPLICA), MATCH_DIFFERS);
+    UNIT_UINT(full_pass(&other, "b", 1), MATCH_DIFFERS);
+    UNIT_UINT(full_pass(&v, "a", 3), MATCH_DIFFERS);
 }
 
-static void blame_needs_evidence_for_every_row(void)
+static void a_verdict_of_version_0_4_is_neither_trusted_nor_passed_on(void)
 {
-    struct verification v = {0};
-    UNIT_UINT(full_pass(&v, "a", 1, BLAME_SOURCE), MATCH_SOURCE_ODD);
-    UNIT_UINT(full_pass(&v, "a", 1, BLAME_UNKNOWN), MATCH_SOURCE_ODD); /* the witness is down */
-    for (int i = 0; i < 2; i++) {
-        begin(&v, LEADER_FULL);
-        note(&v, LEADER_FULL, "a", 1, BLAME_SOURCE);
-        note(&v, LEADER_FULL, "a", 1, BLAME_REPLICA);
-        UNIT_UINT(finish(&v, LEADER_FULL), MATCH_DIFFERS);
-    }
+    struct verification v = {0}, read;
+    LOCAL_BUF(hex, 1 << 16);
+    full_pass(&v, "a", 1);
+    v.objects.all[0].known.blame = BLAME_SOURCE;
+    UNIT_UINT(verification_match(&v), MATCH_DIFFERS);
+    UNIT_TRUE(verification_casts_doubt(&v, 300));
+    verification_put_hex(&v, &hex);
+    UNIT_TRUE(verification_read_hex(buf_cstr(&hex), &read));
+    UNIT_UINT(read.objects.all[0].known.blame, BLAME_UNKNOWN);
 }
 
 static void many_differences_fit_into_the_record(void)
@@ -101,7 +99,7 @@ static void many_differences_fit_into_the_record(void)
     for (int i = 0; i < 100; i++) {
         char name[16];
         snprintf(name, sizeof name, "t%d", i);
-        note(&v, LEADER_FULL, name, 1, i < 99 ? BLAME_SOURCE : BLAME_REPLICA);
+        note(&v, LEADER_FULL, name, 1);
     }
     verification_put_hex(&v, &hex);
     UNIT_UINT(verification_read_hex(buf_cstr(&hex), &read), true);
@@ -110,17 +108,20 @@ static void many_differences_fit_into_the_record(void)
     UNIT_UINT(verification_read_hex("0700", &read), false);
 }
 
-static void a_source_change_turns_a_difference_around(void)
+/* The results for the verdicts of version 0.4 are those that a member of that version computes. */
+static void a_source_change_passes_a_difference_on(void)
 {
-    static const enum server_match old_source[] = {MATCH_DIFFERS, MATCH_WAIVED, MATCH_SOURCE_ODD},
+    static const enum server_match old_source[] = {MATCH_DIFFERS, MATCH_WAIVED, MATCH_DIFFERS},
                                    other_replica[] = {MATCH_UNVERIFIED, MATCH_WAIVED,
-                                                      MATCH_SOURCE_ODD};
+                                                      MATCH_DIFFERS};
     for (enum blame blame = BLAME_SOURCE; blame <= BLAME_REPLICA; blame++) {
         struct verification promoted = {0}, old = {0}, other = {.covered_at = 1};
-        full_pass(&promoted, "a", 1, blame);
+        full_pass(&promoted, "a", 1);
+        promoted.objects.all[0].known.blame = (uint8_t)blame;
         verification_rebase_old_source(&old, &promoted, true);
         verification_rebase_replica(&other, &promoted);
         UNIT_UINT(verification_match(&old), old_source[blame]);
+        UNIT_UINT(old.objects.all[0].known.blame, BLAME_REPLICA - blame);
         UNIT_UINT(verification_match(&other), other_replica[blame]);
     }
 }
@@ -134,7 +135,7 @@ static void only_an_unexcused_difference_prevents_a_promotion(void)
                              &(struct check_set){0});
         UNIT_UINT(p.fitness, match == MATCH_DIFFERS ? FIT_WITH_LOSS : FIT_NOW);
         UNIT_UINT(p.may_differ, match >= MATCH_WAIVED);
-        UNIT_UINT(p.is_verified, match == MATCH_VERIFIED || match == MATCH_SOURCE_ODD);
+        UNIT_UINT(p.is_verified, match == MATCH_VERIFIED);
     }
 }
 
@@ -173,7 +174,7 @@ static void the_leader_rests_between_passes(void)
     UNIT_UINT(decide_verification(&v, &f), VERIFY_FIRST);
     f.status.data = DATA_SUSPECT;
     UNIT_UINT(decide_verification(&v, &f), VERIFY_SUSPECT);
-    full_pass(&v, "a", 1, BLAME_UNKNOWN);
+    full_pass(&v, "a", 1);
     UNIT_UINT(decide_verification(&v, &f), VERIFY_NOTHING);
     f.now = 300;
     UNIT_UINT(decide_verification(&v, &f), VERIFY_DIFFERENCES);
@@ -188,9 +189,9 @@ static void the_leader_rests_between_passes(void)
 UNIT_MAIN("verification", UNIT_TEST(a_partial_pass_completes_a_full_one),
           UNIT_TEST(neither_a_gap_nor_an_older_pass_clears_a_difference),
           UNIT_TEST(a_waiver_covers_only_what_was_known),
-          UNIT_TEST(blame_needs_evidence_for_every_row),
+          UNIT_TEST(a_verdict_of_version_0_4_is_neither_trusted_nor_passed_on),
           UNIT_TEST(many_differences_fit_into_the_record),
-          UNIT_TEST(a_source_change_turns_a_difference_around),
+          UNIT_TEST(a_source_change_passes_a_difference_on),
           UNIT_TEST(only_an_unexcused_difference_prevents_a_promotion),
           UNIT_TEST(a_priority_outranks_a_verification),
           UNIT_TEST(the_duration_of_a_pass_is_measured_or_estimated),

@@ -141,10 +141,10 @@ bool donor_choose(struct copy *c, const char *named)
                                 buf_cstr(&reasons));
     }
     for (const struct known_server *k = r->servers; k < r->servers + known_servers_count(r); k++) {
-        if (k->status.match == MATCH_SOURCE_ODD) {
+        if (k->status.match == MATCH_DIFFERS && k->server_id != c->recipient->server_id) {
             report_warn(
-                "the source appears to be wrong in %s, and the copy will equal the source; see holdfast verify %s",
-                k->differences, k->address);
+                "the copy will equal the source, which differs from %s in %s and may be wrong; see holdfast verify %s",
+                k->address, k->differences, k->address);
             break;
         }
     }

@@ -118,7 +118,6 @@ void topology_describe_verification(const struct result *rows, size_t row, char 
     case MATCH_VERIFIED:
         snprintf(text, size, "%s ago", units_duration_text(strtoull(ago, NULL, 10)).text);
         break;
-    case MATCH_SOURCE_ODD: snprintf(text, size, "source differs"); break;
     case MATCH_WAIVED: snprintf(text, size, "differs (waived)"); break;
     default: snprintf(text, size, "%s", match);
     }

@@ -154,7 +154,8 @@ static bool missing_rows_own_transactions(struct run *r, struct server *s)
     return gap == OWN_ID_MAY_HAVE_SKIPPED || (gap == OWN_ID_WOULD_SKIP && s->connected);
 }
 
-bool missing_rows_had_no_binlog(struct run *r, const struct server *s)
+/* MariaDB: does an alarm say that this server has committed without a binlog, as the source? */
+static bool missing_rows_had_no_binlog(struct run *r, const struct server *s)
 {
     LOCAL_RESULT(alarms);
     struct known_server k = known_server_find(r, s->server_id);

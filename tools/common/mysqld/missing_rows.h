@@ -38,8 +38,6 @@ bool missing_rows_check_before_move(struct run *r, struct server *s);
  * this marks the known servers that read from it. A later check might not see the cause any more.
  */
 void missing_rows_mark_replicas_of(struct run *r, struct server *old);
-/* MariaDB: does an alarm say that this server has committed without a binlog, as the source? */
-bool missing_rows_had_no_binlog(struct run *r, const struct server *s);
 /* MariaDB: has the source logged old GTIDs again, and no new one since? */
 bool missing_rows_gtids_went_back(struct run *r, const struct server *s);
 /* Returns the GTIDs that a MySQL source counts as executed although it never logged them, as after

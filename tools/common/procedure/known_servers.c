@@ -21,7 +21,10 @@ static struct server_status known_server_parse_status(struct row_reader *in)
         .data = (enum server_data)row_state(in, SERVER_Data, SERVER_DATA_NAMES, SERVER_DATA_STATES),
         .startup = row_is_yes(in, SERVER_Gate) ? STARTUP_GATE : STARTUP_PLAIN,
         .replaced_by = row_number(in, SERVER_Replaced_by)};
-    if (row_text(in, SERVER_Verification)[0]) {
+    const char *match = row_text(in, SERVER_Verification);
+    if (!strcmp(match, "source_differs")) { /* from a node of version 0.4 */
+        status.match = MATCH_DIFFERS;
+    } else if (match[0]) {
         status.match = (enum server_match)row_state(in, SERVER_Verification, SERVER_MATCH_NAMES,
                                                     SERVER_MATCHES);
     }

@@ -184,7 +184,7 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
         buf_str(&loss, s->delay ? ", with its delay and its relay log\n" : "\n");
     }
     struct known_server k = known_server_find(r, s->server_id);
-    bool may_be_right = k.differences[0]; /* no evidence is good enough to destroy data */
+    bool may_be_right = k.differences[0];
     if (may_be_right) {
         out_text(&loss, "  its version of ", k.differences, ", which may be the correct one\n");
     }

@@ -366,13 +366,6 @@ static void rejoin_compare(struct rejoining *j, const struct change *change)
     if (j->unfinished) {
         known_server_suspect(r, j->s->server_id);
     }
-    /* The same accident on two replicas would outvote the source. */
-    for (size_t i = 0; j->errant && i < rec->ahead.n; i++) {
-        if (differing_match(&rec->ahead.all[i]) != MATCH_DIFFERS) {
-            run_fail(r, ERROR_data_differs, "%s differs between %s and the source",
-                     rec->ahead.all[i].name, j->s->name);
-        }
-    }
     if (j->errant && !run_ok(r)) {
         run_explain(
             r,

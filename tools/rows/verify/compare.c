@@ -111,16 +111,14 @@ static void proof_take_mismatch(void *arg, const struct mismatch *m)
 {
     struct proof *p = arg;
     bool is_accepted = proof_is_accepted(p, m->object);
-    if (p->n_mismatches++ < SHOWN_MISMATCHES ||
-        (!is_accepted && m->odd != ODD_SOURCE && !p->differing)) {
+    if (p->n_mismatches++ < SHOWN_MISMATCHES || (!is_accepted && !p->differing)) {
         mismatch_say(p->r, m, p->c.source.name, p->replica->name);
     }
     /* Other scopes may see a row twice, and a higher count would end its waiver. */
     if (!is_accepted || p->request->scope == COMPARE_ALL) {
         mismatch_count(m, p->request->found);
     }
-    /* A server that agrees with the log must not be refused for a fault of the source. */
-    if (!is_accepted && m->odd != ODD_SOURCE && !p->differing) {
+    if (!is_accepted && !p->differing) {
         p->differing = mem_str(m->object);
     }
     p->c.is_stopped = p->differing && p->n_mismatches >= SHOWN_MISMATCHES;
@@ -328,9 +326,7 @@ static bool proof_conclude(struct proof *p)
     } else if (p->gap) {
         run_fail(r, ERROR_comparison_incomplete, "%s", p->gap);
     } else if (p->n_mismatches && run_ok(r)) {
-        report_warn(
-            "the differences are waived, or the source is known to be wrong; holdfast verify %s lists them",
-            name);
+        report_warn("the differences are waived; holdfast verify %s lists them", name);
     }
     if (differs) { /* replication could overwrite the only good version */
         struct cleanup cleanup = run_cleanup_begin(r);

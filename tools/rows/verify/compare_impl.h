@@ -1,7 +1,7 @@
 /* compare_impl.h: what the files of a comparison share.
  *
  *     pass.c, compare.c -+-> batch.c, definitions.c -------------+-> window.c -+-> pair.c -> scan.c
- *                        +-> ranges.c, keyless.c -> rows.c ------+-> blame.c --+
+ *                        +-> ranges.c, keyless.c -> rows.c ------+
  *
  * Both servers keep changing, so unequal answers prove nothing at first. ranges.c and keyless.c
  * narrow them down to single rows, which are then in doubt. rows.c settles each doubt. */
@@ -62,13 +62,6 @@ struct comparison {
 
     /* definitions.c */
     bool has_compared_zones, has_one_zone;
-
-    /* blame.c */
-    struct server witnesses[PASS_WITNESSES_MAX];
-    /* Its agreement with the replica counts against the source; see struct verification. */
-    bool is_independent[PASS_WITNESSES_MAX];
-    bool has_opened_witnesses;
-    uint64_t searched_bytes;
 };
 
 /* ---- table.c ---- */
@@ -110,14 +103,10 @@ bool table_read_relations(struct comparison *c, struct table *t);
 /* Appends an expression whose bytes differ whenever the column's values do. */
 void table_put_value(const struct comparison *c, const struct exact_column *column,
                      struct buf *sql);
-/* Appends an expression for the exact form of a value, except for FLOAT and DOUBLE. */
-void table_put_exact(const struct exact_column *column, struct buf *sql);
 enum key_test { KEY_IS, KEY_AFTER, KEY_UP_TO };
 /* Appends a condition. An invalid key sets sql->err. */
 void table_put_key_test(const struct table *t, enum key_test test, const char *key,
                         struct buf *sql);
-/* Returns the position of a column in a described map, or map->n. */
-size_t table_find_logged(const struct table_map *map, const struct exact_column *column);
 /* Replaces `key` with that of a logged row. Cells that `image` lacks come from `before`. False: the
  * event does not tell. */
 bool table_logged_key(const struct table *t, const struct table_map *map, const struct cell *image,
@@ -127,7 +116,6 @@ bool table_logged_key(const struct table *t, const struct table_map *map, const 
 
 bool pair_open(struct comparison *c, struct run *r, struct server *replica, struct pass *pass);
 void pair_close(struct comparison *c); /* also after a failed pair_open */
-bool pair_set_up_session(struct run *r, struct server *s);
 static inline bool pair_continues(const struct comparison *c)
 {
     return run_ok(c->r) && !c->is_stopped;
@@ -150,16 +138,14 @@ bool pair_sums_agree(const struct comparison *c); /* the first two values of bot
 struct gtid_set *pair_source_gtids(struct comparison *c);
 /* Waits until the replica has applied them. */
 bool pair_await(struct comparison *c);
-/* The same for any replica. A timeout returns false without failing the run. */
-bool pair_await_within(struct comparison *c, struct server *s, double seconds);
 bool pair_sleep_until(struct comparison *c, double until); /* a time of clock_seconds */
 void pair_rest(struct comparison *c); /* after pair_read: sleeps for as long as the rate requires */
 
 void pair_begin_snapshot(struct comparison *c, enum side side);
 /* Until pair_release, pair_read sees the row with this key on both servers after the same
- * transactions. `key` NULL: the whole table. *at is that place in the source's binlog. False: that
- * would make the source's clients wait for too long. */
-bool pair_align(struct comparison *c, struct table *t, const char *key, struct log_place *at);
+ * transactions. `key` NULL: the whole table. False: that would make the source's clients wait for
+ * too long. */
+bool pair_align(struct comparison *c, struct table *t, const char *key);
 void pair_release(struct comparison *c); /* ends snapshots and locks, also after a failure */
 
 void pair_omit(struct comparison *c, const char *what, const char *why, bool is_gap);
@@ -179,10 +165,9 @@ typedef void window_visit(void *arg, struct log_item *item);
 bool window_read(struct comparison *c, const struct log_place *begin, window_visit *visit,
                  void *arg);
 
-/* Calls `visit` for each key that a log item has written, with the new row, or NULL if the key is
- * gone. Returns false if the item may have changed other rows of the table. */
-typedef void window_visit_row(void *arg, const char *key, const struct table_map *map,
-                              const struct cell *row);
+/* Calls `visit` for each key that a log item has written or removed. Returns false if the item may
+ * have changed other rows of the table. */
+typedef void window_visit_row(void *arg, const char *key);
 bool window_each_row(struct table *t, struct log_item *item, window_visit_row *visit, void *arg);
 bool window_is_of_table(const struct table *t, const struct log_item *item);
 
@@ -219,14 +204,7 @@ struct doubt {
     bool is_steady; /* the last two reads agree, and the log has no write to the row */
 
     /* for DOUBT_DIFFERS */
-    struct log_place at; /* the source had this version there */
     char *shown_key, *shown[SIDES];
-    struct doubt_column {
-        bool differs;
-        int64_t exact_crc[SIDES]; /* -1: NULL */
-    } * columns;
-    enum odd_server odd;
-    const char *evidence;
 };
 
 struct doubts {
@@ -235,13 +213,11 @@ struct doubts {
     size_t n;
 };
 
-struct doubt *rows_find_doubt(struct doubts *doubts, const char *key);
 /* Appends a statement that returns the key, the version and `more` columns of each row that meets a
  * condition, or of the doubts in a state. */
 void rows_put_select(struct table *t, const char *more, const char *condition, struct buf *sql);
 void rows_put_select_doubts(struct table *t, const char *more, const struct doubt *doubts, size_t n,
                             enum doubt_state state, struct buf *sql);
-const char *rows_version(const struct result *answer, const char *key); /* of such a statement */
 /* Adds the keys for which c->answers to such a statement disagree. */
 void rows_add_doubts(struct comparison *c, struct lines *keys);
 /* Reports those of the rows that really differ, and empties the list. */
@@ -252,16 +228,7 @@ bool rows_are_wanted(const struct comparison *c, const struct table *t); /* belo
 
 /* Reads the values of the rows with DOUBT_CERTAIN. A row that has changed meanwhile is open again.
  */
-void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doubts, size_t n,
-                       const struct log_place *at);
-
-/* ---- blame.c ---- */
-
-void blame_rows(struct comparison *c, struct doubts *doubts); /* sets `odd` and `evidence` */
-enum odd_server blame_weigh(const struct comparison *c, const struct server *witness,
-                            bool agrees_with_source, bool agrees_with_replica);
-/* Returns the next witness that has caught up, or NULL. *at begins as 0. */
-struct server *blame_next_witness(struct comparison *c, size_t *at);
+void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doubts, size_t n);
 
 /* ---- ranges.c, keyless.c ---- */
 

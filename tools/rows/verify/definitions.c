@@ -318,28 +318,6 @@ static char *definitions_version(const struct lines *lines, const char *prefix)
     return exists ? mem_str(text.len ? buf_cstr(&text) : "exists") : NULL;
 }
 
-static bool definitions_agree(const char *a, const char *b)
-{
-    return a && b ? !strcmp(a, b) : a == b;
-}
-
-/* Reads the list on the first witness that would print it in the same words. */
-static const struct server *definitions_ask_witness(struct listing *l, struct lines *lines)
-{
-    struct comparison *c = l->c;
-    struct server *s;
-    for (size_t at = 0; (s = blame_next_witness(c, &at));) {
-        struct attempt attempt = run_attempt(c->r);
-        if (dialect_is_same_series(&s->dialect, &c->source.dialect) &&
-            server_ask(c->r, s, "%s", l->sql)) {
-            definitions_take_lines(l, &c->r->rows, lines);
-            return s;
-        }
-        run_recover(c->r, attempt, NULL);
-    }
-    return NULL;
-}
-
 /* The list of schemas has reported it then, perhaps in an earlier turn. */
 static bool definitions_schema_is_missing(struct listing *l)
 {
@@ -357,13 +335,11 @@ static void definitions_report(struct listing *l, const struct lines lists[SIDES
 {
     struct comparison *c = l->c;
     LOCAL_LINES(names);
-    LOCAL_LINES(witnessed);
     if (definitions_schema_is_missing(l)) {
         lines_add(l->reported, l->schema);
         lines_sort(l->reported);
         return;
     }
-    const struct server *witness = definitions_ask_witness(l, &witnessed);
     for (enum side side = SOURCE; side < SIDES; side++) {
         for (size_t i = 0; i < l->only_on[side].n; i++) {
             lines_add(&names, l->only_on[side].all[i]);
@@ -385,7 +361,6 @@ static void definitions_report(struct listing *l, const struct lines lists[SIDES
         }
         LOCAL_STR(on_source) = definitions_version(&lists[SOURCE], prefix);
         LOCAL_STR(on_replica) = definitions_version(&lists[REPLICA], prefix);
-        LOCAL_STR(on_witness) = definitions_version(&witnessed, prefix);
         if (l->is_salted) {
             if (on_source && on_replica) {
                 pair_omit(c, object,
@@ -398,11 +373,6 @@ static void definitions_report(struct listing *l, const struct lines lists[SIDES
                              .on_source = on_source,
                              .on_replica = on_replica,
                              .is_harmless = !l->is_in_schema && !l->name_column && !on_source};
-        if (witness) {
-            m.odd = blame_weigh(c, witness, definitions_agree(on_witness, on_source),
-                                definitions_agree(on_witness, on_replica));
-            m.evidence = m.odd == ODD_UNKNOWN ? NULL : witness->name;
-        }
         c->pass->on_mismatch(c->pass->arg, &m);
         if (l->has_parts && (!on_source || !on_replica)) {
             lines_add(l->reported, names.all[i]);

@@ -2,8 +2,6 @@
  * row, only its key and the differing columns are shown. */
 #include "tools/rows/verify/compare_impl.h"
 
-#include "protocol/base/crc.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +11,7 @@ enum {
     FIRST_VALUE = 2   /* the column of the answer that follows the key and the version */
 };
 
-/* Appends an expression for "checksum,checksum of the exact form,text", or NULL. */
+/* Appends an expression for "checksum,text", or NULL. */
 static void mismatch_put_column(const struct comparison *c, const struct exact_column *column,
                                 struct buf *sql)
 {
@@ -22,8 +20,6 @@ static void mismatch_put_column(const struct comparison *c, const struct exact_c
                                  column->name);
     buf_str(sql, "CAST(CONCAT(CRC32(");
     table_put_value(c, column, sql);
-    buf_str(sql, "), ',', CRC32(");
-    table_put_exact(column, sql);
     buf_str(sql, "), ',', ");
     if (column->kind == EXACT_REAL) {
         buf_printf(sql, "%s * 1e0", name);
@@ -44,22 +40,15 @@ static void mismatch_put_column(const struct comparison *c, const struct exact_c
 }
 
 struct shown_value {
-    int64_t crc, exact_crc; /* -1: NULL */
+    int64_t crc; /* -1: NULL */
     const char *text;
 };
 
-static struct shown_value mismatch_read_value(const struct exact_column *column, const char *cell)
+static struct shown_value mismatch_read_value(const char *cell)
 {
-    const char *second = strchr(cell, ','), *third = second ? strchr(second + 1, ',') : NULL;
-    if (!third) {
-        return (struct shown_value){-1, -1, "NULL"};
-    }
-    struct shown_value value = {strtoll(cell, NULL, 10), strtoll(second + 1, NULL, 10), third + 1};
-    if (column->kind == EXACT_REAL) {
-        LOCAL_STR(exact) = mem_printf("%.17g", strtod(value.text, NULL));
-        value.exact_crc = crc32_of(0, exact, strlen(exact));
-    }
-    return value;
+    const char *comma = strchr(cell, ',');
+    return comma ? (struct shown_value){strtoll(cell, NULL, 10), comma + 1}
+                 : (struct shown_value){-1, "NULL"};
 }
 
 static bool mismatch_is_key(const struct table *t, const struct exact_column *column)
@@ -81,16 +70,14 @@ static void mismatch_take_side(struct comparison *c, const struct table *t,
     bool has_counterpart = t->n_key && d->versions[other][0];
     for (size_t i = 0; i < t->exact.n; i++) {
         const struct exact_column *column = &t->exact.columns[i];
-        struct shown_value own = mismatch_read_value(
-                               column, pair_value(c, side, rows[side], FIRST_VALUE + i)),
-                           theirs = mismatch_read_value(
-                               column, pair_value(c, other, rows[other], FIRST_VALUE + i));
-        d->columns[i].differs = !has_counterpart || own.crc != theirs.crc;
-        d->columns[i].exact_crc[side] = own.exact_crc;
+        struct shown_value own =
+            mismatch_read_value(pair_value(c, side, rows[side], FIRST_VALUE + i));
+        struct shown_value theirs =
+            mismatch_read_value(pair_value(c, other, rows[other], FIRST_VALUE + i));
         if (mismatch_is_key(t, column)) {
             buf_printf(&key, "%s%s = %s", key.len ? ", " : "", column->plain_name, own.text);
         }
-        if (d->columns[i].differs) {
+        if (!has_counterpart || own.crc != theirs.crc) {
             buf_printf(&text, "%s%s = %s", text.len ? ", " : "", column->plain_name, own.text);
         }
         if (has_counterpart && own.crc != theirs.crc && !strcmp(own.text, theirs.text)) {
@@ -118,7 +105,6 @@ static bool mismatch_take(struct comparison *c, const struct table *t, struct do
             return false;
         }
     }
-    d->columns = mem_array(t->exact.n, sizeof *d->columns);
     for (enum side side = SOURCE; side < SIDES; side++) {
         if (d->versions[side][0]) {
             mismatch_take_side(c, t, rows, side, d);
@@ -127,8 +113,7 @@ static bool mismatch_take(struct comparison *c, const struct table *t, struct do
     return true;
 }
 
-void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doubts, size_t n,
-                       const struct log_place *at)
+void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doubts, size_t n)
 {
     bool is_read = false;
     for (struct doubt *d = doubts; d < doubts + n; d++) {
@@ -146,7 +131,6 @@ void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doub
             is_read = pair_read(c, t, ON_BOTH, "%s", buf_cstr(&sql));
         }
         d->state = is_read && mismatch_take(c, t, d) ? DOUBT_DIFFERS : DOUBT_OPEN;
-        d->at = *at;
     }
 }
 
@@ -154,10 +138,10 @@ void mismatch_describe(struct comparison *c, struct table *t, struct doubt *doub
 
 void mismatch_count(const struct mismatch *m, struct differing_objects *list)
 {
-    static const uint8_t blames[] = {
-        [ODD_UNKNOWN] = BLAME_UNKNOWN, [ODD_REPLICA] = BLAME_REPLICA, [ODD_SOURCE] = BLAME_SOURCE};
     differing_add(list, m->object, m->is_row,
-                  (struct tally){1, blames[m->odd], m->needs_operator, m->is_harmless});
+                  (struct tally){.count = 1,
+                                 .needs_operator = m->needs_operator,
+                                 .is_harmless = m->is_harmless});
 }
 
 static void mismatch_put_version(struct buf *text, const char *server, const char *role,
@@ -175,24 +159,17 @@ void mismatch_say(const struct run *r, const struct mismatch *m, const char *sou
     out_text(&text, m->key ? " at " : "", m->key ? m->key : "", "\n");
     mismatch_put_version(&text, source, "source", m->on_source);
     mismatch_put_version(&text, replica, "replica", m->on_replica);
-    if (m->odd != ODD_UNKNOWN) {
-        buf_printf(&text, "    %s agrees with the %s\n", m->evidence,
-                   m->odd == ODD_SOURCE ? "replica" : "source");
-    }
     buf_str(&text, m->is_harmless ? "    this does not prevent a promotion\n" : "");
     run_print(r, &text);
 }
 
 void mismatch_put_json(struct json *j, const struct mismatch *m)
 {
-    static const char *const odd_names[] = {"unknown", "replica", "source"};
     json_open(j, NULL, '{');
     json_str(j, "object", m->object);
     json_bool(j, "is_row", m->is_row);
     json_str(j, "key", m->key);
     json_str(j, "source", m->on_source);
     json_str(j, "replica", m->on_replica);
-    json_str(j, "odd", odd_names[m->odd]);
-    json_str(j, "evidence", m->evidence);
     json_close(j, '}');
 }

@@ -31,7 +31,7 @@ static unsigned long pair_session_id(struct run *r, struct server *s)
     return strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), NULL, 10);
 }
 
-bool pair_set_up_session(struct run *r, struct server *s)
+static bool pair_set_up_session(struct run *r, struct server *s)
 {
     server_ask(r, s, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ");
     if (s->dialect.has_invisible_primary_keys) {
@@ -78,9 +78,6 @@ void pair_close(struct comparison *c)
     for (enum side side = SOURCE; side < SIDES; side++) {
         server_close(&c->watchers[side]);
         result_free(&c->answers[side]);
-    }
-    for (size_t i = 0; i < PASS_WITNESSES_MAX; i++) {
-        server_close(&c->witnesses[i]);
     }
 }
 
@@ -376,8 +373,10 @@ static bool pair_has_applied(struct run *r, struct server *s, struct gtid_set *t
     return has_all || !run_ok(r);
 }
 
-bool pair_await_within(struct comparison *c, struct server *s, double seconds)
+/* Like pair_await, but a timeout returns false without failing the run. */
+static bool pair_await_within(struct comparison *c, double seconds)
 {
+    struct server *s = c->servers[REPLICA];
     struct catch_up state = {.may_point = false};
     double until = clock_seconds() + seconds;
     LOCAL_GTIDS(target) = pair_source_gtids(c);
@@ -467,13 +466,12 @@ static void pair_unlock(struct comparison *c)
     }
 }
 
-bool pair_align(struct comparison *c, struct table *t, const char *key, struct log_place *at)
+bool pair_align(struct comparison *c, struct table *t, const char *key)
 {
     if (c->lag_s * 1000 > HOLD_MS || !pair_lock(c, t, key) ||
-        !pair_await_within(c, c->servers[REPLICA], HOLD_MS / 1e3)) {
+        !pair_await_within(c, HOLD_MS / 1e3)) {
         return false;
     }
-    *at = window_end(c);
     if (!t->is_innodb) { /* any other session would queue up behind the waiting writers */
         c->servers[SOURCE] = &c->locker;
         return run_ok(c->r);

@@ -10,12 +10,8 @@
 
 enum {
     PASS_PLACE_SIZE = 1020, /* bytes, with the NUL */
-    PASS_WITNESSES_MAX = 16,
-    PASS_DEFAULT_RATE = 5 /* percent */
+    PASS_DEFAULT_RATE = 5   /* percent */
 };
-
-/* The server that disagrees with the log or with another replica. */
-enum odd_server { ODD_UNKNOWN, ODD_REPLICA, ODD_SOURCE };
 
 /* A difference that neither lag nor a concurrent write explains. */
 struct mismatch {
@@ -28,8 +24,6 @@ struct mismatch {
     bool needs_operator; /* a pass of the leader cannot see this difference */
     const char *key;     /* "id = 7"; NULL: a definition, or a table without a key */
     const char *on_source, *on_replica; /* the two versions; NULL: that server has none */
-    enum odd_server odd;
-    const char *evidence; /* for `odd`: "the log", or the address of a replica; NULL: none */
 };
 
 struct omission {
@@ -47,8 +41,6 @@ struct pass {
     uint64_t renames_since;
     struct scan_member *member;
     unsigned max_rows; /* the rest of a table is omitted after this many differing rows */
-    struct server_list
-        witnesses; /* other replicas, asked only about mismatches; they may be down */
 
     void *arg;
     void (*on_mismatch)(void *arg, const struct mismatch *mismatch);

@@ -56,13 +56,6 @@ static bool results_update(struct recording *rec, uint32_t server_id,
     return run_ok(r);
 }
 
-bool results_was_equal(struct run *r, uint32_t server_id)
-{
-    struct verification v;
-    uint64_t now;
-    return results_read(r, server_id, &v, &now) && v.was_equal;
-}
-
 bool results_come_automatically(struct run *r)
 {
     return verification_is_automatic(run_mode(r), strtoul(run_setting(r, "verify_rate"), NULL, 10));

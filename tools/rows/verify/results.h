@@ -38,8 +38,7 @@ bool recording_check_replica(struct recording *rec);
 bool results_read(struct run *r, uint32_t server_id, struct verification *v, uint64_t *now);
 /* Appends a list of patterns that matches the differing tables. */
 void results_put_tables(const struct verification *v, struct buf *patterns);
-bool results_was_equal(struct run *r, uint32_t server_id); /* see struct verification */
-bool results_come_automatically(struct run *r);            /* verification_is_automatic */
+bool results_come_automatically(struct run *r); /* verification_is_automatic */
 /* `holdfast replica waive`. `tables` NULL: all recorded differences. */
 void results_waive(struct run *r, const char *address, const char *tables);
 

@@ -27,11 +27,6 @@ static int rows_order(const void *key, const void *doubt)
     return strcmp(key, ((const struct doubt *)doubt)->key);
 }
 
-struct doubt *rows_find_doubt(struct doubts *doubts, const char *key)
-{
-    return bsearch(key, doubts->all, doubts->n, sizeof *doubts->all, rows_order);
-}
-
 /* ---- reading versions ---- */
 
 void rows_put_select(struct table *t, const char *more, const char *condition, struct buf *sql)
@@ -64,7 +59,8 @@ void rows_put_select_doubts(struct table *t, const char *more, const struct doub
     rows_put_select(t, more, buf_cstr(&condition), sql);
 }
 
-const char *rows_version(const struct result *answer, const char *key)
+/* `answer` is that to a statement of rows_put_select. */
+static const char *rows_version(const struct result *answer, const char *key)
 {
     for (size_t i = 0; i < answer->nrows; i++) {
         const char *found = result_value(answer, i, 0, NULL),
@@ -115,11 +111,10 @@ static bool rows_take_versions(struct comparison *c, struct doubt *d)
 
 /* ---- without a lock ---- */
 
-static void rows_note_write(void *arg, const char *key, const struct table_map *map,
-                            const struct cell *row)
+static void rows_note_write(void *arg, const char *key)
 {
-    (void)map, (void)row;
-    struct doubt *d = rows_find_doubt(arg, key);
+    struct doubts *doubts = arg;
+    struct doubt *d = bsearch(key, doubts->all, doubts->n, sizeof *doubts->all, rows_order);
     if (d) {
         d->is_steady = false;
     }
@@ -160,7 +155,7 @@ static void rows_run_round(struct comparison *c, struct doubts *doubts,
         for (struct doubt *d = doubts->all; d < doubts->all + doubts->n; d++) {
             d->state = d->state == DOUBT_OPEN && d->is_steady ? DOUBT_CERTAIN : d->state;
         }
-        mismatch_describe(c, t, doubts->all, doubts->n, since);
+        mismatch_describe(c, t, doubts->all, doubts->n);
     }
 }
 
@@ -170,14 +165,13 @@ static bool rows_compare_aligned(struct comparison *c, struct table *t, struct d
                                  size_t n, const char *key)
 {
     LOCAL_BUF(sql, COMPARE_SQL_MAX);
-    struct log_place at;
     rows_put_select_doubts(t, "", doubts, n, DOUBT_OPEN, &sql);
-    bool is_read = pair_align(c, t, key, &at) && pair_read(c, t, ON_BOTH, "%s", buf_cstr(&sql));
+    bool is_read = pair_align(c, t, key) && pair_read(c, t, ON_BOTH, "%s", buf_cstr(&sql));
     if (is_read) {
         for (struct doubt *d = doubts; d < doubts + n; d++) {
             d->state = rows_take_versions(c, d) ? DOUBT_CERTAIN : d->state;
         }
-        mismatch_describe(c, t, doubts, n, &at);
+        mismatch_describe(c, t, doubts, n);
     }
     pair_release(c);
     pair_rest(c);
@@ -228,8 +222,8 @@ static void rows_settle_batch(struct comparison *c, struct doubts *doubts)
             c, t,
             "some rows change constantly, and the replica's lag or other transactions prevent a comparison at one GTID");
     }
-    if (rows_have(doubts, DOUBT_DIFFERS) && pair_check_source(c)) {
-        blame_rows(c, doubts);
+    if (rows_have(doubts, DOUBT_DIFFERS)) {
+        pair_check_source(c); /* a source change would explain the differences, and ends the pass */
     }
     for (struct doubt *d = doubts->all; d < doubts->all + doubts->n; d++) {
         if (d->state == DOUBT_DIFFERS && rows_are_wanted(c, t)) {
@@ -238,14 +232,11 @@ static void rows_settle_batch(struct comparison *c, struct doubts *doubts)
                                                                   .is_row = true,
                                                                   .key = d->shown_key,
                                                                   .on_source = d->shown[SOURCE],
-                                                                  .on_replica = d->shown[REPLICA],
-                                                                  .odd = d->odd,
-                                                                  .evidence = d->evidence});
+                                                                  .on_replica = d->shown[REPLICA]});
         }
         mem_free(d->shown_key);
         mem_free(d->shown[SOURCE]);
         mem_free(d->shown[REPLICA]);
-        mem_free(d->columns);
     }
 }
 

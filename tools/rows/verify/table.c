@@ -89,7 +89,8 @@ void table_put_value(const struct comparison *c, const struct exact_column *colu
     }
 }
 
-void table_put_exact(const struct exact_column *column, struct buf *sql)
+/* Appends an expression for the exact form of a value, except for FLOAT and DOUBLE. */
+static void table_put_exact(const struct exact_column *column, struct buf *sql)
 {
     if (column->kind == EXACT_BYTES) {
         buf_str(sql, column->name);
@@ -306,7 +307,8 @@ void table_put_key_test(const struct table *t, enum key_test test, const char *k
     }
 }
 
-size_t table_find_logged(const struct table_map *map, const struct exact_column *column)
+/* Returns the position of a column in a described map, or map->n. */
+static size_t table_find_logged(const struct table_map *map, const struct exact_column *column)
 {
     size_t at = 0;
     while (at < map->n && strcasecmp(map->columns[at].name, column->plain_name) != 0) {

@@ -50,9 +50,8 @@ struct verifying {
     struct pass pass;
     struct recording rec;
     enum verify_need need;
-    char witness_names[PASS_WITNESSES_MAX][SERVER_NAME_SIZE], *witnesses[PASS_WITNESSES_MAX];
     bool is_quiet, is_complete;
-    char last_object[600]; /* of the last row that differs, unless the source is to blame */
+    char last_object[600]; /* of the last row that differs */
     struct buf tables,
         omissions; /* an omission is '0' or '1' for is_gap, and two texts with NULs */
     uint64_t n_tables, n_rows, n_mismatches, first_bytes;
@@ -68,7 +67,7 @@ static void verify_on_mismatch(void *arg, const struct mismatch *m)
     if (m->is_row || v->pass.skips_rows || !v->rec.has_all_definitions) { /* count each only once */
         mismatch_count(m, &v->rec.ahead);
     }
-    if (m->is_row && m->odd != ODD_SOURCE) {
+    if (m->is_row) {
         snprintf(v->last_object, sizeof v->last_object, "%s", m->object);
     }
     if (!v->is_quiet) {
@@ -169,17 +168,6 @@ static bool verify_open(struct verifying *v, const char *address)
         v->rec.is_active = false;
         return run_fail(r, ERROR_other_server, "another server answers at %s", s->name);
     }
-    size_t n = 0;
-    for (const struct known_server *k = r->servers;
-         k < r->servers + known_servers_count(r) && n < PASS_WITNESSES_MAX; k++) {
-        if (k->address[0] && k->server_id != s->server_id && !known_server_is_source(r, k) &&
-            k->status.state == STATE_REPLICA && k->status.data == DATA_TRUSTED &&
-            !(k->unfinished & UNFINISHED_BUILD)) {
-            v->witnesses[n] = memcpy(v->witness_names[n], k->address, sizeof k->address);
-            n++;
-        }
-    }
-    v->pass.witnesses = (struct server_list){v->witnesses, n};
     return recording_check_replica(&v->rec);
 }
 

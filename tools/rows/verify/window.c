@@ -143,10 +143,10 @@ bool window_each_row(struct table *t, struct log_item *item, window_visit_row *v
            (!has_old || table_logged_key(t, map, before, before, &old_key)) &&
            (!has_new || table_logged_key(t, map, after, before, &new_key))) {
         if (has_old && (!has_new || strcmp(buf_cstr(&old_key), buf_cstr(&new_key)) != 0)) {
-            visit(arg, buf_cstr(&old_key), map, NULL);
+            visit(arg, buf_cstr(&old_key));
         }
         if (has_new) {
-            visit(arg, buf_cstr(&new_key), map, after);
+            visit(arg, buf_cstr(&new_key));
         }
     }
     mem_free(before);

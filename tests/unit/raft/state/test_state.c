@@ -1279,6 +1279,31 @@ static void removed_servers_make_room_unless_they_have_marks(void)
     state_free(s);
 }
 
+/* Members of version 0.4 do not hold a difference against a replica if they blame the source. */
+static void a_verdict_of_version_0_4_is_applied_as_that_version_does(void)
+{
+    for (enum blame blame = BLAME_SOURCE; blame <= BLAME_REPLICA; blame++) {
+        struct state *s = state_new();
+        s->members.level = FEATURE_LEVEL;
+        add_server(s, 1, "db1:3306", 1u << ON_SUSPECTED);
+        add_server(s, 2, "", 1u << ON_GATE_INSTALLED);
+        for (uint32_t id = 1; id <= 2; id++) {
+            struct record r = {.kind = RECORD_VERIFICATION,
+                               .verification = {.server_id = id, .clock = 1, .covered_at = 1}};
+            r.verification.objects = (struct differing_objects){
+                .all = {{.name = "t", .known = {.count = 1, .blame = (uint8_t)blame}}}, .n = 1};
+            apply_record(s, &r);
+            UNIT_UINT(servers_status(s, id).match, MATCH_DIFFERS);
+        }
+        UNIT_UINT(servers_status(s, 1).data, blame == BLAME_SOURCE ? DATA_TRUSTED : DATA_SUSPECT);
+        for (uint32_t id = 3; id <= SERVERS_MAX + 1; id++) {
+            add_server(s, id, "", 1u << ON_GATE_INSTALLED);
+        }
+        UNIT_UINT(has_server(s, 2), blame != BLAME_SOURCE);
+        state_free(s);
+    }
+}
+
 static void old_pins_make_room_unless_they_are_in_use(void)
 {
     struct state *s = state_new();
@@ -1345,5 +1370,6 @@ UNIT_MAIN("state", UNIT_TEST(frequent_alarms_do_not_displace_graver_ones),
           UNIT_TEST(alarms_are_bounded), UNIT_TEST(hostile_entries),
           UNIT_TEST(transitions_are_enforced),
           UNIT_TEST(removed_servers_make_room_unless_they_have_marks),
+          UNIT_TEST(a_verdict_of_version_0_4_is_applied_as_that_version_does),
           UNIT_TEST(old_pins_make_room_unless_they_are_in_use),
           UNIT_TEST(a_list_of_events_of_any_length_replaces_the_old_one))
