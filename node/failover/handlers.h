@@ -18,7 +18,6 @@ void sql_alter_server(struct sql_call *call);
 void sql_note_release(struct sql_call *call);
 void sql_show_cut_rows(struct sql_call *call);
 void sql_alter_cut_rows(struct sql_call *call);
-void sql_upload_tail(struct sql_call *call);
 void sql_show_source_events(struct sql_call *call);
 void sql_alter_source_events(struct sql_call *call);
 

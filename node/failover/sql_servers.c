@@ -18,7 +18,6 @@
 #include "protocol/admin/limits.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
-#include "protocol/binlog/tail.h"
 #include "raft/state/schedule.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
@@ -763,45 +762,6 @@ void sql_alter_cut_rows(struct sql_call *call)
         return;
     }
     sql_propose(call, build_cut_rows, &record, sizeof record);
-}
-
-/* ---- the tail of a source that restarts ---- */
-
-void sql_upload_tail(struct sql_call *call)
-{
-    const struct state *state = cluster_state(call->control->cluster);
-    char hex[2 * TAIL_PART_MAX + 1];
-    uint8_t bytes[TAIL_PART_MAX];
-    uint32_t server_id = 0, offset = 0, checksum = 0;
-    struct errmsg em;
-    if (!read_u32(call, &server_id) || !may_speak_for(call, server_id, SQL_ADMIN) ||
-        !sql_need_word(call, "AT") || !read_u32(call, &offset) ||
-        !sql_read_text(call, "AT", hex, sizeof hex)) {
-        return;
-    }
-    bool is_last = sql_take_word(call, "CHECKSUM");
-    if ((is_last && !read_u32(call, &checksum)) || !sql_expect_end(call)) {
-        return;
-    }
-    if (!hex_read(hex, bytes, strlen(hex) / 2)) {
-        sql_fail(call, ERROR_invalid_argument, "invalid hexadecimal digits");
-        return;
-    }
-    if (servers_role(state, server_id) != SERVER_SOURCE || !state_file(state) ||
-        state_era(state)->origin.server_id != server_id ||
-        servers_status(state, server_id).data != DATA_CRASHED) {
-        sql_fail(call, ERROR_step_refused, "this server is not a source that starts after a crash");
-        return;
-    }
-    int rv = source_add_tail(call->control->source, offset, bytes, strlen(hex) / 2, &em);
-    if (!rv && is_last) {
-        rv = source_commit_tail(call->control->source, checksum, &em);
-    }
-    if (rv) {
-        sql_fail(call, rv == E_AGAIN ? ERROR_busy : ERROR_step_refused, "%s", em.text);
-    } else {
-        reply_ok(call->reply);
-    }
 }
 
 /* ---- the scheduled events of the source ---- */

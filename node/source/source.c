@@ -21,6 +21,8 @@
 #include <stdio.h>
 #include <string.h>
 
+static void source_prepare(struct source *s);
+
 /* Tries the addresses again that were refused only for now: they may have received the transactions
  * that they lacked. */
 static void retry_lacking_candidates(struct source *s)
@@ -186,7 +188,7 @@ void source_next_connection(struct source *s)
 
 /* ---- phases ---- */
 
-bool source_is_wanted(const struct source *s)
+static bool source_is_wanted(const struct source *s)
 {
     const struct state *state = cluster_state(s->cluster);
     return s->leading && state->has_source && state->source.running && state->source.host[0] &&
@@ -214,7 +216,8 @@ static void source_noop_applied(void *arg, int status)
     }
 }
 
-void source_prepare(struct source *s)
+/* Ends the connection, proposes a NOOP, and connects when that is applied. */
+static void source_prepare(struct source *s)
 {
     LOCAL_BUF(b, ENTRY_MAX);
     source_disconnect(s);
@@ -269,7 +272,6 @@ void source_settings_changed(struct source *s)
     if (!source_is_wanted(s)) {
         source_forget_probe(s); /* do not leave it waiting for a delayed ACK */
         source_disconnect(s);
-        source_drop_tail(s);
         source_phase(s, SOURCE_OFF);
         return;
     }
@@ -387,7 +389,6 @@ struct source *source_new(struct env *loop, struct cluster *cluster)
                                .backoff_ms = SOURCE_BACKOFF_FIRST_MS);
     buf_init(&s->batch.bytes, ENTRY_MAX);
     buf_init(&s->batch.txns, ENTRY_MAX);
-    source_drop_tail(s);
     result_init(&s->result, SOURCE_RESULT_MAX);
     env_timer_open(loop, &s->timer, source_timer_fired);
     source_early_ack_open(s);
@@ -415,7 +416,6 @@ void source_free(struct source *s)
     env_timer_close(&s->probe.timer);
     buf_free(&s->batch.bytes);
     buf_free(&s->batch.txns);
-    buf_free(&s->tail);
     result_free(&s->result);
     mem_free(s);
 }

@@ -126,16 +126,6 @@ extern const char *const SOURCE_STAGES[STAGES]; /* the names of the stages */
 const struct latency *source_latency(const struct source *source, enum source_stage stage);
 void source_latency_reset(struct source *source);
 
-/* ---- source_tail.c: the end of a crashed source's binlog, from its gate ---- */
-
-/* Stores the next part of the bytes that the gate uploads. The offset 0 discards any earlier parts.
- * After E_AGAIN, the gate may repeat the upload from its first part. */
-int source_add_tail(struct source *source, uint64_t offset, const uint8_t *bytes, size_t n,
-                    struct errmsg *em);
-/* Proposes the upload, and does not wait for its commit. Call it right after source_add_tail.
- * `checksum` is that of the cluster's newest file with the uploaded events at its end. */
-int source_commit_tail(struct source *source, uint32_t checksum, struct errmsg *em);
-
 /* ---- source_probe.c: the ACK of a probe ---- */
 
 enum probe_progress {

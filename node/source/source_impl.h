@@ -229,7 +229,6 @@ struct source {
     uint64_t position; /* end of what was received of `file` */
     enum source_place place;
     struct source_batch batch;
-    struct buf tail;    /* see source_tail.c */
     uint64_t in_flight; /* bytes proposed and not yet applied */
     unsigned flights;   /* entries proposed and not yet applied */
     /* time of the last progress: an entry was applied, or one was proposed while none was in
@@ -267,9 +266,6 @@ void source_use_candidate(struct source *s, size_t i);
 bool source_next_candidate(struct source *s, bool *full_round);
 
 /* source.c */
-bool source_is_wanted(const struct source *s); /* should this node read the source's binlog? */
-/* Ends the connection, proposes a NOOP, and connects when that is applied. */
-void source_prepare(struct source *s);
 /* This connection has answered its question: opens the next one at once. */
 void source_next_connection(struct source *s);
 
@@ -330,9 +326,6 @@ void source_torn_take_event(struct source *s, const uint8_t *event, size_t n);
 /* Call it with the GTID state of each new file. False: the source was refused. */
 bool source_torn_check_head(struct source *s, const struct gtid_set *head);
 
-/* source_tail.c */
-void source_drop_tail(struct source *s);
-
 /* source_early_ack.c */
 /* call it when the real dump begins */
 void source_early_ack_begin(struct source *s, uint32_t server_id);
@@ -351,10 +344,6 @@ bool source_probe_delay_ack(struct source *s, uint64_t number, const char *file,
 
 /* source_stream.c */
 void source_stream_begin(struct source *s);
-/* Proposes events that continue our newest file at its last transaction boundary. The link must not
- * be connected. After an error, some of them may have been proposed. */
-int source_stream_take_tail(struct source *s, const struct event_format *format, struct cur events,
-                            struct errmsg *em);
 /* The position must be committed. */
 void source_stream_ack(struct source *s, const char *file, uint64_t position);
 void source_stream_packet(struct source *s, const struct packet *p);

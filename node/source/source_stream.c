@@ -517,7 +517,6 @@ static void note_unprotected(struct source *s)
 void source_stream_begin(struct source *s)
 {
     source_phase(s, SOURCE_STREAMING);
-    source_drop_tail(s);
     txn_init(&s->txn);
     s->batch.boundary = cluster_state(s->cluster)->boundary;
     batch_begin(s);
@@ -536,36 +535,6 @@ void source_stream_begin(struct source *s)
         cluster_voters(s->cluster) == 1) {
         env_log(s->loop, ENV_WARN, MSG_SINGLE_NODE);
     }
-}
-
-int source_stream_take_tail(struct source *s, const struct event_format *format, struct cur events,
-                            struct errmsg *em)
-{
-    const struct state *state = cluster_state(s->cluster);
-    uint64_t connection = s->connection;
-    snprintf(s->file, sizeof s->file, "%s", state_file(state)->name);
-    s->era = state_file(state)->era;
-    s->position = s->batch.boundary = state->boundary;
-    s->format = *format;
-    txn_init(&s->txn);
-    batch_begin(s);
-    while (cur_left(&events)) {
-        struct event_header h;
-        const uint8_t *event = events.p;
-        if (event_peek(event, cur_left(&events), &h, NULL) || !cur_bytes(&events, h.size) ||
-            event_crc_check(format, event, h.size, NULL)) {
-            return err_set(em, E_MALFORMED, "invalid event at position %llu",
-                           (unsigned long long)s->position);
-        }
-        add_event(s, &h, event, h.size, false);
-        if (s->connection != connection) {
-            return err_set(em, E_MALFORMED, "%s", s->status.error);
-        }
-    }
-    batch_propose(s);
-    env_log(s->loop, ENV_INFO, "source: its gate has uploaded the end of file=%s position=%llu",
-            s->file, (unsigned long long)s->position);
-    return 0;
 }
 
 bool source_has_old_name(const struct source *s, const char *file)

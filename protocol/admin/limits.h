@@ -58,7 +58,6 @@ enum limit_unit {
     L(LOCK_WAITERS_MAX, 1000, COUNT, "running statements on a MariaDB or MySQL 5.7 source, up to which Holdfast reads `INNODB_TRX`; that can freeze a server with more lock waiters", "a stuck commit counts as a large one, for up to five minutes; a switchover does not wait for idle sessions") \
     L(FILL_INTERVALS_MAX, 100, COUNT, "intervals in the source's GTID set, up to which the cluster fills in the first harmless errant transactions of a MySQL server", "the check `harmless_errant` warns; run `holdfast replica fill` once for that server") \
     L(ERRANT_READ_S, 120, SECONDS, "reading the errant transactions of a server from its binlog", "they count as unknown, so the server is not promoted; `--wait` allows more") \
-    L(TAIL_UPLOAD_MAX, 64 << 20, BYTES, "unacknowledged transactions that the gate uploads before a crashed source starts", "the server starts without the upload, and needs a rebuild if it is replaced before it has been opened") \
     L(RESULT_MAX, 64 << 20, BYTES, "a database server's answer to one statement of a command", "the command fails and names the limit; rows and definitions are read in smaller parts") \
     /* the rejoin of an old source */ \
     L(REJOINS_MAX, 8, COUNT, "servers that the leader rejoins at the same time", "the others wait for their turn; `holdfast replica rejoin` does not wait") \

@@ -12,12 +12,8 @@
 #ifndef HOLDFAST_PROTOCOL_BINLOG_TAIL_H
 #define HOLDFAST_PROTOCOL_BINLOG_TAIL_H
 
-#include "protocol/admin/limits.h"
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/binlog/txn.h"
-
-/* The bytes of a tail that a gate uploads in one statement; see also TAIL_UPLOAD_MAX. */
-enum { TAIL_PART_MAX = 8000 };
 
 enum { TAIL_FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17 }; /* of the byte with a file's in-use bit */
 

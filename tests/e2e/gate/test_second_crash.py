@@ -1,19 +1,12 @@
 """A source crashes again while it restarts, before the cluster has read its last transactions."""
 import shutil
 
-from harness import BOTH, MARIADB, MYSQL, NEWEST, PASSWORD, Power, SqlError, Topology, flavours, wait_for, wait_until
+import pytest
+
+from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, Power, SqlError, Topology, flavours, wait_for, wait_until
 from gate.test_rewind import ROW, hang, has_row
 
-ACCESS_DENIED, STEP_REFUSED = 1227, 50005
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
-    return crc ^ 0xffffffff
+ER_PARSE_ERROR = 1064
 
 
 def crash_at_the_end_of_the_recovery(source):
@@ -52,38 +45,55 @@ def leave_waiting(source, statement):
     wait_for(lambda: source.semi_sync()["wait_sessions"], 1, 20)
 
 
-def cut_cable(topology):
-    """The nodes lose the source, but its gate can still reach them."""
-    topology.wait_rewindable()
-    topology.cables[topology.source].cut()
-
-
-def check_rejoins_with_the_row(topology, start):
-    old = topology.source
+def check_is_blocked_until_rebuilt(topology, start):
+    old, cluster = topology.source, topology.cluster
     topology.promote(topology.heir, "--force")  # without waiting for its recovery
-    assert has_row(topology.source)
     start(old)
+    topology.wait_state(old, "blocked")
+    assert old.process.wait() == 1 and not has_row(topology.source)
+
+    command, = [each["command"] for each in cluster.json("status")["problems"] if each["kind"] == "server_refused"]
+    topology.world.run(*old.gate_command("override"))
+    old.start()
+    assert old.closed and has_row(old)
+    old.use_dump_programs()
+    words = [*command.replace("USER", "ops").split()[1:], "--yes"]
+    cluster.refused("loss_not_accepted", *words)
+    rebuild = topology.world.background(cluster.holdfast, *words, "--accept-data-loss", "never acknowledged")
+    if not old.is_mariadb:  # CLONE shuts it down
+        wait_until(lambda: not old.process.running, 100)
+        old.start()
+    rebuild.result(120)
     topology.wait_state(old, "replica")
     topology.check_all_equal()
+    assert not has_row(old)
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
-def test_a_second_crash_costs_no_rebuild(world):
-    size = 3 << 20  # more than one statement or one log entry can carry
+@flavours(full=[MYSQL_8_4, MARIADB], soak=NEWEST)
+def test_a_second_crash_loses_no_commit_and_status_advises_the_rebuild(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
-    source.sql("CREATE TABLE hf_load.large (id INT PRIMARY KEY, b LONGBLOB)")
-    cut_cable(topology)
-    leave_waiting(source, f"BEGIN; INSERT INTO hf_load.large VALUES (1, REPEAT('x', {size})); {ROW}; COMMIT")
+    load = topology.load(source)
+    topology.ledger.wait_commits(10, 60)
+    load.stop()
+    topology.wait_rewindable()
+    topology.cables[source].cut()  # the nodes lose the source, but its gate can still reach them
+    leave_waiting(source, ROW)
     source.kill()
     crash_at_the_end_of_the_recovery(source)
+
+    # A gate of version 0.4 sends this statement. After a permanent error it starts its server.
+    with pytest.raises(SqlError) as refusal:
+        topology.cluster.any().sql(f"UPLOAD TAIL {source.port} AT 0 ''", user=f"gate_{source.port}", password=PASSWORD)
+    assert refusal.value.args[0] == ER_PARSE_ERROR
+
     topology.cables[source].disconnect()
     topology.cables[source].mend()
-    check_rejoins_with_the_row(topology, lambda server: server.start())
+    check_is_blocked_until_rebuilt(topology, lambda server: server.start(wait=False))
 
 
 @flavours(full=BOTH)
-def test_a_second_power_cut_costs_no_rebuild(world):
+def test_a_source_is_not_rewound_after_a_second_power_cut(world):
     power = Power(world)
     topology = Topology(world, gates=True, network=power.network).prepare()
     source = topology.source
@@ -96,34 +106,4 @@ def test_a_second_power_cut_costs_no_rebuild(world):
     power.network.bring_up(source.place)
     source.start("--skip-networking")  # so that the second cut comes before the leader has connected
     power.cut(source)
-    check_rejoins_with_the_row(topology, power.restore)
-
-
-@flavours(full=MARIADB)
-def test_the_cluster_takes_only_the_tail_of_its_crashed_source(world):
-    topology = Topology(world, gates=True, cables=True).prepare()
-    source, node = topology.source, topology.cluster.any()
-    cut_cable(topology)
-    leave_waiting(source, ROW)
-    data = source.binlogs()[-1].read_bytes()
-    head = bytearray(data[4:4 + int.from_bytes(data[13:17], "little")])
-    head[17] &= ~1  # the in-use bit
-    held = int(node.rows(f"SHOW SERVERS {source.port}")[0]["Acked_position"])
-
-    def upload(server, speaker, checksum):
-        try:
-            node.sql(f"UPLOAD TAIL {server.port} AT 0 '{(head + data[held:]).hex()}' CHECKSUM {checksum}",
-                     user=f"gate_{speaker.port}", password=PASSWORD)
-        except SqlError as error:
-            return error.args[0] & 0xffff  # the driver reads it as a signed number
-
-    checksum = crc32c(data[:4] + head + data[4 + len(head):])
-    assert upload(source, source, checksum) == STEP_REFUSED  # it has not crashed
-    source.kill()
-    for server in (source, topology.heir):
-        node.sql(f"ALTER SERVER {server.port} STARTS AFTER CRASH")
-    assert upload(source, topology.heir, checksum) == ACCESS_DENIED
-    assert upload(topology.heir, topology.heir, checksum) == STEP_REFUSED
-    wait_for(lambda: upload(source, source, checksum ^ 1), STEP_REFUSED)  # as from a clone with another history
-    wait_for(lambda: upload(source, source, checksum), None)
-    wait_until(lambda: has_row(topology.third))
+    check_is_blocked_until_rebuilt(topology, power.restore)

@@ -82,18 +82,13 @@ static bool ask_send(struct asker *a, const char *sql, struct result *answer)
                              node->error);
 }
 
-bool ask_execute(struct asker *a, const char *sql)
-{
-    LOCAL_RESULT(answer);
-    return ask_send(a, sql, &answer);
-}
-
 bool ask_alter(struct asker *a, const char *fmt, ...)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
+    LOCAL_RESULT(answer);
     buf_printf(&sql, "ALTER SERVER %" PRIu32 " ", a->server_id);
     BUF_FORMAT(&sql, fmt);
-    return ask_execute(a, buf_cstr(&sql));
+    return ask_send(a, buf_cstr(&sql), &answer);
 }
 
 bool ask_is_other_server(struct asker *a, const char *lock)

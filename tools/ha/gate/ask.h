@@ -53,7 +53,6 @@ void ask_end(struct asker *a); /* also closes the connection */
 
 /* Sends "ALTER SERVER n " and the given words. */
 bool ask_alter(struct asker *a, const char *fmt, ...) PRINTF_LIKE(2);
-bool ask_execute(struct asker *a, const char *sql); /* sends a statement without a result */
 /* True: a majority has answered. */
 bool ask_state(struct asker *a, struct standing *state);
 /* ask_state with each node, until one answers. */

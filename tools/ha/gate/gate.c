@@ -5,7 +5,7 @@
  *
  *     the source               read-only; after a crash also closed, because the cluster has to
  *                              take its last transactions before anybody reads them; a torn end
- *                              of its binlog is removed first, and the rest is uploaded
+ *                              of its binlog is removed first
  *     a replica                read-only
  *     a replaced source        closed; after a crash it is rewound first
  *     unmanaged                as the user has configured it
@@ -29,7 +29,6 @@
 #include "tools/ha/gate/relax.h"
 #include "tools/ha/gate/rewind.h"
 #include "tools/ha/gate/start.h"
-#include "tools/ha/gate/upload.h"
 #include "tools/server/host/swap.h"
 
 #include <inttypes.h>
@@ -322,12 +321,6 @@ static bool gate_ask_cluster(struct gate *g)
     } else if (g->crashed && state.acked_file[0] && local_marker_read(g->s) != MARKER_WRITABLE) {
         local_binlog_cut_torn_end(g->r, g->s, state.acked_file, state.acked_position);
         run_recover(g->r, attempt, "the server starts with its binlog as it is");
-        upload_tail(g->r, g->s, g->asker, &state);
-        run_recover(g->r, attempt, "after a second crash, this server may need a rebuild");
-        if (state.role != SERVER_SOURCE) {
-            snprintf(g->asker->error, sizeof g->asker->error, "the server's role has changed");
-            return false;
-        }
     }
     local_strict_set(g->r, g->s, state.strict_gtids);
     g->role = SERVER_ROLE_NAMES[state.role];

@@ -239,42 +239,6 @@ bool local_binlog_is_recovered(const char *dir, const char *name, const struct e
     return input_read_path(path, &content) || !strcmp(buf_cstr(&content), note);
 }
 
-bool local_binlog_read_tail(struct run *r, const struct local_server *s, const char *file,
-                            uint64_t position, struct local_tail *tail)
-{
-    LOCAL_WALK(w, s);
-    struct event_header head;
-    struct errmsg em;
-    *tail = (struct local_tail){.bytes.max = TAIL_UPLOAD_MAX};
-    if (!walk_to_older_file(&w) || strcmp(walk_file_name(&w), file) != 0 || w.n == position) {
-        return run_ok(r);
-    }
-    if (tail_read_head(w.bytes, w.n, &head, &em) ||
-        tail_find_intact_end(w.bytes, w.n, position, &tail->end, &em)) {
-        return run_fail(r, ERROR_binlog_damaged, "cannot read the end of %s: %s", w.path, em.text);
-    }
-    if (tail->end == position) {
-        return run_ok(r);
-    }
-    int fd = open(w.path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || fsync(fd)) {
-        run_fail(r, ERROR_file_error, "cannot sync %s: %s", w.path, strerror(errno));
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
-    buf_bytes(&tail->bytes, w.bytes + EVENT_MAGIC_SIZE, head.size);
-    buf_bytes(&tail->bytes, w.bytes + position, tail->end - position);
-    if (tail->bytes.err) {
-        return run_fail(r, ERROR_limit_exceeded,
-                        "the unacknowledged end of %s has %" PRIu64 " bytes; the limit is %d MiB",
-                        w.path, tail->end - position, TAIL_UPLOAD_MAX >> 20);
-    }
-    tail->bytes.data[TAIL_FLAGS_OFFSET - EVENT_MAGIC_SIZE] &= (uint8_t)~EVENT_FLAG_IN_USE;
-    tail->checksum = tail_checksum(w.bytes, tail->end);
-    return run_ok(r);
-}
-
 /* ---- a torn end ---- */
 
 /* Fails unless the binlog includes the cluster's position, and has no mark of a release after it.

@@ -163,23 +163,6 @@ bool local_binlog_note_recovery(struct run *r, const struct local_server *s);
 /* Does the note in the data directory `dir` name this file, whose first event has `head`? Also
  * true if the note cannot be read. */
 bool local_binlog_is_recovered(const char *dir, const char *name, const struct event_header *head);
-/* The whole transactions that the newest binlog file has after a position. */
-struct local_tail {
-    struct buf bytes;  /* the format description, and then the events; empty: there are none */
-    uint64_t end;      /* their end in the file */
-    uint32_t checksum; /* tail_checksum of the file up to there */
-};
-static inline void local_tail_free(struct local_tail *tail)
-{
-    buf_free(&tail->bytes);
-}
-#define LOCAL_TAIL(name) \
-    __attribute__((cleanup(local_tail_free))) struct local_tail name = {.end = 0}
-
-/* Syncs the file first, so that no power cut can take from the server what the caller has read.
- * There are no such transactions if `file` is not the newest one. */
-bool local_binlog_read_tail(struct run *r, const struct local_server *s, const char *file,
-                            uint64_t position, struct local_tail *tail);
 /* If the newest binlog file is torn, truncates it after its last intact transaction, and saves the
  * removed bytes beside it. The server must have committed nothing beyond the given position.
  *
