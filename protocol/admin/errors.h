@@ -178,7 +178,6 @@
     E(ahead_of_cluster, "the replica has received transactions that the cluster is missing") \
     E(acks_needed, "commits on the source depend on the ACKs of this replica") \
     E(node_address_unknown, "the address at which the server reaches a node is unknown") \
-    E(node_not_reached, "the replica cannot reach the node") \
     E(not_all_moved, "some replicas were not moved; the causes say why") \
     E(not_built, "the replica has not been built completely") \
     E(not_rejoined, "the server is an old source or was refused, and has not rejoined") \

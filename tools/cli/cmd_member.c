@@ -161,8 +161,8 @@ static int member_watch(struct cli *cli, const char *id, const struct member_cha
     return OUTCOME_OK;
 }
 
-/* Warns about the replicas that read from this node. They do not find another node by themselves,
- * unless they have a list of nodes. */
+/* Warns about the replicas that read from this node. The leader moves them only if it has the
+ * failover account. */
 static void member_warn_replicas(struct cli *cli, const char *id)
 {
     LOCAL_RESULT(r);

@@ -305,7 +305,7 @@ class Server(SqlEndpoint):
             how = f"MASTER_AUTO_POSITION={int(not at)}"
         else:
             how = (f"SOURCE_AUTO_POSITION={int(not at)}, GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL={int(tls)}, "
-                   "SOURCE_RETRY_COUNT=100000, SOURCE_CONNECTION_AUTO_FAILOVER=0")  # or it may go back to a node
+                   "SOURCE_RETRY_COUNT=100000")
         if at:
             how += f", SOURCE_LOG_FILE='{at[0]}', SOURCE_LOG_POS={at[1]}"
         # A connection that is made while its listener is killed may have no other end. The replica would

@@ -2,8 +2,8 @@
 import re
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SickDisk, Topology, check_times,
-                     flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, SickDisk, Topology,
+                     check_times, flavours, holds_for, limit, now, wait_for, wait_until)
 
 LIST = "SELECT Port FROM mysql.replication_asynchronous_connection_failover ORDER BY Port"
 
@@ -127,27 +127,6 @@ def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
     topology.check_all_equal()
 
 
-@flavours(full=MYSQL, soak=MYSQL_8_0)
-def test_mysql_changes_its_node_by_itself_and_never_gives_up(topology):
-    cluster, replica = topology.cluster, topology.heir
-    assert listed(replica) == sorted(node.port for node in cluster)
-    for node in cluster:
-        node.kill()
-        del node.config["failover"]
-    holds_for(lambda: replica.replica_status()["Replica_IO_Running"] == "Connecting", 20)  # thrice round the list
-    cluster.start()
-    topology.load(topology.source)
-    times = []
-    for _ in range(4):
-        wait_until(lambda: replica.replicates() and topology.third.replicates())
-        victim = node_of(cluster, replica)
-        victim.kill()
-        times.append(seconds_until_each_reads(topology, now()))
-        victim.start()
-    check_times("each replica reads again", times, median=5, worst=5)
-    topology.check_all_equal()
-
-
 @flavours(full=MARIADB)
 def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_named(protected):
     cluster, replica = protected.cluster, protected.heir
@@ -228,37 +207,51 @@ def test_a_replica_is_not_moved_while_somebody_else_works_on_it(topology):
     wait_until(lambda: not stays() and replica.replicates())
 
 
-@flavours(full=MYSQL, soak=[MYSQL_8_0])
-def test_the_list_of_nodes_follows_the_members_and_the_role(world, topology):
-    cluster, replica, other = topology.cluster, topology.heir, topology.third
-    moved = node_of(cluster, replica)
-    moved.stop()
-    moved.port = world.port()
-    moved.address = f"{moved.host}:{moved.port}"
-    moved.configure({"mysql": {"listen": moved.address}})
-    moved.start()
-    wait_for(lambda: [listed(replica), listed(other)], [sorted(node.port for node in cluster)] * 2)
+# ---- the list of sources that version 0.4 gave to MySQL
 
-    wait_until(replica.replicates)  # its node was stopped, and it may still be looking for another one
-    topology.switch(replica)
-    old_source = topology.third
-    assert listed(replica) == [] and listed(old_source) == sorted(node.port for node in cluster)
+def give_list(replica, ports, weight=47):
+    replica.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_RETRY_COUNT = 2, SOURCE_CONNECTION_AUTO_FAILOVER = 1")
+    for port in ports:
+        replica.sql(f"SELECT asynchronous_connection_failover_add_source('', '127.0.0.1', {port}, '', {weight})")
+    replica.sql("START REPLICA")
 
-    other.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_PORT = {replica.port}, SOURCE_USER = 'repl', "
-              f"SOURCE_PASSWORD = '{PASSWORD}'; START REPLICA")  # a DBA points it at the source
-    wait_for(lambda: (listed(other), other.replica_status()["Source_Retry_Count"]), ([], 1000000))
-    wait_until(other.replicates)
-    assert other.replica_status()["Source_Port"] == replica.port
 
-    other.sql(f"SELECT asynchronous_connection_failover_add_source('', '127.0.0.1', {replica.port}, '', 90)")
-    topology.ops("rejoin", other)
-    assert listed(other) == [replica.port]  # a list of the DBA's is not touched
+def list_and_retries(replica):
+    return listed(replica), replica.replica_status()["Source_Retry_Count"]
 
-    removed = cluster[3]
-    cluster.holdfast("member", "remove", removed.id)
-    removed.wait_exit()
-    wait_for(lambda: listed(old_source), sorted(node.port for node in cluster if node is not removed))
-    assert old_source.gtids() == replica.gtids()  # none of this has written to a binlog
+
+@flavours(full=MYSQL, soak=MYSQL_8_0)
+def test_the_leader_removes_an_old_list_of_nodes_but_not_the_operators(world, protected):
+    cluster, replica, other = protected.cluster, protected.heir, protected.third
+    assert list_and_retries(replica) == ([], 1000000)
+    protected.load(protected.source)
+    own = [node_of(cluster, other).port]
+    give_list(other, own, weight=90)
+    give_list(replica, [world.port(), *(node.port for node in cluster)])  # the first member was removed long ago
+    wait_for(lambda: list_and_retries(replica), ([], 1000000))
+    wait_until(replica.replicates)
+    assert list_and_retries(other) == (own, 2)
+    protected.ops("rejoin", other)
+    assert listed(other) == own
+
+    victim = node_of(cluster, replica)
+    victim.kill()
+    wait_until(lambda: node_of(cluster, replica) is not victim and replica.replicates())
+    victim.start()
+    protected.check_all_equal()
+
+
+@flavours(full=MYSQL, soak=MYSQL_8_0)
+def test_without_an_account_a_move_or_a_rejoin_removes_an_old_list_of_nodes(protected):
+    cluster, replica = protected.cluster, protected.heir
+    cluster.holdfast("source", "account", "--remove")
+    for words in (["rejoin"], ["move", "--to-source"]):
+        give_list(replica, [node.port for node in cluster])
+        wait_until(replica.replicates)
+        cluster.holdfast("replica", *words, replica.address, "--db-user", "ops")
+        assert list_and_retries(replica) == ([], 1000000) and replica.replicates()
+        assert not replica.value("SELECT Source_connection_auto_failover FROM mysql.slave_master_info")
+    assert replica.replica_status()["Source_Port"] == protected.source.port
 
 
 # ---- what is applied

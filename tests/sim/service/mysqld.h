@@ -13,7 +13,7 @@
 #include "node/source/client.h"
 #include "tests/sim/source_impl.h"
 
-enum { MYSQLD_VARIABLES_MAX = 48, MYSQLD_LOCKS_MAX = 8, MYSQLD_SOURCES_MAX = 8 };
+enum { MYSQLD_VARIABLES_MAX = 48, MYSQLD_LOCKS_MAX = 8 };
 enum { MYSQLD_TEXT_MAX = 1 << 20 };
 
 enum thread_wait { WAITS_NOT, WAITS_FOR_TURN, WAITS_FOR_LOCK, WAITS_FOR_DISK, WAITS_FOR_ACK };
@@ -42,9 +42,6 @@ struct variable {
 
 struct channel {
     struct source_settings settings; /* an empty host: there is no channel */
-    bool has_list;                   /* SOURCE_CONNECTION_AUTO_FAILOVER */
-    struct env_addr list[MYSQLD_SOURCES_MAX];
-    size_t n_list;
     bool receives, applies;
     struct gtid_set *retrieved;
     struct gtid *relay_log; /* those from relay_log[applied] on are still to be applied */

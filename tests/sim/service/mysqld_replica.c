@@ -1,5 +1,5 @@
 /* mysqld_replica.c: the replication channel of the model. Its receiver reads from a node by GTID,
- * and keeps only the GTIDs. After a few failures it goes to the next node on its list. */
+ * and keeps only the GTIDs. */
 #include "tests/sim/service/mysqld.h"
 
 #include "protocol/base/check.h"
@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { RETRY_S = 1, RETRIES = 2, SILENCE_S = 60, SMALL_TXN = 16 };
+enum { RETRY_S = 1, SILENCE_S = 60, SMALL_TXN = 16 };
 
 static void receiver_disconnect(struct channel *c)
 {
@@ -117,10 +117,6 @@ static void receiver_connect(struct env_timer *timer)
     struct mysqld *m = CONTAINER_OF(timer, struct mysqld, channel.retry);
     struct channel *c = &m->channel;
     receiver_disconnect(c);
-    if (c->has_list && c->n_list && c->failures > RETRIES) {
-        const struct env_addr *next = &c->list[c->failures / RETRIES % c->n_list];
-        memcpy(c->settings.host, next->host, sizeof next->host);
-    }
     struct env_addr addr = {.port = c->settings.port};
     memcpy(addr.host, c->settings.host, sizeof addr.host);
     if (c->receives) {

@@ -441,9 +441,6 @@ static bool sql_change_source(struct call *c)
     if (sql_find(c->sql, "SOURCE_PORT=", ",", number, sizeof number)) {
         to->port = (uint16_t)strtoul(number, NULL, 10);
     }
-    if (sql_find(c->sql, "AUTO_FAILOVER=", ",", number, sizeof number)) {
-        ch->has_list = number[0] == '1';
-    }
     snprintf(to->ssl_mode, sizeof to->ssl_mode, "disabled");
     return true;
 }
@@ -458,41 +455,6 @@ static bool sql_reset_replica(struct call *c)
         c->m->channel.settings = (struct source_settings){0};
     }
     return true;
-}
-
-static bool sql_show_list(struct call *c)
-{
-    const struct channel *ch = &c->m->channel;
-    buf_str(c->out, "Host\tPort\tWeight");
-    for (const struct env_addr *a = ch->list; a < ch->list + ch->n_list; a++) {
-        buf_printf(c->out, "\n%s\t%u\t47", a->host, a->port);
-    }
-    return true;
-}
-
-static bool sql_change_list(struct call *c)
-{
-    struct channel *ch = &c->m->channel;
-    struct env_addr addr = {.port = 3307};
-    size_t i = 0;
-    sql_find(c->sql, "('', '", "'", addr.host, sizeof addr.host);
-    while (i < ch->n_list && strcmp(ch->list[i].host, addr.host) != 0) {
-        i++;
-    }
-    if ((i < ch->n_list) == (strstr(c->sql, "add_source") != NULL)) {
-        return sql_answer(c, "!3200 The UDF has failed");
-    }
-    if (i < ch->n_list) {
-        ch->list[i] = ch->list[--ch->n_list];
-    } else {
-        ch->list[ch->n_list++] = addr;
-    }
-    return sql_answer(c, "-\nThe UDF executed successfully.");
-}
-
-static bool sql_uses_list(struct call *c)
-{
-    return sql_answer(c, c->m->channel.has_list ? "-\n1" : "-\n0");
 }
 
 /* ---- the table; the first pattern that matches counts ---- */
@@ -553,9 +515,7 @@ static const struct statement {
     {"ST[AO]* REPLICA*", .run = sql_start_or_stop, .writes = true},
     {"CHANGE REPLICATION SOURCE TO *", .run = sql_change_source, .writes = true},
     {"RESET REPLICA*", .run = sql_reset_replica, .writes = true},
-    {"SELECT Host, Port, Weight FROM *", .run = sql_show_list},
-    {"SELECT asynchronous_connection_failover_*", .run = sql_change_list, .writes = true},
-    {"SELECT Source_connection_auto_failover *", .run = sql_uses_list},
+    {"SELECT Host, Port, Weight FROM *", .answer = "Host\tPort\tWeight"},
 
     {"SHOW GRANTS*", .answer = "-\nGRANT ALL PRIVILEGES ON *.* TO `holdfast`@`%`"},
     {"SHOW CREATE USER *", .answer = "-\nCREATE USER `holdfast`@`%` PASSWORD EXPIRE NEVER"},

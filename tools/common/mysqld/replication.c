@@ -10,6 +10,7 @@
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
+#include "tools/common/mysqld/source_list.h"
 #include "tools/common/mysqld/strict_gtids.h"
 #include "tools/common/procedure/consent.h"
 
@@ -133,10 +134,11 @@ void replica_put_source(const struct server *s, const struct env_addr *node,
         buf_printf(sql, ", %s_AUTO_POSITION=1", p);
     }
     if (account) {
-        if (s->dialect.has_retry_count &&
-            !(account->receiver_only && account->list == SOURCE_LIST_ON)) {
-            buf_str(sql, ", ");
-            source_list_put_options(s, account->list, sql);
+        if (s->dialect.has_retry_count) {
+            buf_printf(sql, ", %s_RETRY_COUNT=%d", p, RETRY_FOR_EVER);
+        }
+        if (account->disables_list && !account->receiver_only) {
+            buf_str(sql, ", SOURCE_CONNECTION_AUTO_FAILOVER=0");
         }
         replica_put_tls(s, sql);
         buf_printf(sql, ", %s_CONNECT_RETRY=1, %s_USER='%s', %s_PASSWORD='%s'", p, p, account->user,
@@ -389,27 +391,20 @@ static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
     if (s->dialect.has_set_persist) {
         server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
     }
-    /* MySQL cannot change SOURCE_CONNECTION_AUTO_FAILOVER while its applier runs, so in that case
-     * the replica's list of sources stays as it is. */
-    enum source_list_use list = !receiver_only ? source_list_set(r, s, &nodes)
-                                : s->retry_count == SOURCE_LIST_RETRY_COUNT ? SOURCE_LIST_ON
-                                                                            : SOURCE_LIST_UNTOUCHED;
+    struct replica_account account = {.user = user,
+                                      .password = password,
+                                      .receiver_only = receiver_only,
+                                      .disables_list = source_list_look(r, s) !=
+                                                       SOURCE_LIST_FOREIGN};
     if (s->applies) {
         channel_begin_change(r, s);
     }
-    replica_set_source(
-        r, s, &node,
-        &(struct replica_account){
-            .user = user, .password = password, .list = list, .receiver_only = receiver_only});
+    replica_set_source(r, s, &node, &account);
+    source_list_remove(r, s);
     /* The old password stays valid until the server has accepted the new one. */
     replica_set_password_on_nodes(r, s, user, password);
     replica_start(r, s);
     channel_end_change(r, s, !s->has_ca && !s->filters_ids);
-    if (list == SOURCE_LIST_ON) {
-        run_say(
-            r,
-            "  It has the list of the nodes, and goes back there automatically. To point it elsewhere, also give SOURCE_CONNECTION_AUTO_FAILOVER=0.");
-    }
     explicit_bzero(password, sizeof password);
     return run_ok(r);
 }

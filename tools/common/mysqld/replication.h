@@ -3,7 +3,10 @@
 #ifndef HOLDFAST_TOOLS_COMMON_MYSQLD_REPLICATION_H
 #define HOLDFAST_TOOLS_COMMON_MYSQLD_REPLICATION_H
 
-#include "tools/common/mysqld/source_list.h"
+#include "tools/common/procedure/node_addresses.h"
+
+/* MySQL's SOURCE_RETRY_COUNT: a replica must not give up while all nodes are down. */
+enum { RETRY_FOR_EVER = 1000000 };
 
 bool replica_start(struct run *r, struct server *s);
 bool replica_start_applier(struct run *r, struct server *s);
@@ -16,8 +19,8 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
 
 struct replica_account {
     const char *user, *password;
-    enum source_list_use list; /* what becomes of its list of sources */
-    bool receiver_only;        /* MySQL's applier goes on, so leave its options out */
+    bool receiver_only; /* MySQL's applier goes on, so leave its options out */
+    bool disables_list; /* stop using the list of sources (source_list.h), unless receiver_only */
 };
 
 /* The name of the account on the nodes that replica_follow_node makes for a server. */
@@ -52,8 +55,7 @@ void replica_put_detach(const struct server *s, struct buf *sql);
 bool replica_continue_numbers(struct run *r, struct server *s);
 
 /* Makes any server, also an old source, a read-only replica of a node. Creates an account for it in
- * the cluster, chooses the node (node_addresses.h), and gives MySQL the list of all nodes
- * (source_list.h). Needs server_open and run_read_cluster. */
+ * the cluster, and chooses the node (node_addresses.h). Needs server_open and run_read_cluster. */
 bool replica_follow_node(struct run *r, struct server *s);
 /* Moves a running replica from a node that is gone to this one. It keeps its account. */
 bool replica_leave_lost_node(struct run *r, struct server *s, const struct env_addr *node);

@@ -400,10 +400,6 @@ static void server_read_replica(struct run *r, struct server *s, const struct re
              s->dialect.has_gtid_sets ? run_either(r, rows, "Source_UUID", "Master_UUID") : "");
     s->has_ca = run_either(r, rows, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
                 run_either(r, rows, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
-    /* MariaDB before version 12 does not show the retry count. */
-    s->retry_count = strtoul(rows_cell_or(rows, 0, "Source_Retry_Count",
-                                          rows_cell_or(rows, 0, "Master_Retry_Count", "0")),
-                             NULL, 10);
     s->has_until = strcasecmp(run_cell_in(r, rows, 0, "Until_Condition"), "None") != 0;
     s->behind = strtoul(run_either(r, rows, "Seconds_Behind_Source", "Seconds_Behind_Master"), NULL,
                         10);

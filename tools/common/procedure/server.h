@@ -72,21 +72,20 @@ struct server {
     char stop_error[500];
     struct gtid_set *received; /* GTIDs received from its source, applied or not; may be NULL */
     bool by_gtid;
-    unsigned long delay;       /* it applies transactions this many seconds late, on purpose */
-    bool running;              /* it is connected to its source, and applies what it gets */
-    bool connected;            /* its receiver has logged in to its source */
-    bool receives, applies;    /* its two replication threads run, connected or not */
-    bool apply_failed;         /* stop_error is about a transaction that it cannot apply */
-    bool filters;              /* it leaves out some databases or tables */
-    bool has_until;            /* it was started with UNTIL */
-    unsigned long behind;      /* its own Seconds_Behind_Source; 0 if that is NULL */
-    unsigned long retry_count; /* MySQL: attempts to connect, before it gives up */
-    char source_user[100];     /* its account on its source */
-    bool has_ca;               /* it has a CA with which it can verify its source */
-    bool filters_ids;          /* it has a filter by server_id or GTID domain */
-    bool has_relay_position;   /* false: it could not read the file that also has its delay */
-    uint64_t read_position;    /* of its receiver, in its source's binlog file */
-    unsigned sql_errno;        /* the number of its applier's last error */
+    unsigned long delay;     /* it applies transactions this many seconds late, on purpose */
+    bool running;            /* it is connected to its source, and applies what it gets */
+    bool connected;          /* its receiver has logged in to its source */
+    bool receives, applies;  /* its two replication threads run, connected or not */
+    bool apply_failed;       /* stop_error is about a transaction that it cannot apply */
+    bool filters;            /* it leaves out some databases or tables */
+    bool has_until;          /* it was started with UNTIL */
+    unsigned long behind;    /* its own Seconds_Behind_Source; 0 if that is NULL */
+    char source_user[100];   /* its account on its source */
+    bool has_ca;             /* it has a CA with which it can verify its source */
+    bool filters_ids;        /* it has a filter by server_id or GTID domain */
+    bool has_relay_position; /* false: it could not read the file that also has its delay */
+    uint64_t read_position;  /* of its receiver, in its source's binlog file */
+    unsigned sql_errno;      /* the number of its applier's last error */
 
     bool errant_is_accepted; /* set by a procedure: see strict_gtids_pass_errant */
                              /* see channel_repair.h */

@@ -340,10 +340,6 @@ static void change_tidy_up(struct change_runner *c)
             r, attempt,
             "cannot check the privileges of the cluster's account; run holdfast source protect");
     }
-    if (c->new.conn) {
-        source_list_clear(r, &c->new);
-        run_recover(r, attempt, "the new source still has the nodes on its list of sources");
-    }
     if (has_old) {
         change_demote_old(c);
         c->demoted = !run_recover(r, attempt, "the old source is not a replica");

@@ -22,6 +22,7 @@
 
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/replication.h"
+#include "tools/common/mysqld/source_list.h"
 #include "tools/common/procedure/known_servers.h"
 
 #include <stdio.h>
@@ -34,14 +35,7 @@ enum {
     REPAIR_S = 60       /* for the statements of a repair, and for its cause to show again */
 };
 
-enum move_task {
-    MOVE_NOTHING,
-    MOVE_REPAIR,
-    MOVE_TO_OTHER_NODE,
-    MOVE_RECONNECT,
-    MOVE_RENEW_LIST,
-    MOVE_END_LIST /* a DBA has pointed it elsewhere, and the list would bring it back */
-};
+enum move_task { MOVE_NOTHING, MOVE_REPAIR, MOVE_TO_OTHER_NODE, MOVE_RECONNECT, MOVE_END_LIST };
 
 static bool move_source_is_calm(struct run *r)
 {
@@ -116,27 +110,19 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
         clock_seconds() - m->unseen_since >= (UNSEEN_MS << m->reconnects) / 1000.0) {
         return MOVE_RECONNECT;
     }
-    struct source_list_state list = source_list_look(r, s, nodes);
-    char user[32];
-    replica_account_name(s, user);
-    if (list.is_ours && !node && !list.has_source && strcmp(user, s->source_user) != 0) {
-        return s->receives ? MOVE_END_LIST : MOVE_NOTHING;
-    }
-    return list.is_ours && !list.is_current ? MOVE_RENEW_LIST : MOVE_NOTHING;
+    return move_may_restart(s) && source_list_look(r, s) == SOURCE_LIST_OF_NODES ? MOVE_END_LIST
+                                                                                 : MOVE_NOTHING;
 }
 
-/* Without a list, our small retry count would stop the replica at the first outage. MySQL switches
- * the option for the list off only if both threads are stopped, which deletes the relay log. So
- * that option stays on. With an empty list it does nothing. */
+/* MySQL switches SOURCE_CONNECTION_AUTO_FAILOVER off only if both threads are stopped, which
+ * deletes the relay log. So that option stays on. With an empty list it does nothing. */
 static void move_end_list(struct run *r, struct server *s)
 {
-    LOCAL_BUF(options, RUN_TEXT_MAX);
-    run_say(r, "%s now reads from %s, which is not a node:", s->name, s->source);
-    source_list_clear(r, s);
-    if (s->retry_count == SOURCE_LIST_RETRY_COUNT && move_may_restart(s)) {
-        source_list_put_options(s, SOURCE_LIST_UNTOUCHED, &options);
-        channel_restart_receiver(r, s, buf_cstr(&options));
-    }
+    char option[32];
+    snprintf(option, sizeof option, "SOURCE_RETRY_COUNT=%d", RETRY_FOR_EVER);
+    run_say(r, "%s has the nodes on its list of sources, which is no longer maintained:", s->name);
+    channel_restart_receiver(r, s, option);
+    source_list_remove(r, s);
 }
 
 static void move_repair(struct run *r, struct server *s, struct auto_move *m)
@@ -177,10 +163,8 @@ void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, s
             channel_restart_receiver(r, s, NULL);
             m->unseen_since = 0;
             m->reconnects += m->reconnects < DOUBLINGS;
-        } else if (task == MOVE_END_LIST) {
-            move_end_list(r, s);
         } else {
-            (void)source_list_set(r, s, nodes);
+            move_end_list(r, s);
         }
     }
     struct cleanup cleanup = run_cleanup_begin(r);

@@ -15,9 +15,9 @@ struct auto_move {
     char repair_error[300];       /* why the last repair has failed or was refused */
 };
 
-/* Repairs the replica's channel, moves the replica if its node is gone, and brings its list of
- * sources up to date. It does nothing unless the node of this run leads. Needs server_look and
- * run_read_status_and_gtids. `readers` is for SHOW CLUSTER REPLICAS. */
+/* Repairs the replica's channel, and moves the replica if its node is gone. It does nothing unless
+ * the node of this run leads. Needs server_look and run_read_status_and_gtids. `readers` is for
+ * SHOW CLUSTER REPLICAS. */
 void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, struct auto_move *m,
                          struct shared_answer *readers);
 

@@ -27,6 +27,7 @@
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/semi_sync.h"
+#include "tools/common/mysqld/source_list.h"
 #include "tools/common/procedure/cluster_verdict.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
@@ -53,7 +54,7 @@
     "%s has received transactions that %s is missing (%s).\n" \
     "If the cluster is still catching up, try again later. After a failover: holdfast replica rejoin %s"
 #define MSG_KEEPS_RELAY_LOG \
-    "%s keeps its relay log, because the oldest transactions in it have been purged on the source or the nodes. Move it again when it has applied them: then it can also get the list of the nodes"
+    "%s keeps its relay log, because the oldest transactions in it have been purged on the source or the nodes"
 /* clang-format on */
 
 enum {
@@ -75,9 +76,9 @@ struct moving {
     struct result before; /* SHOW REPLICA STATUS, before anything was changed */
     struct nodes nodes;
     struct env_addr target;
+    enum source_list list;
     uint64_t clients;     /* semi-sync replicas of the source; 0: this one is not among them */
     bool applies;         /* its applier is to run afterwards */
-    bool uses_list;       /* source_list_is_in_use */
     bool keeps_relay_log; /* the target, or its old source, could not send all of it again */
 };
 
@@ -162,7 +163,7 @@ static void moving_check_server(struct moving *m)
     struct server *s = m->s;
     bool was_stopped_by_us = moving_was_stopped_by_us(m);
     m->applies = s->applies || was_stopped_by_us;
-    m->uses_list = source_list_is_in_use(r, s);
+    m->list = source_list_look(r, s);
     if (server_is_source(r, s)) {
         run_fail(r, ERROR_is_source, "%s is the source, or has its server_id", s->name);
     }
@@ -194,7 +195,7 @@ static void moving_check_server(struct moving *m)
                  "%s replicates over several channels, or a named one; point the right one "
                  "manually",
                  s->name);
-    } else if (m->uses_list && source_list_look(r, s, &m->nodes).is_foreign) {
+    } else if (m->list == SOURCE_LIST_FOREIGN && source_list_is_in_use(r, s)) {
         run_fail(r, ERROR_own_source_list,
                  "%s has its own list of sources, and would go back to them. Empty that list first",
                  s->name);
@@ -473,14 +474,6 @@ static void moving_stop_acks(struct moving *m)
     }
 }
 
-/* During the trial the list is switched off, or MySQL would go back to a node at once. */
-static void moving_put_list(const struct moving *m, bool on, struct buf *sql)
-{
-    if (m->uses_list && !m->keeps_relay_log) {
-        buf_printf(sql, ", SOURCE_CONNECTION_AUTO_FAILOVER=%d", on);
-    }
-}
-
 static void moving_revert_address(struct moving *m)
 {
     const struct result *before = &m->before;
@@ -491,7 +484,6 @@ static void moving_revert_address(struct moving *m)
     snprintf(old.host, sizeof old.host, "%s",
              run_either(m->r, before, "Source_Host", "Master_Host"));
     replica_put_source(m->s, &old, NULL, &sql);
-    moving_put_list(m, true, &sql);
     revert_add(m->r, m->s, "%s, %s_SSL=%d, %s_SSL_VERIFY_SERVER_CERT=%d", buf_cstr(&sql), p,
                value_is_yes(run_either(m->r, before, "Source_SSL_Allowed", "Master_SSL_Allowed")),
                p,
@@ -515,20 +507,18 @@ static void moving_try_address(struct moving *m)
     }
     replica_put_source(s, &m->target, NULL, &sql);
     replica_put_tls(s, &sql);
-    moving_put_list(m, false, &sql);
+    if (m->list == SOURCE_LIST_OF_NODES) {
+        buf_printf(&sql, ", SOURCE_RETRY_COUNT=%d", RETRY_FOR_EVER);
+    }
     server_change(r, s, "%s", buf_cstr(&sql));
     moving_revert_address(m);
+    source_list_remove(r, s); /* otherwise MySQL could leave the target during the trial */
     server_change(r, s, "START %s IO_THREAD", word);
     revert_add(r, s, "STOP %s IO_THREAD", word);
     struct waiting w = run_begin_wait(r, CONNECT_S);
     while (!r->options.dry_run && server_look_at_replication(r, s) && !s->connected &&
            s->io_errno != ACCESS_DENIED && s->io_errno != HOST_NOT_ALLOWED) {
         run_wait(r, &w, "%s has not reached %s yet. %s", s->name, name, s->io_error);
-    }
-    /* A replica that keeps its relay log may have gone on to another address of its list. */
-    LOCAL_STR(plain) = mem_printf("%s:%u", m->target.host, (unsigned)m->target.port);
-    if (!r->options.dry_run && strcmp(s->source, plain) != 0) {
-        run_fail(r, ERROR_node_not_reached, "%s cannot reach %s", s->name, name);
     }
     if (s->has_ca) {
         run_explain(r, "%s accepts only a certificate signed by its CA.", s->name);
@@ -569,18 +559,15 @@ static void moving_set_account(struct moving *m, const char *user)
     char password[64] = "";
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
-    struct replica_account account = {
-        .user = user, .password = password, .receiver_only = m->keeps_relay_log};
+    struct replica_account account = {.user = user,
+                                      .password = password,
+                                      .receiver_only = m->keeps_relay_log,
+                                      .disables_list = m->list != SOURCE_LIST_FOREIGN};
     moving_stop(m);
     replica_make_password(r, password);
     replica_make_account(r, m->to_source ? m->source : NULL, user, password);
     if (m->nodes.n) { /* waits until the node has the account */
         nodes_choose(r, s, &m->nodes, &m->target);
-    }
-    /* MySQL switches the use of the list on or off only while both threads are stopped. */
-    if (!m->keeps_relay_log || !m->nodes.n) {
-        enum source_list_use list = source_list_set(r, s, &m->nodes);
-        account.list = m->keeps_relay_log ? SOURCE_LIST_UNTOUCHED : list;
     }
     replica_put_source(s, &m->target, &account, &sql);
     account.password = "...";
