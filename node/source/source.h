@@ -26,6 +26,10 @@ enum source_stage {
 
 enum { SOURCE_ADDRESS_SIZE = 272 /* bytes of "host:port" */ };
 
+/* The commands that make the cluster follow one server. The arguments are its host and port. */
+#define SOURCE_SET_COMMAND \
+    "holdfast source stop --yes && holdfast source set host=%s port=%u && holdfast source start"
+
 struct source_status {
     enum source_phase phase;
     /* The address in use, or the one tried last. While nothing is followed: the configured

@@ -199,21 +199,9 @@ static bool is_nearly_caught_up(const struct source *s)
            !source_file_may_be_torn(s, first_file(s));
 }
 
-/* With follow=auto, another server is only followed if it waits for ACKs. So its semi-sync setting
- * must be known. */
-static bool must_judge_semi_sync(const struct source *s)
-{
-    return source_is_another(s) && !s->found_file[0] && source_follows_by_itself(s);
-}
-
-static bool must_ask_semi_sync(const struct source *s)
-{
-    return is_nearly_caught_up(s) || must_judge_semi_sync(s);
-}
-
 static bool semi_sync_still_unknown(const struct source *s)
 {
-    return must_ask_semi_sync(s) && !s->peer.semi_sync;
+    return is_nearly_caught_up(s) && !s->peer.semi_sync;
 }
 
 static bool must_register_semi_sync(const struct source *s)
@@ -494,11 +482,11 @@ static const struct source_query source_queries[] = {
     {FOR_MARIADB, "SHOW STATUS LIKE 'Binlog_snapshot_file'", NULL, must_ask_current_file,
      CURRENT_FILE, ANY_ERROR},
     {FOR_BOTH, "SHOW BINARY LOGS", NULL, may_be_far_behind, BINARY_LOGS, ANY_ERROR},
-    {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", NULL, must_ask_semi_sync, SEMI_SYNC,
-     1193},
+    {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", NULL, is_nearly_caught_up,
+     SEMI_SYNC, 1193},
     {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_master_enabled", NULL, semi_sync_still_unknown,
      SEMI_SYNC, 1193},
-    {FOR_MARIADB, "SHOW VARIABLES LIKE 'rpl_semi_sync_master_enabled'", NULL, must_ask_semi_sync,
+    {FOR_MARIADB, "SHOW VARIABLES LIKE 'rpl_semi_sync_master_enabled'", NULL, is_nearly_caught_up,
      SEMI_SYNC, 0},
     {FOR_BOTH, "SET @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1", NULL,
      must_register_semi_sync, NO_FACT, 0},

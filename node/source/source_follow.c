@@ -20,7 +20,6 @@
  *
  * Every connection checks the rule again, because transactions can also vanish from a server. */
 #include "node/source/source_impl.h"
-#include "raft/state/settings.h"
 
 #include "protocol/base/mutation.h"
 #include "protocol/binlog/gtid.h"
@@ -36,7 +35,7 @@
 #define MSG_LOCAL_ORDER_UNKNOWN \
     "it ran with log_slave_updates=OFF, and has local transactions up to %s: its binlog does not show which of them are newer than those held here, and replicas could run old ones again, such as the load of a dump. Follow another server. If there is none, run: holdfast source stop && holdfast source reset --keep-old DIR && holdfast source start; then rebuild the replicas from a copy of it"
 #define MSG_OTHER_ADDRESS \
-    "it is not the server that is followed, but only another one of the source's addresses. To follow it, run: holdfast source set host=%s port=%u (or let the cluster choose: holdfast setting set follow=auto)"
+    "it is not the server that is followed, but only another one of the source's addresses. To follow it, run: " SOURCE_SET_COMMAND
 /* clang-format on */
 
 enum { NAMED_MAX = 500 /* longest list of GTIDs in a message, in bytes */ };
@@ -129,9 +128,8 @@ static bool can_tell_new_from_old(struct source *s)
 /* Did the operator intend the cluster to follow this server?
  *
  * If the source is a list of addresses, another server may just be the first one that answered: for
- * example a replica. With follow=auto it must be writable and wait for our ACKs. A node of another
- * Holdfast cluster is always accepted, even if the list names several of its members: that cluster
- * has applied the follow rule to its source. */
+ * example a replica. A node of another Holdfast cluster is always accepted, even if the list names
+ * several of its members: that cluster has applied the follow rule to its source. */
 static bool is_intended_source(struct source *s)
 {
     struct env_addr second;
@@ -139,17 +137,7 @@ static bool is_intended_source(struct source *s)
         /* there is only one address, so the operator named this server; or it is a Holdfast node */
         return true;
     }
-    if (!source_follows_by_itself(s)) {
-        return source_refused(s, MSG_OTHER_ADDRESS, s->status.addr.host,
-                              (unsigned)s->status.addr.port);
-    }
-    if (!s->peer.writable || !s->peer.semi_sync || !s->peer.semi_sync_on) {
-        return source_refused_for_now(
-            s,
-            "it is not the server that is followed, and %s: follow=auto only accepts a server that is writable and waits for ACKs",
-            s->peer.writable ? "its semi-sync is off" : "it is read-only");
-    }
-    return true;
+    return source_refused(s, MSG_OTHER_ADDRESS, s->status.addr.host, (unsigned)s->status.addr.port);
 }
 
 void source_mark_unlogged(const struct source *s, struct gtid_set *before)
@@ -159,11 +147,6 @@ void source_mark_unlogged(const struct source *s, struct gtid_set *before)
         LOCAL_GTIDS(marks) = gtid_unlogged_marks(cluster_state(s->cluster)->executed, s->peer.has);
         gtid_unlogged_add(before, s->peer.unlogged ? s->peer.unlogged : marks);
     }
-}
-
-bool source_follows_by_itself(const struct source *s)
-{
-    return !strcmp(setting_text(cluster_state(s->cluster), SETTING_ID_follow), "auto");
 }
 
 bool source_follow_rule(struct source *s)

@@ -281,9 +281,6 @@ void source_ask_packet(struct source *s, const struct packet *p);
 bool source_is_another(const struct source *s);
 /* May this other server be followed? False: the link has refused it, with the reason. */
 bool source_follow_rule(struct source *s);
-/* May the cluster switch to another server of the configured addresses by itself (setting
- * follow=auto)? */
-bool source_follows_by_itself(const struct source *s);
 /* A new MariaDB source may have applied transactions that it never logged. Records them in
  * `before`, the GTID state at the start of the new era (see gtid_unlogged_marks). `before` may be
  * NULL. */

@@ -74,8 +74,6 @@ enum setting_kind {
       "compress events with lz4 in the log and between members, where it saves an eighth; auto: while a member is far away or behind, and large entries while a link or a disk is slow") \
     X(fastest_leader, SETTING_CHOICE, 0, 0, "on|off", "on", \
       "on: leadership moves automatically to a voter with which commits are clearly faster") \
-    X(follow, SETTING_CHOICE, 0, 0, "manual|auto", "manual", \
-      "auto: may follow another server of the source's address list, if it is writable, waits for ACKs and has every transaction") \
     X(mode, SETTING_CHOICE, 0, 0, "copy|protected|managed", "copy", \
       "what the cluster does for its source; changed by holdfast source protect, release, manage and unmanage") \
     X(waive, SETTING_TEXT, 0, 0, "CHECK,...", "", \

@@ -9,8 +9,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, PASSWORD, Reader, flavours,
-                     holds_for, printed, rounds, substitute, wait_for, wait_until)
+from cluster.test_upgrade import Previous
+from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, PASSWORD, Reader,
+                     flavours, holds_for, printed, rounds, substitute, wait_for, wait_until)
 from harness.binlog import check_copy
 from harness.ledger import ids_in_files
 
@@ -42,15 +43,17 @@ class Site:
             self.ledger.wait_commits(count)
 
     def follow(self, *servers):
-        """With two servers, the cluster chooses by itself."""
         self.cluster.holdfast("source", "stop", "--yes")
         if len(servers) > 1:
             keys = ["host=" + ",".join(server.address for server in servers)]
-            self.cluster[1].holdfast("setting", "set", "follow=auto")
         else:
             keys = [f"host={servers[0].host}", f"port={servers[0].port}"]
         self.cluster[1].holdfast("source", "set", *keys)
         self.cluster[2].holdfast("source", "start")
+
+    def run_as_printed(self, commands):
+        for command in commands.split(" && "):
+            self.cluster.holdfast(*command.split()[1:])
 
     def compensate(self, *words):
         words = [getattr(word, "address", word) for word in words]
@@ -168,24 +171,20 @@ def old_source_is_refused(site, old):
     old.kill()
 
 
-def fail_over(site, number, by_itself):
+def fail_over(site, number, is_listed):
     old, heir = site.source, site.new_server(f"source{number}")
     lose_the_source(site, heir, rotate=number % 3 != 0)
-    if not by_itself:  # the cluster follows no server that lacks something, and says what to do
+    if not is_listed:  # the cluster follows no server that lacks something, and says what to do
         site.follow(heir)
         site.cluster.wait_variable("source_error", rf"it is missing \d+ .* run: holdfast compensate {heir.address}")
     compensate(site, heir)
 
-    if by_itself:  # the cluster has two addresses, and takes the server that is writable and waits for ACKs
-        heir.sql("SET GLOBAL read_only = ON")
-        site.follow(old, heir)
-        site.cluster.wait_variable("source_error", "it is read-only")
-        heir.enable_semi_sync()
-        heir.sql("SET GLOBAL read_only = OFF")
-        wait_for(lambda: [site.cluster.variable(name) for name in ("source", "source_phase")],
-                 [heir.address, "streaming"])
+    heir.enable_semi_sync()
+    if is_listed:  # the cluster does not choose among several addresses, even a server that could be the source
+        site.follow(heir, old)
+        refusal = wait_until(lambda: re.search("run: (holdfast source stop .*)", site.cluster.variable("source_error") or ""))
+        site.run_as_printed(refusal[1])
     else:
-        heir.enable_semi_sync()
         site.follow(heir)
     site.source = heir
     site.commit_some(200)
@@ -196,7 +195,7 @@ def fail_over(site, number, by_itself):
 
 @flavours(default=MARIADB, full=MYSQL, soak=MYSQL_5_7)
 def test_a_failover_by_hand_loses_no_commit(world):
-    fail_over(Site(world), 2, by_itself=False)
+    fail_over(Site(world), 2, is_listed=False)
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -232,7 +231,27 @@ def test_the_steps_of_the_page_make_a_protected_source(world):
 def test_one_source_after_the_other_is_lost(world):
     site = Site(world)
     for number in rounds(4):
-        fail_over(site, number + 2, by_itself=number % 2 == 0)
+        fail_over(site, number + 2, is_listed=number % 2 == 0)
+
+
+@flavours(full=BOTH)
+def test_an_upgraded_cluster_says_that_it_no_longer_follows_automatically(world):
+    with Previous(world).programs():
+        site = Site(world)
+        site.cluster.holdfast("setting", "set", "follow=auto")
+        site.follow(site.source, site.second)
+    for node in site.cluster:
+        node.stop()
+        node.start()
+        site.commit_some(10)
+
+    def warnings():
+        return [p for p in site.cluster.json("status")["problems"] if (p["kind"], p["subject"]) == ("risky_setting", "follow")]
+
+    site.run_as_printed(wait_until(warnings)[0]["command"])
+    site.cluster.wait_protected()
+    site.commit_some(10)
+    assert not warnings()
 
 
 @flavours(full=MARIADB, soak=NEWEST)

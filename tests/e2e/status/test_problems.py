@@ -416,7 +416,7 @@ def test_a_protection_that_is_weakened(world, outputs):
 @flavours(full=MARIADB)
 @raises("server_account")
 def test_a_listed_server_without_an_account(world, outputs):
-    """Commits would wait if another tool promoted it."""
+    """The cluster could not log in at that address."""
     cluster, source, other = outputs.new_cluster(), world.server("db1"), world.server("db2")
     for server in (source, other):
         server.add_admin()

@@ -93,7 +93,7 @@ static void put_log(struct env *env)
     struct errmsg em;
     struct buf entry;
     buf_init(&entry, ENTRY_MAX);
-    entry_put_setting(&entry, "follow", "auto");
+    entry_put_setting(&entry, "probe", "auto");
     const struct wal_record record = {
         .index = 1, .term = 1, .type = RAFT_COMMAND, .data = entry.data, .len = entry.len};
     UNIT_REQUIRE(wal_open(env, inspected, &wal, &found, &em) == 0);
