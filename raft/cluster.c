@@ -627,14 +627,6 @@ void cluster_trim(struct cluster *c)
     peers_trim(c->peers);
 }
 
-int cluster_transfer_by_hand(struct cluster *c, uint64_t to)
-{
-    uint64_t term = core_term(c->core);
-    int rv = cluster_transfer(c, to);
-    c->chosen_term = rv ? c->chosen_term : term + 1;
-    return rv;
-}
-
 void cluster_leave(struct cluster *c)
 {
     c->leaving = true;

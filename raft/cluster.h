@@ -137,10 +137,8 @@ struct cluster_member_info {
     enum cluster_reach reach;
     struct cluster_speed speed;
     struct cluster_watch watch;
-    uint8_t drain; /* enum drain_state */
-    /* The term for which the member has handed the lead over because an operator said so; 0: none
-     */
-    uint64_t chosen_term;
+    uint8_t drain;      /* enum drain_state */
+    uint64_t unused;    /* keeps its place in the report, where version 0.4 expects a number */
     uint32_t released;  /* see `released` in struct cluster_handler */
     uint64_t files_sum; /* state_files_sum after the entry `applied`; 0: the member does not say */
     /* The member reaches a majority of the voters even without this node. */
@@ -274,13 +272,6 @@ bool cluster_needs_replacement(const struct cluster *cluster);
  * and nobody is told. E_NOTLEADER, E_NOTFOUND (there is no such voter, or it is not reachable),
  * E_BUSY (another transfer is under way), E_IO (its disk hangs). */
 int cluster_transfer(struct cluster *cluster, uint64_t to);
-/* The same, because an operator has asked for it. The next leader then stays: cluster_may_balance
- * says no. */
-int cluster_transfer_by_hand(struct cluster *cluster, uint64_t to);
-/* On the leader: may the lead go to voter `to` only to spread the leaders over the machines? */
-bool cluster_may_balance(const struct cluster *cluster, uint64_t to);
-/* Like cluster_transfer, for that purpose. E_AGAIN: cluster_may_balance says no. */
-int cluster_balance(struct cluster *cluster, uint64_t to);
 /* A drained node leads only if no other voter can, and its reports tell the others that it is
  * drained. cluster_drain_for drains it for `ns` (0: ends that), independently of cluster_drain. */
 void cluster_drain(struct cluster *cluster, bool drained);

@@ -41,7 +41,6 @@ struct cluster {
     bool leaving;           /* see cluster_leave */
     bool drained;           /* see cluster_drain */
     uint64_t drained_until; /* see cluster_drain_for */
-    uint64_t chosen_term;   /* see struct cluster_member_info */
     bool closing;
     enum log_health reported_health;
     uint64_t led_by;

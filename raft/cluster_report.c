@@ -83,7 +83,7 @@ static const struct field speed_fields[] = {
     F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
 static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent),
     F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room), F(flag, fetch_waits_for_room)};
-static const struct field lead_fields[] = {F(u8, drain), F(u64, chosen_term)};
+static const struct field lead_fields[] = {F(u8, drain), F(u64, unused)};
 static const struct field release_fields[] = {F(u32, released)};
 static const struct field history_fields[] = {F(u64, files_sum)};
 static const struct field link_fields[] = {F(flag, does_without_us)};
@@ -117,7 +117,6 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
         .leader_id = cluster_leader(c),
         .drain = cluster_drain_of(c, c->id),
         .log_health = (uint8_t)rio_health(c->rio),
-        .chosen_term = c->chosen_term,
         .incarnation = cluster_incarnation(c, c->id)};
     snprintf(r->loss, sizeof r->loss, "%s", cluster_losses_report(c));
     snprintf(r->version, sizeof r->version, "%s", c->version);

@@ -17,9 +17,6 @@
  *
  * The watchdog transfers leadership, too (node/failover/watchdog.c). Speed does not undo that.
  *
- * A node does not know the other clusters of its machine. `holdfast balance` does, and asks the
- * leader whether leadership may move to spread the leaders (cluster_may_balance).
- *
  * Failure: the other voter does not take over. This node then remains the leader, and retries. */
 #include "raft/cluster_impl.h"
 
@@ -47,9 +44,6 @@ enum {
     HOLD_FIRST_S = 5,
     HOLD_DOUBLINGS = 6,  /* up to 320 s */
     HOLD_FORGET_S = 900, /* the doublings are forgotten after this long without a move */
-    /* Seconds for which all voters must have been well before the lead moves for balance. They
-     * double like the hold. */
-    CALM_S = 10,
     CAUGHT_UP_MS =
         500, /* a voter has caught up if it has what the log had one or two such times ago */
     /* The next leader reads an unfinished transaction again from its start. So do not move the lead
@@ -73,10 +67,8 @@ struct succession {
     uint64_t stopped_at; /* when the cluster last followed no source */
     /* ---- the rest is valid while this node leads in `term` ---- */
     uint64_t term;
-    uint64_t hold_from; /* 0: this node was elected, and may give the lead away at once */
-    bool drain_holds;   /* the hold also applies although this node is drained */
-    bool is_chosen;     /* an operator has made this node the leader */
-    uint64_t calm_since;
+    uint64_t hold_from;       /* 0: this node was elected, and may give the lead away at once */
+    bool drain_holds;         /* the hold also applies although this node is drained */
     uint64_t only_link_since; /* the other voters reach this node, but not each other; 0: they do */
     /* the end of the log at `marked_at`, and at the mark before that */
     uint64_t marked_at, last_mark, caught_up_index;
@@ -403,76 +395,6 @@ static bool leave_if_drained(struct cluster *c, const struct cluster_speed *own)
     return !cluster_begin_transfer(c, to);
 }
 
-/* ---- the leaders of many clusters are spread over the machines ---- */
-
-static bool all_voters_are_well(const struct cluster *c)
-{
-    struct successor s;
-    size_t well = !cluster_drain_of(c, c->id);
-    for (unsigned at = 0; successor_next(c, &at, &s);) {
-        well += !s.drained && cluster_speed_of(c, s.id) && !s.speed->stalled_ms &&
-                cluster_behind_for(c, s.id) < ENV_S;
-    }
-    return well == cluster_voters(c);
-}
-
-/* The voter may be slower than the fastest one by half of what would make the lead leave it again.
- * So noise in the measurements does not move the lead back and forth. */
-static bool is_as_fast_as_any(const struct cluster *c, const struct successor *to)
-{
-    struct cluster_speed own;
-    struct successor s;
-    cluster_own_speed(c, &own);
-    uint64_t cost = to->speed->commit_us, least = own.commit_us;
-    if (!cost || !least) {
-        return !c->state->has_source; /* without a source, no voter has a cost */
-    }
-    for (unsigned at = 0; successor_next(c, &at, &s);) {
-        least = s.speed->commit_us && s.speed->commit_us < least ? s.speed->commit_us : least;
-    }
-    return cost <= UINT32_MAX && !cluster_is_clearly_faster(least, 2 * cost - least);
-}
-
-bool cluster_may_balance(const struct cluster *c, uint64_t to)
-{
-    const struct succession *n = c->succession;
-    struct successor s;
-    if (!c->leading || n->term != core_term(c->core) || n->is_chosen || !moves_for_speed(c) ||
-        move_would_disturb(c) || !all_voters_are_well(c) ||
-        env_now(c->loop) - n->calm_since < (uint64_t)CALM_S * ENV_S << n->moves) {
-        return false;
-    }
-    for (unsigned at = 0; successor_next(c, &at, &s);) {
-        if (s.id == to) {
-            return s.fit && !s.is_avoided && is_as_fast_as_any(c, &s);
-        }
-    }
-    return false;
-}
-
-int cluster_balance(struct cluster *c, uint64_t to)
-{
-    if (!cluster_may_balance(c, to)) {
-        return E_AGAIN;
-    }
-    env_log(c->loop, ENV_INFO,
-            "raft: transferring leadership to node %" PRIu64 ": its machine has fewer leaders", to);
-    succession_note_move(c);
-    c->succession->calm_since = env_now(c->loop);
-    return cluster_transfer(c, to);
-}
-
-static void succession_note_calm(struct cluster *c)
-{
-    struct succession *n = c->succession;
-    struct successor s;
-    for (unsigned at = 0; successor_next(c, &at, &s);) {
-        const struct cluster_member_info *report = cluster_report_of(c, s.id);
-        n->is_chosen = n->is_chosen || (report && report->chosen_term == n->term);
-    }
-    n->calm_since = all_voters_are_well(c) ? n->calm_since : env_now(c->loop);
-}
-
 /* ---- the timer ---- */
 
 static uint64_t succession_behind_since(const struct succession *n, uint64_t id)
@@ -536,8 +458,6 @@ static void succession_note_term(struct cluster *c)
         n->hold_from = rio_handed_term(c->rio) == term ? now : 0;
         n->last_mark = n->caught_up_index = core_commit(c->core);
         n->drain_holds = cluster_drain_of(c, c->id);
-        n->is_chosen = false;
-        n->calm_since = now;
         n->overtaken_since = n->only_link_since = 0;
         n->source_was_lost = false;
         memset(n->behind, 0, sizeof n->behind);
@@ -579,7 +499,6 @@ static void succession_look(struct env_timer *timer)
     if (core_leads(c->core)) {
         succession_note_term(c);
         succession_note_behind(c);
-        succession_note_calm(c);
         succession_note_links(c);
     }
     /* A follower compares too, so that it need not wait if it is elected by bad luck. */

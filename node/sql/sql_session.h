@@ -39,7 +39,7 @@ size_t sql_vars_bytes(const struct sql_vars *vars); /* accepts NULL */
 const char *sql_vars_name(const struct sql_vars *vars, size_t i);
 
 /* The system user of the service holdfast-watch. The local socket admits it with ROLE_MONITOR and
- * ROLE_WATCH, which adds one form each of two statements. No account has that role. */
+ * ROLE_WATCH, which adds one form of SHOW BINLOG EVENTS. No account has that role. */
 #define WATCH_USER "holdfast-watch"
 enum { ROLE_WATCH = 1 << 30 };
 

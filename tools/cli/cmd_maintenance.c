@@ -1,5 +1,4 @@
-/* cmd_maintenance.c: `holdfast drain`, `undrain`, `restart` and `balance`. tools/setup does the
- * work. */
+/* cmd_maintenance.c: `holdfast drain`, `undrain` and `restart`. tools/setup does the work. */
 #include "tools/cli/cli.h"
 
 #include "tools/setup/maintenance.h"
@@ -45,11 +44,6 @@ int cmd_drain(struct cli *cli)
 int cmd_undrain(struct cli *cli)
 {
     return maintenance_of_all(cli, "undrain", machine_undrain);
-}
-
-int cmd_balance(struct cli *cli)
-{
-    return maintenance_of_all(cli, "balance", machine_balance);
 }
 
 static int restart_first(const struct maintenance *m, const struct local_clusters *list)

@@ -65,10 +65,9 @@ bool command_is_group(const char *word)
 const char *command_replacement(const char *typed)
 {
     static const char *const removed[][2] = {
-        {"topology", "server list"},
-        {"replica list", "server list"},
-        {"archive keep", "backup add"},
-        {"archive forget", "backup delete"},
+        {"topology", "server list"},    {"replica list", "server list"},
+        {"archive keep", "backup add"}, {"archive forget", "backup delete"},
+        {"balance", "member lead"},
     };
     for (size_t i = 0; i < sizeof removed / sizeof *removed; i++) {
         if (!strcmp(typed, removed[i][0])) {

@@ -1,5 +1,5 @@
 /* maintenance.h: the commands that move leaders between machines, and take nodes down safely:
- * `holdfast drain`, `undrain`, `restart` and `balance`.
+ * `holdfast drain`, `undrain` and `restart`.
  *
  * They reach the nodes of this machine through their sockets, and no other machine. They print each
  * step immediately, and return an enum outcome. */
@@ -23,7 +23,6 @@ int machine_drain(const struct maintenance *m, const struct local_clusters *list
 int machine_undrain(const struct maintenance *m, const struct local_clusters *list);
 int machine_restart_all(const struct maintenance *m, const struct local_clusters *list);
 int machine_restart_one(const struct maintenance *m, const struct local_cluster *cluster);
-int machine_balance(const struct maintenance *m, const struct local_clusters *list);
 
 /* ---- maintenance.c ---- */
 

@@ -9,24 +9,17 @@
 #include "tools/watch/watch.h"
 
 #include "protocol/base/mem.h"
-#include "tools/common/client/holdfastd.h"
 #include "tools/common/client/overview.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <ini.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
-
-enum { BALANCE_S = 20 /* seconds between two runs of `holdfast balance` */ };
 
 static struct {
     const char *dir;
     pthread_mutex_t lock; /* for `first`, which only the main thread changes */
     struct watch *first;
-    pid_t balancer;     /* the running `holdfast balance` */
-    double balanced_at; /* when it was last started (clock_seconds) */
 } machine = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* ---- watch.ini ---- */
@@ -48,11 +41,7 @@ static int take_option(void *arg, const char *section, const char *key, const ch
             return 1;
         }
     }
-    if (strcmp(name, "leaders.balance") != 0) {
-        return 0;
-    }
-    o->no_balance = !strcmp(value, "off");
-    return o->no_balance || !strcmp(value, "on");
+    return !strcmp(name, "leaders.balance"); /* a key of version 0.4, which is ignored */
 }
 
 int machine_read_options(struct watch_options *o)
@@ -147,32 +136,6 @@ void machine_look(const struct watch_options *options)
     forget_removed(&list);
     for (size_t i = 0; i < list.n; i++) {
         add_if_new(&list.all[i], options);
-    }
-}
-
-/* ---- the leaders ---- */
-
-/* Runs in the child. The nodes log each move, so only failures are printed. */
-static void exec_balance(void)
-{
-    const char *args[] = {"holdfast", "--dir", machine.dir, "balance", NULL};
-    dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
-    _exit(holdfastd_exec("balance", (char *const *)(uintptr_t)args));
-}
-
-void machine_spread_leaders(void)
-{
-    if (machine.balancer > 0 && waitpid(machine.balancer, NULL, WNOHANG) == 0) {
-        return;
-    }
-    machine.balancer = 0;
-    if (machine.first && machine.first->next &&
-        clock_seconds() - machine.balanced_at >= BALANCE_S) {
-        machine.balanced_at = clock_seconds();
-        machine.balancer = fork();
-        if (!machine.balancer) {
-            exec_balance();
-        }
     }
 }
 

@@ -146,8 +146,5 @@ int main(int argc, char **argv)
         if (o->all) {
             machine_look(o);
         }
-        if (o->all && !o->no_balance) {
-            machine_spread_leaders();
-        }
     }
 }

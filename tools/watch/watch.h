@@ -132,7 +132,7 @@ struct watch_options {
     const char *listen, *cert, *key, *logins_file;
     const char *alarm_command, *alarm_state;
     const char *socket, *dir;
-    bool all, no_balance;
+    bool all;
 };
 
 /* ---- watch.c ---- */
@@ -167,8 +167,6 @@ int login_check(struct watch *watch, const char *client, const char *header);
 int machine_read_options(struct watch_options *options);
 /* Notices new and removed clusters. The main thread calls it every few seconds. */
 void machine_look(const struct watch_options *options);
-/* Runs `holdfast balance` if that is due. The main thread calls it as often. */
-void machine_spread_leaders(void);
 struct watch *machine_find(const char *name); /* NULL: unknown. Call watch_release afterwards */
 /* The answers about all clusters. They return the HTTP status. */
 char *machine_only_cluster(void); /* its name, as a new string; NULL: there are several, or none */

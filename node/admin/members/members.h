@@ -5,9 +5,6 @@
 #include "node/admin/control.h"
 #include "protocol/admin/states.h"
 
-/* On the leader: does it follow its source without trouble, or has it none? (sql_drain.c) */
-bool sql_source_is_calm(const struct control *control);
-
 /* ---- sql_nodes.c: the addresses at which replicas reach the nodes ---- */
 
 /* "": unknown, or the node does not listen on the network. */

@@ -101,7 +101,7 @@ static bool member_is_drained(const struct cluster *cluster, uint64_t id)
     return i < n && infos[i].up && infos[i].drain;
 }
 
-static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_balance)
+static void begin_leader_transfer(struct sql_call *call, uint64_t to)
 {
     struct cluster *cluster = call->control->cluster;
     if (to == cluster_id(cluster)) {
@@ -115,17 +115,13 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to, bool for_b
             (unsigned long long)to);
         return;
     }
-    int status = cluster_voters(cluster) < 2         ? E_NOTFOUND
-                 : !for_balance                      ? cluster_transfer_by_hand(cluster, to)
-                 : sql_source_is_calm(call->control) ? cluster_balance(cluster, to)
-                                                     : E_AGAIN;
+    int status = cluster_voters(cluster) < 2 ? E_NOTFOUND : cluster_transfer(cluster, to);
     if ((status == E_NOTFOUND || status == E_IO) && !to) {
         sql_fail(call, ERROR_cannot_lead,
                  "no other voter is reachable and can write; see holdfast member list");
     } else if (status) {
         sql_fail(call, ERROR_cannot_lead, "node %llu cannot lead now: %s", (unsigned long long)to,
                  status == E_NOTFOUND ? "it is not a reachable voter"
-                 : status == E_AGAIN  ? "leadership cannot be rebalanced at the moment"
                  : status == E_IO     ? "its disk hangs"
                  : status == E_BUSY   ? "the leader is already being changed"
                                       : err_text(status));
@@ -196,14 +192,13 @@ void sql_transfer_leader(struct sql_call *call)
     if (sql_peek(call)->kind == TOKEN_NUMBER && sql_read_number(call, &to) && !to) {
         sql_syntax(call);
     }
-    bool for_balance = to && sql_match(call, "FOR BALANCE");
-    if (!sql_expect_end(call) || (!for_balance && !sql_require_role(call, SQL_ADMIN))) {
+    if (!sql_expect_end(call)) {
         return;
     }
     if (call->request->move.until) {
         watch_leader_transfer(call, to);
     } else {
-        begin_leader_transfer(call, to, for_balance);
+        begin_leader_transfer(call, to);
     }
 }
 

@@ -1,4 +1,4 @@
-/* sql_drain.c: the statements with which `holdfast drain`, `restart` and `balance` work: ALTER NODE
+/* sql_drain.c: the statements with which `holdfast drain` and `restart` work: ALTER NODE
  * DRAIN, and SHOW CLUSTER READINESS.
  *
  * Two machines may be drained at the same moment. So each command first drains its node, and then
@@ -9,7 +9,6 @@
  * If n2 is drained a moment later, it counts n1 as down. */
 #include "node/admin/members/handlers.h"
 #include "node/admin/members/members.h"
-#include "node/source/source.h"
 #include "protocol/base/mem.h"
 
 enum {
@@ -34,14 +33,6 @@ void sql_drain_node(struct sql_call *call)
         env_log(control->loop, ENV_INFO, "node: %s", drains ? "drained" : "no longer drained");
         cluster_drain(control->cluster, drains);
     }
-}
-
-bool sql_source_is_calm(const struct control *control)
-{
-    struct source_status link;
-    source_get_status(control->source, &link);
-    return !cluster_state(control->cluster)->has_source ||
-           (link.phase == SOURCE_STREAMING && !link.catching_up);
 }
 
 /* Why commits could not rely on the member. NULL: they could, if it has caught up. */
@@ -84,14 +75,13 @@ static struct table *list_readiness(const struct control *control, uint64_t roun
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    bool calm = sql_source_is_calm(control);
     struct table *table = table_for(ANSWER_READINESS);
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         TABLE_ROW(table, m->id, m->address, m->role == CLUSTER_VOTER ? "yes" : "no",
                   m->self ? "yes" : "no", m->leader ? "yes" : "no", m->up ? "yes" : "no",
                   DRAIN_STATE_NAMES[m->drain], member_trouble(m, round),
                   member_lead_trouble(m, infos, n), m->stored, m->applied);
-        table_text(table, calm && cluster_may_balance(control->cluster, m->id) ? "yes" : "no");
+        table_text(table, "no"); /* May_balance: the programs of version 0.4 require the column */
     }
     return table;
 }

@@ -117,7 +117,10 @@ def test_fifty_clusters_on_three_machines(world):
     overview = measure_overview(fleet)
 
     def spread():
-        wait_until(lambda: len(led := leaders(fleet)) == 3 and max(led.values()) - min(led.values()) <= 1, 600)
+        for number, name in enumerate(fleet.sources):
+            wanted = number % 3 + 1
+            wait_until(lambda: fleet.status(name)["leader_id"] == wanted
+                       or fleet.holdfast(name, "member", "lead", wanted, check=False, quiet=True).status == 0)
 
     spread()
     frozen = measure_pauses(world, fleet, "frozen", fleet.hosts[1].pause)

@@ -1,6 +1,5 @@
-"""Three "machines" with several clusters: one view of them, maintenance of a machine, and the spreading of leaders."""
+"""Three "machines" with several clusters: one view of them, and maintenance of a machine."""
 import base64
-import collections
 import http.client
 import json
 import os
@@ -15,7 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness import (Browser, BusySource, MARIADB, MYSQL, PASSWORD, SickDisk, check_times, flavours,
-                     holds_for, limit, need, now, wait_for, wait_until)
+                     holds_for, limit, need, now, printed_line, wait_for, wait_until)
 from harness.fleet import Fleet
 from harness.machine import Machine
 from harness.node import Answer
@@ -45,13 +44,13 @@ def restart_watch(world, host, settings):
     return world.start(built("holdfast-watch"), "--all", "--dir", host.dir, log=f"{host}-watch.log")
 
 
-def make_clusters(world, *names, balance=False):
+def make_clusters(world, *names):
     """Returns three hosts. Host n has node n of each cluster, and host 1 leads them all."""
     fleet = Fleet(world)
     for host in fleet.hosts:
         host.http_address = f"127.0.0.1:{world.port()}"
-        (host.dir / "watch.ini").write_text(
-            f"[http]\nlisten = {host.http_address}\n[leaders]\nbalance = {'on' if balance else 'off'}\n")
+        (host.dir / "watch.ini").write_text(  # the key `balance` is left from version 0.4, and must be accepted
+            f"[http]\nlisten = {host.http_address}\n[leaders]\nbalance = off\n")
     for name in names:
         fleet.add_cluster(name)
     return fleet.hosts
@@ -86,14 +85,6 @@ def overview(host, *options):
 
 def leaders(host):
     return {name: cluster["leader_id"] for name, cluster in overview(host, "--timeout", 10).items()}
-
-
-def spread(host):
-    return sorted(collections.Counter(leaders(host).values()).values())
-
-
-def terms(host):
-    return sum(host.json("-C", name, "status")["term"] for name in host.names())
 
 
 def start(host, *names):
@@ -238,9 +229,8 @@ def test_the_machine_has_one_login_and_one_hook_for_all_clusters(world):
 @pytest.mark.soak
 @pytest.mark.alone
 @pytest.mark.timeout(1800)
-def test_fifty_clusters_are_shown_within_a_second_and_their_leaders_spread(world):
-    first, second, third = make_clusters(world, *(f"db{number:02}" for number in range(50)), balance=True)
-    wait_for(lambda: spread(second), [16, 17, 17], 120)
+def test_fifty_clusters_are_shown_within_a_second(world):
+    first, second, third = make_clusters(world, *(f"db{number:02}" for number in range(50)))
     Browser(world).save_pictures(second, "fifty")
 
     def measure(when):
@@ -476,7 +466,7 @@ def test_maintenance_under_systemd(world):
         for number in (2, 3):
             holdfast("--dir", f"/root/{number}", "join", invitation["join_address"], invitation["token"],
                      "--address", f"127.0.0.{number}")
-    wait_for(leads_here, 1, 90)  # the service may run holdfast balance
+    wait_for(leads_here, 2)
 
     before = pids()
     machine.run("chmod", "600", "/etc/holdfast/shop.conf")  # root can read it, but the node cannot
@@ -489,45 +479,13 @@ def test_maintenance_under_systemd(world):
     holdfast("undrain")
 
 
-# ---- the leaders
-
 @pytest.mark.full
-def test_leaders_spread_with_the_fewest_moves_and_stay_where_an_operator_wants_them(world):
-    hosts = first, second, third = make_clusters(world, "a", "b", "c", "d", "e", "f")
-    first.holdfast("-C", "a", "setting", "set", "fastest_leader=off")
-    wait_for(lambda: len(states(first, "balance", "--dry-run")), 4)
-    before = terms(first)
-    assert spread(first) == [6]
-
-    def balance_everywhere():
-        for run in [world.background(host.holdfast, "balance", check=False, quiet=True) for host in hosts]:
-            run.result()
-        return spread(first)
-
-    wait_for(balance_everywhere, [2, 2, 2])
-    assert leaders(first)["a"] == 1 and terms(first) == before + 4
-
-    chosen = [name for name, leader in leaders(first).items() if leader != 3 and name != "a"]
-    for name in chosen:
-        first.holdfast("-C", name, "member", "lead", 3)
-    wait_for(balance_everywhere, [1, 2, 3])  # only the two leads that nobody has chosen can move
-    before = terms(first)
-    holds_for(lambda: balance_everywhere() and terms(first) == before, 12)
-    assert all(leaders(first)[name] == 3 for name in chosen)
-
-
-@flavours(full=MARIADB)
-def test_leaders_spread_by_themselves_also_after_a_machine_has_come_back(world):
-    first, second, third = make_clusters(world, "blog", "shop", "wiki", balance=True)
-    source = protect(world, first, "shop")
-    with world.load(source, clients=1):
-        wait_for(lambda: spread(first), [1, 1, 1], 90)
-        third.kill()
-        wait_until(lambda: set(leaders(first).values()) == {1, 2})
-        start(third)
-        wait_for(lambda: spread(first), [1, 1, 1], 90)
-        world.ledger.wait_commits()
-    assert world.ledger.longest_pause() < limit(2)
+def test_an_operator_brings_a_leader_back_to_a_machine_that_was_drained(world):
+    first, second, _ = make_clusters(world, "blog", "shop")
+    second.holdfast("drain")
+    second.holdfast("undrain")
+    first.holdfast(*printed_line("many-clusters.md", "holdfast -C shop member lead").split()[1:])
+    wait_for(lambda: leaders(first), {"blog": 1, "shop": 2})
 
 
 @pytest.mark.full

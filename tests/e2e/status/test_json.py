@@ -10,11 +10,11 @@ from harness.programs import built
 
 TYPES = {"text": (str,), "message": (str,), "number": (int, float), "boolean": (bool,), "any": (str, int, float)}
 ONLY_TEXT = {"generate haproxy", "generate prometheus", "help", "completion", "recover", "debug", "tap"}
-INTERNAL = {"gate leave", "balance"}  # `help all` does not list them
+INTERNAL = {"gate leave"}  # `help all` does not list them
 # They need a server with the gate; test_gate.py and test_gate_systemd.py compare their output.
 GATE = {"gate run", "gate leave", "gate override", "gate install", "gate uninstall"}
 # test_damage.py, test_replica_add.py, test_setup.py and test_many_clusters.py compare these
-ELSEWHERE = GATE | {"member accept-loss", "replica add", "init", "join", "drain", "undrain", "restart", "balance"}
+ELSEWHERE = GATE | {"member accept-loss", "replica add", "init", "join", "drain", "undrain", "restart"}
 ELSEWHERE |= {f"backup {verb}" for verb in ("install", "create", "verify")}  # test_backup_hosts.py
 ELSEWHERE |= {"rotate archive-key"}  # test_archive_key.py
 

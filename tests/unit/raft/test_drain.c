@@ -1,5 +1,5 @@
 /* test_drain: three simulated nodes, and a source that commits all the time. Who leads while nodes
- * are drained, and when may the lead move to spread the leaders of many clusters? */
+ * are drained? */
 #include "tests/unit/unit.h"
 
 #include "raft/cluster_impl.h"
@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-enum { NODES = 3, CALM_S = 11 /* seconds after which a healthy cluster may be balanced */ };
+enum { NODES = 3, CALM_S = 11 /* seconds for a new cluster to settle */ };
 enum { LARGE = 34 << 20 /* bytes of a transaction */ };
 
 static struct world w;
@@ -61,7 +61,7 @@ static void end(void)
 
 /* ---- calls on the loop of a node ---- */
 
-enum call { DRAIN, UNDRAIN, DRAIN_FOR, MAY_BALANCE, BALANCE, BY_HAND, MAY_DEMOTE, DEMOTE };
+enum call { DRAIN, UNDRAIN, DRAIN_FOR, TRANSFER, MAY_DEMOTE, DEMOTE };
 
 static struct {
     struct env_msg msg;
@@ -95,9 +95,7 @@ static void order_run(struct env_msg *msg)
     case DRAIN: cluster_drain(c, true); break;
     case UNDRAIN: cluster_drain(c, false); break;
     case DRAIN_FOR: cluster_drain_for(c, order.value * ENV_S); break;
-    case MAY_BALANCE: order.result = cluster_may_balance(c, order.value); break;
-    case BALANCE: order.result = !cluster_balance(c, order.value); break;
-    case BY_HAND: order.result = !cluster_transfer_by_hand(c, order.value); break;
+    case TRANSFER: order.result = !cluster_transfer(c, order.value); break;
     case MAY_DEMOTE: order.result = may_demote(c, order.value); break;
     case DEMOTE: demote(c, order.value); break;
     }
@@ -112,11 +110,6 @@ static bool call(size_t node, enum call what, uint64_t value)
     env_post(order.cluster->loop, &order.msg);
     world_run(&w, 20 * ENV_MS);
     return order.result;
-}
-
-static bool may_balance(size_t to)
-{
-    return call(leader(), MAY_BALANCE, to + 1);
 }
 
 static uint64_t term(void)
@@ -154,7 +147,7 @@ static void a_drained_voter_is_neither_elected_first_nor_a_successor(void)
         if (killed) {
             sim_crash(w.node_hosts[first], SIM_KILL);
         } else {
-            UNIT_TRUE(call(first, BY_HAND, 0));
+            UNIT_TRUE(call(first, TRANSFER, 0));
         }
         world_run(&w, 2 * ENV_S);
         UNIT_UINT(leader(), third);
@@ -241,55 +234,6 @@ static void no_voter_leaves_if_the_majority_would_then_need_a_drained_one(void)
     end();
 }
 
-/* ---- balance ---- */
-
-static void the_lead_moves_for_balance_only_after_a_calm_time(void)
-{
-    begin();
-    UNIT_TRUE(call(first, BALANCE, second + 1));
-    world_run(&w, ENV_S);
-    UNIT_UINT(leader(), second);
-    UNIT_TRUE(!may_balance(third) && !call(second, BALANCE, third + 1));
-    world_run(&w, CALM_S * ENV_S);
-    UNIT_TRUE(may_balance(third));
-
-    call(first, DRAIN, 0);
-    UNIT_TRUE(!may_balance(first) && !may_balance(third));
-    world_run(&w, ENV_S);
-    call(first, UNDRAIN, 0);
-    UNIT_TRUE(!may_balance(first));
-    world_run(&w, CALM_S * ENV_S);
-    UNIT_TRUE(may_balance(first));
-
-    sim_crash(w.node_hosts[first], SIM_KILL);
-    world_run(&w, CALM_S * ENV_S);
-    UNIT_TRUE(!may_balance(third));
-    end();
-}
-
-static void the_lead_does_not_move_to_a_slower_voter_for_balance(void)
-{
-    begin();
-    sim_host_distance(w.node_hosts[third], 10 * ENV_MS);
-    world_run(&w, 2 * CALM_S * ENV_S);
-    UNIT_TRUE(may_balance(second) && !may_balance(third));
-    end();
-}
-
-static void a_leader_that_an_operator_has_chosen_stays(void)
-{
-    begin();
-    UNIT_TRUE(call(first, BY_HAND, second + 1));
-    world_run(&w, 2 * CALM_S * ENV_S);
-    UNIT_UINT(leader(), second);
-    UNIT_TRUE(!may_balance(first) && !may_balance(third));
-
-    call(second, DRAIN_FOR, 1); /* the choice ends with that leader's term */
-    world_run(&w, 2 * CALM_S * ENV_S);
-    UNIT_TRUE(may_balance(second));
-    end();
-}
-
 static bool leader_has_half_of_it(struct world *world)
 {
     const struct state *state = cluster_state(world->nodes[first].cluster);
@@ -301,11 +245,9 @@ static void the_lead_stays_during_a_large_transaction(void)
 {
     begin();
     size_t before = source_sim_acked(w.source);
-    UNIT_TRUE(may_balance(second));
     UNIT_REQUIRE(source_sim_commit(w.source, HISTORY_ROWS, LARGE));
     UNIT_REQUIRE(world_until(&w, leader_has_half_of_it, 60 * ENV_S));
     sim_cut(w.sim, w.db, w.node_hosts[first]);
-    UNIT_TRUE(!may_balance(second));
     call(first, DRAIN, 0);
     world_run(&w, 300 * ENV_MS);
     UNIT_UINT(leader(), first);
@@ -323,7 +265,4 @@ UNIT_MAIN("drain", UNIT_TEST(a_drained_leader_hands_the_lead_to_a_voter_that_is_
           UNIT_TEST(the_lead_does_not_flap_between_a_drained_node_and_sick_ones),
           UNIT_TEST(a_drain_for_a_restart_ends_by_itself),
           UNIT_TEST(no_voter_leaves_if_the_majority_would_then_need_a_drained_one),
-          UNIT_TEST(the_lead_moves_for_balance_only_after_a_calm_time),
-          UNIT_TEST(the_lead_does_not_move_to_a_slower_voter_for_balance),
-          UNIT_TEST(a_leader_that_an_operator_has_chosen_stays),
           UNIT_TEST(the_lead_stays_during_a_large_transaction))
