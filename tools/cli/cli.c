@@ -3,6 +3,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/admin/errors.h"
+#include "tools/common/client/grid.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -96,7 +97,7 @@ void cli_print_rows(struct cli *cli, const struct result *r, const char *none)
     } else if (r->nrows == 0) {
         buf_printf(&cli->out, "%s\n", none);
     } else {
-        out_table(&cli->out, r, TITLES_HUMAN, 0);
+        grid_print_result(&cli->out, r, false);
     }
 }
 

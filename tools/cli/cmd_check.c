@@ -3,6 +3,7 @@
 #include "tools/cli/cli.h"
 
 #include "protocol/policy/setting_checks.h"
+#include "tools/common/client/grid.h"
 #include "tools/common/procedure/known_servers.h"
 
 #include <string.h>
@@ -86,9 +87,8 @@ static int check_only_source(struct cli *cli)
     if (!rv && cli->json) {
         out_json_rows(&cli->out, &r);
     } else if (!rv) {
-        static const enum answer_column shown[] = {SOURCE_CHECK_Name, SOURCE_CHECK_State,
-                                                   SOURCE_CHECK_Value, SOURCE_CHECK_Wanted};
-        out_named_columns(&cli->out, &r, shown, sizeof shown / sizeof *shown);
+        static const char *const titles[] = {"name", "state", "value", "wanted"};
+        grid_print_rows(&cli->out, &r, titles, sizeof titles / sizeof *titles, 0);
         check_print_advice(&cli->out, &r);
     }
     return check_outcome(cli, rv, check_settings_block(&r));

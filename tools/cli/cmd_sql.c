@@ -1,6 +1,8 @@
 /* cmd_sql.c: `holdfast sql`: runs any statement on a node. */
 #include "tools/cli/cli.h"
 
+#include "tools/common/client/grid.h"
+
 #include <errno.h>
 #include <string.h>
 
@@ -93,7 +95,7 @@ int cmd_sql(struct cli *cli)
     } else if (vertical) {
         out_vertical(&cli->out, &r);
     } else {
-        out_table(&cli->out, &r, TITLES_RAW, 0);
+        grid_print_result(&cli->out, &r, true);
     }
     return OUTCOME_OK;
 }

@@ -3,10 +3,11 @@
 #include "tools/cli/cli.h"
 
 #include "tools/backup/create/rotate_key.h"
+#include "tools/common/client/grid.h"
 
 #include <stdio.h>
 
-enum { TITLE_WIDTH = 20, MEMBER_COLUMNS = 3 /* the others are for tools/backup/archive/set.c */ };
+enum { TITLE_WIDTH = 20 };
 
 int cmd_archive_set(struct cli *cli)
 {
@@ -88,8 +89,9 @@ static void show_archive_text(struct buf *out, const struct result *archive,
         out_pair(out, 0, TITLE_WIDTH, lines[i].title, rows_text(archive, 0, lines[i].column));
     }
     if (members->nrows) {
+        static const char *const titles[] = {"node", "state", "last error"};
         buf_str(out, "\n");
-        out_columns(out, members, MEMBER_COLUMNS, TITLES_HUMAN, 0);
+        grid_print_rows(out, members, titles, sizeof titles / sizeof *titles, 0);
     }
 }
 

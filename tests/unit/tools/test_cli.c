@@ -713,12 +713,12 @@ static void lists_show_what_comes(void)
           {"SHOW USERS", "User\tRoles\nu\x1b[31m\t\\N"}, {"SHOW STATUS", STATUS_ROWS});
     struct ran r = cli_run("", "-S", node.socket, "log", "list", NULL);
     EXPECT(r, 0,
-           "LOG NAME          FILE SIZE  ERA  STATE  SOURCE  GTIDS\n"
-           "mysql-bin.000001        157  -    -      -       -\n"
-           "mysql-bin.000002       4711  -    -      -       -\n",
+           "LOG NAME          FILE SIZE\n"
+           "mysql-bin.000001  157\n"
+           "mysql-bin.000002  4711\n",
            "");
     r = cli_run("", "-S", node.socket, "user", "list", NULL);
-    EXPECT(r, 0, "u\\x1b[31m  -      -", "");
+    EXPECT(r, 0, "USER\nu\\x1b[31m\n", "");
     r = cli_run("", "-S", node.socket, "user", "list", "--format=json", NULL);
     EXPECT(r, 0, "\"user\": \"u\\u001b[31m\",\n    \"roles\": null", "");
     r = cli_run("", "-S", node.socket, "gtid", "show", NULL);
@@ -759,7 +759,7 @@ static void events_are_asked_for_as_told(void)
            "Log_name\tPos#\tEvent_type\ntwo\t4\tFormat_desc\ntwo\t126\tGtid"},
           {"SHOW BINLOG EVENTS", "Log_name\tPos#\tEvent_type\nb.000001\t4\tFormat_desc"});
     struct ran r = cli_run("", "-S", node.socket, "log", "events", NULL);
-    EXPECT(r, 0, "b.000001    4  Format_desc  -          -            -\n", "");
+    EXPECT(r, 0, "b.000001  4    Format_desc\n", "");
     r = cli_run("", "-S", node.socket, "log", "events", "two", "--since", "2026-11-21T14:03",
                 "--limit=1", NULL);
     UNIT_TRUE(!cli_has(&r.out, "Gtid"));
@@ -773,6 +773,17 @@ static void events_are_asked_for_as_told(void)
         &node,
         "SHOW BINLOG EVENTS LIMIT 1001 WITH TIME\nSHOW BINLOG EVENTS IN 'two' SINCE '2026-11-21 14:03:00' LIMIT 2 WITH TIME\n"
         "SHOW BINLOG EVENTS IN 'it''s.000001' FROM 157 LIMIT 21 WITH TIME\n");
+    fake_node_stop(&node);
+}
+
+#define TEN "0123456789"
+#define WIDE TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN
+
+static void sql_prints_every_column_as_it_is(void)
+{
+    START(node, {"SELECT 1", "Empty_one\tb\tc\td\n\t\xe2\x82\xac\t\\N\t" WIDE});
+    struct ran r = cli_run("", "-S", node.socket, "sql", "SELECT 1", NULL);
+    EXPECT(r, 0, "Empty_one  b  c     d\n           \xe2\x82\xac  NULL  " WIDE "\n", "");
     fake_node_stop(&node);
 }
 
@@ -816,4 +827,5 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(source_check_says_what_to_do), UNIT_TEST(history_shows_accepted_losses),
           UNIT_TEST(server_list_has_one_line_for_each), UNIT_TEST(server_list_needs_no_leader),
           UNIT_TEST(lists_fit_100_columns_and_lose_nothing),
-          UNIT_TEST(alarms_are_listed_and_acknowledged), UNIT_TEST(sql_is_sent_as_it_is))
+          UNIT_TEST(alarms_are_listed_and_acknowledged),
+          UNIT_TEST(sql_prints_every_column_as_it_is), UNIT_TEST(sql_is_sent_as_it_is))

@@ -15,6 +15,7 @@ struct grid {
     size_t n_columns;
     char **cells; /* row by row, already safe for a terminal */
     size_t n_cells;
+    bool is_verbatim; /* the titles and all columns stay as they are, however wide the lines get */
 };
 
 void grid_free(struct grid *grid);
@@ -32,6 +33,8 @@ void grid_print(struct buf *b, const struct grid *grid, size_t indent);
  * column that the node has not sent is left out. */
 void grid_print_rows(struct buf *b, const struct result *rows, const char *const *titles, size_t n,
                      size_t indent);
+/* Prints all columns of an answer. */
+void grid_print_result(struct buf *b, const struct result *rows, bool is_verbatim);
 /* Appends a paragraph, wrapped at GRID_WIDTH. Its later lines are indented by two more. */
 void grid_put_note(struct buf *b, size_t indent, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));

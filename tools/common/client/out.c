@@ -1,12 +1,11 @@
-/* out.c: builds tables, lines and JSON in a buffer.
+/* out.c: builds lines and JSON in a buffer.
  *
- * Column widths count characters, not bytes. Text output escapes control characters, which could
- * move the terminal's cursor. JSON output replaces invalid UTF-8 by U+FFFD.
+ * Text output escapes control characters, which could move the terminal's cursor. JSON output
+ * replaces invalid UTF-8 by U+FFFD.
  *
  * Failure mode: the buffer is full. Its error is sticky, and out_write reports it. */
 #include "tools/common/client/out.h"
 
-#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/text.h"
 
@@ -62,18 +61,9 @@ static void out_put_spaces(struct buf *b, size_t n)
     }
 }
 
-static size_t out_count_characters(const char *text, size_t n)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < n; i++) {
-        count += ((unsigned char)text[i] & 0xc0) != 0x80;
-    }
-    return count;
-}
-
 void out_pair(struct buf *b, unsigned indent, unsigned width, const char *title, const char *value)
 {
-    size_t used = out_count_characters(title, strlen(title)) + 1;
+    size_t used = strlen(title) + 1;
     out_put_spaces(b, indent);
     buf_str(b, title);
     buf_u8(b, ':');
@@ -82,104 +72,6 @@ void out_pair(struct buf *b, unsigned indent, unsigned width, const char *title,
         value = "-";
     }
     out_text(b, "", value, "\n");
-}
-
-/* Does this column contain numbers? */
-static bool out_is_number(const struct result *r, size_t column)
-{
-    switch (result_column_type(r, column)) {
-    case TYPE_TINY:
-    case TYPE_SHORT:
-    case TYPE_LONG:
-    case TYPE_INT24:
-    case TYPE_LONGLONG:
-    case TYPE_DOUBLE: return true;
-    default: return false;
-    }
-}
-
-/* Formats a cell as it will be printed. Row SIZE_MAX: the title. */
-static void out_format_cell(struct buf *cell, const struct result *r, size_t row, size_t column,
-                            enum out_titles titles)
-{
-    size_t n;
-    buf_reset(cell);
-    if (row == SIZE_MAX) {
-        const char *name = result_column_name(r, column);
-        out_text(cell, "", name, "");
-        for (size_t i = 0; titles == TITLES_HUMAN && i < cell->len; i++) {
-            int c = toupper(cell->data[i]);
-            cell->data[i] = (uint8_t)(c == '_' ? ' ' : c);
-        }
-        return;
-    }
-    const char *value = result_value(r, row, column, &n);
-    if (!value) {
-        buf_str(cell, titles == TITLES_RAW ? "NULL" : "-");
-    } else if (n == 0 && titles == TITLES_HUMAN) {
-        buf_str(cell, "-");
-    } else {
-        out_plain(cell, value, n);
-    }
-}
-
-void out_table(struct buf *b, const struct result *r, enum out_titles titles, unsigned indent)
-{
-    out_columns(b, r, r->ncols, titles, indent);
-}
-
-static void out_put_table(struct buf *b, const struct result *r, const size_t *columns,
-                          size_t n_columns, enum out_titles titles, unsigned indent)
-{
-    LOCAL_BUF(cell, b->max);
-    size_t *width = mem_array(n_columns, sizeof *width);
-    for (size_t line = 0; line <= r->nrows; line++) {
-        for (size_t i = 0; i < n_columns; i++) {
-            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles);
-            size_t n = out_count_characters(buf_cstr(&cell), cell.len);
-            width[i] = n > width[i] ? n : width[i];
-        }
-    }
-    for (size_t line = 0; line <= r->nrows; line++) {
-        out_put_spaces(b, indent);
-        for (size_t i = 0; i < n_columns; i++) {
-            out_format_cell(&cell, r, line ? line - 1 : SIZE_MAX, columns[i], titles);
-            size_t room = width[i] - out_count_characters(buf_cstr(&cell), cell.len);
-            bool right = out_is_number(r, columns[i]), last = i + 1 == n_columns;
-            out_put_spaces(b, right ? room : 0);
-            buf_bytes(b, cell.data, cell.len);
-            out_put_spaces(b, last ? 0 : right ? 2 : room + 2);
-        }
-        buf_u8(b, '\n');
-    }
-    if (cell.err && !b->err) {
-        b->err = cell.err;
-    }
-    mem_free(width);
-}
-
-void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum out_titles titles,
-                 unsigned indent)
-{
-    size_t *columns = mem_array(n_columns, sizeof *columns);
-    for (size_t i = 0; i < n_columns; i++) {
-        columns[i] = i;
-    }
-    out_put_table(b, r, columns, n_columns, titles, indent);
-    mem_free(columns);
-}
-
-void out_named_columns(struct buf *b, const struct result *r, const enum answer_column *names,
-                       size_t n)
-{
-    size_t *columns = mem_array(n, sizeof *columns);
-    for (size_t i = 0; i < n; i++) {
-        int column = result_column(r, column_name(names[i]));
-        CHECK(column >= 0);
-        columns[i] = (size_t)column;
-    }
-    out_put_table(b, r, columns, n, TITLES_HUMAN, 0);
-    mem_free(columns);
 }
 
 void out_vertical(struct buf *b, const struct result *r)
@@ -353,11 +245,25 @@ void json_number(struct json *j, const char *key, const char *digits)
     }
 }
 
+/* Does this column contain numbers? */
+static bool json_is_number_column(const struct result *r, size_t column)
+{
+    switch (result_column_type(r, column)) {
+    case TYPE_TINY:
+    case TYPE_SHORT:
+    case TYPE_LONG:
+    case TYPE_INT24:
+    case TYPE_LONGLONG:
+    case TYPE_DOUBLE: return true;
+    default: return false;
+    }
+}
+
 void json_cell(struct json *j, const char *key, const struct result *r, size_t row, size_t column)
 {
     size_t n = 0;
     const char *value = result_value(r, row, column, &n);
-    if (out_is_number(r, column)) {
+    if (json_is_number_column(r, column)) {
         json_number(j, key, value);
     } else if (value && json_is_yes_no_column(key)) {
         json_bool(j, key, !strcmp(value, "yes"));

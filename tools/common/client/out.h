@@ -1,5 +1,5 @@
-/* out.h: the output of a program: aligned text for people, JSON for programs. Both are built in a
- * buffer and written at the end. Only out_write and out_print have side effects. */
+/* out.h: the output of a program: text for people (for tables, see grid.h), JSON for programs. Both
+ * are built in a buffer and written at the end. Only out_write and out_print have side effects. */
 #ifndef HOLDFAST_TOOLS_COMMON_CLIENT_OUT_H
 #define HOLDFAST_TOOLS_COMMON_CLIENT_OUT_H
 
@@ -25,20 +25,6 @@ void out_text(struct buf *b, const char *before, const char *text, const char *a
  * "-". */
 void out_pair(struct buf *b, unsigned indent, unsigned width, const char *title, const char *value);
 
-enum out_titles {
-    TITLES_RAW,   /* the server's names; NULL is printed as NULL */
-    TITLES_HUMAN, /* "LOG NAME" for Log_name; NULL and "" are printed as "-" */
-};
-
-/* Appends a result set as a table. Columns are two spaces apart, and numbers are right-aligned.
- * out_columns: only the first n columns. */
-void out_table(struct buf *b, const struct result *r, enum out_titles titles, unsigned indent);
-void out_columns(struct buf *b, const struct result *r, size_t n_columns, enum out_titles titles,
-                 unsigned indent);
-
-/* A table of `n` columns of an answer. */
-void out_named_columns(struct buf *b, const struct result *r, const enum answer_column *names,
-                       size_t n);
 /* Appends each row as lines "name: value". */
 void out_vertical(struct buf *b, const struct result *r);
 
