@@ -64,7 +64,9 @@ enum {
     CHANGE_S = 60,   /* timeout of statements that write the replica's metadata to disk */
     NAMED_MAX = 200, /* max bytes of GTIDs in a message */
     ACCESS_DENIED = 1045,
-    HOST_NOT_ALLOWED = 1130
+    HOST_NOT_ALLOWED = 1130,
+    /* MySQL assigns an authentication plugin to an unknown user, possibly one that is disabled. */
+    PLUGIN_NOT_LOADED = 1524
 };
 
 struct moving {
@@ -517,7 +519,8 @@ static void moving_try_address(struct moving *m)
     revert_add(r, s, "STOP %s IO_THREAD", word);
     struct waiting w = run_begin_wait(r, CONNECT_S);
     while (!r->options.dry_run && server_look_at_replication(r, s) && !s->connected &&
-           s->io_errno != ACCESS_DENIED && s->io_errno != HOST_NOT_ALLOWED) {
+           s->io_errno != ACCESS_DENIED && s->io_errno != HOST_NOT_ALLOWED &&
+           s->io_errno != PLUGIN_NOT_LOADED) {
         run_wait(r, &w, "%s has not reached %s yet. %s", s->name, name, s->io_error);
     }
     if (s->has_ca) {
