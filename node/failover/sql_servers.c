@@ -127,8 +127,7 @@ static void put_server(struct table *table, const struct control *control,
             yes_no(has_profile && policy_excludes(&policy, CHECK_gtid_strict_mode)));
     bool has_written = status.state == STATE_REFUSED && servers_has_write_alarm(state, s->address);
     TABLE_3(table, yes_no(control->config->failover_command[0] && source_change_untold(state)),
-            yes_no(s->demotion_pending || has_written || refusal_is_for_damage(s->refusal)),
-            yes_no(servers_forbids_writes(state, s)));
+            yes_no(s->demotion_pending || has_written), yes_no(servers_forbids_writes(state, s)));
     const struct verification *v = verifications_get(state, s->server_id);
     LOCAL_BUF(objects, 1024);
     verification_put_objects(v, SERVER_MATCHES, &objects);

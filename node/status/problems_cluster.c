@@ -459,10 +459,6 @@ static void add_server_for_operator(const struct control *control, const struct 
     if (s->unfinished & UNFINISHED_BUILD) {
         problem_advise(p, "Finish its rebuild", "holdfast replica add %s --db-user USER",
                        s->address);
-    } else if (refusal_is_for_damage(s->refusal)) {
-        problem_advise(
-            p, "It stays offline. To restore it from the newest backup, run as root on its host",
-            "holdfast replica add %s --replace --db-user USER", s->address);
     } else if (state == STATE_BLOCKED) {
         problem_advise(
             p,

@@ -9,8 +9,6 @@
 /* clang-format off */
 #define MSG_CHECK_GUARD \
     "Check that holdfast gate guard is running on its host, and read its log. Meanwhile run on the source: SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1"
-#define MSG_RESTORE_A_CANDIDATE \
-    "The nodes hold every commit, but no candidate can take over. Restore one from the newest backup, so that it can be promoted. Run as root on its host"
 #define MSG_START_OR_OVERRIDE \
     "Unless its gate is still working, remove the cause and start the server. Or run holdfast gate override on its machine, start it, and rebuild it"
 /* clang-format on */
@@ -31,35 +29,12 @@ static void find_source_staying_relaxed(const struct control *control, const cha
     }
 }
 
-/* Returns a candidate that is damaged or half restored; NULL: there is none, or another one may
- * still be promoted. */
-static const struct record_server *find_candidate_to_restore(const struct state *state)
-{
-    const struct record_server *s, *found = NULL;
-    for (size_t at = 0; (s = servers_next(state, &at));) {
-        if (!s->candidate || s->server_id == servers_source_id(state)) {
-            continue;
-        }
-        if (s->unfinished & UNFINISHED_BUILD || refusal_is_for_damage(s->refusal)) {
-            found = !found || s->unfinished & UNFINISHED_BUILD ? s : found;
-        } else {
-            return NULL;
-        }
-    }
-    return found;
-}
-
 static void advise_on_lost_source(const struct control *control, const char *note,
                                   struct problem *p)
 {
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
-    const struct record_server *damaged =
-        find_candidate_to_restore(cluster_state(control->cluster));
-    if (damaged && !durability_recovers_from_log(control)) {
-        problem_advise(p, MSG_RESTORE_A_CANDIDATE,
-                       "holdfast replica add %s --replace --db-user USER", damaged->address);
-    } else if (durability_recovers_from_log(control) && !note[0]) {
+    if (durability_recovers_from_log(control) && !note[0]) {
         p->action =
             "Wait: a candidate takes over, or the gate recovers the source from the cluster's binlog";
     } else if (failover.state == FAILOVER_OFF || failover.state == FAILOVER_PAUSED ||

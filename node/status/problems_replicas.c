@@ -36,24 +36,6 @@ static void find_absent_replica(const struct control *control, const struct reco
     }
 }
 
-static void advise_on_unreachable(const struct control *control, const struct record_server *s,
-                                  struct problem *p)
-{
-    const struct state *state = cluster_state(control->cluster);
-    struct policy policy = state_policy(state);
-    if (s->candidate && decide_damage_watch(&policy, servers_status(state, s->server_id),
-                                            durability_recovers_from_log(control))) {
-        problem_advise(
-            p,
-            "Start the server, and read its error log. Only if its crash recovery fails, stop its service, and restore it as root on its host",
-            "holdfast replica add %s --replace --db-user USER", s->address);
-    } else {
-        problem_advise(
-            p, "Start the server, or check the network to it. Only if it is permanently gone",
-            "holdfast replica remove %s", s->address);
-    }
-}
-
 static void find_stopped_replicas(const struct control *control, struct problem_list *list)
 {
     static const char *const what[REPLICATION_STATES] = {
@@ -70,7 +52,9 @@ static void find_stopped_replicas(const struct control *control, struct problem_
                                             "%s is unreachable%s%s", s->address,
                                             seen->error[0] ? ": " : "", seen->error);
             p->detail = DETAIL_UNREACHABLE;
-            advise_on_unreachable(control, s, p);
+            problem_advise(
+                p, "Start the server, or check the network to it. Only if it is permanently gone",
+                "holdfast replica remove %s", s->address);
         } else if (what[seen->state]) {
             /* Without an error, an operator has stopped it. On a delayed replica an error may be
              * older than such a stop. */

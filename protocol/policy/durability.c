@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#include <string.h>
-
 const char *const SYNC_STATE_NAMES[SYNC_STATES] = {"durable", "relaxed", "lost"};
 
 const char *sync_state_shown(const char *word)
@@ -74,19 +72,4 @@ enum sync_reason decide_durability(const struct durability_facts *f)
         return SYNCS_UNCHECKED;
     }
     return f->calm_s < CALM_S || !f->is_rechecked ? SYNCS_SETTLING : SYNCS_NOT_NEEDED;
-}
-
-bool decide_damage_watch(const struct policy *policy, struct server_status status,
-                         bool has_atomic_ddl)
-{
-    /* DATA_SUSPECT hides a crash. */
-    return policy->relaxes_source && policy->mode == MODE_MANAGED && !has_atomic_ddl &&
-           status.data != DATA_TRUSTED && !status.replaced_by &&
-           (status.state == STATE_REPLICA || status.state == STATE_INTERRUPTED ||
-            status.state == STATE_REFUSED);
-}
-
-bool refusal_is_for_damage(const char *refusal)
-{
-    return !strncmp(refusal, REFUSAL_DAMAGED, strlen(REFUSAL_DAMAGED));
 }

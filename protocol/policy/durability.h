@@ -68,17 +68,4 @@ struct durability_facts {
 
 enum sync_reason decide_durability(const struct durability_facts *facts);
 
-/* A server without atomic DDL can be damaged by a power cut even if it syncs every commit: a
- * statement has taken effect, but its position does not say so. Its applier then fails at that
- * statement. Is this candidate still to prove that it has passed the point of its crash?
- *
- * This matters only if the source may lose its own data, too. Such servers are no longer relaxed,
- * so it concerns a cluster that has kept durability=cluster from version 0.3. */
-bool decide_damage_watch(const struct policy *policy, struct server_status status,
-                         bool has_atomic_ddl);
-
-/* The refusal of such a server begins with this tag. It stays offline until it is rebuilt. */
-#define REFUSAL_DAMAGED "[damaged] "
-bool refusal_is_for_damage(const char *refusal);
-
 #endif

@@ -9,10 +9,10 @@ import uuid
 import pytest
 
 from gate.test_gate_systemd import DB1, site
-from harness import MARIADB, MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, holds_for, wait_for, wait_until
+from harness import MYSQL, MYSQL_8_0, MYSQL_8_4, flavours, holds_for, wait_for, wait_until
 from harness.backups import host_config
 from harness.programs import built
-from harness.relaxed import DURABLE, RELAXED, Relaxed, relaxed_by_previous_release, syncs
+from harness.relaxed import DURABLE, RELAXED, Relaxed, syncs
 
 __all__ = ["site"]  # a fixture
 
@@ -284,24 +284,6 @@ def test_an_installed_gate_reads_the_log_only_during_a_recovery_and_its_old_file
     first, *rest = sorted(old.dir.glob("binlog/unsynced-*"))
     os.utime(first, (0, 0))
     wait_for(lambda: sorted(old.dir.glob("binlog/unsynced-*")), rest, 90)
-
-
-@pytest.mark.background
-@flavours(full=MARIADB)
-def test_a_mariadb_source_that_was_relaxed_before_the_upgrade_waits_for_its_replacement(world):
-    topology = relaxed_by_previous_release(world)
-    topology.set("failover=off")
-    old = topology.source
-    topology.work()
-    topology.power.cut(old)
-    for node in topology.cluster:
-        node.stop()
-        node.start()
-    topology.power.restore(old)
-    holds_for(lambda: not old.socket.exists(), 25)
-    topology.promote(topology.heir)
-    topology.set("failover=auto")
-    assert topology.check() == 1
 
 
 @on_mysql

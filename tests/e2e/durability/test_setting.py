@@ -9,7 +9,7 @@ import pytest
 from harness import MARIADB, MYSQL, Unattended, flavours, holds_for, limit, wait_for, wait_until
 from harness.pages import printed_line
 from harness.process import Child
-from harness.relaxed import DURABLE, RELAXED, relaxed_by_previous_release, syncs
+from harness.relaxed import DURABLE, RELAXED, syncs
 
 pytestmark = pytest.mark.background
 
@@ -128,24 +128,6 @@ def test_the_setting_is_refused_for_mariadb(world):
     cluster = Unattended(world).cluster
     cluster.refused("setting_conflict: 8.0.17", *ENABLE)
     assert cluster.variable("durability") == "server"
-
-
-@pytest.mark.timeout(600)
-@flavours(full=[MARIADB])
-def test_an_upgraded_mariadb_cluster_gets_its_syncs_back_from_its_old_gate(world):
-    topology = relaxed_by_previous_release(world)
-    cluster = topology.cluster
-    topology.work(ddl=False)
-    for node in (*cluster.followers(), cluster.leader()):
-        node.stop()
-        node.start()
-        world.ledger.wait_commits()
-    wait_durable(topology, "8.0.17")
-    wait_until(lambda: "recovery" in topology.conditions(topology.source))
-    assert "server_condition" in [problem["kind"] for problem in cluster.json("status")["problems"]]
-    cluster.holdfast(*DISABLE)
-    wait_until(lambda: "recovery" not in topology.conditions(topology.source))
-    topology.check_data(*topology.servers)
 
 
 @pytest.mark.timeout(600)

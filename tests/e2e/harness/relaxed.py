@@ -15,11 +15,7 @@ import os
 import random
 import re
 import shutil
-from pathlib import Path
 
-import pytest
-
-from . import programs
 from .backups import create_backup, host_config
 from .ledger import OK, UNKNOWN, Load, Try
 from .power import DEFAULT_RECOVERY, Power
@@ -175,11 +171,3 @@ class Relaxed(Powered):
     def wait_relaxed(self):
         __tracebackhide__ = True
         wait_for(lambda: syncs(self.source), RELAXED, limit(60))
-
-
-def relaxed_by_previous_release(world):
-    """Version 0.3, in HOLDFAST_PREVIOUS, also relaxed MariaDB. Each node and each gate is upgraded by its next start."""
-    previous = Path(os.environ.get("HOLDFAST_PREVIOUS") or pytest.skip("HOLDFAST_PREVIOUS is not set"))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(programs, "BUILD", previous)
-        return Relaxed(world, backups=True)

@@ -74,19 +74,6 @@ static void a_candidate_may_lag_but_has_to_sync(void)
     UNIT_UINT(decide_promotion(&policy, status, FAILING(lag)).fitness, FIT_WITH_LOSS);
 }
 
-static void only_a_crashed_replica_without_atomic_ddl_may_be_damaged(void)
-{
-    struct policy policy = {.mode = MODE_MANAGED, .relaxes_source = true};
-    struct server_status crashed = {.data = DATA_CRASHED};
-    UNIT_TRUE(decide_damage_watch(&policy, crashed, false));
-    UNIT_TRUE(!decide_damage_watch(&policy, crashed, true));
-    UNIT_TRUE(!decide_damage_watch(&(struct policy){.mode = MODE_MANAGED}, crashed, false));
-    UNIT_TRUE(!decide_damage_watch(&policy, (struct server_status){.data = DATA_TRUSTED}, false));
-    crashed.state = STATE_PROMOTING;
-    UNIT_TRUE(!decide_damage_watch(&policy, crashed, false));
-}
-
-UNIT_MAIN("relaxing", UNIT_TEST(only_a_crashed_replica_without_atomic_ddl_may_be_damaged),
-          UNIT_TEST(each_requirement_restores_the_syncs), UNIT_TEST(the_source_needs_a_way_back),
-          UNIT_TEST(the_death_of_a_node_changes_nothing),
+UNIT_MAIN("relaxing", UNIT_TEST(each_requirement_restores_the_syncs),
+          UNIT_TEST(the_source_needs_a_way_back), UNIT_TEST(the_death_of_a_node_changes_nothing),
           UNIT_TEST(a_candidate_may_lag_but_has_to_sync))

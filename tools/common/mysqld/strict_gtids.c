@@ -57,7 +57,7 @@ bool strict_gtids_have_stopped(const struct server *s)
 }
 
 /* Otherwise the source's own GTIDs have gone back, which strict mode exists to catch. */
-bool strict_gtids_end_with_errant(const struct run *r, const struct server *s)
+static bool strict_gtids_end_with_errant(const struct run *r, const struct server *s)
 {
     struct gtid gtid;
     bool newest;

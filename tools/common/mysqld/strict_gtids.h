@@ -26,7 +26,6 @@ bool strict_gtids_need_suspending(struct run *r, struct server *s, struct policy
 bool strict_gtids_may_have_skipped(struct run *r, struct server *s);
 /* Has the applier stopped at a GTID that is out of order? Needs server_look. */
 bool strict_gtids_have_stopped(const struct server *s);
-bool strict_gtids_end_with_errant(const struct run *r, const struct server *s);
 /* If so, lets the replica apply that one transaction, after which its binlog is in order again. The
  * caller must have found its errant transactions acceptable. */
 bool strict_gtids_pass_errant(struct run *r, struct server *s);

@@ -51,10 +51,6 @@ static void relax_begin(struct asker *a, const struct local_server *s, pid_t ser
     if (dialect_is_read_only(server_value(r, &session, "SELECT @@GLOBAL.read_only"))) {
         run_fail(r, ERROR_server_read_only, "the server is read-only");
     }
-    if (run_ok(r) && !session.dialect.recovers_from_log) {
-        /* A leader of version 0.3 still asks for it. */
-        run_fail(r, ERROR_setting_conflict, "%s", DURABILITY_UNSUPPORTED);
-    }
     if (run_ok(r) && !ask_tell_durability(a, NULL, SYNC_RELAXED, "")) {
         run_fail(r, ERROR_step_refused, "%s", a->error);
     }

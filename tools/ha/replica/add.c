@@ -153,8 +153,7 @@ static bool add_is_our_copy(struct run *r, const struct server *s, uint32_t unfi
 
 /* Returns true if the server has data. `is_ours`: it seems to come from an interrupted copy. That
  * still needs the question, because a write without the binlog leaves no trace. */
-static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool is_ours,
-                             bool keeps_old_data)
+static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool is_ours)
 {
     LOCAL_BUF(loss, RUN_TEXT_MAX);
     LOCAL_BUF(databases, RUN_TEXT_MAX);
@@ -198,9 +197,7 @@ static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool
     } else {
         consent_continue(r, "%.*s", (int)loss.len - 1, buf_cstr(&loss));
     }
-    /* MariaDB's crash recovery logs an interrupted statement under the server's own id. */
-    bool is_explained = is_ours || (keeps_old_data && refusal_is_for_damage(k.refusal));
-    if (!r->options.dry_run && !is_explained && !gtid_set_is_empty(own)) {
+    if (!r->options.dry_run && !is_ours && !gtid_set_is_empty(own)) {
         buf_reset(&loss);
         errant_put_gtids(s, own, NAMED_MAX, &loss);
         consent_loss(r, "the rebuild of %s may destroy the only copy of the transactions %s",
@@ -521,7 +518,6 @@ void add_replica(struct run *r, const struct add_options *options)
     provision_resume_swap(r, options);
     server_prepare_login(r, (struct server_list){named, options->donor ? 2 : 1});
     run_read_cluster(r);
-    provision_restore_stopped(r, options);
     server_open(r, &s, options->address);
     json_str(&r->json, "server", s.name);
     server_claim(r, &s, false);
@@ -541,7 +537,7 @@ void add_replica(struct run *r, const struct add_options *options)
         } else if (donor_choose(&c, options->donor)) {
             (void)(c.clones ? clone_check(&c) : dump_check(&c));
         }
-        bool has_data = add_confirm_loss(r, &s, options->replace, is_ours, uses_backup);
+        bool has_data = add_confirm_loss(r, &s, options->replace, is_ours);
         run_hold_signals();
         if (run_ok(r) && uses_backup) {
             add_copy_backup(&c, options, &local, &k, has_data);

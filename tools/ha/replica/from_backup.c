@@ -3,9 +3,6 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/policy/backups.h"
-#include "tools/backup/copy/copy.h"
-#include "tools/backup/restore/replacement.h"
-#include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/gate/systemd.h"
 #include "tools/server/checks/backup_obstacles.h"
@@ -105,58 +102,4 @@ bool provision_swap(struct run *r, struct server *s, const struct local_server *
     }
     run_cleanup_end(r, &cleanup);
     return run_ok(r);
-}
-
-static bool provision_is_stopped(struct run *r, const struct add_options *options,
-                                 const struct local_server *local, const struct known_server *k)
-{
-    LOCAL_SERVER(s);
-    struct policy policy = run_policy(r);
-    if (!k->candidate || !decide_damage_watch(&policy, k->status, local->dialect.has_atomic_ddl) ||
-        local_server_locker(local)) {
-        return false;
-    }
-    struct attempt attempt = run_attempt(r);
-    bool is_down = !server_connect(r, &s, options->address) && !r->failure.number;
-    run_recover(r, attempt, NULL);
-    return is_down && !strcmp(s.name, k->address);
-}
-
-void provision_restore_stopped(struct run *r, const struct add_options *options)
-{
-    struct local_server local;
-    LOCAL_SERVER(s);
-    if (!options->replace || options->donor || r->options.dry_run ||
-        !provision_find_local(r, options, &local)) {
-        return;
-    }
-    struct known_server k = known_server_find(r, local.server_id), now;
-    if (!provision_is_stopped(r, options, &local, &k)) {
-        return;
-    }
-    consent_continue(
-        r,
-        "%s has crashed, and is not running. This replaces the data in %s with the newest backup, and keeps the old files in " SWAP_DIR
-        " there",
-        k.address, local.dir);
-    if (k.differences[0]) {
-        consent_loss(r, "%s may have the only correct copy of %s", k.address, k.differences);
-    }
-    run_hold_signals();
-    run_say(r, "Restore the newest backup for %s:", k.address);
-    if (run_ok(r) && replacement_restore(r, &local, options->host_dir) &&
-        known_server_read(r, k.server_id, &now) && now.starts != k.starts) {
-        run_fail(
-            r, ERROR_server_running,
-            "%s was started during the restore, so its data was not replaced. Stop its service, and repeat this command",
-            k.address);
-    }
-    known_server_alter_text(r, k.server_id, "REFUSED", "its rebuild is not finished");
-    if (known_server_mark(r, k.server_id, UNFINISHED_COPY, UNFINISHED_PROOF) &&
-        swap_commit(r, &local) &&
-        known_server_mark(r, k.server_id, UNFINISHED_PROOF, UNFINISHED_COPY)) {
-        report_warn("the copy is complete. Start %s now", k.address);
-        memcpy(s.name, k.address, sizeof s.name);
-        clone_await_restart(&(struct copy){.r = r, .recipient = &s}, 0);
-    }
 }

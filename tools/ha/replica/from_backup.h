@@ -13,8 +13,4 @@ bool provision_can_use_backup(struct run *r, const struct add_options *options, 
 /* Stops the server, gives it the restored data, and starts it if systemd runs it. */
 bool provision_swap(struct run *r, struct server *s, const struct local_server *local);
 
-/* With --replace, restores a damaged candidate of this machine that no longer starts, and waits
- * until the operator has started it. Does nothing for any other server. Needs run_read_cluster. */
-void provision_restore_stopped(struct run *r, const struct add_options *options);
-
 #endif

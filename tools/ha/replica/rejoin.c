@@ -20,7 +20,6 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/common/mysqld/channel_repair.h"
-#include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/errant.h"
 #include "tools/common/mysqld/gtid_difference.h"
@@ -279,8 +278,7 @@ static void rejoin_choose_scope(struct rejoining *j)
     bool may_have_crashed = missing_rows_may_have_crashed(r, j->s) ||
                             (j->known.status.startup != STARTUP_GATE && !r->options.unattended);
     if (!j->options->no_checksum && j->scope == COMPARE_NOTHING &&
-        (may_have_crashed || j->known.refusal[0]) &&
-        (crash_damage_is_possible(r, j->s) || compare_has_unsafe_tables(r, j->s))) {
+        (may_have_crashed || j->known.refusal[0]) && compare_has_unsafe_tables(r, j->s)) {
         j->scope = COMPARE_AFTER_CRASH;
     }
     /* Now, because a privilege that arrives by replication does not count for this session. */

@@ -14,7 +14,6 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
 #include "tools/common/client/parent.h"
-#include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/procedure/known_servers.h"
@@ -36,7 +35,6 @@ enum {
     COMPLETE_S = 10,       /* for so long the lag counts after the cluster has lost the source */
     MOVE_S = 3,            /* wait so long for the end of a move by another node */
     MOVE_RETRY_S = 3,      /* pause after a move has failed: it may have stopped the receiver */
-    EXAMINE_S = 10,        /* between two looks for crash damage, while the applier runs */
     MOVE_POLL_US = 50000,
     WATCHED_MAX = 256
 };
@@ -87,8 +85,7 @@ struct watched {
     uint32_t upstream_id;   /* server_id of its source at the last missed_check */
     bool had_filters;       /* at that time */
     uint64_t missed_period; /* in which that check was made */
-    double examine_at;
-    double source_lost_at; /* 0: the source answers */
+    double source_lost_at;  /* 0: the source answers */
     struct auto_move move;
     double next_move_at;
     char last_error[512]; /* of a move; it is logged once */
@@ -263,12 +260,6 @@ void watch_one_server(struct run *r, const struct known_server *known)
             watched_move(&w);
             run_recover(r, attempt, NULL);
             watched_check_missed(&w);
-            run_recover(r, attempt, NULL);
-            if (r->options.unattended && w.server.conn &&
-                (!w.server.applies || clock_seconds() >= w.examine_at)) {
-                w.examine_at = clock_seconds() + EXAMINE_S;
-                crash_damage_contain(r, &w.server);
-            }
         }
         run_recover(r, attempt, NULL);
         buf_reset(&r->statements);

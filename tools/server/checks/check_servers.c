@@ -9,7 +9,6 @@
  * something. Nothing is stored while the source is being changed. */
 #include "tools/server/checks/procedures.h"
 
-#include "tools/common/mysqld/crash_damage.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/errant.h"
 #include "tools/common/mysqld/read_only.h"
@@ -152,8 +151,7 @@ static void check_remember(struct run *r, struct server *s, const struct inspect
     if (k.status.replaced_by || k.status.state == STATE_REFUSED || failed[CHECK_rejoined]) {
         return; /* it has not been inspected in full */
     }
-    if (!failed[CHECK_restart] && !failed[CHECK_non_innodb_restart] &&
-        !crash_damage_is_possible(r, s)) {
+    if (!failed[CHECK_restart] && !failed[CHECK_non_innodb_restart]) {
         known_server_checked(r, s);
     }
     if (r->options.unattended && policy_forbids_replica_writes(&in->policy) && s->running &&

@@ -368,8 +368,7 @@ static void ask_syncs(struct question *q)
     }
 }
 
-/* A cluster may have kept the setting from version 0.3. This finding tells the operator, and makes
- * a leader of that version restore the syncs, too. */
+/* The setting may be older than the source, or than the rule that refuses it for such a server. */
 static void ask_recovery(struct question *q)
 {
     if (q->s->dialect.recovers_from_log) {
