@@ -286,9 +286,6 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
             "raft: skipped a log entry that does not continue the binlog files index=%llu node=%llu",
             (unsigned long long)index, (unsigned long long)effect.head.node);
     }
-    if (cluster_level(c) > LEVEL_PREVIOUS) {
-        rio_use_stamps(c->rio);
-    }
     cluster_give_to_store(c, index, &effect);
     cluster_losses_applied(c);
     cluster_report_compare(c);

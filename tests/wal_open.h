@@ -5,8 +5,8 @@
 
 #include "raft/wal/wal.h"
 
-static inline int wal_open_as_is(struct env *on, const char *dir, struct wal **out,
-                                 struct wal_found *found, struct errmsg *em)
+static inline int wal_open(struct env *on, const char *dir, struct wal **out,
+                           struct wal_found *found, struct errmsg *em)
 {
     struct wal_damage damage;
     struct wal *wal;
@@ -24,19 +24,6 @@ static inline int wal_open_as_is(struct env *on, const char *dir, struct wal **o
     }
     *out = wal;
     return 0;
-}
-
-/* The same, and the log has stamps afterwards. A new log thus begins with an empty segment. */
-static inline int wal_open(struct env *on, const char *dir, struct wal **out,
-                           struct wal_found *found, struct errmsg *em)
-{
-    int rv = wal_open_as_is(on, dir, out, found, em);
-    if (!rv && (rv = wal_begin_stamps(*out, em))) {
-        wal_found_free(found);
-        wal_close(*out);
-        *out = NULL;
-    }
-    return rv;
 }
 
 #endif

@@ -94,9 +94,6 @@ uint64_t rio_protected_index(const struct rio *rio);
 /* Another member remembers that this node had acknowledged more than rio_protected_index. */
 void rio_told_of_loss(struct rio *rio, const char *evidence);
 void rio_accept_loss(struct rio *rio); /* removes the floor */
-/* Lets the log use the format that tells damage from a torn write (raft/wal/wal.h). Call it when
- * the node can no longer be downgraded to 0.3. */
-void rio_use_stamps(struct rio *rio);
 /* Begins to check the next file of the log on disk. False: a pass is complete. */
 bool rio_scrub_next(struct rio *rio);
 

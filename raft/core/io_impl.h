@@ -40,7 +40,6 @@ struct batch { /* the items that the wal env is writing now; there is only one b
     struct env_msg msg;
     struct item *items;
     struct end_marker marker; /* to be written after the items */
-    bool wants_stamps;
     uint64_t began;
     uint64_t took; /* on the wal env, ns */
     bool busy;
@@ -142,7 +141,6 @@ struct rio {
     struct voter_log candidates[WORKAROUND_PEERS];
     enum log_health overruled; /* how the floor was set aside in this election, or LOG_INTACT */
     bool loss_is_settled;      /* since the start, a loss of entries was repaired or accepted */
-    bool wants_stamps;         /* see rio_use_stamps */
     struct log_scrub scrub;
     bool has_damaged_file; /* the scrubber has found damage, and no snapshot has replaced it yet */
     uint64_t next_index;

@@ -22,7 +22,7 @@ static void rio_write_items(struct rio *rio, struct item *items)
     struct errmsg em;
     struct wal_record *records = NULL;
     size_t n = 0;
-    int rv = rio->batch.wants_stamps ? wal_begin_stamps(rio->wal, &em) : 0;
+    int rv = 0;
     for (struct item *item = items; item && !rv; item = item->next) {
         if (item->kind != ITEM_APPEND) {
             rv = wal_append(rio->wal, records, n, &em);
@@ -159,16 +159,10 @@ void rio_start_batch(struct rio *rio)
     }
     rio->batch.items = rio->first;
     rio->batch.marker = rio_marker(rio);
-    rio->batch.wants_stamps = rio->wants_stamps;
     rio->batch.busy = true;
     rio->batch.began = env_now(rio->loop);
     rio->first = NULL;
     env_post_run(rio->wal_env, &rio->batch.msg, rio_write_batch);
-}
-
-void rio_use_stamps(struct rio *rio)
-{
-    rio->wants_stamps = true;
 }
 
 static void rio_add_item(struct rio *rio, struct item item)

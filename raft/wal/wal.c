@@ -154,7 +154,7 @@ static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
         memcpy(name, wal->spares[--wal->n_spares], WAL_NAME_MAX);
         wal_path(wal, name, path, sizeof path);
         rv = wal_open_file(wal, path, em);
-        if (!rv && wal->is_stamped && !wal_spare_fits_stamps(wal)) {
+        if (!rv && !wal_spare_fits_stamps(wal)) {
             env_close(wal->file);
             wal->file = NULL;
             rv = env_unlink(wal->env, path, em);
@@ -182,10 +182,8 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
     if (rv) {
         return rv;
     }
-    struct wal_header header = {.version = wal->is_stamped ? WAL_VERSION : WAL_VERSION_UNSTAMPED,
-                                .epoch = epoch,
-                                .write_no = wal->write_no,
-                                .prev = wal->chain};
+    struct wal_header header = {
+        .version = WAL_VERSION, .epoch = epoch, .write_no = wal->write_no, .prev = wal->chain};
     wal->chain = wal_header_put(wal->block, &header);
     rv = env_pwrite(wal->file, wal->block, ENV_BLOCK, 0, em);
     env_close(wal->file);
@@ -200,21 +198,10 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
         return rv;
     }
     wal->segments = mem_grow(wal->segments, wal->n_segments + 1, sizeof *wal->segments);
-    wal->segments[wal->n_segments++] = (struct wal_segment){.epoch = epoch,
-                                                            .next_write = wal->write_no,
-                                                            .chain = wal->chain,
-                                                            .is_stamped = wal->is_stamped};
+    wal->segments[wal->n_segments++] = (struct wal_segment){
+        .epoch = epoch, .next_write = wal->write_no, .chain = wal->chain, .is_stamped = true};
     wal->end = ENV_BLOCK;
     return 0;
-}
-
-int wal_begin_stamps(struct wal *wal, struct errmsg *em)
-{
-    if (wal->is_stamped) {
-        return 0;
-    }
-    wal->is_stamped = true;
-    return wal_roll(wal, em);
 }
 
 static struct wal_segment *wal_current_segment(struct wal *wal)
@@ -259,11 +246,9 @@ static int wal_write_records(struct wal *wal, const struct wal_record *records, 
             wal_current_segment(wal)->max_index = records[i].index;
         }
     }
-    size_t blocks = wal_blocks_for(bytes, wal->is_stamped);
-    memset(p, 0, blocks * wal_block_data(wal->is_stamped) - bytes);
-    if (wal->is_stamped) {
-        wal_stamp_write(wal->block, blocks, wal->write_no);
-    }
+    size_t blocks = wal_blocks_for(bytes, true);
+    memset(p, 0, blocks * wal_block_data(true) - bytes);
+    wal_stamp_write(wal->block, blocks, wal->write_no);
     int rv = env_pwrite(wal->file, wal->block, blocks * ENV_BLOCK, wal->end, em);
     if (rv) {
         return rv;
@@ -280,7 +265,7 @@ int wal_append(struct wal *wal, const struct wal_record *records, size_t n, stru
     while (n) {
         size_t bytes;
         CHECK(WAL_RECORD_HEAD + records[0].len <= WAL_WRITE_MAX);
-        uint64_t room = (WAL_SEGMENT - wal->end) / ENV_BLOCK * wal_block_data(wal->is_stamped);
+        uint64_t room = (WAL_SEGMENT - wal->end) / ENV_BLOCK * wal_block_data(true);
         size_t count = wal_count_for_write(records, n, room, &bytes);
         int rv = count ? wal_write_records(wal, records, count, bytes, em) : wal_roll(wal, em);
         if (rv) {
@@ -317,7 +302,7 @@ static int wal_retire_oldest(struct wal *wal, struct errmsg *em)
     char path[WAL_PATH_MAX], spare[WAL_PATH_MAX], name[WAL_NAME_MAX];
     int rv;
     wal_segment_path(wal, wal->segments[0].epoch, path, sizeof path);
-    if (!wal->segments[0].condemned && wal->segments[0].is_stamped == wal->is_stamped &&
+    if (!wal->segments[0].condemned && wal->segments[0].is_stamped &&
         wal->n_spares + wal->spare_begun < WAL_SPARES_MAX) {
         wal_spare_name(wal, name, spare);
         rv = env_rename(wal->env, path, spare, em);
@@ -405,7 +390,8 @@ int wal_read(struct env *env, const char *dir, struct wal_mark mark, struct wal 
     return 0;
 }
 
-/* The final sync makes sure that every record that was read is there at the next start too. */
+/* The final sync makes sure that every record that was read is there at the next start too. A
+ * segment without stamps is not continued. */
 int wal_resume(struct wal *wal, struct errmsg *em)
 {
     char path[WAL_PATH_MAX];
@@ -417,7 +403,8 @@ int wal_resume(struct wal *wal, struct errmsg *em)
     if (!rv && wal->has_leftovers) {
         rv = wal_fill(wal->file, wal->end, wal->block, em);
     }
-    return rv ? rv : env_sync(wal->file, em);
+    rv = rv ? rv : env_sync(wal->file, em);
+    return rv || wal_current_segment(wal)->is_stamped ? rv : wal_roll(wal, em);
 }
 
 static int wal_remove_files(struct wal *wal, const char *prefix, struct errmsg *em)

@@ -77,10 +77,6 @@ struct wal_mark wal_last_write(const struct wal *wal);
 void wal_found_free(struct wal_found *found);
 void wal_close(struct wal *wal);
 
-/* Continues the log with stamps, unless it has them already. Version 0.3 cannot read it afterwards.
- */
-int wal_begin_stamps(struct wal *wal, struct errmsg *em);
-
 /* Appends records, in one or more writes. A record whose index exists already replaces everything
  * from that index on. */
 int wal_append(struct wal *wal, const struct wal_record *records, size_t n, struct errmsg *em);

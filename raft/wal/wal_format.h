@@ -9,7 +9,7 @@
 
 enum {
     WAL_VERSION = 2,
-    WAL_VERSION_UNSTAMPED = 1, /* the format of 0.3 */
+    WAL_VERSION_UNSTAMPED = 1, /* only read; version 0.4 begins each log with such a segment */
     WAL_HEADER_BYTES = 36,     /* used bytes of a segment's header; the rest of block 0 is zero */
     WAL_RECORD_HEAD = 56,      /* bytes of a record's header */
     WAL_SPARES_READY = 4,      /* most spare files that are made ahead for a log that grows */
@@ -50,7 +50,6 @@ struct wal {
     bool shrinks;     /* spare files beyond the first are being deleted */
     /* making a spare file failed; the next attempt comes when the next segment begins */
     bool spare_failed;
-    bool is_stamped;       /* the format of the last segment, and of all later ones */
     struct env_file *file; /* the last segment, open for writing */
     uint64_t end;          /* offset of the next write, a multiple of ENV_BLOCK */
     uint64_t write_no;     /* number of the next write */

@@ -301,7 +301,6 @@ static int wal_scan_header(struct log_scan *s, struct errmsg *em)
     if (wal->n_segments && (header.prev != wal->chain || header.write_no != wal->write_no)) {
         wal_note_damage(s, "%s: records are missing at the end of the previous segment", s->path);
     }
-    wal->is_stamped = s->segment.is_stamped;
     wal->mark = (struct wal_mark){header.write_no - 1, header.prev};
     wal->write_no = header.write_no;
     wal->chain = header.crc;

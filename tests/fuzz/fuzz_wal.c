@@ -194,7 +194,7 @@ static struct wal *reopen_wal(struct env *env, const struct wal_found *before)
     struct wal *wal = NULL;
     struct wal_found found = {0};
     struct errmsg em = {.text = ""};
-    int rc = wal_open_as_is(env, "/d", &wal, &found, &em);
+    int rc = wal_open(env, "/d", &wal, &found, &em);
     if (rc) {
         fprintf(stderr, "the second open: %s\n", em.text);
     }
@@ -234,7 +234,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memory_env_put(env, "/d/spare-901", NULL, 0, WAL_SEGMENT);
     build_segments(&l, &in);
     uint32_t before = memory_env_digest(env, "/wal-");
-    int rc = wal_open_as_is(env, "/d", &wal, &found, &em);
+    int rc = wal_open(env, "/d", &wal, &found, &em);
     if (rc) {
         MUST(em.text[0] && (rc == E_CORRUPT || rc == E_VERSION));
         MUST(before == memory_env_digest(env, "/wal-"));

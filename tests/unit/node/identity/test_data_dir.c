@@ -127,7 +127,7 @@ static void each_kind_of_file_is_printed(void)
     binlog_store_close(env, store);
     put_log(env);
     put_snapshot(env);
-    UNIT_INT(inspect("wal-0000000000000002"), 0);
+    UNIT_INT(inspect("wal-0000000000000001"), 0);
     UNIT_INT(inspect("snapshot"), 0);
     UNIT_INT(inspect("binlog/checkpoint"), 0);
     UNIT_INT(inspect("binlog/files.1"), 0);

@@ -45,7 +45,6 @@ struct rig {
     struct modelled op_records[BATCH_MAX];
     size_t op_n;
     bool alive;
-    bool has_stamps;
     unsigned recoveries, torn;
     uint64_t term;
     int open_rv;
@@ -175,8 +174,7 @@ static void rig_start(struct sim_process *process, struct env *env, void *arg)
     struct wal_found found;
     (void)env_mkdir(env, "/d", NULL);
     (void)env_sync_dir(env, "/", NULL);
-    rig->open_rv = (rig->has_stamps ? wal_open : wal_open_as_is)(env, "/d", &wal, &found,
-                                                                 &rig->open_em);
+    rig->open_rv = wal_open(env, "/d", &wal, &found, &rig->open_em);
     if (sim_process_is_ghost(process)) {
         if (!rig->open_rv) {
             wal_found_free(&found);
@@ -243,7 +241,6 @@ static struct rig *rig_new(uint64_t seed)
     rig->host = sim_host_new(rig->sim, "a");
     rig->term = 1;
     rig->steps = 60;
-    rig->has_stamps = true;
     return rig;
 }
 
@@ -268,7 +265,6 @@ static void survives_crashes(void)
         for (unsigned i = 0; i < CRASHES && !sim_failed(rig->sim); i++) {
             enum sim_crash kind = rng_chance(sim_rng(rig->sim), 80) ? SIM_POWER : SIM_KILL;
             sim_crash_after(rig->host, rng_between(sim_rng(rig->sim), 1, 120), kind);
-            rig->has_stamps = i >= seed % CRASHES / 2; /* the log is upgraded on the way */
             rig_run(rig);
             if (rig->open_rv) {
                 printf("# seed %llu: %s\n", (unsigned long long)seed, rig->open_em.text);
@@ -332,11 +328,11 @@ static void finds_damage(void)
         rig_run(rig);
         /* in the header of the first record */
         uint64_t at = ENV_BLOCK + rng_below(sim_rng(rig->sim), WAL_RECORD_HEAD);
-        UNIT_INT(disk_flip(sim_host_disk(rig->host), "/d/wal-0000000000000002", at, 0x10), 0);
+        UNIT_INT(disk_flip(sim_host_disk(rig->host), "/d/wal-0000000000000001", at, 0x10), 0);
         rig->steps = 0;
         rig_run(rig);
         found += rig->open_rv == E_CORRUPT &&
-                 strstr(rig->open_em.text, "wal-0000000000000002") != NULL;
+                 strstr(rig->open_em.text, "wal-0000000000000001") != NULL;
         rig_free(rig);
     }
     UNIT_UINT(found, 20);

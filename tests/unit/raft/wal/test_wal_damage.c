@@ -23,7 +23,7 @@
 
 enum { WRITES = 7, PER_WRITE = 3 };
 
-#define SEGMENT "/d/wal-0000000000000002" /* the first one with stamps */
+#define SEGMENT "/d/wal-0000000000000001"
 
 /* Runs `body` once on a simulated host with an empty disk. */
 struct stage {
@@ -269,23 +269,40 @@ static void wiped_end(struct env *env, struct sim_host *host)
     }
 }
 
-/* Version 0.3 has left a spare file of zeros, which would look like damage in a log with stamps. */
+/* The log has one record in a segment without stamps. It also has a spare file of zeros, which
+ * would look like damage in a segment with stamps. */
 static void spare_of_zeros(struct env *env, struct sim_host *host)
 {
+    static uint8_t bytes[WAL_SEGMENT], data[ENV_BLOCK];
     struct wal *wal;
     struct wal_found found;
     struct errmsg em;
     struct env_file *file;
     bool torn;
     (void)host;
-    UNIT_REQUIRE(wal_open_as_is(env, "/d", &wal, &found, &em) == 0);
-    append(wal, 1, PER_WRITE);
-    wal_close(wal);
+    struct wal_header header = {.version = WAL_VERSION_UNSTAMPED, .epoch = 1, .write_no = 1};
+    struct wal_head head = {.prev = wal_header_put(bytes, &header),
+                            .epoch = 1,
+                            .write_no = 1,
+                            .index = 1,
+                            .term = 1,
+                            .len = (uint32_t)length_of(1),
+                            .type = 1,
+                            .flags = WAL_LAST_OF_WRITE};
+    memset(data, 1, sizeof data);
+    wal_record_put(bytes + ENV_BLOCK, &head, data);
+    UNIT_REQUIRE(env_open(env, SEGMENT, ENV_WRITE | ENV_CREATE, &file, &em) == 0);
+    UNIT_INT(env_pwrite(file, bytes, sizeof bytes, 0, &em), 0);
+    env_close(file);
     UNIT_REQUIRE(env_open(env, "/d/spare-7", ENV_WRITE | ENV_CREATE, &file, &em) == 0);
     UNIT_INT(env_truncate(file, WAL_SEGMENT, &em), 0);
     env_close(file);
-    UNIT_INT(open_log(env, &torn, &em), PER_WRITE); /* begins the stamps */
-    UNIT_INT(open_log(env, &torn, &em), PER_WRITE);
+
+    UNIT_REQUIRE(wal_open(env, "/d", &wal, &found, &em) == 0);
+    append(wal, 2, PER_WRITE);
+    wal_close(wal);
+    wal_found_free(&found);
+    UNIT_INT(open_log(env, &torn, &em), 1 + PER_WRITE);
 }
 
 static void finds_every_acknowledged_byte(void)
