@@ -4,7 +4,6 @@
 #include "node/accounts/handlers.h"
 #include "node/admin/audit_trail.h"
 #include "node/admin/members/handlers.h"
-#include "node/admin/previous.h"
 #include "node/binlog/handlers.h"
 #include "node/compat/compat.h"
 #include "node/compat/handlers.h"
@@ -403,8 +402,9 @@ static const struct sql_row rows[] = {
     {"SHOW ARCHIVE FILES", "[OLDEST | FROM era 'file']", SQL_ADMIN, ON_LOOP, sql_show_archive_files,
      "describe the next files that are to be archived; only for holdfast archive push",
      "SHOW ARCHIVE FILES"},
-    {"SHOW ARCHIVE BACKUPS", "", SQL_MONITOR, ON_LOOP, previous_show_archive_backups,
-     "list the external backups; only for the commands of version 0.3", "SHOW ARCHIVE BACKUPS"},
+    {"SHOW ARCHIVE BACKUPS", "", SQL_MONITOR, ON_LOOP, sql_show_external_backups,
+     "list the external backups; only for holdfast backup delete of version 0.4",
+     "SHOW ARCHIVE BACKUPS"},
     {"SHOW ARCHIVE MEMBERS", "", SQL_MONITOR, ON_LEADER, sql_show_archive_members,
      "show which member uploads to the archive, and the last error of each",
      "SHOW ARCHIVE MEMBERS"},

@@ -88,7 +88,7 @@ struct cluster_speed {
 
 /* What a member's watchdog knows (node/failover/watchdog.c). */
 struct cluster_watch {
-    bool is_known;       /* false: the member runs version 0.3 */
+    bool is_known;       /* false: the member has not reported it */
     uint64_t stalled_ms; /* for how long no commit has been acknowledged, without a good reason */
     uint64_t down_ms;    /* the same, whatever the reason */
     uint8_t stall;       /* that reason: enum stall */

@@ -75,23 +75,17 @@ static const struct field report_fields[] = {
     F(u32, level), F(text, version), F(u64, term), F(u64, applied), F(u64, stored), F(u64, leader_id),
     F(u64, fetched), F(u64, to_fetch),
     F(u64, need.era), F(text, need.name), F(u8, need.cause), F(text, need.who), F(u32, need.up_s),
-    F(u8, reach), F(u64, round), F(u64, answered), F(text, address)};
-static const struct field serving_fields[] = {F(text, serves_at)};
-static const struct field site_fields[] = {F(text, site)};
-static const struct field speed_fields[] = {
+    F(u8, reach), F(u64, round), F(u64, answered), F(text, address),
+    F(text, serves_at), F(text, site),
     F(u64, speed.disk_us), F(u64, speed.stalled_ms), F(u64, speed.source_us), F(u64, speed.commit_us),
-    F(u64, speed.silent_ms), F(u64, speed.heard_ms)};
-static const struct field room_fields[] = {F(u64, need.disk.wanted), F(u64, need.disk.urgent),
-    F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room), F(flag, fetch_waits_for_room)};
-static const struct field lead_fields[] = {F(u8, drain), F(u64, unused)};
-static const struct field release_fields[] = {F(u32, released)};
-static const struct field history_fields[] = {F(u64, files_sum)};
-static const struct field link_fields[] = {F(flag, does_without_us)};
-static const struct field repair_fields[] = {F(u8, log_health), F(text, loss)};
-static const struct field watch_fields[] = {F(flag, watch.is_known), F(u64, watch.stalled_ms),
+    F(u64, speed.silent_ms), F(u64, speed.heard_ms),
+    F(u64, need.disk.wanted), F(u64, need.disk.urgent),
+    F(u64, need.disk.keep), F(flag, need.disk.is_out_of_room), F(flag, fetch_waits_for_room),
+    F(u8, drain), F(u64, unused), F(u32, released), F(u64, files_sum), F(flag, does_without_us),
+    F(u8, log_health), F(text, loss),
+    F(flag, watch.is_known), F(u64, watch.stalled_ms),
     F(u64, watch.down_ms), F(u8, watch.stall), F(u64, watch.spent), F(u64, watch.aside_ms),
-    F(u64, watch.reached)};
-static const struct field fetch_fields[] = {F(u32, fetch_seconds_left)};
+    F(u64, watch.reached), F(u32, fetch_seconds_left)};
 #undef F
 /* clang-format on */
 
@@ -166,17 +160,6 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
         cluster_address_own(c, &self, r.address, sizeof r.address);
     }
     fields_put(b, &r, FIELDS(report_fields));
-    fields_put(b, &r, FIELDS(serving_fields));
-    fields_put(b, &r, FIELDS(site_fields));
-    fields_put(b, &r, FIELDS(speed_fields));
-    fields_put(b, &r, FIELDS(room_fields));
-    fields_put(b, &r, FIELDS(lead_fields));
-    fields_put(b, &r, FIELDS(release_fields));
-    fields_put(b, &r, FIELDS(history_fields));
-    fields_put(b, &r, FIELDS(link_fields));
-    fields_put(b, &r, FIELDS(repair_fields));
-    fields_put(b, &r, FIELDS(watch_fields));
-    fields_put(b, &r, FIELDS(fetch_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -232,39 +215,6 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     struct formation_member known;
     uint64_t before = 0;
     fields_get(body, &r, FIELDS(report_fields));
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(serving_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(site_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(speed_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(room_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(lead_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(release_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(history_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(link_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(repair_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(watch_fields));
-    }
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(fetch_fields));
-    }
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);
     r.at = env_now(c->loop);

@@ -1,11 +1,14 @@
-/* level.c: refuses to start a holdfastd that is older than the data, or two versions newer. */
+/* level.c: refuses to start a holdfastd that is older than the data, or too new for them. */
 #include "raft/level.h"
 
 #include "raft/cluster_impl.h"
-#include "raft/state/previous.h"
 #include "raft/state/state.h"
 
 #include <inttypes.h>
+
+#define MSG_UPGRADE_FIRST \
+    "%s: this data directory still has the format of Holdfast 0.3 or older; upgrade to 0.4 first, one version at a time. " \
+    "Run 0.4 on all nodes until SHOW STATUS has had Holdfast_feature_level 3 for a minute"
 
 /* The feature level (see level.h) is in the snapshot's state and in the MEMBER entries after it; of
  * other entries only the headers are read. An uncommitted entry counts too: its proposer knew that
@@ -19,14 +22,14 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
     int rv = s ? state_decode(&c, &state) : 0;
     uint32_t level = state ? state->members.level : 0;
     state_free(state);
-    bool has_level_1 = false;
+    bool has_lower_level = false;
     for (size_t i = 0; i < found->n && !rv && level <= ours; i++) {
         const struct wal_record *r = &found->records[i];
         struct entry_head head;
         struct entry_member m = {0};
         rv = r->type == RAFT_COMMAND ? entry_read(r->data, r->len, &head, &c) : E_NOTFOUND;
-        has_level_1 |= !rv && head.level < LEVEL_PREVIOUS;
-        if (!rv && level < LEVEL_PREVIOUS && previous_is_obsolete(&head, c)) {
+        has_lower_level |= !rv && head.level < LEVEL_OLDEST;
+        if (!rv && r->index > rio_snapshot_index(rio) && state_entry_is_obsolete(&head, c)) {
             rv = E_OBSOLETE;
         }
         if (!rv && head.kind == ENTRY_MEMBER) {
@@ -38,8 +41,8 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
         /* A malformed entry is reported where it is applied. */
         rv = rv == E_VERSION || rv == E_OBSOLETE ? rv : 0;
     }
-    if (rv == E_OBSOLETE || (has_level_1 && level < LEVEL_PREVIOUS)) {
-        return err_set(em, E_VERSION, "%s: " PREVIOUS_ADVICE, data_dir);
+    if (rv == E_OBSOLETE || (has_lower_level && level < LEVEL_OLDEST)) {
+        return err_set(em, E_VERSION, MSG_UPGRADE_FIRST, data_dir);
     }
     if (rv == E_VERSION) {
         return err_set(em, rv,

@@ -1,4 +1,4 @@
-/* level.h: refuses to start a holdfastd that is older than the data, or two versions newer.
+/* level.h: refuses to start a holdfastd that is older than the data, or too new for them.
  *
  * The cluster has a feature level, which rises when all members run a newer version. From then on
  * the log has entries that an older version does not know. */
@@ -9,7 +9,7 @@
 
 /* Can this program read the log? `ours` is its feature level (FEATURE_LEVEL in
  * raft/core/message.h). Call it before libraft is started. E_VERSION: the log or the snapshot has a
- * higher level, or one below LEVEL_PREVIOUS. It writes nothing. */
+ * higher level, or still needs the formats below LEVEL_OLDEST. It writes nothing. */
 int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct errmsg *em);
 
 #endif

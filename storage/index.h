@@ -58,8 +58,8 @@ struct XXH3_state_s;
 
 enum {
     INDEX_VERSION = 3,
-    /* Holdfast 0.3 reads only this version, so the archive has it too. Members write the same
-     * objects there, whichever version they run. */
+    /* The archive has this version, so that members write the same objects there, whichever version
+     * of Holdfast they run. */
     INDEX_VERSION_WITHOUT_TABLES = 2,
     INDEX_STEP = 64 << 10,
     INDEX_BLOCK = 1 << 20,

@@ -23,7 +23,6 @@
 #include "node/admin/control.h"
 
 #include "protocol/base/mem.h"
-#include "raft/core/message.h"
 #include "raft/state/source_change.h"
 
 #include <string.h>
@@ -141,7 +140,6 @@ static bool source_is_old(struct source_settings source, const struct seal_key *
 static bool lock_key_is_missing(const struct control *control)
 {
     return cluster_seal_key(control->cluster)->other_id &&
-           cluster_level(control->cluster) > LEVEL_PREVIOUS &&
            !records_count(&cluster_state(control->cluster)->records, RECORD_LOCK_KEY);
 }
 

@@ -12,7 +12,6 @@
 #include "node/source/source.h"
 #include "protocol/admin/backups.h"
 #include "protocol/base/mem.h"
-#include "raft/core/message.h"
 #include "raft/state/credentials.h"
 #include "raft/state/servers.h"
 #include "protocol/base/check.h"
@@ -200,9 +199,6 @@ static bool build_credential(struct control *control, const void *what, struct r
     struct record record = change->record;
     const struct record_credential *stored = credentials_find(cluster_state(control->cluster),
                                                               record.credential.address);
-    if (cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
-        return reply_fail(reply, ERROR_not_supported, "this needs all nodes to be upgraded");
-    }
     if (change->finishes && !stored) {
         return reply_fail(reply, ERROR_unknown_server, "the cluster has no credential for %s",
                           record.credential.address);

@@ -16,7 +16,6 @@
 #include "protocol/admin/backups.h"
 #include "protocol/admin/token.h"
 #include "protocol/base/mem.h"
-#include "raft/core/message.h"
 #include "protocol/base/check.h"
 
 #include <inttypes.h>
@@ -294,9 +293,7 @@ void sql_alter_keys(struct sql_call *call)
     if (call->failed || !sql_expect_end(call)) {
         return;
     }
-    if (cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
-        sql_fail(call, ERROR_not_supported, "this needs all nodes to be upgraded");
-    } else if (w.is_for_secret ? !cluster_seal_key(control->cluster)->id : !control->tls) {
+    if (w.is_for_secret ? !cluster_seal_key(control->cluster)->id : !control->tls) {
         sql_fail(call, ERROR_not_supported, "this node has no %s",
                  w.is_for_secret ? "[raft] secret_file" : "certificate");
     } else {

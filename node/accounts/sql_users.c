@@ -21,7 +21,6 @@
 #include "node/accounts/handlers.h"
 #include "node/admin/control.h"
 #include "protocol/admin/limits.h"
-#include "raft/core/message.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/cursor.h"
@@ -245,12 +244,6 @@ static bool build_users(struct control *control, const void *what, struct reply 
     const struct state *state = cluster_state(control->cluster);
     struct entry_user users[ITEMS_MAX * 2];
     size_t n = 0;
-    if ((change->omits_rows || change->relay == TURN_ON) &&
-        cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
-        return reply_fail(reply, ERROR_not_upgraded,
-                          "%s is possible only after all nodes have been upgraded",
-                          change->omits_rows ? "WITHOUT ROWS" : "RELAY");
-    }
     for (size_t i = 0; i < change->n && reply->kind != REPLY_ERROR; i++) {
         if (match_account(change, &change->items[i], state, reply)) {
             put_changed_account(change, &change->items[i], state, users, &n);

@@ -5,14 +5,13 @@
  * waits in the outbox of its node. At most twice a second, the leader stores the outbox in an
  * entry.
  *
- * Failure modes: without a leader, or while a member runs the previous version, notes stay in the
- * outbox. They are lost if the node ends meanwhile, so that only its log has them. If the leader's
- * answer is lost, a note can be stored twice. */
+ * Failure modes: without a leader, notes stay in the outbox. They are lost if the node ends
+ * meanwhile, so that only its log has them. If the leader's answer is lost, a note can be stored
+ * twice. */
 #include "node/admin/audit_trail.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/base/text.h"
-#include "raft/core/message.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,7 +30,7 @@ enum {
 struct audit_trail {
     struct control *control;
     struct audit_note change; /* of the entry that is being proposed; times 0: there is none */
-    bool change_is_logged, change_is_attached;
+    bool change_is_logged;
     struct audit outbox, sent; /* `sent` is on its way to the leader, or must be sent again */
     bool is_sending;
     uint64_t next_send; /* the earliest time for that, by the loop's clock */
@@ -49,11 +48,6 @@ void audit_trail_free(struct audit_trail *t)
         audit_free(&t->sent);
         mem_free(t);
     }
-}
-
-static bool cluster_has_trail(const struct audit_trail *t)
-{
-    return cluster_level(t->control->cluster) > LEVEL_PREVIOUS;
 }
 
 /* ---- notes ---- */
@@ -164,8 +158,7 @@ void audit_trail_renew(struct audit_trail *t)
 {
     struct cluster *cluster = t->control->cluster;
     uint64_t now = env_now(t->control->loop);
-    if (t->is_sending || now < t->next_send || !(t->sent.n + t->outbox.n) || t->control->closing ||
-        !cluster_has_trail(t)) {
+    if (t->is_sending || now < t->next_send || !(t->sent.n + t->outbox.n) || t->control->closing) {
         return;
     }
     if (!t->sent.n) {
@@ -233,7 +226,7 @@ void audit_trail_asked(struct audit_trail *t, uint64_t from, uint64_t ticket, st
 {
     struct cluster *cluster = t->control->cluster;
     size_t n;
-    if (audit_notes_are_valid(*body) && cluster_has_trail(t)) {
+    if (audit_notes_are_valid(*body)) {
         const uint8_t *notes = cur_rest(body, &n);
         propose_notes(
             cluster, notes, n, answer_member,
@@ -248,19 +241,13 @@ void audit_trail_change_begins(struct audit_trail *t, const struct sql_statement
 {
     t->change = note_of_statement(t, AUDIT_CHANGE, s);
     t->change_is_logged = is_worth_a_line(t, &t->change);
-    t->change_is_attached = cluster_has_trail(t);
-    if (t->change_is_attached) {
-        audit_attach(entry, &t->change);
-    }
+    audit_attach(entry, &t->change);
 }
 
 void audit_trail_change_ends(struct audit_trail *t, int status)
 {
     if (t->change.times && t->change_is_logged && (!status || status == E_CANCELED)) {
         log_note(t, &t->change, status ? " outcome=unknown" : "");
-    }
-    if (t->change.times && !status && !t->change_is_attached) {
-        put_in_outbox(t, t->change);
     }
     t->change.times = 0;
 }

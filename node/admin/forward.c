@@ -18,7 +18,6 @@
 #include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "raft/core/message.h"
 
 /* seconds that a reply waits for this node to apply the leader's entries */
 enum { BEHIND_S = 2 };
@@ -165,9 +164,7 @@ void forward_request(struct forward *f, struct sql_request *request)
     buf_u8(&b, CONTROL_STATEMENT);
     buf_lenenc_bytes(&b, request->statement->text, request->statement->n);
     sql_session_put(&request->statement->session, &b);
-    if (cluster_level(f->control->cluster) > LEVEL_PREVIOUS) {
-        audit_author_put(&b, &request->statement->session.author);
-    }
+    audit_author_put(&b, &request->statement->session.author);
     request->statement->is_audited = true; /* by the leader */
     cluster_ask(f->control->cluster, 0, &b, leader_replied, e);
 }

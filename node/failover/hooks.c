@@ -10,7 +10,6 @@
 #include "node/failover/hooks.h"
 
 #include "node/failover/failover.h"
-#include "raft/core/message.h"
 
 #include <inttypes.h>
 #include <signal.h>
@@ -53,9 +52,6 @@ static void hook_ended(struct hooks *h, struct hook *hook, bool ok)
     if (hook->call == HOOK_HOLD) {
         failover_note_hold(control->failover, hook->change, ok);
         hook->again_at = UINT64_MAX;
-    } else if (ok && hook->call == HOOK_RELEASE &&
-               cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
-        hook->again_at = UINT64_MAX; /* version 0.3 cannot record this call */
     } else if (ok) {
         entry_put_source_change(&entry, &(struct entry_source_change){.verb = SOURCE_CHANGE_TOLD,
                                                                       .with.number = hook->change});

@@ -3,9 +3,7 @@
  * Every node looks at every server once a second, with the failover account
  * (node/replicas/roster.h). Its reports say which fit candidates it has reached, with one bit for
  * each, in the order of the replicated state. A leader that reaches none hands the leadership to a
- * voter that does.
- *
- * Failure modes: a member of version 0.3 reports nothing, and is assumed to reach them all. */
+ * voter that does. */
 #include "node/failover/failover_impl.h"
 
 #include "node/replicas/roster.h"
@@ -19,7 +17,7 @@ enum {
 /* Iterates over the candidates, except the source. Begin with a zeroed struct. */
 struct candidate_walk {
     size_t at;
-    uint64_t bit; /* version 0.3 allowed more than CANDIDATES_MAX; those share the last bit */
+    uint64_t bit; /* candidates beyond CANDIDATES_MAX share the last bit */
     const struct record_server *server;
 };
 

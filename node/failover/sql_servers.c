@@ -8,7 +8,6 @@
  * Failure modes: a statement that got no answer is sent again, so each may run twice. Reading fails
  * without a majority: a stale role could let an old source start as the source. */
 #include "node/accounts/accounts.h"
-#include "node/admin/previous.h"
 #include "node/failover/durability.h"
 #include "node/failover/failover.h"
 #include "node/failover/failover_impl.h"
@@ -139,7 +138,6 @@ static void put_server(struct table *table, const struct control *control,
     struct record_durability durability = servers_durability(state, s->server_id);
     TABLE_4(table, SYNC_STATE_NAMES[durability.state], durability.note,
             yes_no(durability_may_relax(control, s->server_id)), servers_rank(state, s));
-    previous_put_server_cells(table, s);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -307,8 +305,6 @@ struct server_change {
     unsigned set;              /* VERB_SET: a bit for each row of `settable` */
     bool new_data; /* a start: no gate of this server has seen its data directory before */
     bool by_admin;
-    bool has_previous_marks; /* VERB_SET: see PREVIOUS_MARKS */
-    uint32_t previous_marks;
     struct record_check check;
     struct record_durability durability;
     struct entry_source_change cut;
@@ -493,9 +489,6 @@ static bool build_server(struct control *control, const void *what, struct reply
     case VERB_REFUSED: memcpy(s->refusal, change->with.refusal, sizeof s->refusal); break;
     case VERB_CUT: return build_cut(state, change, reply, entry);
     case VERB_SET:
-        if (change->has_previous_marks) {
-            previous_set_marks(s, change->previous_marks);
-        }
         for (size_t i = 0; i < N_SETTABLE; i++) {
             if (change->set >> i & 1) {
                 memcpy((char *)s + settable[i].at, (const char *)&change->with + settable[i].at,
@@ -553,11 +546,6 @@ static void read_assignment(struct sql_call *call, struct server_change *change)
 {
     size_t i = 0;
     uint32_t number = 0;
-    if (sql_take_word(call, PREVIOUS_MARKS)) {
-        change->has_previous_marks = sql_need_mark(call, "=") &&
-                                     read_u32(call, &change->previous_marks);
-        return;
-    }
     if (sql_take_word(call, "filtered")) {
         sql_need_mark(call, "=");
         change->events |= EVENT(read_u32(call, &number) && number ? ON_SUSPECTED : ON_COMPARED);
@@ -606,7 +594,12 @@ static void read_check(struct sql_call *call, struct server_change *change)
     } else if (sql_take_word(call, "FOUND")) {
         read_findings(call, &c->found);
     } else if (!sql_take_word(call, "PASSED")) {
-        previous_read_sentence(call, &c->found);
+        /* `holdfast server clear` of version 0.4 sends an empty sentence instead of PASSED. */
+        struct finding_text sentence;
+        if (sql_read_text(call, "CONDITION", sentence.text, sizeof sentence.text) &&
+            sentence.text[0]) {
+            check_findings_add(&c->found, finding_of_text(FOUND_text, sentence.text));
+        }
     }
 }
 
@@ -796,9 +789,8 @@ static bool build_events(struct control *control, const void *what, struct reply
     if (source_change_unfinished(state)) {
         return reply_fail(reply, ERROR_step_refused, "a source change is not finished");
     }
-    return schedule_put_entry(state, change->scheduler, change->list, entry) ||
-           reply_fail(reply, ERROR_limit_exceeded,
-                      "so many scheduled events cannot be stored until all members are upgraded");
+    schedule_put_entry(state, change->scheduler, change->list, entry);
+    return true;
 }
 
 void sql_alter_source_events(struct sql_call *call)

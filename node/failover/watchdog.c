@@ -12,8 +12,7 @@
  * 5 s later n2 hands it to n3. Each says in its report that it has stepped aside, so n3 has nobody
  * left to try. After failover_stall it promotes a candidate.
  *
- * Failure modes: a leader that has just started, or that follows a leader of version 0.3, counts
- * from zero. */
+ * Failure modes: a leader that has just started counts from zero. */
 #include "node/failover/failover_impl.h"
 
 #include "node/monitor/quorum.h"

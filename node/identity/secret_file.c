@@ -116,7 +116,7 @@ int secret_file_write(struct env *env, const struct config *config, const struct
     }
     int rv = check_is_own(config, ports, em);
     if (!rv && !stat(path, &status) && !(status.st_mode & S_IWUSR)) {
-        (void)chmod(path, (status.st_mode & 0777) | S_IWUSR); /* as version 0.3 has written it */
+        (void)chmod(path, (status.st_mode & 0777) | S_IWUSR); /* the file may be read-only */
     }
     rv = rv ? rv : env_open(env, path, ENV_WRITE, &f, em);
     rv = rv ? rv : env_size(f, &size, em);

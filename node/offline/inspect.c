@@ -131,7 +131,7 @@ static int print_small(const struct entry_head *head, struct cur *body)
         }
         break;
     case ENTRY_RECORD:
-        rv = entry_read_record(body, head->level, &record);
+        rv = entry_read_record(body, &record);
         if (!rv) {
             print_record(" ", &record, "");
         }
@@ -143,7 +143,7 @@ static int print_small(const struct entry_head *head, struct cur *body)
         }
         break;
     case ENTRY_SOURCE_CHANGE:
-        rv = entry_read_source_change(body, head->level, &source_change);
+        rv = entry_read_source_change(body, &source_change);
         if (!rv) {
             printf(" change=%" PRIu64 " verb=%d step=%s", source_change.with.number,
                    source_change.verb, SOURCE_CHANGE_STEP_NAMES[source_change.with.step]);
@@ -181,10 +181,10 @@ static int print_small(const struct entry_head *head, struct cur *body)
     return rv;
 }
 
-static int print_server_events(struct cur *body, uint32_t level)
+static int print_server_events(struct cur *body)
 {
     struct entry_server e;
-    int rv = entry_read_server(body, level, &e);
+    int rv = entry_read_server(body, &e);
     if (!rv) {
         printf(" events=%#" PRIx32, e.events);
         print_record(" ", &(struct record){.kind = RECORD_SERVER, .server = e.server}, "");
@@ -205,11 +205,15 @@ static int print_entry(const uint8_t *data, size_t n)
         return rv;
     }
     printf(" %s from=%" PRIu64 " seq=%" PRIu64, names[head.kind], head.node, head.seq);
+    if (state_entry_is_obsolete(&head, body)) {
+        printf(" level=%" PRIu32, head.level);
+        return 0;
+    }
     switch (head.kind) {
     case ENTRY_EVENTS: return print_events(&body);
     case ENTRY_FILE: return print_file(&body);
     case ENTRY_IMPORTED: return print_imported(&body);
-    case ENTRY_SERVER: return print_server_events(&body, head.level);
+    case ENTRY_SERVER: return print_server_events(&body);
     case ENTRY_MEMBER: return print_member(&body);
     default: return print_small(&head, &body);
     }

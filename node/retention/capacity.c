@@ -7,7 +7,6 @@
 #include "node/admin/control.h"
 #include "node/monitor/lag.h"
 #include "node/retention/retention_impl.h"
-#include "raft/core/message.h"
 
 /* Both have to be reached for a new record, so an idle cluster writes none. */
 enum { STORE_S = 10, STORE_BYTES = 1 << 20 };
@@ -30,8 +29,7 @@ void capacity_renew(struct control *control)
     uint64_t total = control->lag ? lag_total(control->lag) : 0;
     /* A new cluster copies weeks of old binlog within hours, which says nothing about the rate. */
     bool is_old = cluster_state(control->cluster)->last_timestamp + (uint64_t)RATE_HOUR_S < now;
-    if (!cluster_leading(control->cluster) || is_old ||
-        cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
+    if (!cluster_leading(control->cluster) || is_old) {
         r->counted_bytes = total;
     } else if (total - r->counted_bytes >= STORE_BYTES && !r->is_storing_history &&
                env_now(control->loop) >= r->store_history_at) {

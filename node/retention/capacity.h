@@ -12,7 +12,7 @@ struct control;
 
 void capacity_renew(struct control *control); /* call it every second */
 
-/* All rates are 0 until the first MiB is written, and while a member runs version 0.3. */
+/* All rates are 0 until the first MiB is written. */
 struct binlog_rate capacity_rate(const struct control *control, unsigned hours);
 /* The most that the source is expected to write in this time, by the peak of the last weeks. */
 uint64_t capacity_peak_bytes(const struct control *control, uint64_t seconds);

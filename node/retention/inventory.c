@@ -6,7 +6,6 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "protocol/dialect/dialect.h"
-#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 #include "raft/state/verifications.h"
@@ -127,11 +126,9 @@ struct inventory inventory_take(const struct control *control)
                 .record = b,
                 .has_lease = inventory_has_lease(control, b, set->interval),
                 .needs_older_server = inventory_needs_older_server(state, b),
-                .lacks_version = b->state == BACKUP_GOOD && !b->version &&
-                                 cluster_level(control->cluster) > LEVEL_PREVIOUS,
+                .lacks_version = b->state == BACKUP_GOOD && !b->version,
                 .has_extra_accounts =
-                    verification_has_extra_accounts(verifications_get(state, b->server_id)) &&
-                    cluster_level(control->cluster) > LEVEL_PREVIOUS,
+                    verification_has_extra_accounts(verifications_get(state, b->server_id)),
                 .may_differ = verification_casts_doubt(verifications_get(state, b->server_id),
                                                        b->ended)};
         }

@@ -14,7 +14,6 @@
 #include "node/retention/uploaders.h"
 
 #include "protocol/base/mem.h"
-#include "raft/core/message.h"
 #include "raft/state/settings.h"
 
 #include <inttypes.h>
@@ -213,10 +212,6 @@ static bool build_key_change(struct control *control, const void *what, struct r
     reply_ok(reply);
     if (!strcmp(a->key_id, change->id)) { /* the answer to an earlier attempt was lost */
         return false;
-    }
-    if (cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
-        return reply_fail(reply, ERROR_step_refused,
-                          "the archive key can be rotated only after all nodes have been upgraded");
     }
     if (strcmp(a->key_id, change->previous_id) != 0) {
         return reply_fail(reply, ERROR_step_refused, "the archive was changed meanwhile");

@@ -190,7 +190,7 @@ static bool backup_apply_finish(struct backup_change *c)
     if (backup_is_complete(c->b) || !backup_check_running(c)) {
         return false;
     }
-    snprintf(c->b->hash, sizeof c->b->hash, "%s", c->step->text); /* version 0.3 sends none */
+    snprintf(c->b->hash, sizeof c->b->hash, "%s", c->step->text);
     c->b->state = BACKUP_UPLOADED;
     c->b->ended = c->set->now;
     return true;

@@ -65,7 +65,6 @@ void sql_show_backup_id(struct sql_call *call)
 {
     struct table *t = table_for(ANSWER_NEW_BACKUP);
     char id[BACKUP_ID_SIZE];
-    /* The command of version 0.3 does not put its server into the id. */
     uint32_t server_id = inventory_server_of(call->session->user);
     if (!server_id) {
         env_random(call->env, &server_id, sizeof server_id);

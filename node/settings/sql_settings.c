@@ -7,7 +7,6 @@
 #include "node/failover/durability.h"
 #include "node/settings/handlers.h"
 #include "protocol/binlog/pattern.h"
-#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
@@ -64,15 +63,6 @@ static const char *setting_conflict(struct control *control, const struct entry_
     if (setting_is(s, "give_up_after", NULL) && s->value[0] && strcmp(s->value, "0") != 0 &&
         is_managed) {
         return "managed mode allows no semi-sync timeout; first run holdfast source unmanage";
-    }
-    /* Version 0.3 would read a value below its own minimum as zero. */
-    if (setting_is(s, "failover_after", "2") && cluster_level(cluster) <= LEVEL_PREVIOUS) {
-        return "failover_after must be at least 3 until all nodes are upgraded";
-    }
-    if ((setting_is(s, "https", NULL) || setting_is(s, "paused_until", NULL) ||
-         setting_is(s, "backup_exclude", NULL) || setting_is(s, "account_hosts", NULL)) &&
-        cluster_level(cluster) <= LEVEL_PREVIOUS) {
-        return "this needs all nodes to be upgraded";
     }
     uint64_t until = setting_is(s, "paused_until", NULL) ? strtoull(s->value, NULL, 10) : 0;
     uint64_t now = env_wall(control->loop) / 1000000;

@@ -19,8 +19,8 @@ bool login_policy_next_address(const struct state *state, struct login_cursor *a
                                char address[MEMBER_ADDRESS_SIZE]);
 
 /* If the settings name one of Holdfast's own accounts, puts in the name and the password that the
- * server at this address has. A server without a credential still has the shared account of version
- * 0.3. */
+ * server at this address has. A server without a credential may still have an account of that very
+ * name, which all servers share. */
 void login_policy_resolve(const struct state *state, const struct env_addr *addr,
                           struct source_settings *settings);
 /* Returns the settings with which the nodes would use this account of a credential. */

@@ -14,7 +14,6 @@
 #include "node/serve/session.h"
 #include "raft/state/servers.h"
 #include "node/source/login_policy.h"
-#include "raft/core/message.h"
 #include "raft/state/verifications.h"
 
 #include <inttypes.h>
@@ -688,7 +687,7 @@ static void find_account_problems(const struct control *control, struct problem_
          reads = own_account_meant_by(state->source.user) == OWN_REPLICATION,
          watches = account && own_account_meant_by(account->user) == OWN_FAILOVER;
     char address[MEMBER_ADDRESS_SIZE];
-    if (state_mode(state) == MODE_COPY || cluster_level(control->cluster) <= LEVEL_PREVIOUS) {
+    if (state_mode(state) == MODE_COPY) {
         return;
     }
     for (struct login_cursor at = {0}; login_policy_next_address(state, &at, address);) {

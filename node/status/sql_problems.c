@@ -8,7 +8,6 @@
  * well", so the list gets the problem no_leader. While there is no leader, every node finds the
  * problems of the cluster; only this node's are shown. */
 #include "node/admin/gather.h"
-#include "node/admin/previous.h"
 #include "node/status/handlers.h"
 #include "node/status/problems.h"
 
@@ -110,8 +109,9 @@ void sql_show_problems(struct sql_call *call)
 {
     struct control *control = call->control;
     bool local = sql_take_word(call, "LOCAL");
-    bool has_codes = local ? sql_match(call, "WITH CODES")
-                           : cluster_level(control->cluster) > LEVEL_PREVIOUS;
+    if (local) { /* without these words, a member of version 0.4 omits the column Code */
+        (void)sql_match(call, "WITH CODES");
+    }
     if (!sql_expect_end(call)) {
         return;
     }
@@ -119,15 +119,12 @@ void sql_show_problems(struct sql_call *call)
     struct table *own = table_for(ANSWER_PROBLEM);
     problems_find(control, &list);
     put_problems(own, &list, cluster_id(control->cluster));
-    own = has_codes ? own : previous_problems(own);
     if (local) {
         reply_rows(call->reply, own);
         return;
     }
     call->later = true;
-    gather_rows(control, call->session,
-                has_codes ? "SHOW PROBLEMS LOCAL WITH CODES" : "SHOW PROBLEMS LOCAL", own,
-                problems_gathered,
+    gather_rows(control, call->session, "SHOW PROBLEMS LOCAL WITH CODES", own, problems_gathered,
                 MEM_NEW(struct problems_question, .request = call->request,
                         .leader = cluster_leader(control->cluster)));
 }

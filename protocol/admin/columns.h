@@ -59,10 +59,8 @@
 
 /* C(a, name, type) is a column that every answer has. The type is an enum table_type.
  *
- * O(a, name, type) is a column that may be absent:
- * - SERVER: Interrupted, Starts_read_only and Unfinished exist only for version 0.3 (previous.h).
- * - EVENT, CERTIFICATE: the optional columns are sent only if the statement asks for them.
- * - All others are new in this version, so a node of version 0.3 does not send them. */
+ * O(a, name, type) is a column that may be absent, because it is sent only if the statement asks
+ * for it. */
 #define SESSION_COLUMNS(C, a) \
     C(a, Node, NUMBER) C(a, Server_id, LONG) C(a, Address, TEXT) C(a, Account, TEXT) \
     C(a, State, TEXT) C(a, File, TEXT) C(a, Position, NUMBER) C(a, Unsent_bytes, NUMBER) \
@@ -96,8 +94,8 @@
     C(a, Id, TEXT) C(a, State, TEXT) C(a, Server_id, NUMBER) C(a, Method, TEXT) \
     C(a, Reaches_present, TEXT) C(a, In_use, TEXT) C(a, Kept_for, TEXT) C(a, Error, TEXT) \
     C(a, Size, NUMBER) C(a, Stored, NUMBER) C(a, Started, TEXT) C(a, Finished, TEXT) \
-    C(a, Verified, TEXT) C(a, Rehearsed, TEXT) O(a, Needs_from, TEXT) O(a, Gtids, TEXT) \
-    O(a, Hash, TEXT) O(a, Warning, TEXT) O(a, Extra_accounts, TEXT)
+    C(a, Verified, TEXT) C(a, Rehearsed, TEXT) C(a, Needs_from, TEXT) C(a, Gtids, TEXT) \
+    C(a, Hash, TEXT) C(a, Warning, TEXT) C(a, Extra_accounts, TEXT)
 #define COLUMNS_OF_CAPACITY(C, O, a) \
     C(a, Name, TEXT) C(a, State, TEXT) C(a, Text, TEXT)
 #define COLUMNS_OF_CERTIFICATE(C, O, a) \
@@ -108,7 +106,7 @@
     C(a, New, TEXT) C(a, File, TEXT) C(a, Position, NUMBER) C(a, Cut, TEXT) C(a, Era, NUMBER) \
     C(a, Server_id, NUMBER) C(a, Checksum, NUMBER) C(a, Doubt, TEXT) C(a, Fenced_until, NUMBER) \
     C(a, Stops_old, TEXT) C(a, Tables, TEXT) C(a, Old_id, NUMBER) C(a, New_id, NUMBER) \
-    O(a, Cause, TEXT) O(a, Writes_down_ms, NUMBER)
+    C(a, Cause, TEXT) C(a, Writes_down_ms, NUMBER)
 #define COLUMNS_OF_CONDITION(C, O, a) \
     C(a, Server_id, NUMBER) C(a, Name, TEXT) C(a, Text, TEXT)
 #define COLUMNS_OF_CUT(C, O, a) \
@@ -157,8 +155,8 @@
     C(a, Id, NUMBER) C(a, Address, TEXT) C(a, Role, TEXT) C(a, State, TEXT) C(a, Version, TEXT) \
     C(a, Applied, NUMBER) C(a, Self, TEXT) C(a, Lag, NUMBER) C(a, Seen, DOUBLE) \
     C(a, Disk_ms, DOUBLE) C(a, Commit_ms, DOUBLE) C(a, Note, TEXT) C(a, Goal, TEXT) \
-    C(a, Site, TEXT) O(a, Client_address, TEXT) O(a, Missing_bytes, NUMBER) \
-    O(a, Seconds_left, NUMBER)
+    C(a, Site, TEXT) C(a, Client_address, TEXT) C(a, Missing_bytes, NUMBER) \
+    C(a, Seconds_left, NUMBER)
 #define COLUMNS_OF_METRIC(C, O, a) \
     C(a, Metric, TEXT) C(a, Type, TEXT) C(a, Help, TEXT) C(a, Sample, TEXT) C(a, Value, TEXT)
 #define COLUMNS_OF_NEW_BACKUP(C, O, a) \
@@ -174,11 +172,11 @@
     C(a, Untimed_file, TEXT) C(a, Trial, NUMBER) C(a, Trial_step, NUMBER) C(a, Trial_url, TEXT) \
     C(a, Trial_cluster, TEXT) C(a, Trial_credentials_file, TEXT) C(a, Trial_ca_file, TEXT) \
     C(a, Trial_key_file, TEXT) C(a, Backup_to_check, TEXT) C(a, Backup_to_delete, TEXT) \
-    O(a, Key_id, TEXT) O(a, Key_links, TEXT)
+    C(a, Key_id, TEXT) C(a, Key_links, TEXT)
 #define COLUMNS_OF_PROBLEM(C, O, a) \
     C(a, Kind, TEXT) C(a, Severity, TEXT) C(a, Subject, TEXT) C(a, Since, TEXT) C(a, Text, TEXT) \
     C(a, Action, TEXT) C(a, Command, TEXT) C(a, Node, NUMBER) C(a, Alarm, NUMBER) \
-    O(a, Code, TEXT)
+    C(a, Code, TEXT)
 #define COLUMNS_OF_PURGED(C, O, a) \
     C(a, Gtids, TEXT)
 #define COLUMNS_OF_READINESS(C, O, a) \
@@ -197,16 +195,15 @@
     C(a, Must_end, TEXT) C(a, Leaving, TEXT) C(a, Replaced_by, NUMBER) C(a, Starts, NUMBER) \
     C(a, Crashed, TEXT) C(a, Checked_start, NUMBER) C(a, Relaxed, TEXT) \
     C(a, Max_user_connections, NUMBER) C(a, Accepted, TEXT) C(a, Uuid, TEXT) C(a, Filtered, TEXT) \
-    O(a, Unfinished_work, NUMBER) C(a, Compared, TEXT) O(a, Channel_standard, TEXT) \
-    O(a, Channel_stopped, TEXT) O(a, Channel_delay, NUMBER) O(a, Demotion_pending, TEXT) \
+    C(a, Unfinished_work, NUMBER) C(a, Compared, TEXT) C(a, Channel_standard, TEXT) \
+    C(a, Channel_stopped, TEXT) C(a, Channel_delay, NUMBER) C(a, Demotion_pending, TEXT) \
     C(a, Acked_file, TEXT) C(a, Acked_position, NUMBER) C(a, State, TEXT) C(a, Data, TEXT) \
     C(a, Strict_gtids, TEXT) C(a, Hook_pending, TEXT) C(a, Stays_offline, TEXT) \
     C(a, Guarded, TEXT) MATCH_COLUMNS(C, a) C(a, Differences, TEXT) C(a, Harmless, TEXT) \
     C(a, Has_conclusive_pass, TEXT) C(a, Rebuild, TEXT) C(a, Doubt, TEXT) C(a, Durability, TEXT) \
-    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER) O(a, Interrupted, TEXT) \
-    O(a, Starts_read_only, TEXT) O(a, Unfinished, NUMBER)
+    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER)
 #define COLUMNS_OF_SOURCE(C, O, a) \
-    C(a, Address, TEXT) C(a, Host, TEXT) C(a, Port, NUMBER) O(a, Draining, TEXT)
+    C(a, Address, TEXT) C(a, Host, TEXT) C(a, Port, NUMBER) C(a, Draining, TEXT)
 #define COLUMNS_OF_SOURCE_CHECK(C, O, a) \
     C(a, Name, TEXT) C(a, State, TEXT) C(a, Value, TEXT) C(a, Wanted, TEXT) C(a, Statement, TEXT) \
     C(a, Run, TEXT) C(a, Why, TEXT)
@@ -218,7 +215,7 @@
     C(a, Version, TEXT) C(a, Node, NUMBER) C(a, Upstream, TEXT) C(a, Known, TEXT) \
     C(a, Candidate, TEXT) C(a, Replication, TEXT) C(a, Lag_seconds, NUMBER) C(a, Lag_exact, TEXT) \
     C(a, Delay_seconds, NUMBER) C(a, Unsent_bytes, NUMBER) C(a, Error, TEXT) MATCH_COLUMNS(C, a) \
-    O(a, Verify_seconds, NUMBER)
+    C(a, Verify_seconds, NUMBER)
 #define COLUMNS_OF_UPLOADER(C, O, a) \
     C(a, Node, NUMBER) C(a, State, TEXT) C(a, Last_error, TEXT) C(a, Up, TEXT) \
     C(a, Trial, NUMBER) C(a, Trial_step, NUMBER) C(a, Trial_error, TEXT) C(a, Key_id, TEXT) \
@@ -226,7 +223,7 @@
 #define COLUMNS_OF_USER(C, O, a) \
     C(a, User, TEXT) C(a, Host, TEXT) C(a, Roles, TEXT) C(a, Plugin, TEXT) C(a, Locked, TEXT) \
     C(a, Require_ssl, TEXT) C(a, Tables, TEXT) C(a, Unpack, TEXT) C(a, Hold_seconds, NUMBER) \
-    C(a, Hold_max, NUMBER) O(a, Relay, TEXT)
+    C(a, Hold_max, NUMBER) C(a, Relay, TEXT)
 #define COLUMNS_OF_VARIABLE(C, O, a) \
     C(a, Variable_name, TEXT) C(a, Value, TEXT)
 #define COLUMNS_OF_VERIFICATION(C, O, a) \

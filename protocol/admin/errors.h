@@ -31,7 +31,7 @@
     E(limit_exceeded, 50012, false, "a size or a count is above its limit") \
     E(already_exists, 50013, false, "the name, address or id is already in use") \
     E(already_running, 50014, false, "another command is doing the same work, or is using the same server or directory") \
-    E(not_upgraded, 50015, false, "this is possible only after all nodes have been upgraded") \
+    /* 50015 is retired. */ \
     E(invalid_configuration, 50016, false, "holdfast.conf is invalid, or does not allow this") \
     E(setting_conflict, 50017, false, "the value conflicts with the mode, another setting or a database server") \
     E(unknown_alarm, 50018, false, "no alarm has this number") \

@@ -15,7 +15,7 @@ static const char *name_after_cluster(const char *user, const char *prefix)
 enum own_account own_account_meant_by(const char *user)
 {
     const char *rest = name_after_cluster(user, OWN_FAILOVER_PREFIX);
-    /* Version 0.3 has appended a number at each renewal. */
+    /* A cluster that began with version 0.3 keeps a name that may end with a number. */
     if (rest && (!rest[0] || (rest[0] == '_' && !rest[1 + strspn(rest + 1, "0123456789")]))) {
         return OWN_FAILOVER;
     }

@@ -2,8 +2,8 @@
  *
  * Each server has accounts of its own, such as holdfast_failover_1f0c9a2e_k3x9p. The digits are
  * from the cluster's id, and the tag at the end is new with each password. The cluster's settings
- * have a name without a tag, which stands for the account of whichever server is meant. In version
- * 0.3 that name was a real account, which all servers shared. */
+ * have a name without a tag, which stands for the account of whichever server is meant. That name
+ * can also be a real account, which all servers share until they get their own. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_OWN_ACCOUNTS_H
 #define HOLDFAST_PROTOCOL_ADMIN_OWN_ACCOUNTS_H
 

@@ -75,7 +75,7 @@ struct backup_facts {
     bool has_extra_accounts; /* its server has accounts or privileges that the source does not */
     /* The source has a later release series, whose server cannot open the backup. */
     bool needs_older_server;
-    bool lacks_version; /* a node of version 0.3 has recorded it, and all nodes are upgraded */
+    bool lacks_version; /* a node of version 0.3 has recorded it */
 };
 
 struct backup_set {

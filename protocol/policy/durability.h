@@ -12,8 +12,8 @@
  *     relaxed     -> unrecovered   its machine has crashed, so its data and GTIDs are not trusted
  *     unrecovered -> durable       it was recovered or rebuilt */
 enum sync_state { SYNC_DURABLE, SYNC_RELAXED, SYNC_UNRECOVERED, SYNC_STATES };
-/* These are the words in SQL. The last one is still "lost", because the gates of 0.3 send and
- * expect that. */
+/* These are the words in SQL. The last one is "lost", because running gates send and expect that.
+ */
 extern const char *const SYNC_STATE_NAMES[SYNC_STATES];
 /* Returns the name that commands print for one of those words. */
 const char *sync_state_shown(const char *word);

@@ -111,7 +111,7 @@
     F(out_of_time, "it is unknown whether it passes the check $C, because information_schema did not list its tables within $1 (holdfast check --timeout 10m waits longer)") \
     F(unreachable, "$1$2") \
     F(too_many, "more was found than can be listed") \
-    F(text, "$1$2") /* a sentence that was stored without a code, as version 0.3 does */
+    F(text, "$1$2") /* a sentence that was stored without a code */
 
 enum finding_code {
 #define FINDING_ENUM(code, sentence) FOUND_##code,

@@ -62,7 +62,7 @@ enum { TLS_PSK_BYTES = 32 };
 struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em);
 
 /* The same for members whose key may be in rotation. A client uses the first key, and a server
- * accepts both. A client names its key only if it has two, because version 0.3 knows no names. */
+ * accepts both. A client names its key only if it has two. */
 struct tls_psk {
     uint32_t id; /* 0: there is no such key */
     uint8_t key[TLS_PSK_BYTES];

@@ -29,9 +29,8 @@
 #endif
 
 enum { FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL };
-/* The level of version 0.3, the only one from which a cluster upgrades: see raft/state/previous.h.
- */
-enum { LEVEL_PREVIOUS = 2 };
+/* The level of version 0.4, the oldest from which a cluster upgrades. */
+enum { LEVEL_OLDEST = 3 };
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot

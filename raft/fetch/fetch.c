@@ -588,11 +588,9 @@ static void fetch_next_file(struct fetch *f, const struct state *before)
                                   .newest = fetch_is_newest(f, file)};
     memcpy(f->file.name, file->name, sizeof f->file.name);
     f->wrong_sums = 0;
-    /* Version 0.3 would complete an interrupted installation without the fetched end of the file.
-     */
-    if (state_level(f->target) > LEVEL_PREVIOUS && state_file(here) &&
-        here->file.era == f->file.era && !strcmp(here->file.name, f->file.name) && f->file.sum &&
-        here->boundary <= f->file.size && here->boundary > f->file.size / KEEP_DIVISOR) {
+    if (state_file(here) && here->file.era == f->file.era &&
+        !strcmp(here->file.name, f->file.name) && f->file.sum && here->boundary <= f->file.size &&
+        here->boundary > f->file.size / KEEP_DIVISOR) {
         f->file.keep = here->boundary;
         f->file.keep_sum = here->proof.boundary_crc;
         f->appended = f->file.size - f->file.keep;

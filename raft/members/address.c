@@ -68,7 +68,7 @@ void cluster_address_loaded(void *owner, const void *entry, size_t n)
     struct record record;
     struct cur body;
     if (!entry_read(entry, n, &head, &body) && head.kind == ENTRY_RECORD &&
-        !entry_read_record(&body, head.level, &record) && record.kind == RECORD_ADDRESS) {
+        !entry_read_record(&body, &record) && record.kind == RECORD_ADDRESS) {
         records_set(&c->addresses->loaded, &record);
     }
 }

@@ -232,12 +232,12 @@ bool cluster_admit(const struct cluster *c, const struct message_hello *h,
     if (MUTATED(INCARNATION)) {
         return true;
     }
-    if (h->level < LEVEL_PREVIOUS) {
+    if (h->level < LEVEL_OLDEST) {
         return message_refuse(
             why, REFUSAL_LEVEL,
             "node %" PRIu64
-            " has the feature level of Holdfast 0.2, and cannot be in one cluster with node %" PRIu64
-            ": upgrade all nodes to 0.3 first",
+            " has the feature level of Holdfast 0.3 or older, and cannot be in one cluster with node %" PRIu64
+            ": upgrade all nodes to 0.4 first",
             h->from, c->id);
     }
     if (!c->started || !core_members(c->core)->n) {

@@ -3,7 +3,6 @@
  *
  * The note about a change of the state is attached to the entry that makes the change. So it costs
  * no further write, and no loss of a node can separate the two. Other notes come in AUDIT entries.
- * Both exist only above LEVEL_PREVIOUS.
  *
  * The trail has four parts with separate limits: the changes of administrators, those of other
  * accounts, the work of the nodes' jobs, and reads. A full part drops the oldest note of the

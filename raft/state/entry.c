@@ -8,7 +8,6 @@
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 #include "raft/core/message.h"
-#include "raft/state/previous.h"
 
 #include <lz4.h>
 
@@ -24,7 +23,7 @@ enum {
     SECRET_STORED = 16,
     ACCOUNT_MORE = 32,
     SECRET_SEALED = 64,
-    ACCOUNT_RELAY = 128 /* only above LEVEL_PREVIOUS */
+    ACCOUNT_RELAY = 128
 };
 
 /* With ACCOUNT_MORE, host, plugin and these flags follow. Without it the account is valid from
@@ -116,9 +115,6 @@ void entry_own(struct buf *b, uint64_t node, uint64_t term, uint64_t seq)
 
 void entry_set_level(struct buf *b, uint32_t level)
 {
-    if (level <= LEVEL_PREVIOUS) {
-        previous_convert_entry(b);
-    }
     if (!b->err) {
         b->data[0] = (uint8_t)(level < FEATURE_LEVEL ? level : FEATURE_LEVEL);
     }

@@ -298,8 +298,8 @@ void entry_end(struct buf *b);
 void entry_end_attachment(struct buf *b, size_t from);
 /* Fills in who has proposed the entry. */
 void entry_own(struct buf *b, uint64_t node, uint64_t term, uint64_t seq);
-/* An entry is built at the feature level of this program (raft/core/message.h). This rewrites it
- * for the cluster's level, so that all members can read it. Call it before entry_own. */
+/* An entry is built at the feature level of this program (raft/core/message.h). This marks it
+ * with the cluster's level, so that all members can read it. Call it before entry_own. */
 void entry_set_level(struct buf *b, uint32_t level);
 
 void entry_noop(struct buf *b);

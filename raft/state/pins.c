@@ -53,9 +53,7 @@ bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, u
         entry_put_alarm(entry, &e);
         return true;
     }
-    if (seen->may_pin && server_key_pin(&record.pin.key, &seen->key) &&
-        (seen->is_known || state_level(s) > LEVEL_PREVIOUS ||
-         records_count(&s->records, RECORD_PIN) < PINS_MAX)) {
+    if (seen->may_pin && server_key_pin(&record.pin.key, &seen->key)) {
         record.pin.by_operator = false;
         entry_put_record(entry, &record);
         return true;
@@ -97,9 +95,9 @@ static void pins_drop_oldest(struct state *s, const struct record_pin *newest)
     }
 }
 
-void pins_apply(struct state *s, const struct record_pin *pin, uint32_t level)
+void pins_apply(struct state *s, const struct record_pin *pin)
 {
-    if (level > LEVEL_PREVIOUS && records_count(&s->records, RECORD_PIN) > PINS_MAX) {
+    if (records_count(&s->records, RECORD_PIN) > PINS_MAX) {
         pins_drop_oldest(s, pin);
     }
     const struct alarm *alarm = pin->by_operator ? pins_alarm(s, pin->address) : NULL;

@@ -27,7 +27,7 @@ bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, u
                        struct buf *entry);
 /* For the state machine, after it has stored the pin. An operator's pin answers the alarm. Beyond
  * PINS_MAX, the oldest pin that is not in use is dropped. */
-void pins_apply(struct state *s, const struct record_pin *pin, uint32_t level);
+void pins_apply(struct state *s, const struct record_pin *pin);
 /* Is this the address of a known server, or maybe one of the source? */
 bool pins_address_is_in_use(const struct state *s, const char *address);
 

@@ -6,8 +6,6 @@
 #include "protocol/base/err.h"
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
-#include "raft/core/message.h"
-#include "raft/state/previous.h"
 
 /* clang-format off */
 #define F(type, name) FIELD(type, struct record_identity, name)
@@ -205,31 +203,20 @@ void records_free(struct records *records)
     *records = (struct records){0};
 }
 
-static void record_put(struct buf *b, uint32_t level, const struct record *record)
+static void record_put(struct buf *b, const struct record *record)
 {
-    const struct previous_layout *old = previous_layout(record->kind, level);
     buf_u8(b, (uint8_t)record->kind);
-    if (old) {
-        old->put(b, record);
-    } else {
-        fields_put(b, RECORD_BODY(record), formats[record->kind].fields, formats[record->kind].n);
-    }
+    fields_put(b, RECORD_BODY(record), formats[record->kind].fields, formats[record->kind].n);
 }
 
 /* E_VERSION: this program does not know the kind. Malformed fields make the cursor bad. */
-static int record_get_fields(struct cur *c, uint8_t kind, uint32_t level, struct record *record)
+static int record_get_fields(struct cur *c, uint8_t kind, struct record *record)
 {
     if (kind >= RECORD_KIND_COUNT) {
         return E_VERSION;
     }
     *record = (struct record){.kind = (enum record_kind)kind};
-    const struct previous_layout *old = previous_layout(record->kind, level);
-    int rv = 0;
-    if (old) {
-        rv = old->get(c, record);
-    } else {
-        fields_get(c, RECORD_BODY(record), formats[kind].fields, formats[kind].n);
-    }
+    fields_get(c, RECORD_BODY(record), formats[kind].fields, formats[kind].n);
     const struct stored_status *status = &record->server.status;
     if (kind == RECORD_SERVER &&
         (status->state >= SERVER_STATES || status->data >= SERVER_DATA_STATES ||
@@ -250,19 +237,19 @@ static int record_get_fields(struct cur *c, uint8_t kind, uint32_t level, struct
     if (kind == RECORD_VERIFICATION && record->verification.objects.n > VERIFY_OBJECTS_MAX) {
         cur_fail(c);
     }
-    return rv;
+    return 0;
 }
 
 void entry_put_record(struct buf *b, const struct record *record)
 {
     entry_begin(b, ENTRY_RECORD);
-    record_put(b, FEATURE_LEVEL, record);
+    record_put(b, record);
     entry_end(b);
 }
 
-int entry_read_record(struct cur *body, uint32_t level, struct record *record)
+int entry_read_record(struct cur *body, struct record *record)
 {
-    int rv = record_get_fields(body, cur_u8(body), level, record);
+    int rv = record_get_fields(body, cur_u8(body), record);
     return rv ? rv : cur_done(body) ? 0 : E_MALFORMED;
 }
 
@@ -274,34 +261,30 @@ void entry_put_server(struct buf *b, const struct entry_server *e)
     entry_end(b);
 }
 
-int entry_read_server(struct cur *body, uint32_t level, struct entry_server *e)
+int entry_read_server(struct cur *body, struct entry_server *e)
 {
     struct record record;
     e->events = cur_u32(body);
-    (void)record_get_fields(body, RECORD_SERVER, level,
-                            &record); /* only the status can be obsolete */
+    (void)record_get_fields(body, RECORD_SERVER, &record);
     e->server = record.server;
     return !cur_done(body) ? E_MALFORMED : e->events >> ON_CHOSEN ? E_VERSION : 0;
 }
 
-void records_encode(const struct records *records, uint32_t level, struct buf *b)
+void records_encode(const struct records *records, struct buf *b)
 {
     buf_lenenc(b, records->n);
     for (size_t i = 0; i < records->n; i++) {
-        record_put(b, level, &records->all[i]);
+        record_put(b, &records->all[i]);
     }
 }
 
-int records_decode(struct cur *c, uint32_t level, struct records *records)
+int records_decode(struct cur *c, struct records *records)
 {
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
         struct record record;
-        int rv = record_get_fields(c, cur_u8(c), level, &record);
-        if (rv == E_VERSION || !cur_ok(c)) {
+        int rv = record_get_fields(c, cur_u8(c), &record);
+        if (rv || !cur_ok(c)) {
             return E_MALFORMED;
-        }
-        if (rv) {
-            return rv;
         }
         records_set(records, &record);
     }

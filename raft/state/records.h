@@ -4,9 +4,8 @@
  * A RECORD entry carries one record. It replaces the stored record with the same kind and key. Most
  * kinds have no key, so the state has at most one record of them.
  *
- * A new kind needs a struct, a row in RECORD_KINDS, and its list of fields in records.c. If
- * the fields of a kind change, previous.c gets the old ones. `level` is a feature level, and
- * selects between the two.
+ * A new kind needs a struct, a row in RECORD_KINDS, and its list of fields in records.c. A change
+ * to the fields of a kind needs a new feature level.
  *
  * Owner: raft/state/state.c. Pure functions, with the same result on every node. */
 #ifndef HOLDFAST_RAFT_STATE_RECORDS_H
@@ -332,8 +331,8 @@ struct records records_copy(const struct records *records);
 void records_free(struct records *records);
 
 void entry_put_record(struct buf *b, const struct record *record);
-/* E_MALFORMED, E_VERSION, E_OBSOLETE */
-int entry_read_record(struct cur *body, uint32_t level, struct record *record);
+/* E_MALFORMED, E_VERSION */
+int entry_read_record(struct cur *body, struct record *record);
 
 /* Events for a server, with the new values of its other fields. `server.status` is ignored. */
 struct entry_server {
@@ -341,12 +340,11 @@ struct entry_server {
     struct record_server server;
 };
 void entry_put_server(struct buf *b, const struct entry_server *e);
-int entry_read_server(struct cur *body, uint32_t level, struct entry_server *e);
+int entry_read_server(struct cur *body, struct entry_server *e);
 
 /* All records, for the manifest in a snapshot. */
-void records_encode(const struct records *records, uint32_t level, struct buf *b);
-int records_decode(struct cur *c, uint32_t level,
-                   struct records *records); /* like entry_read_record */
+void records_encode(const struct records *records, struct buf *b);
+int records_decode(struct cur *c, struct records *records); /* E_MALFORMED */
 
 /* For holdfast debug: "record=fence era=2 ...". */
 void record_print(const struct record *record, struct buf *out);

@@ -2,7 +2,6 @@
 #include "raft/state/schedule.h"
 
 #include "protocol/base/err.h"
-#include "raft/core/message.h"
 
 #include <string.h>
 
@@ -25,7 +24,7 @@ void schedule_put_list(const struct state *s, struct buf *list)
 }
 
 /* Usually only the time at the beginning of the list has changed, and one record is enough. */
-bool schedule_put_entry(const struct state *s, bool scheduler, const char *list, struct buf *entry)
+void schedule_put_entry(const struct state *s, bool scheduler, const char *list, struct buf *entry)
 {
     LOCAL_BUF(stored, SQL_TEXT_MAX);
     size_t head = strnlen(list, PART_BYTES);
@@ -34,16 +33,12 @@ bool schedule_put_entry(const struct state *s, bool scheduler, const char *list,
         struct record record = {.kind = RECORD_EVENTS, .events.scheduler = scheduler};
         memcpy(record.events.list, list, head);
         entry_put_record(entry, &record);
-        return true;
-    }
-    if (state_level(s) <= LEVEL_PREVIOUS) {
-        return false;
+        return;
     }
     entry_begin(entry, ENTRY_SCHEDULE);
     buf_u8(entry, scheduler);
     buf_lenenc_str(entry, list);
     entry_end(entry);
-    return true;
 }
 
 static bool is_part(const struct record *record, const void *unused)

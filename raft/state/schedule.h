@@ -1,7 +1,7 @@
 /* schedule.h: stores the list that says which scheduled events run on the source. The list is a
  * text that only tools/common/mysqld/scheduled_events.c understands.
  *
- * Its beginning is in the record EVENTS, which is all that version 0.3 has. The rest is in records
+ * Its beginning is in the record EVENTS. The rest is in records
  * of the kind EVENTS_PART. One SCHEDULE entry replaces them all, so nobody sees half of a new list.
  *
  * Pure functions. */
@@ -11,8 +11,8 @@
 #include "raft/state/state.h"
 
 void schedule_put_list(const struct state *s, struct buf *list);
-/* Builds the entry that stores this list. False: it is too long for the cluster's feature level. */
-bool schedule_put_entry(const struct state *s, bool scheduler, const char *list, struct buf *entry);
+/* Builds the entry that stores this list. */
+void schedule_put_entry(const struct state *s, bool scheduler, const char *list, struct buf *entry);
 int schedule_apply(struct state *s, struct cur *body); /* E_MALFORMED */
 
 #endif

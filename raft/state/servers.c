@@ -312,8 +312,7 @@ static bool servers_need_room(const struct state *s, uint32_t server_id)
 
 bool servers_have_room(const struct state *s, uint32_t server_id)
 {
-    return !servers_need_room(s, server_id) ||
-           (state_level(s) > LEVEL_PREVIOUS && servers_find_forgettable(s));
+    return !servers_need_room(s, server_id) || servers_find_forgettable(s);
 }
 
 static void servers_forget_oldest(struct state *s)
@@ -360,13 +359,13 @@ bool servers_put_entry(const struct state *s, const struct entry_server *e, stru
     return true;
 }
 
-int servers_apply(struct state *s, struct cur *body, uint32_t level, int *status)
+int servers_apply(struct state *s, struct cur *body, int *status)
 {
     struct entry_server e;
     struct server_status next;
-    int rv = entry_read_server(body, level, &e);
+    int rv = entry_read_server(body, &e);
     if (!rv && servers_status_after(s, &e, &next)) {
-        if (level > LEVEL_PREVIOUS && servers_need_room(s, e.server.server_id)) {
+        if (servers_need_room(s, e.server.server_id)) {
             servers_forget_oldest(s);
         }
         verifications_note_events(s, &e);

@@ -81,7 +81,7 @@ bool servers_have_room(const struct state *s, uint32_t server_id);
 bool servers_put_entry(const struct state *s, const struct entry_server *e, struct buf *entry);
 
 /* The rest is only for the code that applies entries. */
-int servers_apply(struct state *s, struct cur *body, uint32_t level, int *status);
+int servers_apply(struct state *s, struct cur *body, int *status);
 /* May a RECORD entry store this? It must not change the status. */
 bool servers_may_store(const struct state *s, const struct record_server *server);
 void servers_set(struct state *s, const struct record_server *server, struct server_status status);

@@ -12,7 +12,6 @@
 #include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/mutation.h"
-#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "raft/state/verifications.h"
 
@@ -42,49 +41,32 @@ static const struct field source_change_fields[] = {
     F(u16, from_port), F(text, to_host), F(u16, to_port), F(u32, from_id), F(u32, to_id), F(flag, stops_old),
     F(flag, told),
     F(u64, end.era), F(u32, end.server_id), F(text, end.file), F(u64, end.offset), F(u32, end.crc),
-    F(text, end.cluster), F(text, end.doubt), F(u64, end.fenced_until), F(text, cut), F(text, tables)};
-static const struct field outage_fields[] = {F(text, cause), F(u64, down_since), F(u64, down_until)};
+    F(text, end.cluster), F(text, end.doubt), F(u64, end.fenced_until), F(text, cut), F(text, tables),
+    F(text, cause), F(u64, down_since), F(u64, down_until)};
 #undef F
 /* clang-format on */
 
-/* Version 0.3 stores nothing about the outage. */
-static void source_change_put(struct buf *b, uint32_t level, const struct source_change *h)
-{
-    fields_put(b, h, FIELDS(source_change_fields));
-    if (level > LEVEL_PREVIOUS) {
-        fields_put(b, h, FIELDS(outage_fields));
-    }
-}
-
-static void source_change_get(struct cur *c, uint32_t level, struct source_change *h)
+static void source_change_get(struct cur *c, struct source_change *h)
 {
     *h = (struct source_change){0};
     fields_get(c, h, FIELDS(source_change_fields));
-    if (level > LEVEL_PREVIOUS) {
-        fields_get(c, h, FIELDS(outage_fields));
-    }
     if (h->kind >= SOURCE_CHANGE_KINDS || h->step >= SOURCE_CHANGE_STEPS) {
         cur_fail(c);
     }
 }
 
-void entry_put_source_change_at(struct buf *b, uint32_t level, const struct entry_source_change *e)
+void entry_put_source_change(struct buf *b, const struct entry_source_change *e)
 {
     entry_begin(b, ENTRY_SOURCE_CHANGE);
     buf_u8(b, (uint8_t)e->verb);
-    source_change_put(b, level, &e->with);
+    fields_put(b, &e->with, FIELDS(source_change_fields));
     entry_end(b);
 }
 
-void entry_put_source_change(struct buf *b, const struct entry_source_change *e)
-{
-    entry_put_source_change_at(b, FEATURE_LEVEL, e);
-}
-
-int entry_read_source_change(struct cur *body, uint32_t level, struct entry_source_change *e)
+int entry_read_source_change(struct cur *body, struct entry_source_change *e)
 {
     e->verb = (enum source_change_verb)cur_u8(body);
-    source_change_get(body, level, &e->with);
+    source_change_get(body, &e->with);
     if (!cur_done(body)) {
         return E_MALFORMED;
     }
@@ -110,23 +92,21 @@ static struct source_change *source_change_add(struct state *s)
     return &s->source_changes[s->n_source_changes++];
 }
 
-void source_changes_encode(const struct state *s, uint32_t level, struct buf *b)
+void source_changes_encode(const struct state *s, struct buf *b)
 {
     buf_u8(b, (uint8_t)s->n_source_changes);
     for (size_t i = 0; i < s->n_source_changes; i++) {
-        source_change_put(b, level, &s->source_changes[i]);
+        fields_put(b, &s->source_changes[i], FIELDS(source_change_fields));
     }
-    if (level > LEVEL_PREVIOUS) {
-        buf_u64(b, s->failovers);
-    }
+    buf_u64(b, s->failovers);
 }
 
-void source_changes_decode(struct cur *c, uint32_t level, struct state *s)
+void source_changes_decode(struct cur *c, struct state *s)
 {
     for (unsigned n = cur_u8(c); n && cur_ok(c); n--) {
-        source_change_get(c, level, source_change_add(s));
+        source_change_get(c, source_change_add(s));
     }
-    s->failovers = level > LEVEL_PREVIOUS ? cur_u64(c) : 0;
+    s->failovers = cur_u64(c);
 }
 
 /* ---- questions ---- */

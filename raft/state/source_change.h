@@ -57,7 +57,7 @@ struct source_change {
      * or "*" if they are too many. A rejoin needs their cut rows if there are any. */
     char tables[2048];
 
-    /* These stay empty if the source change began at LEVEL_PREVIOUS. */
+    /* These are empty in a source change that version 0.3 has recorded. */
 
     char cause[100]; /* for people, in the past tense */
     /* When clients could last write on the old source, and when the new source became writable: the
@@ -81,11 +81,9 @@ struct entry_source_change {
 };
 
 void entry_put_source_change(struct buf *b, const struct entry_source_change *e);
-/* `level` is the feature level of the format. */
-void entry_put_source_change_at(struct buf *b, uint32_t level, const struct entry_source_change *e);
-int entry_read_source_change(struct cur *body, uint32_t level, struct entry_source_change *e);
-void source_changes_encode(const struct state *s, uint32_t level, struct buf *b);
-void source_changes_decode(struct cur *c, uint32_t level, struct state *s);
+int entry_read_source_change(struct cur *body, struct entry_source_change *e);
+void source_changes_encode(const struct state *s, struct buf *b);
+void source_changes_decode(struct cur *c, struct state *s);
 
 bool source_change_step_may_follow(enum source_change_step step, enum source_change_step next);
 /* Returns the reason why the entry cannot be applied to this state; NULL: it can be applied. */

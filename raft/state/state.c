@@ -14,7 +14,6 @@
 #include "raft/state/mode.h"
 #include "raft/state/credentials.h"
 #include "raft/state/pins.h"
-#include "raft/state/previous.h"
 #include "raft/state/schedule.h"
 #include "raft/state/servers.h"
 #include "raft/state/verifications.h"
@@ -60,7 +59,7 @@ void state_free(struct state *s)
 
 uint32_t state_level(const struct state *s)
 {
-    return s->members.level > LEVEL_PREVIOUS ? s->members.level : LEVEL_PREVIOUS;
+    return s->members.level > LEVEL_OLDEST ? s->members.level : LEVEL_OLDEST;
 }
 
 const struct state_era *state_era(const struct state *s)
@@ -621,7 +620,6 @@ static int state_apply_setting(struct state *s, struct cur *body)
     struct entry_setting setting;
     int rv = entry_read_setting(body, &setting);
     if (!rv) {
-        previous_convert_setting(s, &setting);
         state_store_setting(s, &setting);
     }
     return rv;
@@ -643,8 +641,7 @@ static int state_apply_source(struct state *s, struct cur *body, struct state_ef
 static struct alarm *state_begin_alarm(struct state *s, const struct alarm *alarm);
 
 /* The alarm is part of the entry that decides the failover, so no change of leader can lose it. The
- * next step adds the length of the outage. Version 0.3 does not know this alarm, and a source
- * change that has begun at its feature level has no cause. */
+ * next step adds the length of the outage. A source change without a cause raises no alarm. */
 static void state_note_failover(struct state *s, const struct source_change *h)
 {
     struct alarm *alarm = NULL;
@@ -681,7 +678,7 @@ static void state_note_failover(struct state *s, const struct source_change *h)
 static int state_apply_source_change(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct entry_source_change e;
-    int rv = entry_read_source_change(body, effect->head.level, &e);
+    int rv = entry_read_source_change(body, &e);
     if (rv || source_change_obstacle(s, &e)) {
         effect->status = E_CONTRADICTION;
         return rv;
@@ -849,7 +846,7 @@ static int state_apply_purge(struct state *s, struct cur *body, struct state_eff
 static int state_apply_record(struct state *s, struct cur *body, struct state_effect *effect)
 {
     struct record record;
-    int rv = entry_read_record(body, effect->head.level, &record);
+    int rv = entry_read_record(body, &record);
     if (rv) {
         return rv;
     }
@@ -870,7 +867,7 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
     }
     records_set(&s->records, &record);
     if (record.kind == RECORD_PIN) {
-        pins_apply(s, &record.pin, effect->head.level);
+        pins_apply(s, &record.pin);
     }
     effect->configures = record.kind == RECORD_SERVER || record.kind == RECORD_FAILOVER_ACCOUNT ||
                          record.kind == RECORD_LOCK_KEY;
@@ -997,12 +994,25 @@ static int state_apply_body(struct state *s, struct cur body, struct state_effec
     case ENTRY_PURGE: return state_apply_purge(s, &body, effect);
     case ENTRY_RESET: return state_apply_reset(s, &body, effect);
     case ENTRY_SOURCE_CHANGE: return state_apply_source_change(s, &body, effect);
-    case ENTRY_SERVER: return servers_apply(s, &body, effect->head.level, &effect->status);
+    case ENTRY_SERVER: return servers_apply(s, &body, &effect->status);
     case ENTRY_SCHEDULE: return schedule_apply(s, &body);
     case ENTRY_MEMBER: return state_members_apply(&s->members, &body, &effect->status);
     case ENTRY_AUDIT: return state_apply_audit(s, body);
     }
     return E_VERSION;
+}
+
+bool state_entry_is_obsolete(const struct entry_head *head, struct cur body)
+{
+    if (head->level >= LEVEL_OLDEST) {
+        return false;
+    }
+    if (head->kind != ENTRY_RECORD) {
+        return head->kind == ENTRY_SERVER || head->kind == ENTRY_SOURCE_CHANGE;
+    }
+    uint8_t kind = cur_u8(&body);
+    return kind == RECORD_SERVER || kind == RECORD_CHECK || kind == RECORD_ARCHIVE ||
+           kind == RECORD_BASE_BACKUP;
 }
 
 int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
@@ -1014,7 +1024,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
     if (rv) {
         return rv;
     }
-    if (s->members.level < LEVEL_PREVIOUS && previous_is_obsolete(&effect->head, body)) {
+    if (state_entry_is_obsolete(&effect->head, body)) {
         return E_OBSOLETE;
     }
     CHECK(index > s->index);
@@ -1036,9 +1046,7 @@ static const struct field state_fields[] = {
 
 void state_encode(const struct state *s, struct buf *b)
 {
-    /* A new cluster has no level yet. In the previous format it would pass for one of 0.2. */
-    bool is_previous = s->members.level == LEVEL_PREVIOUS;
-    buf_u32(b, is_previous ? PREVIOUS_STATE_VERSION : STATE_VERSION);
+    buf_u32(b, STATE_VERSION);
     fields_put(b, s, FIELDS(state_fields));
     entry_set_put(b, s->executed);
     entry_set_put(b, s->logged);
@@ -1077,11 +1085,9 @@ void state_encode(const struct state *s, struct buf *b)
     for (size_t i = 0; i < s->n_alarms; i++) {
         entry_alarm_put(b, &s->alarms[i]);
     }
-    records_encode(&s->records, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, b);
-    source_changes_encode(s, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, b);
-    if (!is_previous) {
-        audit_encode(&s->audit, b);
-    }
+    records_encode(&s->records, b);
+    source_changes_encode(s, b);
+    audit_encode(&s->audit, b);
     state_members_encode(&s->members, b);
 }
 
@@ -1135,7 +1141,7 @@ static void state_decode_alarms(struct cur *c, struct state *s)
     }
 }
 
-static int state_decode_rest(struct cur *c, bool is_previous, struct state *s)
+static int state_decode_rest(struct cur *c, struct state *s)
 {
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
         s->users = mem_grow(s->users, s->n_users + 1, sizeof *s->users);
@@ -1150,18 +1156,14 @@ static int state_decode_rest(struct cur *c, bool is_previous, struct state *s)
         cur_text(c, cur_lenenc(c), setting->value, sizeof setting->value);
     }
     state_decode_alarms(c, s);
-    int rv = records_decode(c, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, &s->records);
+    int rv = records_decode(c, &s->records);
     if (rv) {
         return rv;
     }
-    source_changes_decode(c, is_previous ? LEVEL_PREVIOUS : FEATURE_LEVEL, s);
-    if (!is_previous) {
-        audit_decode(c, &s->audit);
-    }
+    source_changes_decode(c, s);
+    audit_decode(c, &s->audit);
     state_members_decode(c, &s->members);
-    return !cur_done(c)                                       ? E_MALFORMED
-           : is_previous && s->members.level < LEVEL_PREVIOUS ? E_OBSOLETE
-                                                              : 0;
+    return cur_done(c) ? 0 : E_MALFORMED;
 }
 
 static int state_decode_set(struct cur *c, enum flavour flavour, struct gtid_set **set)
@@ -1173,9 +1175,8 @@ static int state_decode_set(struct cur *c, enum flavour flavour, struct gtid_set
 int state_decode(struct cur *c, struct state **out)
 {
     uint32_t version = cur_u32(c);
-    bool is_previous = version == PREVIOUS_STATE_VERSION;
-    if (version != STATE_VERSION && !is_previous) {
-        return cur_ok(c) ? E_VERSION : E_MALFORMED;
+    if (version != STATE_VERSION) {
+        return !cur_ok(c) ? E_MALFORMED : version < STATE_VERSION ? E_OBSOLETE : E_VERSION;
     }
     struct state *s = state_new();
     fields_get(c, s, FIELDS(state_fields));
@@ -1192,7 +1193,7 @@ int state_decode(struct cur *c, struct state **out)
         rv = state_decode_set(c, FLAVOUR_MYSQL, &s->imported);
     }
     rv = rv ? rv : state_decode_files(c, s);
-    rv = rv ? rv : state_decode_rest(c, is_previous, s);
+    rv = rv ? rv : state_decode_rest(c, s);
     if (rv) {
         state_free(s);
         return rv;

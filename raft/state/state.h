@@ -130,6 +130,9 @@ struct state *state_new(void);
 void state_free(struct state *s);
 /* The feature level at which entries are written. A new cluster has not stored one yet. */
 uint32_t state_level(const struct state *s);
+/* Does this entry have a layout from before LEVEL_OLDEST? A lower level alone does not tell:
+ * version 0.4 writes the first entries of each new cluster at level 2. */
+bool state_entry_is_obsolete(const struct entry_head *head, struct cur body);
 
 /* Applies an entry, and fills in its effect. E_MALFORMED, E_VERSION, E_TOOBIG, E_CORRUPT: this
  * program cannot read the entry, and the node has to stop. */

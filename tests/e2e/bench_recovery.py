@@ -1,7 +1,6 @@
 """Whether the archive, `log find` and `undo` keep up with a large installation. The rows are sysbench's.
 
-HOLDFAST_BENCH_GB is the size of the binlog. The searches are compared with those of the previous release, whose
-programs are in HOLDFAST_PREVIOUS.
+HOLDFAST_BENCH_GB is the size of the binlog.
 """
 import contextlib
 import json
@@ -12,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from cluster.test_upgrade import Previous
 from harness import MYSQL_9_7, Uploads, flavours, now, wait_until
 from harness.bench import Results, turns
 from harness.long_binlog import extend_binlog
@@ -89,7 +87,7 @@ def test_the_archive_with_a_distant_service(world, file_size):
 
 @flavours(soak=MYSQL_9_7)
 def test_find_and_undo_a_mistake_before_much_other_binlog(world):
-    previous, source = Previous(world), world.server("source", options=NO_SYNC)
+    source = world.server("source", options=NO_SYNC)
     source.add_admin("ops")
     source.sql("CREATE DATABASE shop; CREATE TABLE shop.prices (id INT PRIMARY KEY, cents INT); "
                "INSERT INTO shop.prices VALUES " + ",".join(f"({n}, {n})" for n in range(1, 1001)))
@@ -99,16 +97,14 @@ def test_find_and_undo_a_mistake_before_much_other_binlog(world):
     node, _ = copy_long_binlog(world, source, files, int(size / files))
     results = Results()
 
-    for release in turns(["previous", "this"]):
-        with previous.programs() if release == "previous" else contextlib.nullcontext():
-            began = now()
-            found = node.holdfast("--format", "json", "log", "find", "--table", "shop.prices", "--kind", "update",
-                                  quiet=True, timeout=3000).out
-            results.add(release, "log find, s", now() - began)
-            report = node.json("undo", json.loads(found)["gtid"], "--db-user", "ops", timeout=3000)
-            results.add(release, "with undo, s", now() - began)
+    for name in turns(["search"]):
+        began = now()
+        found = node.holdfast("--format", "json", "log", "find", "--table", "shop.prices", "--kind", "update",
+                              quiet=True, timeout=3000).out
+        results.add(name, "log find, s", now() - began)
+        report = node.json("undo", json.loads(found)["gtid"], "--db-user", "ops", timeout=3000)
+        results.add(name, "with undo, s", now() - began)
         assert report["tables"][0]["update"] == 1000
     node.holdfast("undo", json.loads(found)["gtid"], "--db-user", "ops", "--apply", "--yes")
     assert source.value("SELECT SUM(cents) FROM shop.prices") == 500500
     results.print()
-    assert results.median("previous", "with undo, s") > 10 * results.median("this", "with undo, s")

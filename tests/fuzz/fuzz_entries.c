@@ -132,12 +132,12 @@ static void check_parts(const uint8_t *entry, size_t n)
         }
     } else if (head.kind == ENTRY_RECORD) {
         struct record r, again;
-        if (entry_read_record(&body, head.level, &r) == 0) {
+        if (entry_read_record(&body, &r) == 0) {
             LOCAL_BUF(first, STATE_MAX);
             LOCAL_BUF(second, STATE_MAX);
             entry_put_record(&b, &r);
             MUST(!b.err && entry_read(b.data, b.len, &head, &body) == 0 &&
-                 entry_read_record(&body, head.level, &again) == 0);
+                 entry_read_record(&body, &again) == 0);
             record_print(&r, &first);
             record_print(&again, &second);
             MUST(!strcmp(buf_cstr(&first), buf_cstr(&second)));

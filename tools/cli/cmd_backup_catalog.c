@@ -8,7 +8,6 @@
 #include "tools/backup/archive/backup.h"
 #include "tools/backup/archive/description.h"
 #include "tools/common/procedure/consent.h"
-#include "tools/common/procedure/previous.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -86,19 +85,16 @@ static void put_recorded_backup(struct buf *b, struct row_reader *in)
     if (error[0]) {
         out_text(b, "  ", error, "\n");
     }
-    const char *warning = rows_optional(in->rows, in->row, BACKUP_Warning),
-               *has_extra = rows_optional(in->rows, in->row, BACKUP_Extra_accounts);
-    if (warning && warning[0]) {
+    const char *warning = row_text(in, BACKUP_Warning);
+    if (warning[0]) {
         out_text(b, "  warning: ", warning, "\n");
     }
-    if (has_extra && value_is_yes(has_extra)) {
+    if (value_is_yes(row_text(in, BACKUP_Extra_accounts))) {
         buf_str(b, "  its server had accounts that the source does not, so restores try it last\n");
     }
-    /* A node of version 0.3 lists no external backups here, and does not send this column. */
-    const char *needs_from = rows_optional(in->rows, in->row, BACKUP_Needs_from);
-    if (is_external && needs_from) {
+    if (is_external) {
         out_text(b, "  recorded ", row_text(in, BACKUP_Finished), "");
-        out_text(b, "; keeps the binlog from ", needs_from, "\n");
+        out_text(b, "; keeps the binlog from ", row_text(in, BACKUP_Needs_from), "\n");
     }
     if ((is_external || !strcmp(state, BACKUP_STATE_NAMES[BACKUP_GOOD])) &&
         !row_is_yes(in, BACKUP_Reaches_present)) {
@@ -256,7 +252,7 @@ int cmd_backup_delete(struct cli *cli)
     const char *id = cli->words[0];
     struct run *r = procedure_begin(cli);
     /* If a name equals an id, the external backup is meant, because that deletes no objects. */
-    if (is_external_backup(r, id) || previous_has_external_backup(r, id)) {
+    if (is_external_backup(r, id)) {
         forget_external_backup(r, id);
         return procedure_end(cli, r);
     }

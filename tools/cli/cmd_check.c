@@ -134,7 +134,7 @@ static bool check_summarize_source(struct run *r)
     return check_settings_block(&settings);
 }
 
-/* This is only advice, so a failure is no error: version 0.3 does not have the statement. */
+/* This is only advice, so a failure is no error. */
 static void check_say_capacity(struct run *r)
 {
     LOCAL_RESULT(rows);

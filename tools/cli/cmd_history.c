@@ -22,21 +22,21 @@ static void history_print_changes(struct buf *b, const struct result *r)
     LOCAL_GRID(grid, titles);
     for (size_t i = 0; i < r->nrows; i++) {
         const char *name = rows_text(r, i, CHANGE_Kind),
-                   *down = rows_optional(r, i, CHANGE_Writes_down_ms);
+                   *down = rows_text(r, i, CHANGE_Writes_down_ms);
         int kind = state_name_find(SOURCE_CHANGE_KIND_NAMES, SOURCE_CHANGE_KINDS, name);
         uint64_t ms;
         grid_add(&grid, rows_text(r, i, CHANGE_Number));
         grid_add(&grid, rows_text(r, i, CHANGE_Since));
         grid_add(&grid, kind < 0 ? name : words[kind]);
         grid_add(&grid, rows_text(r, i, CHANGE_Step));
-        if (down && units_parse_number(down, &ms)) {
+        if (units_parse_number(down, &ms)) {
             grid_printf(&grid, "%" PRIu64 ".%" PRIu64 " s", ms / 1000, ms % 1000 / 100);
         } else {
             grid_add(&grid, NULL);
         }
         grid_add(&grid, rows_text(r, i, CHANGE_Old));
         grid_add(&grid, rows_text(r, i, CHANGE_New));
-        grid_add(&grid, rows_optional(r, i, CHANGE_Cause));
+        grid_add(&grid, rows_text(r, i, CHANGE_Cause));
         grid_add(&grid, rows_text(r, i, CHANGE_Cut));
     }
     grid_print(b, &grid, 0);
@@ -105,7 +105,7 @@ static int history_list_audit(struct cli *cli)
     return rv;
 }
 
-/* Prints nothing for an account without the role admin, or if the node is of version 0.3. */
+/* Prints nothing for an account without the role admin. */
 static void history_print_recent(struct cli *cli)
 {
     enum { RECENT = 20 };

@@ -128,8 +128,7 @@ static int answer_source(struct watch *watch, struct buf *text)
         buf_str(text, "unknown: no majority of the cluster answers\n");
         return HTTP_UNAVAILABLE;
     }
-    const char *draining = r.nrows ? rows_optional(&r, 0, SOURCE_Draining) : NULL;
-    watch->source_is_draining = draining && value_is_yes(draining);
+    watch->source_is_draining = value_is_yes(rows_text(&r, 0, SOURCE_Draining));
     buf_printf(text, "%s\n",
                r.nrows ? rows_text(&r, 0, SOURCE_Address) : "no server is the source now");
     return r.nrows ? HTTP_OK : HTTP_NOT_FOUND;

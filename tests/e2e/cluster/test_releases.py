@@ -8,13 +8,14 @@ import json
 
 import pytest
 
+from cluster.test_upgrade import Previous
 from harness import PASSWORD, SOURCES, wait_until
 from harness.programs import built
 from harness.sql import Session
 
 SAMPLES = [pytest.param(path, id=f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
            for path in sorted(SOURCES.glob("tests/samples/release-*/*.tar.xz"))]
-TOO_OLD = [sample for sample in SAMPLES if sample.id.startswith("release-0.2.")]
+TOO_OLD = [sample for sample in SAMPLES if sample.id.startswith(("release-0.2.", "release-0.3."))]
 
 pytestmark = pytest.mark.quick
 
@@ -43,13 +44,32 @@ def test_an_older_data_directory_is_refused_and_left_unchanged(world, sample):
     before = content()
     node.start(wait=False)
     assert node.wait_exit() == 2
-    assert "upgrade to 0.3 first" in node.log_text()
+    assert "upgrade to 0.4 first" in node.log_text()
     assert content() == before
 
 
 @pytest.mark.parametrize("sample", [sample for sample in SAMPLES if sample not in TOO_OLD])
 def test_a_node_starts_with_the_data_directory(world, sample):
+    check_directory(world, *node_with(world, sample), code="delayed")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("sample", [sample for sample in SAMPLES if sample.id.startswith("release-0.3.")])
+def test_a_refused_data_directory_works_after_the_previous_release_has_run(world, sample):
     cluster, node = node_with(world, sample)
+    node.start(wait=False)
+    assert node.wait_exit() == 2
+    with Previous(world).programs():
+        cluster.start()
+        cluster.wait_variable("feature_level", "^3$")
+    wait_until(lambda: not node.holdfast("debug", node.dir / "data/raft/snapshot", quiet=True, check=False).status, 60,
+               "the snapshot has the present format")
+    node.kill()
+    check_directory(world, cluster, node, code="text")  # version 0.3 has stored a sentence
+
+
+def check_directory(world, cluster, node, code):
+    """`code` is that of the finding about the delayed replica."""
     cluster.start()
 
     def listed(command, *fields):
@@ -70,7 +90,6 @@ def test_a_node_starts_with_the_data_directory(world, sample):
         assert [servers["replica"][name] for name in ("Unfinished_work", "Channel_standard", "Channel_delay", "Priority")] == [
             0, "yes", 3600, 7]
         assert (servers["replica"]["Server_id"], "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")]
-        code = "text" if sample.parent.name == "release-0.3.0" else "delayed"  # version 0.3 stored sentences
         assert (servers["replica"]["Server_id"], "replication", code) in [row[:3] for row in node.sql("SHOW SERVER FINDINGS")]
 
     check_servers()
@@ -82,7 +101,6 @@ def test_a_node_starts_with_the_data_directory(world, sample):
         assert session.sql("SELECT 1")
     assert "password_unreadable" not in [problem["kind"] for problem in node.status()["problems"]]
 
-    cluster.wait_variable("feature_level", "^3$")
     node.holdfast("setting", "set", "failover_after=8")
     node.kill()
     cluster.start()

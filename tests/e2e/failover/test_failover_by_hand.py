@@ -378,7 +378,7 @@ def test_an_old_source_that_holdfast_had_promoted_obeys_the_read_only_of_its_opt
 @pytest.mark.background
 @flavours(full=MYSQL)
 def test_a_source_that_would_ignore_its_fence_is_reported(protected):
-    protected.source.sql("SET PERSIST super_read_only = OFF, read_only = OFF")  # as version 0.3 did
+    protected.source.sql("SET PERSIST super_read_only = OFF, read_only = OFF")
     wait_until(lambda: "stays_read_only" in protected.conditions(protected.source))
     protected.source.sql("RESET PERSIST IF EXISTS super_read_only; RESET PERSIST IF EXISTS read_only")
     wait_until(lambda: "stays_read_only" not in protected.conditions(protected.source))

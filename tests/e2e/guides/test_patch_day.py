@@ -230,16 +230,6 @@ def check_crashed_source_starts_only_through_its_unit(shop):
     shop.wait_ready()
 
 
-def check_package_completes_old_drop_in(shop):
-    machine = shop.machines["db1"]
-    drop_in = machine.path(f"/etc/systemd/system/{shop.unit}.service.d/holdfast-gate.conf")
-    whole = drop_in.read_text()
-    drop_in.write_text("".join(line for line in whole.splitlines(True) if " gate options " not in line))  # as in 0.3
-    for _ in range(2):
-        machine.run("dpkg", "-i", "/root/holdfast_0_all.deb")
-        assert drop_in.read_text() == whole
-
-
 def upgrade_without_the_gate(shop):
     shop.person.follow(printed("getting-started.md", "## Alternative: nothing on the database hosts"))
     assert "package_scripts" in shop.person.type("node1", "holdfast check --db-user ops")
@@ -258,7 +248,6 @@ def test_a_server_that_is_started_outside_its_unit_does_no_harm(world):
     if shop.is_mysql:
         upgrade_without_the_gate(shop)
     shop.manage()
-    check_package_completes_old_drop_in(shop)
     shop.person.follow(printed("server-maintenance.md", "holdfast pause 30m"))
     shop.upgrade("db1")  # it stays the source
     check_direct_start_takes_no_writes(shop, "db1")

@@ -2,8 +2,7 @@
 import re
 from pathlib import Path
 
-from cluster.test_upgrade import Previous
-from harness import BOTH, MARIADB, MYSQL_8_4, Topology, flavours
+from harness import BOTH, MYSQL_8_4, Topology, flavours
 from undo.test_log_find import find, gtids
 from undo.test_undo import APPLY, Shop
 
@@ -110,36 +109,3 @@ def test_a_search_for_a_table_returns_each_transaction_once_across_eras(world):
     before = bytes_read(node)
     assert len(expected) == 4 and find(node, "--kind", "insert", "--table", "shop.orders") == expected
     assert bytes_read(node) - before < 2 * NOISE
-
-
-@flavours(full=MARIADB)
-def test_searches_work_with_nodes_and_indexes_of_the_previous_release(world):
-    previous = Previous(world)
-    with previous.programs():
-        cluster = world.cluster()
-        source = world.followed_source(cluster)
-    node, expected = cluster[1], []
-    source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY)")
-    create_noise_table(source)
-
-    def write_and_search():
-        for flush in "FLUSH BINARY LOGS", "DO 0":
-            source.sql(f"{flush}; INSERT INTO shop.orders VALUES ({len(expected)})")
-            expected.append(source.gtids())
-            make_noise(source)
-        node.wait_files_equal(source)
-        assert gtids(find(node, "--kind", "insert", "--table", "shop.orders")) == expected
-
-    write_and_search()
-    node.stop()
-    node.start()
-    for _ in range(2):
-        write_and_search()
-        node.holdfast("log", "verify")
-
-    node.stop()  # a rollback, before the feature level has risen
-    with previous.programs():
-        node.start()
-    assert previous.runs(node)
-    write_and_search()
-    node.holdfast("log", "verify", "--rebuild")

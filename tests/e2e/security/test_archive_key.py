@@ -157,12 +157,10 @@ def test_an_archive_of_the_previous_release_is_rotated_after_the_upgrade(world):
         cluster.holdfast("backup", "verify", mixed)
     previous.install_new_command()
     for node in cluster:
-        assert cluster.holdfast("rotate", "archive-key", new, check=False).status and not new.exists()
         node.stop()
         node.start()
-    cluster.wait_variable("feature_level", "^3$")
+    wait_until(cluster.leader)
     rotate(cluster, new)
     source.sql("CREATE DATABASE later")
-    wait_until(lambda: all(backup["hash"] for backup in cluster.json("backup", "list")), 60)
     check_restore(cluster, source, "with-cluster", "--backup", old)
     check_restore(NoCluster(world), source, "alone", "--backup", old, "--from", uploads.url, "--key-file", new)

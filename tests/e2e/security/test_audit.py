@@ -4,7 +4,6 @@ import re
 
 import pytest
 
-from cluster.test_upgrade import Previous
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, flavours, holds_for, wait_for, wait_until
 from harness.pages import printed_line
 from harness.programs import built
@@ -22,7 +21,7 @@ def audit_lines(cluster, pattern=""):
 
 
 def wait_trail_is_kept(cluster):
-    """A new cluster needs a moment to store its feature level."""
+    """Waits until the earlier notes have been stored."""
     cluster.any().sql("FLUSH STATUS")
     wait_until(lambda: trail(cluster.any(), "FLUSH STATUS"))
 
@@ -130,27 +129,6 @@ def test_an_account_without_privileges_drowns_neither_the_trail_nor_the_log(worl
         node.sql(f"ALTER USER CURRENT_USER() IDENTIFIED BY '{PASSWORD}'", user="nobody", password=PASSWORD)
     assert sum(note["times"] for note in trail(node, account="nobody@%")) == 100
     assert len(trail(node)) <= 4 and len(re.findall("account=nobody", node.log_text())) < 50
-
-
-@pytest.mark.full
-def test_notes_wait_until_the_upgrade_is_complete(world):
-    with Previous(world).programs():
-        cluster = world.cluster()
-    old, (first, second) = cluster.leader(), cluster.followers()
-
-    def upgrade(node):
-        node.stop()
-        node.start()
-        cluster.leader()
-
-    upgrade(first)
-    first.sql("CREATE USER early IDENTIFIED BY 'x'")  # the leader of 0.3 has to understand the follower
-    first.holdfast("member", "lead", first.id)
-    old.sql("DROP USER early")
-    assert audit_lines(cluster, f"node={old.id} .*DROP USER early") and not trail(first)
-    upgrade(second)
-    upgrade(old)
-    wait_until(lambda: trail(old, "DROP USER early", node_id=old.id))
 
 
 @pytest.mark.background

@@ -62,7 +62,7 @@ def test_a_host_records_backups_only_under_its_own_name(world):
     with host_session(site, "backup_3") as host:
         with pytest.raises(SqlError, match="must end with 00000003"):
             host.sql(f"ALTER BACKUP '{new_id()[:-8]}00000002' {start}")
-        host.sql(f"ALTER BACKUP '{host.value('SHOW NEW BACKUP ID')}' {start}")  # as the command of version 0.3 does
+        host.sql(f"ALTER BACKUP '{host.value('SHOW NEW BACKUP ID')}' {start}")
 
 
 @flavours(default=MARIADB, full=BOTH)

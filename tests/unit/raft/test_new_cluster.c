@@ -40,8 +40,9 @@ struct variation {
     enum formation_phase phase; /* 0: FORMED */
     unsigned voters;            /* 0: 3 */
     bool empty, retired, replaced, strange;
-    uint32_t level; /* the cluster's feature level */
-    bool snapshot;  /* a snapshot covers the whole log */
+    uint32_t level;                  /* the cluster's feature level */
+    bool snapshot;                   /* a snapshot covers the whole log */
+    const struct record *old_record; /* the log has it at level 2, before the level rises */
 };
 
 static const struct rio_handler no_handler = {0};
@@ -105,6 +106,12 @@ static void put_log(struct rio *rio, const struct variation *v)
         put_member(rio, 1 + i, MEMBER_VOTER);
     }
     put_member(rio, v->retired ? SELF : 8, MEMBER_GONE);
+    if (v->old_record) {
+        buf_init(&b, ENTRY_MAX);
+        entry_put_record(&b, v->old_record);
+        entry_set_level(&b, 2);
+        put(rio, &b);
+    }
     if (v->level) {
         struct entry_member m = {.verb = MEMBER_LEVEL, .level = v->level};
         buf_init(&b, ENTRY_MAX);
@@ -394,7 +401,6 @@ static void a_newer_level_is_refused(void)
     refused(&(struct variation){.level = 4}, E_VERSION, text);
     refused(&(struct variation){.level = 4, .snapshot = true}, E_VERSION, text);
     refused(&(struct variation){.level = 3}, 0, "");
-    refused(&(struct variation){.level = 2, .snapshot = true}, 0, "");
     for (unsigned version = 0; version <= 4; version++) {
         struct entry_head head;
         struct cur body;
@@ -408,6 +414,16 @@ static void a_newer_level_is_refused(void)
                  version >= 1 && version <= 3 ? 0 : E_VERSION);
         buf_free(&b);
     }
+}
+
+/* Version 0.4 writes the first entries of a new cluster at level 2, so most of those are valid. */
+static void only_what_needs_version_0_3_is_refused(void)
+{
+    static const struct record same = {.kind = RECORD_FENCE}, changed = {.kind = RECORD_CHECK};
+    const char *text = "upgrade to 0.4 first";
+    refused(&(struct variation){.old_record = &same, .level = 3}, 0, "");
+    refused(&(struct variation){.old_record = &same, .level = 2}, E_VERSION, text);
+    refused(&(struct variation){.old_record = &changed, .level = 3}, E_VERSION, text);
 }
 
 /* ---- a crash at each call ---- */
@@ -638,6 +654,6 @@ static void nothing_is_lost_of_two(void)
 
 UNIT_MAIN("recover", UNIT_TEST(one_becomes_a_cluster), UNIT_TEST(what_the_snapshot_has_counts),
           UNIT_TEST(who_cannot_be_one_is_told), UNIT_TEST(a_newer_level_is_refused),
-          UNIT_TEST(a_crash_at_any_call), UNIT_TEST(a_power_loss_at_any_call),
-          UNIT_TEST(a_call_that_fails), UNIT_TEST(it_says_what_may_be_lost_and_asks),
-          UNIT_TEST(nothing_is_lost_of_two))
+          UNIT_TEST(only_what_needs_version_0_3_is_refused), UNIT_TEST(a_crash_at_any_call),
+          UNIT_TEST(a_power_loss_at_any_call), UNIT_TEST(a_call_that_fails),
+          UNIT_TEST(it_says_what_may_be_lost_and_asks), UNIT_TEST(nothing_is_lost_of_two))

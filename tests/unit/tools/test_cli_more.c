@@ -273,27 +273,13 @@ static void release_names_the_replicas_that_get_nothing(void)
     fake_node_stop(&node);
 }
 
-static void a_cluster_at_the_level_of_0_2_is_refused(void)
-{
-    START(node,
-          {"SHOW CLUSTER STATUS",
-           "Variable_name\tValue\nHoldfast_gtid_executed\t0-1-5\nHoldfast_feature_level\t1"},
-          {"", "OK"});
-    setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
-    struct ran r = cli_run("", "-S", node.socket, "--format=json", "replica", "fill", "db2",
-                           "--db-user=ops", NULL);
-    unsetenv("HOLDFAST_DB_PASSWORD");
-    EXPECT(r, 1, "not_upgraded", "0.3");
-    fake_node_stop(&node);
-}
-
 /* A node of another version lacks a variable or a column, or sends an unknown step. An empty value
  * would mean "no commit waits" or "the change is over", so the command must change nothing. */
 static void what_the_node_does_not_report_is_an_error(void)
 {
 #define CHANGES \
-    "ONLY Number\tKind\tStep\tSince\tEra\tOld\tNew\tFile\tPosition\tCut\tServer_id\tChecksum\tFenced_until\tOld_id\tNew_id\tStops_old\tTables"
-#define ROW(step) "\n1\tswitch\t" step "\tT1\t1\ta\tb\tf\t4\t\t1\t0\t0\t1\t2\tno\t"
+    "ONLY Number\tKind\tStep\tSince\tEra\tOld\tNew\tFile\tPosition\tCut\tServer_id\tChecksum\tFenced_until\tOld_id\tNew_id\tStops_old\tTables\tCause\tWrites_down_ms"
+#define ROW(step) "\n1\tswitch\t" step "\tT1\t1\ta\tb\tf\t4\t\t1\t0\t0\t1\t2\tno\t\t\t"
     static const struct {
         const char *command, *changes, *error;
     } cases[] = {{"stop", "OK", "Holdfast_source_status is missing"},
@@ -761,7 +747,6 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(early_reader_is_no_failure),
           UNIT_TEST(a_followed_source_is_stopped_by_a_command),
           UNIT_TEST(release_names_the_replicas_that_get_nothing),
-          UNIT_TEST(a_cluster_at_the_level_of_0_2_is_refused),
           UNIT_TEST(what_the_node_does_not_report_is_an_error),
           UNIT_TEST(numbers_decide_and_not_words), UNIT_TEST(what_a_server_lacks_is_brought),
           UNIT_TEST(several_servers_are_ranked), UNIT_TEST(an_old_source_is_told_how_to_rejoin),

@@ -57,40 +57,13 @@ static void ask_for_source(struct run *r, struct server *s)
 static void a_node_must_send_each_declared_column(void)
 {
     const char *sql = "SHOW SOURCE";
-    UNIT_INT(error_after(ask_for_source, sql, "ONLY Port\tNew\tHost\tAddress\n1\tx\tdb1\tdb1:1"),
+    UNIT_INT(error_after(ask_for_source, sql,
+                         "ONLY Port\tNew\tHost\tAddress\tDraining\n1\tx\tdb1\tdb1:1\tno"),
              ERROR_NONE);
     UNIT_INT(error_after(ask_for_source, sql, "ONLY Address\tHost\ndb1:1\tdb1"),
              ERROR_invalid_answer);
     UNIT_INT(error_after(ask_for_source, sql, "ONLY Address\tHost"), ERROR_invalid_answer);
     UNIT_INT(error_after(ask_for_source, sql, "ONLY OK"), ERROR_invalid_answer);
-}
-
-static void read_servers(struct run *r, struct server *s)
-{
-    (void)s;
-    if (known_servers_read(r)) {
-        UNIT_INT(r->servers[0].unfinished, 1);
-    }
-}
-
-static enum error_name error_of_server(const char *columns, const char *values)
-{
-    LOCAL_STR(answer) = mem_printf("Role\tState\tData\tLeaving%s\n%s\t%s\t%s\t%s%s", columns,
-                                   SERVER_ROLE_NAMES[0], SERVER_STATE_NAMES[0],
-                                   SERVER_DATA_NAMES[0], LEAVE_STATE_NAMES[0], values);
-    return error_after(read_servers, "SHOW SERVERS", answer);
-}
-
-static void a_server_record_needs_its_marks_in_one_of_two_forms(void)
-{
-    UNIT_INT(error_of_server("\tUnfinished", "\t1"), ERROR_NONE);
-    UNIT_INT(
-        error_of_server(
-            "\tUnfinished_work\tChannel_standard\tChannel_stopped\tChannel_delay\tDemotion_pending",
-            "\t1\tno\tno\t0\tno"),
-        ERROR_NONE);
-    UNIT_INT(error_of_server("\tUnfinished_work", "\t1"), ERROR_invalid_answer);
-    UNIT_INT(error_of_server("", ""), ERROR_invalid_answer);
 }
 
 static void read_cell(struct run *r, struct server *s)
@@ -135,7 +108,6 @@ static void a_missing_variable_fails_the_run(void)
 
 UNIT_MAIN("columns", UNIT_TEST(each_statement_has_its_answer),
           UNIT_TEST(a_node_must_send_each_declared_column),
-          UNIT_TEST(a_server_record_needs_its_marks_in_one_of_two_forms),
           UNIT_TEST(a_missing_column_of_a_server_fails_the_run),
           UNIT_TEST(a_renamed_column_needs_one_of_its_names),
           UNIT_TEST(a_missing_variable_fails_the_run))

@@ -14,7 +14,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */, ER_PARSE_ERROR = 1064 };
+enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */ };
 
 static int push_backup_step(struct push *p, const char *id, const char *step)
 {
@@ -39,13 +39,7 @@ static int push_check_backup(struct push *p, const char *id)
                    m.server_id, (int)m.method, m.stream.size, m.stream.stored);
         /* With 0, the leader would have the manifest read again and again. */
         unsigned version = dialect_of_greeting(m.server_version).version;
-        LOCAL_STR(with_version) = mem_printf("%s VERSION %u HASH '%s'", buf_cstr(&step),
-                                             version ? version : 1, m.hash.hex);
-        rv = push_backup_step(p, id, with_version);
-        /* A leader of version 0.3 does not know these options. */
-        return rv && p->node->error_number == ER_PARSE_ERROR
-                   ? push_backup_step(p, id, buf_cstr(&step))
-                   : rv;
+        buf_printf(&step, " VERSION %u HASH '%s'", version ? version : 1, m.hash.hex);
     }
     return rv ? rv : push_backup_step(p, id, buf_cstr(&step));
 }

@@ -76,13 +76,9 @@ int push_report(struct push *p)
     READ_TEXT(&in, ORDER_Trial_key_file, o.trial_place.key_file);
     READ_TEXT(&in, ORDER_Backup_to_check, o.to_check.text);
     READ_TEXT(&in, ORDER_Backup_to_delete, o.to_delete.text);
-    if (rows_optional(&rows, 0, ORDER_Key_links)) { /* a leader of version 0.3 has none */
-        snprintf(o.place.key_id, sizeof o.place.key_id, "%s",
-                 rows_optional(&rows, 0, ORDER_Key_id));
-        snprintf(o.place.key_links, sizeof o.place.key_links, "%s",
-                 rows_optional(&rows, 0, ORDER_Key_links));
-        memcpy(o.trial_place.key_links, o.place.key_links, sizeof o.place.key_links);
-    }
+    READ_TEXT(&in, ORDER_Key_id, o.place.key_id);
+    READ_TEXT(&in, ORDER_Key_links, o.place.key_links);
+    memcpy(o.trial_place.key_links, o.place.key_links, sizeof o.place.key_links);
     p->orders = o;
     return 0;
 }

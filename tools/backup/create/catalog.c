@@ -65,15 +65,15 @@ static void catalog_default_file(const char **file, const char *of_nodes, char s
 
 static bool catalog_read_keys(struct run *r, struct backup_place *place)
 {
-    enum { ER_PARSE_ERROR = 1064, NEEDS_PRIVILEGE = 1227 };
+    enum { NEEDS_PRIVILEGE = 1227 };
     LOCAL_RESULT(rows);
     struct attempt attempt = run_attempt(r);
     if (catalog_query(r, "SHOW ARCHIVE KEYS", &rows)) {
         snprintf(place->key_id, sizeof place->key_id, "%s", rows_text(&rows, 0, ARCHIVE_KEY_Id));
         snprintf(place->key_links, sizeof place->key_links, "%s",
                  rows_text(&rows, 0, ARCHIVE_KEY_Links));
-    } else if (r->failure.number == ER_PARSE_ERROR || r->failure.number == NEEDS_PRIVILEGE) {
-        run_recover(r, attempt, NULL); /* version 0.3, or a monitor: the key file has to suffice */
+    } else if (r->failure.number == NEEDS_PRIVILEGE) {
+        run_recover(r, attempt, NULL); /* for a monitor, the key file has to suffice */
     }
     return run_ok(r);
 }
@@ -147,9 +147,7 @@ static bool catalog_new_id(struct run *r, uint32_t server_id, char id[BACKUP_ID_
     enum { ATTEMPTS = 20, PAUSE_MS = 250 };
     LOCAL_RESULT(rows);
     for (int i = 0; i < ATTEMPTS; i++) {
-        if (!catalog_query(r, "SHOW NEW BACKUP ID", &rows) && r->failure.number == 1064) {
-            run_explain(r, "Backups are possible only after all nodes have been upgraded.");
-        }
+        catalog_query(r, "SHOW NEW BACKUP ID", &rows);
         snprintf(id, BACKUP_ID_SIZE, "%s", rows_text(&rows, 0, NEW_BACKUP_Id));
         if (!backup_id_is_valid(id)) {
             return run_fail_version(r, "the id of the backup");
@@ -335,8 +333,7 @@ void catalog_fail(struct run *r, uint32_t server_id, const char *id)
 
 static bool catalog_has_extra_accounts(const struct result *rows, size_t row)
 {
-    const char *value = rows_optional(rows, row, BACKUP_Extra_accounts);
-    return value && value_is_yes(value);
+    return value_is_yes(rows_text(rows, row, BACKUP_Extra_accounts));
 }
 
 size_t catalog_keep_recorded(struct run *r, struct backup_id *ids, size_t n)
@@ -392,15 +389,15 @@ bool catalog_check_manifest(struct run *r, const struct backup_manifest *m, bool
             m->id);
         return true;
     }
-    const char *hash = rows_optional(&rows, row, BACKUP_Hash),
-               *warning = rows_optional(&rows, row, BACKUP_Warning);
-    if (hash && hash[0] && strcmp(hash, m->hash.hex) != 0) {
+    const char *hash = rows_text(&rows, row, BACKUP_Hash),
+               *warning = rows_text(&rows, row, BACKUP_Warning);
+    if (hash[0] && strcmp(hash, m->hash.hex) != 0) {
         return run_fail(
             r, ERROR_backup_damaged,
             "backup %s was replaced: it does not have the hash that the cluster has recorded",
             m->id);
     }
-    if (warning && warning[0]) {
+    if (warning[0]) {
         report_warn("backup %s: %s", m->id, warning);
     }
     if (catalog_has_extra_accounts(&rows, row)) {

@@ -86,13 +86,7 @@ static bool rotate_key_store(struct run *r, const struct cipher *from, const str
     keyring_make_link(from, to, link);
     LOCAL_STR(shown) = mem_printf("ALTER ARCHIVE KEY '%s' AFTER '%s'", to->id, from->id);
     LOCAL_STR(sql) = mem_printf("%s IDENTIFIED BY '%s'", shown, link);
-    if (!only_checks) {
-        return run_change_secret(r, sql, shown);
-    }
-    if (!run_sql(r, "%s DRY RUN", sql) && r->failure.number == 1064) {
-        run_explain(r, "The archive key can be rotated only after all nodes have been upgraded.");
-    }
-    return run_ok(r);
+    return only_checks ? run_sql(r, "%s DRY RUN", sql) : run_change_secret(r, sql, shown);
 }
 
 /* Returns a member that is up, and may still write with the previous key; NULL: there is none. One

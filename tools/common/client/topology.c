@@ -14,26 +14,25 @@
 
 static void topology_parse(struct row_reader *in, struct topology_item *item)
 {
-    *item = (struct topology_item){
-        .kind = (enum topology_kind)row_state(in, TOPOLOGY_Kind, TOPOLOGY_KIND_NAMES,
-                                              TOPOLOGY_KINDS),
-        .id = row_number(in, TOPOLOGY_Id),
-        .address = row_text(in, TOPOLOGY_Address),
-        .role = row_text(in, TOPOLOGY_Role),
-        .state = row_text(in, TOPOLOGY_State),
-        .version = row_text(in, TOPOLOGY_Version),
-        .node = row_number(in, TOPOLOGY_Node),
-        .upstream = row_text(in, TOPOLOGY_Upstream),
-        .unsent_bytes = row_text(in, TOPOLOGY_Unsent_bytes),
-        .error = row_text(in, TOPOLOGY_Error),
-        .verification = row_text(in, TOPOLOGY_Verification),
-        .verified_ago = row_text(in, TOPOLOGY_Verified_seconds_ago),
-        .verify_percent = row_text(in, TOPOLOGY_Verify_percent),
-        .verify_seconds = rows_optional(in->rows, in->row, TOPOLOGY_Verify_seconds),
-        .has_lag = row_text(in, TOPOLOGY_Lag_seconds)[0],
-        .lag_is_exact = row_is_yes(in, TOPOLOGY_Lag_exact),
-        .lag = row_number(in, TOPOLOGY_Lag_seconds),
-        .delay = row_number(in, TOPOLOGY_Delay_seconds)};
+    *item = (struct topology_item){.kind = (enum topology_kind)row_state(
+                                       in, TOPOLOGY_Kind, TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS),
+                                   .id = row_number(in, TOPOLOGY_Id),
+                                   .address = row_text(in, TOPOLOGY_Address),
+                                   .role = row_text(in, TOPOLOGY_Role),
+                                   .state = row_text(in, TOPOLOGY_State),
+                                   .version = row_text(in, TOPOLOGY_Version),
+                                   .node = row_number(in, TOPOLOGY_Node),
+                                   .upstream = row_text(in, TOPOLOGY_Upstream),
+                                   .unsent_bytes = row_text(in, TOPOLOGY_Unsent_bytes),
+                                   .error = row_text(in, TOPOLOGY_Error),
+                                   .verification = row_text(in, TOPOLOGY_Verification),
+                                   .verified_ago = row_text(in, TOPOLOGY_Verified_seconds_ago),
+                                   .verify_percent = row_text(in, TOPOLOGY_Verify_percent),
+                                   .verify_seconds = row_text(in, TOPOLOGY_Verify_seconds),
+                                   .has_lag = row_text(in, TOPOLOGY_Lag_seconds)[0],
+                                   .lag_is_exact = row_is_yes(in, TOPOLOGY_Lag_exact),
+                                   .lag = row_number(in, TOPOLOGY_Lag_seconds),
+                                   .delay = row_number(in, TOPOLOGY_Delay_seconds)};
     if (item->kind == TOPOLOGY_REPLICA) {
         item->known = row_is_yes(in, TOPOLOGY_Known);
         item->candidate = row_is_yes(in, TOPOLOGY_Candidate);
@@ -121,8 +120,8 @@ void topology_describe_verification(const struct result *rows, size_t row, char 
     case MATCH_WAIVED: snprintf(text, size, "differs (waived)"); break;
     default: snprintf(text, size, "%s", match);
     }
-    const char *seconds = rows_optional(rows, row, TOPOLOGY_Verify_seconds);
-    if (seconds && seconds[0]) {
+    const char *seconds = rows_text(rows, row, TOPOLOGY_Verify_seconds);
+    if (seconds[0]) {
         snprintf(text + strlen(text), size - strlen(text), " (takes %s)",
                  units_duration_text(strtoull(seconds, NULL, 10)).text);
     }

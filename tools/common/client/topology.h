@@ -20,7 +20,7 @@ struct topology_item {
     uint64_t node; /* 0: it reads from no node */
     const char *upstream, *unsent_bytes, *error;
     const char *verification, *verified_ago, *verify_percent;
-    const char *verify_seconds; /* may be NULL */
+    const char *verify_seconds;
     bool known, candidate, has_lag, lag_is_exact;
     enum replication_state replication;
     uint64_t lag, delay; /* seconds */

@@ -14,7 +14,6 @@
 #include "tools/common/mysqld/probe_account.h"
 #include "tools/common/mysqld/server_accounts.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/previous.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -201,12 +200,6 @@ static void accounts_provide(struct run *r, struct server_list named, struct acc
 {
     run_check_no_change(r);
     run_hold_signals();
-    if (run_ok(r) && previous_may_run(r)) {
-        if (wish.renews || !run_status(r, STATUS_failover_user)[0]) {
-            run_fail(r, ERROR_not_supported, "new accounts need all nodes to be upgraded");
-        }
-        return;
-    }
     bool was_streaming = run_source_phase(r) == SOURCE_STREAMING;
     provide_at_all(r, named, wish, failures);
     cluster_take_accounts(r, wish);
@@ -229,8 +222,7 @@ static void accounts_provide_everywhere(struct run *r, struct accounts_wish wish
             r,
             "%s\nRun this command again when they are back. If one is permanently lost: holdfast replica remove HOST",
             buf_cstr(&failures) + 1);
-    } else if (run_ok(r) && !r->options.dry_run && !previous_may_run(r) &&
-               coverage_read(r).has_old_accounts) {
+    } else if (run_ok(r) && !r->options.dry_run && coverage_read(r).has_old_accounts) {
         run_fail(r, ERROR_accounts_remain,
                  "the new accounts are in use, but not all old ones were dropped");
     }
@@ -274,8 +266,7 @@ bool failover_account_provide(struct run *r, struct server_list named)
 void credentials_forget_unused(struct run *r)
 {
     LOCAL_RESULT(unused);
-    if (run_ok(r) && !previous_may_run(r) &&
-        node_try(r->node, "SHOW UNUSED CREDENTIALS", &unused)) {
+    if (run_ok(r) && node_try(r->node, "SHOW UNUSED CREDENTIALS", &unused)) {
         run_fail_node(r, OUTCOME_FAILED);
     }
     for (size_t i = 0; i < unused.nrows && run_ok(r); i++) {

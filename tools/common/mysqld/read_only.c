@@ -169,7 +169,7 @@ bool read_only_end_relays(struct run *r, struct server *s)
     struct attempt attempt = run_attempt(r);
     run_sql(r, "SHOW USERS");
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        if (value_is_yes(rows_optional(&r->rows, i, USER_Relay))) {
+        if (value_is_yes(rows_text(&r->rows, i, USER_Relay))) {
             sql_literal(&names, names.len ? ", " : "", rows_text(&r->rows, i, USER_User));
         }
     }

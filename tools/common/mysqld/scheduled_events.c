@@ -9,22 +9,20 @@
  * Failure mode: the list cannot tell whether an event should run. That is so if the event was
  * created or altered after the list was made, if it is a one-time event whose time has passed, if
  * an event in the other state has the same checksum, or if there are more events than
- * events_capacity. Such an event is not enabled, and the check `events` reports it. */
+ * SCHEDULED_EVENTS_MAX. Such an event is not enabled, and the check `events` reports it. */
 #include "tools/common/mysqld/scheduled_events.h"
 
 #include "protocol/base/mem.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/previous.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum {
-    ITEM_BYTES = 9,          /* at most: the sign, seven digits and a comma */
-    PREVIOUS_CAPACITY = 453, /* so many items always fit into the one record of version 0.3 */
-    RENEW_S = 60,            /* the time of an unchanged list is stored this often */
-    LIST_S = 60              /* additional seconds for a query that reads all events */
+    ITEM_BYTES = 9, /* at most: the sign, seven digits and a comma */
+    RENEW_S = 60,   /* the time of an unchanged list is stored this often */
+    LIST_S = 60     /* additional seconds for a query that reads all events */
 };
 _Static_assert(SCHEDULED_EVENTS_MAX *ITEM_BYTES + 1024 < SQL_TEXT_MAX, "the list is one statement");
 
@@ -42,12 +40,6 @@ _Static_assert(SCHEDULED_EVENTS_MAX *ITEM_BYTES + 1024 < SQL_TEXT_MAX, "the list
     "a client has redefined the event %s.%s on %s during the source change, so it is disabled. Check its text and its definer before you enable it"
 
 /* ---- the list ---- */
-
-unsigned events_capacity(struct run *r)
-{
-    (void)run_status(r, STATUS_feature_level); /* reads the status, if that has not been done */
-    return previous_may_run(r) ? PREVIOUS_CAPACITY : SCHEDULED_EVENTS_MAX;
-}
 
 static bool events_query(struct run *r, struct server *s, const char *sql, struct result *answer)
 {
@@ -144,7 +136,7 @@ bool events_remember(struct run *r, struct server *source)
         clock_sleep(1000);
     }
     uint64_t now = altered ? events_number(r, source, "UNIX_TIMESTAMP()") : 0;
-    LOCAL_STR(list) = events_list(r, source, events_capacity(r), NULL);
+    LOCAL_STR(list) = events_list(r, source, SCHEDULED_EVENTS_MAX, NULL);
     bool scheduler = value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"));
     if (!run_sql(r, "SHOW SOURCE EVENTS") || r->options.dry_run) {
         return run_ok(r);

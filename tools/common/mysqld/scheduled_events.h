@@ -6,8 +6,6 @@
 
 #include "tools/common/procedure/server.h"
 
-/* Returns the number of events whose state the cluster can store. */
-unsigned events_capacity(struct run *r);
 /* Stores which events run on the source, and whether its event scheduler is on. */
 bool events_remember(struct run *r, struct server *source);
 /* Enables and disables the events on a new source as they were on `old`. NULL: as the cluster has

@@ -19,7 +19,6 @@
 #include "tools/common/mysqld/probe_account.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/previous.h"
 #include "protocol/policy/setting_checks.h"
 
 #include <ctype.h>
@@ -58,12 +57,6 @@ static char *account_literal(const char *user, const char *host)
 char *server_accounts_failover_name(struct run *r)
 {
     return mem_printf(OWN_FAILOVER_PREFIX "%.8s", run_status(r, STATUS_cluster_id));
-}
-
-/* Until all nodes are upgraded, the cluster cannot store credentials. */
-static bool cluster_is_previous(struct run *r)
-{
-    return run_status(r, STATUS_feature_level)[0] && previous_may_run(r);
 }
 
 static bool cluster_uses_own(struct run *r, enum own_account which)
@@ -113,7 +106,7 @@ static void account_grant_failover(struct run *r, struct server *s, const char *
     LOCAL_BUF(lines, RUN_TEXT_MAX);
     privileges_put_missing(s, NULL, is_limited ? NEEDED_TO_WATCH : NEEDED_BY_LEADER, &lines);
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
-    /* The operator's account that version 0.3 describes can only grant the wider privilege. */
+    /* The operator's account may be able to grant only the wider privilege. */
     char *narrow = strstr(missing, "SESSION_VARIABLES_ADMIN");
     if (narrow && server_ask(r, s, "SHOW GRANTS") &&
         !privileges_have(&r->rows, "SESSION_VARIABLES_ADMIN")) {
@@ -515,8 +508,7 @@ bool server_accounts_put_expected(struct run *r, struct server *s, struct buf *n
     struct credential c;
     LOCAL_BUF(users, RUN_TEXT_MAX);
     LOCAL_STR(known) = mem_str(r->asked_servers ? known_server_find(r, s->server_id).address : "");
-    if (!r->has_login_policy || cluster_is_previous(r) ||
-        !credential_read(r, known[0] ? known : s->name, &c)) {
+    if (!r->has_login_policy || !credential_read(r, known[0] ? known : s->name, &c)) {
         return run_ok(r);
     }
     bool is_exact = c.exists && !c.has_old_accounts && !server_is_claimed(r, s);
@@ -770,10 +762,6 @@ bool server_accounts_provide(struct run *r, struct server *s, struct accounts_wi
     if (!run_ok(r) || r->options.unattended) {
         return run_ok(r);
     }
-    if (cluster_is_previous(r)) { /* the shared accounts stay until then */
-        return (!wish.begins[OWN_REPLICATION] && !wish.begins[OWN_FAILOVER] && !wish.renews) ||
-               run_fail(r, ERROR_not_supported, "new accounts need all nodes to be upgraded");
-    }
     if (!r->asked_servers) {
         known_servers_read(r);
     }
@@ -828,7 +816,7 @@ static bool set_read_hashes(struct run *r, const struct server *s, uint32_t serv
                             struct account_set *set, struct buf *hosts)
 {
     LOCAL_STR(sql) = mem_printf("SHOW CREDENTIAL HASHES FOR SERVER %" PRIu32, server_id);
-    if (!server_id || !run_read_status(r) || cluster_is_previous(r) || !run_sql(r, "%s", sql)) {
+    if (!server_id || !run_read_status(r) || !run_sql(r, "%s", sql)) {
         return false;
     }
     for (size_t i = 0; i < r->rows.nrows; i++) {

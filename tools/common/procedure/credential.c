@@ -2,7 +2,6 @@
 #include "tools/common/procedure/credential.h"
 
 #include "protocol/base/mem.h"
-#include "tools/common/procedure/previous.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -41,7 +40,6 @@ bool credential_read(struct run *r, const char *address, struct credential *c)
 {
     *c = (struct credential){.exists = false};
     if (run_ok(r) && !credential_try(r, address, c, OWN_ACCOUNTS, NULL) &&
-        run_status(r, STATUS_feature_level)[0] && !previous_may_run(r) &&
         !credential_try(r, address, c, OWN_ACCOUNTS, NULL)) {
         run_fail(r, ERROR_invalid_answer, "%s", r->node->error);
     }

@@ -10,14 +10,14 @@ struct credential {
     bool exists;
     bool may_be_source; /* the server is the source or a candidate */
     bool is_limited, has_old_accounts;
-    bool shares; /* it has no credential, and the nodes use the shared accounts of version 0.3 */
+    bool shares; /* it has no credential, and the nodes use an account that all servers share */
     char users[OWN_ACCOUNTS][OWN_USER_SIZE]; /* "": there is no such account */
     char hosts[ACCOUNT_HOSTS_SIZE];
 };
 
 /* Asks the node, without a majority. Returns false, without a failure of the run, if the node does
- * not tell; a node of version 0.3 has no credentials. `password` gets that of the account `which`,
- * if it is not NULL and the node shows it. */
+ * not tell. `password` gets that of the account `which`, if it is not NULL and the node shows it.
+ */
 bool credential_try(struct run *r, const char *address, struct credential *c,
                     enum own_account which, char password[PASSWORD_SIZE]);
 bool credential_read(struct run *r, const char *address, struct credential *c);

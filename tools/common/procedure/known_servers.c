@@ -7,7 +7,6 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/policy/checks.h"
-#include "tools/common/procedure/previous.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,25 +30,6 @@ static struct server_status known_server_parse_status(struct row_reader *in)
     return status;
 }
 
-/* False: a column is absent, as in the answer of version 0.3. */
-static bool known_server_parse_marks(const struct result *rows, size_t row, struct known_server *k)
-{
-    const char *work = rows_optional(rows, row, SERVER_Unfinished_work),
-               *standard = rows_optional(rows, row, SERVER_Channel_standard),
-               *stopped = rows_optional(rows, row, SERVER_Channel_stopped),
-               *delay = rows_optional(rows, row, SERVER_Channel_delay),
-               *demotion = rows_optional(rows, row, SERVER_Demotion_pending);
-    if (!work || !standard || !stopped || !delay || !demotion) {
-        return false;
-    }
-    k->unfinished = (uint32_t)strtoul(work, NULL, 10);
-    k->channel = (struct channel_notes){.is_standard = value_is_yes(standard),
-                                        .is_stopped = value_is_yes(stopped),
-                                        .delay = (uint32_t)strtoul(delay, NULL, 10)};
-    k->demotion_pending = value_is_yes(demotion);
-    return true;
-}
-
 static bool known_server_parse(struct run *r, size_t row, struct known_server *k)
 {
     struct row_reader in = {.rows = &r->rows, .row = row};
@@ -66,10 +46,12 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
         .version = (uint32_t)row_number(&in, SERVER_Version),
         .max_user_connections = (uint32_t)row_number(&in, SERVER_Max_user_connections),
         .starts = row_number(&in, SERVER_Starts),
-        .checked_start = row_number(&in, SERVER_Checked_start)};
-    if (!known_server_parse_marks(&r->rows, row, k) && !previous_read_marks(&r->rows, row, k)) {
-        in.bad = column_optional_name(SERVER_Unfinished_work);
-    }
+        .checked_start = row_number(&in, SERVER_Checked_start),
+        .unfinished = (uint32_t)row_number(&in, SERVER_Unfinished_work),
+        .channel = {.is_standard = row_is_yes(&in, SERVER_Channel_standard),
+                    .is_stopped = row_is_yes(&in, SERVER_Channel_stopped),
+                    .delay = (uint32_t)row_number(&in, SERVER_Channel_delay)},
+        .demotion_pending = row_is_yes(&in, SERVER_Demotion_pending)};
     snprintf(k->address, sizeof k->address, "%s", row_text(&in, SERVER_Address));
     snprintf(k->refusal, sizeof k->refusal, "%s", row_text(&in, SERVER_Refusal));
     snprintf(k->accepted, sizeof k->accepted, "%s", row_text(&in, SERVER_Accepted));
@@ -119,10 +101,7 @@ bool known_server_read(struct run *r, uint32_t server_id, struct known_server *k
 
 bool known_server_read_local(struct run *r, uint32_t server_id, struct known_server *k)
 {
-    struct attempt attempt = run_attempt(r);
-    if (!run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id)) {
-        previous_list_local_servers(r, attempt);
-    }
+    run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id);
     for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
         if (strtoul(rows_text(&r->rows, row, SERVER_Server_id), NULL, 10) == server_id) {
             return known_server_parse(r, row, k);
@@ -228,10 +207,7 @@ bool known_server_store_marks(struct run *r, const struct known_server *old,
                        marks[i].new);
         }
     }
-    struct attempt attempt = run_attempt(r);
-    return !words.len ? run_ok(r)
-                      : known_server_alter(r, k->server_id, "%s", buf_cstr(&words)) ||
-                            previous_store_marks(r, attempt, k);
+    return words.len ? known_server_alter(r, k->server_id, "%s", buf_cstr(&words)) : run_ok(r);
 }
 
 bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear)

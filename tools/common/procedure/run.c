@@ -14,7 +14,6 @@
 #include "tools/common/client/progress.h"
 #include "tools/common/client/task.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/previous.h"
 #include "tools/common/procedure/revert.h"
 
 #include <inttypes.h>
@@ -572,7 +571,7 @@ bool run_read_cluster(struct run *r)
     /* The settings before the servers: `source manage` stores them in the opposite order. */
     run_read_settings(r);
     known_servers_read(r);
-    return run_read_status_and_gtids(r) && previous_check_level(r);
+    return run_read_status_and_gtids(r);
 }
 
 const struct changes *run_changes(const struct run *r)

@@ -30,7 +30,6 @@
 /* clang-format on */
 
 enum { PASSWORD_FILE_MAX = 8192 }; /* bytes */
-enum { ER_PARSE_ERROR = 1064, ER_NOT_SUPPORTED = 1235 };
 enum { QUICK_CONNECT_MS = 2000, CA_MAX = 1 << 20 };
 
 struct login_target {
@@ -330,11 +329,8 @@ static const char *login_choose_account(struct run *r, const char *address, stru
     if (r->options.unattended && r->has_login_policy && meant != OWN_ACCOUNTS) {
         bool is_told = credential_try(r, address, c, meant, password) ||
                        credential_try(r, address, c, meant, password);
-        /* Only a node of version 0.3 knows no credentials. A server that has one must never get the
-         * shared password. */
-        if (is_told ? c->exists
-                    : r->node->error_number != ER_PARSE_ERROR &&
-                          r->node->error_number != ER_NOT_SUPPORTED) {
+        /* A server that has a credential must never get the shared password. */
+        if (!is_told || c->exists) {
             return c->users[meant][0] ? c->users[meant] : user;
         }
     }

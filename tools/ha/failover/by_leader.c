@@ -15,7 +15,6 @@
 #include <string.h>
 
 enum { RESULT_S = 120 }; /* in addition to --wait */
-enum { ER_PARSE_ERROR = 1064 };
 
 static enum drill_state leader_job_state(struct run *r)
 {
@@ -30,9 +29,7 @@ static bool leader_run(struct run *r, const char *sql, const char *what, enum er
         return false;
     }
     if (!run_try(r, sql)) {
-        return r->node->error_number == ER_PARSE_ERROR
-                   ? run_fail_usage(r, "until all nodes are upgraded, a switchover needs --db-user")
-                   : run_fail_node(r, r->node->conn ? OUTCOME_FAILED : OUTCOME_UNREACHABLE);
+        return run_fail_node(r, r->node->conn ? OUTCOME_FAILED : OUTCOME_UNREACHABLE);
     }
     struct waiting w = {.began = clock_seconds(), .timeout = RESULT_S + r->options.wait};
     LOCAL_STR(term) = mem_str(run_status(r, STATUS_term));

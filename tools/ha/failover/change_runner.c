@@ -118,7 +118,7 @@ static void change_await_hook(struct change_runner *c)
 {
     enum { LOOK_MS = 20 };
     struct run *r = c->r;
-    const char *state = NULL; /* a leader of version 0.3 reports none */
+    const char *state = NULL;
     while (!r->options.dry_run && server_ask(r, &c->old, "DO 1") && run_read_status(r) &&
            (state = status_value(&r->status, STATUS_switchover_hook)) &&
            !strcmp(state, DRILL_STATE_NAMES[DRILL_RUNNING])) {

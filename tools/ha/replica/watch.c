@@ -17,7 +17,6 @@
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/previous.h"
 #include "tools/ha/replica/auto_move.h"
 
 #include <inttypes.h>
@@ -177,7 +176,7 @@ static void watched_report(struct watched *w, struct attempt attempt, enum repli
                                                              : s->stop_error);
     }
     run_recover(r, attempt, NULL);
-    if (state != REPLICATION_UNREACHABLE && s->conn && !previous_may_run(r)) {
+    if (state != REPLICATION_UNREACHABLE && s->conn) {
         sql_literal(&sql, " AT ", conn_ip(s->conn));
     }
     run_try(r, buf_cstr(&sql));

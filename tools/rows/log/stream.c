@@ -175,7 +175,7 @@ static void request_dump(struct log_stream *s)
                "SET @holdfast_search_from = %" PRIu64 ", @source_binlog_checksum = 'NONE', "
                "@mariadb_slave_capability = 4, @source_heartbeat_period = 500000000",
                s->next.offset);
-    if (s->tables) { /* a node of version 0.3 ignores it, and sends everything */
+    if (s->tables) {
         sql_literal(&sql, ", @holdfast_search_tables = ", s->tables);
     }
     rv = rv ? rv : node_try(&s->node, buf_cstr(&sql), &answer);

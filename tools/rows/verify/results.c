@@ -18,7 +18,7 @@
 #include <string.h>
 
 enum { WRITE_TRIES = 8 };
-/* A part of a pass's scope. So a program that has other places, as version 0.3 does, begins again
+/* A part of a pass's scope. So a program that has other places begins again
  * instead of misreading one. */
 enum { PLACE_FORMAT = 1 };
 

@@ -359,8 +359,7 @@ static void verify_return_to_full_pass(struct verifying *v)
     }
 }
 
-/* The leader retries each replica after a pause of its own. A node of version 0.3 does not know
- * the statement, and goes by the exit status. */
+/* The leader retries each replica after a pause of its own. */
 static void verify_tell_leader(struct verifying *v)
 {
     struct run *r = v->r;

@@ -45,12 +45,9 @@ static char *obstacles_find(struct run *r, struct server *s, const char *query,
     return named_end(&names);
 }
 
-/* A node of version 0.3 does not have the setting. */
 const char *obstacles_read_exclusions(struct run *r)
 {
-    (void)run_setting(r, "backup_interval"); /* reads all settings, if that has not been done */
-    const char *patterns = rows_find(&r->settings, "", "backup_exclude");
-    return patterns ? patterns : "";
+    return run_setting(r, "backup_exclude");
 }
 
 /* Only these engines come back as empty local tables. A replayed TRUNCATE of a FEDERATED table, for

@@ -1,10 +1,8 @@
 /* check_report.c: collects the findings about a server, and stores them in the cluster. */
 #include "tools/server/checks/check_report.h"
 
-#include "protocol/admin/previous.h"
 #include "protocol/base/check.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/previous.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -70,47 +68,34 @@ static struct finding finding_read(const struct row_reader *row)
 
 bool check_report_load(struct run *r, uint32_t server_id, struct check_report *report)
 {
-    bool is_old = previous_may_run(r);
     memset(report, 0, sizeof *report);
-    /* Both answers have the columns Server_id and Name. */
-    run_sql(r, "SHOW SERVER %s", is_old ? "CONDITIONS" : "FINDINGS");
+    run_sql(r, "SHOW SERVER FINDINGS");
     for (struct row_reader row = {.rows = &r->rows}; run_ok(r) && row.row < r->rows.nrows;
          row.row++) {
         const struct check_row *check = check_find(row_text(&row, FINDING_Name));
         if (row_number(&row, FINDING_Server_id) == server_id && check) {
-            check_report_add(report, check->id,
-                             is_old ? previous_read_finding(&row) : finding_read(&row));
+            check_report_add(report, check->id, finding_read(&row));
         }
     }
     return run_ok(r);
 }
 
-bool check_is_stored(struct run *r, uint32_t server_id, const struct check_report *stored,
-                     enum check_id check, const struct check_findings *found)
+bool check_is_stored(const struct check_report *stored, enum check_id check,
+                     const struct check_findings *found)
 {
-    struct check_findings old = check_report_get(stored, check), wanted = *found;
-    if (previous_may_run(r)) {
-        wanted = previous_findings(previous_sentence(r, server_id, check, found).text);
-    }
-    return check_findings_equal(&old, &wanted);
+    struct check_findings old = check_report_get(stored, check);
+    return check_findings_equal(&old, found);
 }
 
 bool check_store(struct run *r, uint32_t server_id, enum check_id check,
                  const struct check_findings *found)
 {
     LOCAL_BUF(words, RUN_TEXT_MAX);
-    if (previous_lacks_check(r, check)) {
-        return run_ok(r);
-    }
-    if (previous_may_run(r)) {
-        sql_literal(&words, "", previous_sentence(r, server_id, check, found).text);
-    } else {
-        buf_str(&words, found->n ? "FOUND" : "PASSED");
-        for (size_t i = 0; i < found->n; i++) {
-            sql_literal(&words, i ? ", " : " ", found->all[i].code);
-            sql_literal(&words, " ", found->all[i].values[0]);
-            sql_literal(&words, " ", found->all[i].values[1]);
-        }
+    buf_str(&words, found->n ? "FOUND" : "PASSED");
+    for (size_t i = 0; i < found->n; i++) {
+        sql_literal(&words, i ? ", " : " ", found->all[i].code);
+        sql_literal(&words, " ", found->all[i].values[0]);
+        sql_literal(&words, " ", found->all[i].values[1]);
     }
     return known_server_alter(r, server_id, "CONDITION '%s' %s", CHECK_ROWS[check].name,
                               buf_cstr(&words));
@@ -125,7 +110,7 @@ bool check_report_store(struct run *r, uint32_t server_id, const struct check_re
         /* An unreachable server cannot show whether it was released, and the leader may have stored
          * that meanwhile. */
         bool is_unknown = id == CHECK_released && report->failed.has[CHECK_reachable];
-        if (!is_unknown && !check_is_stored(r, server_id, &stored, id, &found)) {
+        if (!is_unknown && !check_is_stored(&stored, id, &found)) {
             check_store(r, server_id, id, &found);
         }
     }

@@ -32,7 +32,7 @@ bool check_store(struct run *r, uint32_t server_id, enum check_id check,
                  const struct check_findings *found);
 /* Returns true if the cluster already has `found` as the result of this check, so that it need not
  * be stored again. `stored` comes from check_report_load. */
-bool check_is_stored(struct run *r, uint32_t server_id, const struct check_report *stored,
-                     enum check_id check, const struct check_findings *found);
+bool check_is_stored(const struct check_report *stored, enum check_id check,
+                     const struct check_findings *found);
 
 #endif

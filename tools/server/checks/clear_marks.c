@@ -6,7 +6,6 @@
 
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
-#include "tools/common/procedure/previous.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -63,8 +62,8 @@ void clear_marks(struct run *r, uint32_t server_id)
     }
     run_change(r, "ALTER SERVER %" PRIu32 " CLEAR MARKS", server_id);
     for (size_t at = 0; at < conditions.len; at += strlen((char *)conditions.data + at) + 1) {
-        run_change(r, "ALTER SERVER %" PRIu32 " CONDITION %s %s", server_id, conditions.data + at,
-                   previous_may_run(r) ? "''" : "PASSED");
+        run_change(r, "ALTER SERVER %" PRIu32 " CONDITION %s PASSED", server_id,
+                   conditions.data + at);
     }
     if (has_cuts) {
         run_change(r, "ALTER SERVER %" PRIu32 " CLEAR CUTS", server_id);

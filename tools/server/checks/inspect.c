@@ -263,7 +263,7 @@ static bool finding_is_stored(struct question *q, enum finding_code code, const 
     struct check_findings one = {1, {finding_of(code, gtids, "")}};
     struct check_report stored;
     return check_report_load(q->r, q->s->server_id, &stored) &&
-           check_is_stored(q->r, q->s->server_id, &stored, q->check, &one);
+           check_is_stored(&stored, q->check, &one);
 }
 
 static void ask_errant(struct question *q)
@@ -395,7 +395,7 @@ static void put_other_engine(struct run *r, struct server *s, struct buf *fault)
     struct check_findings scanned = {fault->len > 0,
                                      {finding_of(FOUND_not_innodb, buf_cstr(fault), "")}};
     if (r->options.unattended && check_report_load(r, s->server_id, &stored) &&
-        check_is_stored(r, s->server_id, &stored, CHECK_innodb_only, &scanned)) {
+        check_is_stored(&stored, CHECK_innodb_only, &scanned)) {
         run_sql(r, "ALTER DURABILITY SCANNED %.0f", took * 1000);
     }
 }
@@ -1066,7 +1066,7 @@ static void ask_prepared_xa(struct question *q)
     }
 }
 
-/* Version 0.3 has persisted OFF on each server that it promoted. */
+/* A persisted value overrides the option file, in which an operator fences an old source. */
 static void ask_stays_read_only(struct question *q)
 {
     if (!q->s->dialect.has_set_persist || q->in->policy.mode == MODE_MANAGED ||
@@ -1101,8 +1101,8 @@ static void ask_events(struct question *q)
     if (run_cell(q->r, 0, "Idle")[0]) {
         found(q, FOUND_idle_event, run_cell(q->r, 0, "Idle"));
     }
-    if (strtoul(run_cell(q->r, 0, "Events"), NULL, 10) > events_capacity(q->r)) {
-        LOCAL_STR(capacity) = mem_printf("%u", events_capacity(q->r));
+    if (strtoul(run_cell(q->r, 0, "Events"), NULL, 10) > SCHEDULED_EVENTS_MAX) {
+        LOCAL_STR(capacity) = mem_printf("%u", SCHEDULED_EVENTS_MAX);
         found_two(q, FOUND_too_many_events, run_cell(q->r, 0, "Events"), capacity);
     }
 }

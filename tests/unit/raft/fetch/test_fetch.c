@@ -134,7 +134,6 @@ static struct state *offered_state(const struct rig *r)
         s->files = more;
     }
     s->index = INDEX;
-    s->members.level = LEVEL_PREVIOUS + 1;
     s->file = (struct state_file){.era = 1, .size = r->files[1].len};
     memcpy(s->file.name, names[1], strlen(names[1]) + 1);
     s->boundary = s->file.size;
@@ -575,22 +574,6 @@ static void of_the_own_newest_file_only_the_end_is_fetched(void)
     rig_close(&r);
 }
 
-static void while_a_rollback_is_possible_whole_files_are_fetched(void)
-{
-    struct rig r;
-    rig_open(&r, "rollback");
-    struct state *there = offered_state(&r);
-    there->members.level = LEVEL_PREVIOUS;
-    offers(&r, there);
-    has_part_of_first(&r, 3 * MESSAGE_PIECE_MAX + 100);
-    asked_for_first = 0;
-    offer(&r);
-    run(&r, answer_counting);
-    UNIT_TRUE(r.whole);
-    UNIT_UINT(asked_for_first, 4);
-    rig_close(&r);
-}
-
 static void answer_and_offer_more(struct rig *r, const struct question *question)
 {
     static uint64_t newer = INDEX;
@@ -926,7 +909,7 @@ UNIT_MAIN("fetch", UNIT_TEST(a_complete_fetch_ends_when_the_log_has_caught_up),
           UNIT_TEST(what_was_whole_and_is_cut_is_fetched), UNIT_TEST(what_is_cut_is_compared),
           UNIT_TEST(what_has_a_tail_since_is_fetched),
           UNIT_TEST(of_the_own_newest_file_only_the_end_is_fetched),
-          UNIT_TEST(while_a_rollback_is_possible_whole_files_are_fetched),
+
           UNIT_TEST(a_complete_fetch_is_installed_although_newer_offers_come),
           UNIT_TEST(a_newer_manifest_is_requested_at_once),
           UNIT_TEST(a_rate_keeps_no_newer_offer_waiting),

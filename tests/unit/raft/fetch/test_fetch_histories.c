@@ -174,7 +174,6 @@ static void snapshot_is_taken(struct rig *r, struct state *s)
 static void make_history(struct rig *r)
 {
     struct state *s = state_new();
-    s->members.level = LEVEL_PREVIOUS + 1;
     (void)add_moment(r, s);
     while (r->n_moments < MOMENTS) {
         unsigned what = (unsigned)below(r, 10);

@@ -48,7 +48,6 @@ static void a_note_takes_effect_with_its_entry(void)
 {
     struct state *s = state_new(), *back = NULL;
     LOCAL_BUF(b, ENTRY_MAX);
-    s->members.level = FEATURE_LEVEL;
     for (size_t length = 0; length < 8; length++) { /* each amount of padding */
         entry_put_setting(&b, "waive", "xxxxxxxx" + length);
         UNIT_INT(apply_with_note(s, &b), 0);

@@ -680,9 +680,9 @@ static void a_damaged_record_is_refused(void)
     struct cur bodies[] = {cur_of(unknown, sizeof unknown), cur_of(cut, sizeof cut),
                            cur_of(longer, sizeof longer)};
     struct record record;
-    UNIT_INT(entry_read_record(&bodies[0], FEATURE_LEVEL, &record), E_VERSION);
-    UNIT_INT(entry_read_record(&bodies[1], FEATURE_LEVEL, &record), E_MALFORMED);
-    UNIT_INT(entry_read_record(&bodies[2], FEATURE_LEVEL, &record), E_MALFORMED);
+    UNIT_INT(entry_read_record(&bodies[0], &record), E_VERSION);
+    UNIT_INT(entry_read_record(&bodies[1], &record), E_MALFORMED);
+    UNIT_INT(entry_read_record(&bodies[2], &record), E_MALFORMED);
 }
 
 static void manifest_holds_everything(void)
@@ -1261,7 +1261,6 @@ static bool has_server(const struct state *s, uint32_t server_id)
 static void removed_servers_make_room_unless_they_have_marks(void)
 {
     struct state *s = state_new();
-    s->members.level = FEATURE_LEVEL;
     add_server(s, 1, "db1:3306", 0);
     add_server(s, 2, "", 1u << ON_SUSPECTED);
     for (uint32_t id = 3; id <= 1000; id++) {
@@ -1327,7 +1326,6 @@ static void a_list_of_events_of_any_length_replaces_the_old_one(void)
 {
     static const size_t lengths[] = {900000, 4095, 4096, 8190, 8190, 20, 0};
     struct state *s = state_new();
-    s->members.level = FEATURE_LEVEL;
     for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
         struct buf b = {.max = ENTRY_MAX};
         struct state_effect effect;
@@ -1336,16 +1334,12 @@ static void a_list_of_events_of_any_length_replaces_the_old_one(void)
         for (size_t at = 0; at < lengths[i]; at++) {
             list[at] = (char)('a' + (at ? at : i) % 23);
         }
-        UNIT_TRUE(schedule_put_entry(s, true, list, &b));
+        schedule_put_entry(s, true, list, &b);
         UNIT_TRUE(i != 4 || b.len < 5000); /* only the beginning has changed */
         UNIT_INT(apply(s, &b, &effect), 0);
         schedule_put_list(s, &stored);
         UNIT_TRUE(!strcmp(buf_cstr(&stored), list));
     }
-    LOCAL_BUF(refused, ENTRY_MAX);
-    LOCAL_STR(list) = mem_printf("%5000s", "");
-    s->members.level = LEVEL_PREVIOUS;
-    UNIT_TRUE(!schedule_put_entry(s, true, list, &refused));
     state_free(s);
 }
 

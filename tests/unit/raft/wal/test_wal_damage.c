@@ -135,7 +135,7 @@ static size_t spans_of(struct sim_host *host, struct record_place spans[WRITES *
     UNIT_REQUIRE(sim_host_read(host, SEGMENT, &file) == 0);
     file.len = wal_unstamp(file.data, file.len);
     while (n < WRITES * PER_WRITE &&
-           wal_record_get(file.data + at, file.len - at, 2, &head, &data)) {
+           wal_record_get(file.data + at, file.len - at, 1, &head, &data)) {
         spans[n++] = (struct record_place){at, WAL_RECORD_HEAD + head.len, head.index,
                                            head.write_no};
         at += WAL_RECORD_HEAD + head.len;
@@ -435,7 +435,7 @@ static void no_room_ahead(struct env *env, struct sim_host *host)
         /* These entries reach into the next segment. The append makes its file itself. */
         big_append(wal, index);
     }
-    UNIT_UINT(files_in(host, "wal-"), 3);
+    UNIT_UINT(files_in(host, "wal-"), 2);
     UNIT_TRUE(wal_spare_begin(wal, &spare));
     wal_spare_run(&spare);
     wal_spare_take(wal, &spare);
