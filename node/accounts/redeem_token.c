@@ -284,7 +284,15 @@ static int redeem_check(const struct control *control, const char *id,
         return err_set(em, E_DENIED,
                        "the token is used up; on a member run: holdfast token create --for gate");
     }
-    if (t->kind == TOKEN_FOR_GATE && !servers_account(cluster_state(control->cluster))) {
+    const struct state *state = cluster_state(control->cluster);
+    struct managed_obstacle obstacle = state_managed_obstacle(state);
+    if (t->kind == TOKEN_FOR_GATE && state_mode(state) != MODE_MANAGED && obstacle.text[0]) {
+        return err_set(
+            em, E_INVALID,
+            "managed mode does not support a source that %s; use protected mode, which needs no gate",
+            obstacle.text);
+    }
+    if (t->kind == TOKEN_FOR_GATE && !servers_account(state)) {
         return err_set(
             em, E_INVALID,
             "the cluster has no failover account, so nothing would open the server after a start; on a member run: holdfast source manage");

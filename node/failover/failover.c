@@ -442,6 +442,7 @@ static void failover_ticked(struct env_timer *timer)
     failover_get_voters(f, &voters);
     reach_tend(f, &voters);
     watchdog_tend(f, &voters);
+    fallback_tend(f);
     (void)failover_is_necessary(f); /* notes since when */
     env_timer_start(timer, hurry ? HURRIED_TICK_MS * ENV_MS : failover_next_tick(f));
     if (!cluster_leading(f->cluster)) {
@@ -496,7 +497,7 @@ static bool failover_answer_link(const void *failover)
     return failover_holds_all_commits(failover);
 }
 
-struct failover *failover_new(const struct control *control)
+struct failover *failover_new(struct control *control)
 {
     struct failover *f = MEM_NEW(struct failover, .control = control, .loop = control->loop,
                                  .cluster = control->cluster, .source = control->source,
@@ -517,4 +518,6 @@ void failover_stop(struct failover *f)
     client_end(&f->sessions.client);
     gtid_set_free(f->watchdog.executed);
     f->watchdog.executed = NULL;
+    gtid_set_free(f->fallback.suspected_at);
+    f->fallback.suspected_at = NULL;
 }

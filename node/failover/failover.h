@@ -27,11 +27,16 @@ struct control;
 struct failover;
 
 /* Only the loop, the cluster, the source and the monitor of `control` have to be set yet. */
-struct failover *failover_new(const struct control *control);
+struct failover *failover_new(struct control *control);
 void failover_stop(struct failover *f); /* then free `f` with mem_free when cluster_close is done */
 void failover_leading(struct failover *f); /* this node has begun or ceased to lead */
 /* call it when the replicated state has changed, apart from binlog events */
 void failover_settings_changed(struct failover *f);
+
+/* Why the cluster has fallen back to protected mode, as a clause about the source; "": it has not,
+ * or an operator has accepted that. */
+const char *failover_fallback_reason(const struct failover *f);
+void failover_accept_fallback(struct failover *f); /* on the leader */
 
 /* ---- silence.c ---- */
 

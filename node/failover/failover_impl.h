@@ -73,7 +73,7 @@ struct reach {
 
 /* All times are ns of the loop's clock, unless a comment says otherwise. */
 struct failover {
-    const struct control *control;
+    struct control *control;
     struct env *loop;
     struct cluster *cluster;
     struct source *source;
@@ -119,6 +119,12 @@ struct failover {
     uint64_t index, index_at; /* the last entry that was applied, and when */
     /* when the source was last seen to wait for our ACKs, seconds since 1970 */
     uint64_t fence_seen;
+
+    struct { /* fallback.c */
+        /* the cluster's GTIDs when this leader first found an obstacle; NULL: it finds none */
+        struct gtid_set *suspected_at;
+        bool is_queued, is_accepted;
+    } fallback;
 
     /* released.c */
     const char *data_dir;
@@ -283,6 +289,10 @@ bool fence_has_recent_entry(const struct failover *f);
 void fence_renew(struct failover *f);
 /* f->proposing is set until the record is stored, or that has failed. */
 void fence_propose(struct failover *f, struct record *record);
+
+/* ---- fallback.c ---- */
+
+void fallback_tend(struct failover *f); /* at each tick, on every node */
 
 /* ---- released.c ---- */
 

@@ -589,7 +589,8 @@ static void read_check(struct sql_call *call, struct server_change *change)
     if (!sql_read_public(call, "CONDITION", c->name, sizeof c->name)) {
         return;
     }
-    if (!check_find(c->name)) {
+    /* The commands of version 0.4 still store the check one_domain, which nothing reads. */
+    if (!check_find(c->name) && strcmp(c->name, "one_domain") != 0) {
         sql_fail(call, ERROR_invalid_argument, "unknown check '%s'", c->name);
     } else if (sql_take_word(call, "FOUND")) {
         read_findings(call, &c->found);

@@ -5,6 +5,7 @@
  * and 1229 for SET without GLOBAL, because all settings belong to the cluster. A statement can
  * change only one setting. */
 #include "node/failover/durability.h"
+#include "node/failover/failover.h"
 #include "node/settings/handlers.h"
 #include "protocol/binlog/pattern.h"
 #include "raft/state/servers.h"
@@ -80,9 +81,16 @@ static bool build_setting(struct control *control, const void *what, struct repl
 {
     const struct entry_setting *s = what;
     const char *conflict = setting_conflict(control, s), *value = s->value;
-    struct policy policy = {.mode = MODE_COPY};
+    const struct state *state = cluster_state(control->cluster);
+    struct policy policy = {.mode = state_mode(state)};
+    struct managed_obstacle obstacle = state_managed_obstacle(state);
     struct errmsg em;
     LOCAL_BUF(waivers, 2 * sizeof s->value);
+    if (setting_is(s, "mode", "managed") && policy.mode != MODE_MANAGED && obstacle.text[0]) {
+        return reply_fail(reply, ERROR_setting_conflict,
+                          "managed mode does not support a source that %s; use protected mode",
+                          obstacle.text);
+    }
     if (conflict) {
         return reply_fail(reply, ERROR_setting_conflict, "%s", conflict);
     }
@@ -95,6 +103,9 @@ static bool build_setting(struct control *control, const void *what, struct repl
         }
         policy_put_waivers(&policy, &waivers);
         value = buf_cstr(&waivers);
+    }
+    if (setting_is(s, "failover", "off")) {
+        failover_accept_fallback(control->failover);
     }
     entry_put_setting(entry, s->name, value);
     return true;

@@ -408,12 +408,21 @@ static void find_risky_settings(const struct control *control, const char *addre
 
 static void find_failover_problems(const struct control *control, struct problem_list *list)
 {
+    const struct state *state = cluster_state(control->cluster);
+    const char *reason = failover_fallback_reason(control->failover);
     struct failover_report r;
     failover_get_report(control->failover, &r);
-    if (r.state == FAILOVER_OFF || source_change_unfinished(cluster_state(control->cluster))) {
+    if (source_change_unfinished(state)) {
         return;
     }
-    if (state_mode(cluster_state(control->cluster)) == MODE_PROTECTED) {
+    if (state_mode(state) == MODE_PROTECTED && reason[0]) {
+        problem_advise(
+            problem_add(list, PROBLEM_failover_ended, "cluster",
+                        "the cluster has fallen back to protected mode, because the source %s",
+                        reason),
+            "A lost source now needs holdfast failover. To return, remove the cause and run holdfast source manage. To stay in protected mode",
+            "holdfast source unmanage");
+    } else if (state_mode(state) == MODE_PROTECTED && r.state != FAILOVER_OFF) {
         problem_advise(
             problem_add(
                 list, PROBLEM_failover_ended, "cluster",

@@ -291,7 +291,10 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     put_newest_source_change(f, t);
     TABLE_ROW(t, NAME(failovers), f->state->failovers);
     TABLE_ROW(t, NAME(mode), setting_text(f->state, SETTING_ID_mode));
-    TABLE_ROW(t, NAME(waivers), setting_text(f->state, SETTING_ID_waive));
+    struct policy policy = state_policy(f->state); /* the setting may name waivers without effect */
+    LOCAL_BUF(waivers, SETTING_VALUE_SIZE);
+    policy_put_waivers(&policy, &waivers);
+    TABLE_ROW(t, NAME(waivers), buf_cstr(&waivers));
     TABLE_ROW(t, NAME(failover), FAILOVER_STATE_NAMES[failover.state]);
     TABLE_ROW(t, NAME(failover_reason));
     if (failover.is_flapping) {

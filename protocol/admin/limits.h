@@ -24,6 +24,7 @@ enum limit_unit {
     L(CLUSTER_MEMBERS_MAX, 16, COUNT, "members of a cluster", "another member is refused") /* FORMAT */ \
     L(SERVERS_MAX, 256, COUNT, "database servers that the cluster has a record of, or that one command names", "the record of the oldest removed server is dropped. Marks, such as those of a replaced source, are never dropped: if all removed servers have some, a new server is refused until you run `holdfast server clear`") /* FORMAT */ \
     L(CANDIDATES_MAX, 64, COUNT, "candidates, including the source", "another candidate is refused") \
+    L(STRAY_TRANSACTIONS_MAX, 10, COUNT, "transactions of a second MariaDB GTID domain in the source's current binlog file", "managed mode is refused, and ends if both domains continue to be used") \
     L(PINS_MAX, 512, COUNT, "pinned keys of database servers", "the oldest pin is dropped that no operator has set, and that belongs to no known server") /* FORMAT */ \
     L(SCHEDULED_EVENTS_MAX, 100000, COUNT, "scheduled events", "the check `events` warns in advance; a failover leaves the others disabled, and lists them") \
     L(CREDENTIALS_MAX, 512, COUNT, "addresses of database servers for which the cluster stores passwords", "the oldest one is dropped that belongs to no known server") /* FORMAT */ \

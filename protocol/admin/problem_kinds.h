@@ -64,7 +64,7 @@ enum problem_scope {
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
     K(source_unrouted, URGENT, CLUSTER, 0, "an HAProxy does not know the source, so its clients cannot write") \
     K(host_blocked, URGENT, CLUSTER, 0, "the source refuses all connections from a host, such as a proxy, because of max_connect_errors; only detected with performance_schema") \
-    K(failover_ended, URGENT, CLUSTER, 0, "failover=auto is set, but the cluster is only in protected mode") \
+    K(failover_ended, URGENT, CLUSTER, 0, "the cluster has fallen back from managed to protected mode, or is in protected mode although failover=auto is set") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \
     K(failover_hook_failed, URGENT, CLUSTER, 0, "the failover hook has not succeeded a minute after a source change; clients may still use the old source") \
     K(election_blocked, URGENT, CLUSTER, 10, "a voter's Raft log has lost entries, and no leader is elected until a node that may have them returns") \

@@ -89,7 +89,6 @@
     F(acknowledges, "it is a semi-sync replica of $1") \
     F(no_gate, NO_GATE_FINDING) \
     F(cannot_close, "its gate cannot take it offline, because $1") \
-    F(several_domains, "its binlog has several GTID domains ($1)") \
     F(not_from_node, "it replicates from $1, which is not a node") \
     F(large_non_innodb, "it has large tables that are not InnoDB: $1") \
     F(administrators, "neither read_only nor offline mode stops these accounts: $1. Revoke $2 from applications; list operators in the setting administrators") \

@@ -1,9 +1,12 @@
 /* policy.c: applies the mode and the waivers of a cluster to the table of checks. */
 #include "protocol/policy/policy.h"
 
+#include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 const char *const MODE_NAMES[MODES] = {"copy", "protected", "managed"};
@@ -28,9 +31,11 @@ bool check_is_for_relaxing(enum check_id id)
     return id == CHECK_syncs || id == CHECK_recovery || id == CHECK_innodb_only;
 }
 
-bool check_may_be_waived(enum check_id id)
+bool check_may_be_waived(enum check_id id, enum mode mode)
 {
     switch (id) {
+    /* Each source change would begin another domain. */
+    case CHECK_gtid_domain: return mode != MODE_MANAGED;
     /* A commit could return without the cluster's ACK. */
     case CHECK_semi_sync:
     case CHECK_wait_point:
@@ -62,8 +67,10 @@ int policy_waive(struct policy *policy, const char *names, struct errmsg *em)
     int rv = 0;
     for (char *rest = list, *name; (name = strsep(&rest, ", "));) {
         const struct check_row *row = name[0] ? check_find(name) : NULL;
-        if (row && check_may_be_waived(row->id)) {
+        if (row && check_may_be_waived(row->id, policy->mode)) {
             policy->waived.has[row->id] = true;
+        } else if (row && check_may_be_waived(row->id, MODE_PROTECTED)) {
+            rv = err_set(em, E_INVALID, "the check %s can be waived only in protected mode", name);
         } else if (row) {
             rv = err_set(
                 em, E_INVALID,
@@ -103,7 +110,7 @@ enum check_effect policy_effect(const struct policy *policy, enum check_id id)
 {
     CHECK(policy->mode < MODES && id < CHECK_COUNT);
     if (policy->waived.has[id]) {
-        CHECK(check_may_be_waived(id));
+        CHECK(check_may_be_waived(id, MODE_COPY));
         return CHECK_IGNORED;
     }
     if (check_is_for_relaxing(id) && !(policy->relaxes_source && policy->mode == MODE_MANAGED)) {
@@ -114,4 +121,30 @@ enum check_effect policy_effect(const struct policy *policy, enum check_id id)
         return CHECK_WARNS;
     }
     return policy_excludes(policy, id) ? CHECK_BLOCKS : CHECK_ROWS[id].effect;
+}
+
+struct managed_obstacle policy_managed_obstacle(const struct dialect *dialect,
+                                                const struct gtid_set *before,
+                                                const struct gtid_set *now)
+{
+    if (!dialect->can_be_managed) {
+        return (struct managed_obstacle){"runs a MySQL version before 8.0"};
+    }
+    struct managed_obstacle obstacle = {""};
+    struct gtid last, first;
+    uint32_t used[2];
+    size_t n = 0, at = 0;
+    bool is_newest;
+    while (dialect->has_gtid_domains && before && now && n < 2 &&
+           gtid_set_next(now, &at, &last, &is_newest)) {
+        uint64_t from = gtid_set_newest(before, last.domain, &first) ? first.gno : 0;
+        if (is_newest && last.gno > from && last.gno - from > STRAY_TRANSACTIONS_MAX) {
+            used[n++] = last.domain;
+        }
+    }
+    if (n == 2) {
+        snprintf(obstacle.text, sizeof obstacle.text,
+                 "writes to several GTID domains (%" PRIu32 " and %" PRIu32 ")", used[0], used[1]);
+    }
+    return obstacle;
 }

@@ -5,6 +5,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/err.h"
+#include "protocol/dialect/dialect.h"
 #include "protocol/policy/checks.h"
 
 /* Each mode includes the one before it. */
@@ -23,8 +24,7 @@ extern const char *const MODE_NAMES[MODES];
     P(gate, "the server starts through the gate") \
     P(gtid_mode, "MySQL: gtid_mode = ON") \
     P(gtid_strict_mode, "MariaDB: gtid_strict_mode = ON, except with parallel appliers on a replica; Holdfast sets it") \
-    P(one_domain, "MariaDB: the binlog has one GTID domain") \
-    P(gtid_domain, "MariaDB: all servers have the same gtid_domain_id") \
+    P(gtid_domain, "MariaDB: all servers have the same gtid_domain_id; no waiver") \
     P(binlog_format, "binlog_format = ROW") \
     P(binlog_checksum, "binlog_checksum = CRC32") \
     P(log_updates, "candidates log what they replicate") \
@@ -44,11 +44,11 @@ struct policy {
 bool check_is_in_profile(enum check_id id);
 /* May a server that fails this check have other rows than the source? */
 bool check_doubts_data(enum check_id id);
-bool check_may_be_waived(enum check_id id);
+bool check_may_be_waived(enum check_id id, enum mode mode);
 bool check_is_for_relaxing(enum check_id id); /* it is made only with durability=cluster */
 
 /* Adds the checks of a comma-separated list, or of "none". Returns E_INVALID if a name is unknown
- * or cannot be waived; the other names are still added. */
+ * or cannot be waived in the policy's mode; the other names are still added. */
 int policy_waive(struct policy *policy, const char *names, struct errmsg *em);
 void policy_put_waivers(const struct policy *policy, struct buf *names);
 
@@ -58,5 +58,15 @@ enum check_effect policy_effect(const struct policy *policy, enum check_id id);
 bool policy_forbids_replica_writes(const struct policy *policy);
 /* Does a failure of this check put a server outside the profile? */
 bool policy_excludes(const struct policy *policy, enum check_id id);
+
+/* Why a server cannot be the source in managed mode, whatever is waived. */
+struct managed_obstacle {
+    char text[120]; /* a clause about the server, such as "runs ..."; "": nothing is known */
+};
+/* MariaDB's domains are judged by how far they have advanced from `before` to `now`. If either set
+ * is NULL, only the version counts. */
+struct managed_obstacle policy_managed_obstacle(const struct dialect *dialect,
+                                                const struct gtid_set *before,
+                                                const struct gtid_set *now);
 
 #endif

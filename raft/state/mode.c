@@ -18,3 +18,19 @@ struct policy state_policy(const struct state *s)
     (void)policy_waive(&policy, setting_text(s, SETTING_ID_waive), NULL);
     return policy;
 }
+
+struct managed_obstacle state_managed_obstacle_since(const struct state *s,
+                                                     const struct gtid_set *before)
+{
+    const struct state_era *era = state_era(s);
+    if (!era || !s->executed) {
+        return (struct managed_obstacle){""};
+    }
+    struct dialect dialect = dialect_parse(era->origin.flavour, era->origin.version);
+    return policy_managed_obstacle(&dialect, before, s->executed);
+}
+
+struct managed_obstacle state_managed_obstacle(const struct state *s)
+{
+    return state_managed_obstacle_since(s, state_file(s) ? state_file(s)->before : NULL);
+}

@@ -8,4 +8,10 @@
 enum mode state_mode(const struct state *s);
 struct policy state_policy(const struct state *s);
 
+/* Judges the source by the transactions in its current binlog file. */
+struct managed_obstacle state_managed_obstacle(const struct state *s);
+/* Judges the source by the transactions that have followed `before`, which may be NULL. */
+struct managed_obstacle state_managed_obstacle_since(const struct state *s,
+                                                     const struct gtid_set *before);
+
 #endif

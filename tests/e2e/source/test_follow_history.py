@@ -236,7 +236,6 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
         assert len([json.loads(line) for line in lines.splitlines()]) == source.value("SELECT COUNT(*) FROM shop.log")
 
     cluster, source = topology.cluster, topology.source
-    topology.set("waive=one_domain")
     source.sql("CREATE DATABASE shop; CREATE TABLE shop.log (name TEXT)")  # no key: a repeated INSERT would show
     commit("old", "SET gtid_domain_id = 7;")
     last = f"7-{source.value('SELECT @@server_id')}-1"

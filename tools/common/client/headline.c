@@ -45,7 +45,7 @@ static const struct headline {
     {PROBLEM_failover_hook_failed, "clients may still use the old source"},
     {PROBLEM_local_write, "a client has written on a replica"},
     {PROBLEM_key_changed, "a database server presents another key"},
-    {PROBLEM_failover_ended, "automatic failover has ended"},
+    {PROBLEM_failover_ended, "managed mode has ended"},
     {PROBLEM_privileged_account, "an account can write on any server"},
     {PROBLEM_damaged_file, "$ has a damaged binlog file"},
     {PROBLEM_archive_gap, "the archive has a gap"},

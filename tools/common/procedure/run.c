@@ -661,6 +661,16 @@ bool run_set_mode(struct run *r, enum mode mode)
     return run_set(r, "mode", MODE_NAMES[mode]);
 }
 
+bool run_restore_mode(struct run *r, enum mode mode)
+{
+    struct attempt attempt = run_attempt(r);
+    if (run_ok(r) && !run_set_mode(r, mode) && r->failure.name == ERROR_setting_conflict &&
+        run_recover(r, attempt, "managed mode is not restored")) {
+        run_set_mode(r, MODE_PROTECTED);
+    }
+    return run_ok(r);
+}
+
 struct dialect run_dialect(const struct run *r)
 {
     CHECK(r->held);

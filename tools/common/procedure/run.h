@@ -224,6 +224,8 @@ bool run_change(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 bool run_change_secret(struct run *r, const char *sql, const char *shown);
 bool run_set(struct run *r, const char *setting, const char *value); /* with run_change */
 bool run_set_mode(struct run *r, enum mode mode);
+/* The same, but settles for protected mode if the source cannot be managed. */
+bool run_restore_mode(struct run *r, enum mode mode);
 /* Records a step of r->change in the cluster. */
 bool run_record(struct run *r, enum source_change_step step);
 /* Returns true if the source change is at `step`, as this process last recorded it, or found it

@@ -325,7 +325,7 @@ static void change_tidy_up(struct change_runner *c)
     struct run *r = c->r;
     if (!run_ok(r) ||
         (run_mode(r) == MODE_COPY &&
-         !run_set_mode(r, known_servers_protected_mode(r, change_record(r)->to_id)))) {
+         !run_restore_mode(r, known_servers_protected_mode(r, change_record(r)->to_id)))) {
         return;
     }
     struct attempt attempt = run_attempt(r);

@@ -96,6 +96,12 @@ static bool install_check_server(struct run *r, const struct local_server *s, st
     if (!enrol_ask(r, e) || !install_log_in(r, s, session)) {
         return false;
     }
+    if (!session->dialect.can_be_managed) {
+        return run_fail(
+            r, ERROR_server_unsupported,
+            "managed mode does not support a server that %s; use protected mode, which needs no gate",
+            policy_managed_obstacle(&session->dialect, NULL, NULL).text);
+    }
     /* A used-up token only repeats an installation, which has passed these checks. */
     return e->cluster.is_used_up ||
            (enrol_prove(r, session, e) &&

@@ -212,10 +212,10 @@ void manage_source(struct run *r, const struct manage_options *options)
     p->policy.mode = MODE_MANAGED;
     p->allow_errant = options->allow_errant;
     p->includes_candidates = true;
-    if (r->options.waive) { /* it replaces the present waivers */
-        p->policy.waived = (struct check_set){0};
-        (void)policy_waive(&p->policy, r->options.waive, NULL);
-    }
+    /* --waive replaces the present waivers. Some of those may not apply in managed mode. */
+    p->policy.waived = (struct check_set){0};
+    (void)policy_waive(&p->policy, r->options.waive ? r->options.waive : run_setting(r, "waive"),
+                       NULL);
     if (run_ok(r) && preflight_run(r, p, options->named) && p->n < 2 && !manual) {
         run_fail_usage(r, "source manage: name the replicas that may take over");
     }

@@ -14,14 +14,20 @@
 #include <inttypes.h>
 #include <string.h>
 
+/* clang-format off */
+#define MSG_CANNOT_BE_MANAGED \
+    "\n%s: it %s, which managed mode does not support\n" \
+    "  Fix: Use protected mode (holdfast source protect), or %s"
+/* clang-format on */
+
 static void preflight_list(struct preflight *p, const char *server, enum check_id id,
                            const char *text)
 {
     buf_printf(&p->obstacles, "\n%s: %s [%s]\n  Fix: ", server, text, CHECK_ROWS[id].name);
     check_put_remedy(id, server, &p->obstacles);
     causes_add(&p->causes, CHECK_ROWS[id].name);
-    p->may_waive.waived.has[id] = check_is_in_profile(id) && check_may_be_waived(id) &&
-                                  !check_doubts_data(id);
+    p->may_waive.waived.has[id] = check_is_in_profile(id) &&
+                                  check_may_be_waived(id, p->policy.mode) && !check_doubts_data(id);
 }
 
 static void preflight_list_failure(struct run *r, struct preflight *p, struct attempt attempt)
@@ -128,6 +134,41 @@ static void preflight_check_grants(struct run *r, struct preflight *p, struct se
     }
 }
 
+/* Returns the GTIDs at the beginning of the server's current binlog file; NULL: they are unknown.
+ */
+static struct gtid_set *preflight_read_file_start(struct run *r, struct server *s)
+{
+    LOCAL_BUF(file, RUN_TEXT_MAX);
+    struct attempt attempt = run_attempt(r);
+    server_ask(r, s, "%s", s->dialect.show_binlog_status);
+    sql_literal(&file, "", run_cell(r, 0, "File"));
+    const char *text = server_value(r, s, "SELECT IFNULL(BINLOG_GTID_POS(%s, 4), '?')",
+                                    buf_cstr(&file));
+    struct gtid_set *start = gtid_set_new(s->dialect.flavour);
+    if (run_recover(r, attempt, NULL) || gtid_set_parse(start, text, strlen(text), NULL)) {
+        gtid_set_free(start);
+        return NULL;
+    }
+    return start;
+}
+
+/* Once the cluster is in managed mode, its leader watches the source's domains. */
+static void preflight_check_support(struct run *r, struct preflight *p, struct preflight_server *e)
+{
+    struct server *s = &e->server;
+    bool counts_domains = e == p->source && s->dialect.has_gtid_domains &&
+                          run_mode(r) != MODE_MANAGED;
+    LOCAL_GTIDS(start) = counts_domains && run_ok(r) ? preflight_read_file_start(r, s) : NULL;
+    struct managed_obstacle obstacle = policy_managed_obstacle(&s->dialect, start, s->has);
+    if (obstacle.text[0]) {
+        causes_add(&p->causes, error_name_text(ERROR_server_unsupported));
+        buf_printf(&p->obstacles, MSG_CANNOT_BE_MANAGED, s->name, obstacle.text,
+                   counts_domains
+                       ? "stop writing to all domains but one, and then run FLUSH BINARY LOGS there"
+                       : "upgrade the server");
+    }
+}
+
 /* What the leader's monitor would report once the source is protected. */
 static void preflight_check_source(struct run *r, struct preflight *p, struct server *s)
 {
@@ -199,6 +240,9 @@ static void preflight_inspect(struct run *r, struct preflight *p, struct preflig
                             .allow_errant = p->allow_errant,
                             .source_variables = source_variables,
                             .source = p->is_followed || !p->source ? NULL : &p->source->server};
+    if (e->server.conn && is_managed) {
+        preflight_check_support(r, p, e);
+    }
     if (e->is_open && p->source) {
         inspect_server(r, &e->server, &e->inspection);
     } else if (e->server.conn) {

@@ -455,7 +455,7 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
         policy.mode = p->give_up_after ? MODE_PROTECTED
                                        : known_servers_protected_mode(r, p->s->server_id);
         strict_gtids_apply(r, p->s, policy);
-        run_set_mode(r, policy.mode);
+        run_restore_mode(r, policy.mode);
         if (!p->was_on) {
             revert_add(r, NULL, "SET GLOBAL holdfast_mode = 'copy'");
         }

@@ -229,7 +229,7 @@ static void release_with_majority(struct run *r, struct server *s)
         run_explain(r, MSG_SEMI_SYNC_UNKNOWN, s->name);
     } else if (before != MODE_COPY) {
         struct cleanup cleanup = run_cleanup_begin(r);
-        run_set_mode(r, before);
+        run_restore_mode(r, before);
         run_cleanup_end(r, &cleanup);
     }
 }

@@ -833,21 +833,6 @@ static void ask_gtid_strict_mode(struct question *q)
     }
 }
 
-static void ask_one_domain(struct question *q)
-{
-    const char *position = q->s->dialect.has_gtid_domains
-                               ? server_value(q->r, q->s, "SELECT @@GLOBAL.gtid_binlog_pos")
-                               : "";
-    LOCAL_BUF(domains, RUN_TEXT_MAX);
-    for (const char *at = position; at; at = strchr(at, ',')) {
-        at += *at == ',';
-        buf_printf(&domains, "%s%lu", domains.len ? ", " : "", strtoul(at, NULL, 10));
-    }
-    if (strchr(position, ',')) {
-        found(q, FOUND_several_domains, buf_cstr(&domains));
-    }
-}
-
 static void ask_binlog_alter_two_phase(struct question *q)
 {
     const char *sql = q->s->dialect.select_two_phase_alter;
