@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from harness import MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, flavours, limit, need_program, printed, wait_for, wait_until
+from harness import MARIADB, MYSQL, MYSQL_8_0, flavours, limit, need_program, printed, wait_for, wait_until
 from harness.programs import built
 
 MIB = 1 << 20
@@ -254,7 +254,7 @@ def test_many_files_are_listed_in_parallel(world):
     assert len(s3.proxy.requests) < count * 1.01 + 10
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_0, MYSQL_5_7])
+@flavours(full=MARIADB, soak=[MYSQL, MYSQL_8_0])
 def test_a_real_archive_is_enough_without_the_cluster(world, topology):
     need_program("zstd")
     cluster, s3, first = topology.cluster, world.s3(), topology.source

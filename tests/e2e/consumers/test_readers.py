@@ -113,7 +113,7 @@ def check_customers(maxwell, inventory):
     maxwell.copy.wait_equal({"customers": customers})
 
 
-@flavours(full=MYSQL_5_7, soak=MYSQL_8_0)
+@flavours(full=MYSQL_8_0)
 def test_maxwell_bootstraps_a_table_and_follows_a_failover(world):
     jars, inventory = need_maxwell(), start_inventory(world)
     maxwell = bootstrap_maxwell(world, jars, inventory)
@@ -132,7 +132,7 @@ def start_canal(world, jars, inventory):
         jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory))))
 
 
-@flavours(full=MYSQL_8_0, soak=[MYSQL_5_7, MARIADB])
+@flavours(full=MYSQL_8_0, soak=MARIADB)
 def test_canal_follows_a_failover(world):
     jars, inventory = need_canal(), start_inventory(world)
     check_stream(start_canal(world, jars, inventory), inventory)

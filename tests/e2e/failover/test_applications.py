@@ -3,8 +3,8 @@ import socket
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology,
-                     flavours, holds_for, wait_for)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, flavours,
+                     holds_for, wait_for)
 from harness.sql import Session
 
 pytestmark = pytest.mark.background
@@ -62,7 +62,7 @@ def test_many_differences_are_counted_and_a_waiver_hides_them(topology):
     assert "variables" not in topology.ops("switchover", topology.heir, "--dry-run").out
 
 
-@flavours(full=BOTH, soak=[*NEWEST, MYSQL_5_7, MYSQL_8_0])
+@flavours(full=BOTH, soak=[*NEWEST, MYSQL_8_0])
 def test_other_machines_differ_only_by_their_time_zone(world):
     """Each server has its own address and host name. The zone of db2 only has another name."""
     topology = Topology(world, gates=True, network=world.network())

@@ -3,8 +3,8 @@ import shutil
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, MYSQL_9_7, NEWEST, PASSWORD, SqlError,
-                     Topology, flavours, holds_for, wait_for, wait_until)
+from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, MYSQL_9_7, NEWEST, PASSWORD,
+                     SqlError, Topology, flavours, holds_for, wait_for, wait_until)
 
 pytestmark = pytest.mark.background
 
@@ -91,7 +91,7 @@ def test_status_does_not_promise_a_rewind_of_statements(topology):
     assert topology.cluster.variable("source_rewindable") == "no"
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=MANAGEABLE)
 def test_a_replica_that_may_skip_or_alter_changes_is_no_candidate(topology):
     topology.set("verify_rate=0")  # or the leader would clear the suspect server first
     heir = topology.heir
@@ -274,7 +274,7 @@ def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
 
 # ---- XA
 
-@flavours(full=MYSQL, soak=[MARIADB, MARIADB_11, MYSQL_5_7])
+@flavours(full=MYSQL, soak=[MARIADB, MARIADB_11])
 def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
@@ -297,7 +297,7 @@ def test_a_prepared_xa_transaction_prevents_a_switchover(world):
     topology.check_all_equal()
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MYSQL_5_7])
+@flavours(full=MARIADB, soak=MYSQL)
 def test_an_open_xa_transaction_cannot_commit_after_a_switchover(topology):
     with topology.source.connect(user="app", password=PASSWORD) as client:
         client.sql("XA START 'x'; INSERT INTO hf_load.commits VALUES (1, 0, '')")
@@ -425,7 +425,7 @@ def test_a_copy_with_the_same_server_uuid_is_no_candidate(topology):
     topology.switch(copy)
 
 
-@flavours(full=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=MANAGEABLE)
 def test_a_candidate_under_a_global_read_lock_is_promoted_last(topology):
     topology.enable_failover()
     source, locked, free = topology.source, topology.heir, topology.third

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
+from harness import (ALL, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
                      Topology, flavours, wait_for, wait_until)
 from harness.network import Place
 from harness.node import Node
@@ -107,7 +107,7 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
         assert re.search(f"GRANT .*{user}", text)  # the statements after them are logged again
 
 
-@flavours(full=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=MANAGEABLE)
 def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()

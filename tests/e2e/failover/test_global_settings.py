@@ -1,8 +1,8 @@
 """Global settings that a DBA has chosen for applications do not reach the sessions of the procedures."""
-from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, Topology, flavours, wait_until
+from harness import MARIADB, MARIADB_11, MYSQL, Topology, flavours, wait_until
 
 
-@flavours(full=[MYSQL, MARIADB, MYSQL_5_7], soak=MARIADB_11)
+@flavours(full=[MYSQL, MARIADB], soak=MARIADB_11)
 def test_a_source_is_protected_and_managed_whatever_the_global_settings_are(world):
     cluster = world.cluster(size=1)
     source, replica = world.server("db1"), world.server("db2", config="read_only = ON")

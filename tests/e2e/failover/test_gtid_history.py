@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, Topology, flavours, holds_for,
-                     wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, PASSWORD, Topology, flavours, holds_for, wait_for,
+                     wait_until)
 from harness.unattended import Unattended
 
 ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance INT)"
@@ -16,7 +16,6 @@ ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_an_old_source_does_not_get_the_transactions_of_an_imported_binlog_again(world, topology):
     old = topology.source
-    topology.set("waive=one_domain")
     old.sql(f"{ACCOUNTS}; INSERT INTO bank.accounts VALUES (1, 100)")
     old.sql("SET gtid_domain_id = 7, server_id = 99; UPDATE bank.accounts SET balance = 110")
     old.sql("UPDATE bank.accounts SET balance = 5000")
@@ -92,7 +91,7 @@ def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_l
     topology.check_all_equal()
 
     of_a_dump = new.value("SELECT @@gtid_binlog_pos")
-    topology.ops("manage", "--manual", "--waive", "one_domain")
+    topology.ops("manage", "--manual")
     topology.switch(old)  # its files do show the domain
     copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{of_a_dump}'; START REPLICA")
     wait_until(lambda: "add that GTID" in copy.replica_status()["Last_IO_Error"], 20)
@@ -145,7 +144,7 @@ def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(wor
 
 # ---- MySQL
 
-@flavours(full=MYSQL, soak=[MYSQL_8_0, MYSQL_5_7])
+@flavours(full=MYSQL, soak=MYSQL_8_0)
 def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_other(world):
     def ops(*words):
         cluster.holdfast("source", *words, "--db-user", "ops", "--yes")

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, NEWEST, PASSWORD, SqlError, Topology,
-                     check_refusal, flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, check_refusal,
+                     flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.process import children_of
 from status.test_json import differences, promised
 from gate.test_rewind import ROW, guards_of, hang, has_row
@@ -273,7 +273,7 @@ def test_an_init_file_that_writes_does_not_keep_the_source_from_starting(world):
     cluster.refused("fact_not_confirmed: SET sql_log_bin = 0", "source", "protect", plain.address, "--db-user", "ops")
 
 
-@flavours(full=[MYSQL, MARIADB, MYSQL_5_7], soak=ALL)
+@flavours(full=[MYSQL, MARIADB], soak=MANAGEABLE)
 def test_no_setting_of_the_user_opens_a_crashed_source(world):
     own = world.file("own.sql", "SET GLOBAL max_connections = 77;\nSET GLOBAL read_only = OFF;\n"
                                 "SET GLOBAL event_scheduler = ON")
@@ -287,7 +287,7 @@ def test_no_setting_of_the_user_opens_a_crashed_source(world):
     assert source.closed and source.read_only and not reads(source)
     assert source.sql("SELECT @@max_connections, @@event_scheduler") == [(77, "OFF")]
     assert source.is_mariadb or source.value("SELECT @@super_read_only")
-    assert source.flavour == MYSQL_5_7 or source.semi_sync()["status"] == "ON"
+    assert source.semi_sync()["status"] == "ON"
     assert source.gtids() == gtids
     if source.is_mariadb:  # one flavour is enough
         source.restart()
@@ -312,7 +312,7 @@ def test_mariadb_starts_after_a_crash_in_ddl_although_its_file_switches_semi_syn
     cluster.wait_protected()
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=BOTH, soak=MANAGEABLE)
 def test_a_replica_starts_read_only_with_the_users_settings(world):
     topology = gated(world, config="max_user_connections = 50\nevent_scheduler = ON")
     replica = topology.heir
@@ -327,7 +327,7 @@ def test_a_replica_starts_read_only_with_the_users_settings(world):
         replica.catch_up(topology.source, 20)
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 def test_a_released_source_starts_as_its_configuration_says(world):
     cluster, source = lone_source(world, config="max_user_connections = 50\nevent_scheduler = ON")
     cluster.holdfast("source", "release", "--db-user", "ops")
@@ -359,7 +359,7 @@ def test_an_orderly_stop_of_the_source_is_a_switchover(world):
     topology.check_all_equal()
 
 
-@flavours(full=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=MANAGEABLE)
 def test_an_orderly_stop_never_answers_a_commit_that_waits(world):
     cluster, source = lone_source(world)
     with world.load(source):  # without a candidate the source stays, and stops in order
@@ -480,7 +480,7 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     assert source.stop() == 0
     assert 15 < timed_start(source) < limit(30)
     assert reads(source) and not writes(source)
-    assert source.flavour == MYSQL_5_7 or source.semi_sync()["status"] == "ON"
+    assert source.semi_sync()["status"] == "ON"
 
     source.kill()
     source.start(wait=False)

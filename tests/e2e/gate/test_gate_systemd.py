@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from harness import MARIADB, MYSQL, MYSQL_5_7, PASSWORD, check_refusal, flavours, holds_for, wait_for, wait_until
+from harness import MARIADB, MYSQL, PASSWORD, check_refusal, flavours, holds_for, wait_for, wait_until
 from harness.machine import Machine
 from harness.server import Server
 from harness.sql import SqlEndpoint
@@ -254,7 +254,7 @@ def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(sit
     uninstall(site)
 
 
-@flavours(full=MYSQL, soak=MYSQL_5_7)
+@flavours(full=MYSQL)
 def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     machine, config = site.machine, site.machine.path("/etc/my.cnf")
     before = config.read_text()
@@ -264,8 +264,7 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.add_user("ops", "ALL ON *.*")
     site.ops("protect", DB1)
     site.ops("account")
-    right = "SUPER" if site.world.flavour == MYSQL_5_7 else "CONNECTION_ADMIN"
-    site.sql(f"SET sql_log_bin = 0; REVOKE {right} ON *.* FROM {own_account(site)}")
+    site.sql(f"SET sql_log_bin = 0; REVOKE CONNECTION_ADMIN ON *.* FROM {own_account(site)}")
     follow_advice(site, machine.run("holdfast", "gate", "install", token, check=False))
 
     site.sql("SET GLOBAL super_read_only = ON")  # as on a replica

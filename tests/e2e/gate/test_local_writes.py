@@ -3,8 +3,8 @@ import signal
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, PASSWORD, SqlError, Topology, flavours, holds_for,
-                     wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, PASSWORD, SqlError, Topology, flavours, holds_for, wait_for,
+                     wait_until)
 from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
@@ -54,7 +54,7 @@ def check_write_closes(topology, server, text, shown, seconds=20):
 
 
 @pytest.mark.alone
-@flavours(default=MARIADB, full=BOTH, soak=[MARIADB_11, MYSQL_5_7])
+@flavours(default=MARIADB, full=BOTH, soak=MARIADB_11)
 def test_a_write_on_a_replica_takes_it_offline(topology):
     wait_writes_forbidden(topology.third)
     topology.load(topology.source)
@@ -137,7 +137,7 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(world):
     check_write_closes(topology, replica, "TRUNCATE hf_load.commits", "TRUNCATE statement on hf_load.commits")
 
 
-@flavours(full=MYSQL, soak=[MYSQL_5_7, MARIADB_11])
+@flavours(full=MYSQL, soak=MARIADB_11)
 def test_a_dump_keeps_the_account_of_the_gate(topology):
     replica = topology.third
     topology.source.add_admin("builder")
@@ -171,7 +171,7 @@ def test_check_shows_a_guard_that_cannot_log_in(topology):
     wait_until(lambda: "guard" not in topology.cluster.holdfast("check", check=False).out)
 
 
-@flavours(full=MARIADB, soak=[MYSQL, MYSQL_5_7, MARIADB_11])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_harmless_and_generated_statements_do_not_count(topology):
     replica = topology.third
     topology.source.sql("CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY; "
@@ -248,7 +248,7 @@ def test_a_promotion_ends_the_session_of_a_stalled_guard(topology):
 
 # ---- an old source
 
-@flavours(default=MARIADB, soak=[MYSQL, MARIADB_11, MYSQL_5_7])
+@flavours(default=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
     first, second, hook = topology.source, topology.heir, topology.hook.path.read_text()
     topology.hook.path.write_text("#!/bin/sh\nexit 1\n")

@@ -18,6 +18,7 @@ BOTH = [MYSQL, MARIADB]
 NEWEST = [*BOTH, MARIADB_11]
 OLDER = [MYSQL_8_0, MYSQL_5_7]
 ALL = NEWEST + OLDER
+MANAGEABLE = [flavour for flavour in ALL if flavour != MYSQL_5_7]
 
 
 def tier_marks(tiers):

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Topology, Unattended, flavours, limit,
-                     now, wait_for, wait_until)
+from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, Topology, Unattended, flavours,
+                     limit, now, wait_for, wait_until)
 from gate.test_rewind import rejoin_manually
 
 TABLES = """USE hf_load;
@@ -99,7 +99,7 @@ UNLOGGED = [  # a change that the binlog does not show, what takes it back, and 
 ]
 
 
-@flavours(default=MARIADB, soak=[MARIADB_11, MYSQL_5_7])
+@flavours(default=MARIADB, soak=MARIADB_11)
 def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology):
     topology.source.sql(TABLES)
     topology.wait_rewindable()
@@ -112,7 +112,7 @@ def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology
     topology.ops("rejoin", old)
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
     topology.source.sql(TABLES)
     hang(topology, "INSERT INTO commits VALUES (1, 0, '')")
@@ -150,7 +150,7 @@ def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(protected):
     protected.refused("table_corrupt: `m`", "rejoin", replica)
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     topology.source.sql(
         "USE hf_load; CREATE TABLE m (id INT) ENGINE=MyISAM; INSERT INTO m VALUES (1);"
@@ -181,8 +181,8 @@ def test_a_table_is_compared_although_a_prepared_transaction_holds_it(topology):
     topology.check_all_equal()
 
 
-@flavours(full=[MYSQL, MYSQL_5_7], soak=MYSQL_8_0)
-def test_xa_statements_are_cut_only_where_the_server_takes_them_back(topology):
+@flavours(full=MYSQL, soak=MYSQL_8_0)
+def test_xa_statements_are_cut_where_the_server_takes_them_back(topology):
     def prepare(name, row):
         return f"XA START '{name}'; INSERT INTO hf_load.commits VALUES ({row}, 0, ''); XA END '{name}'; XA PREPARE '{name}'"
 
@@ -191,11 +191,8 @@ def test_xa_statements_are_cut_only_where_the_server_takes_them_back(topology):
     wait_for(lambda: topology.source.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'root'"), 1)
     hang(topology, "XA COMMIT 'a'", "XA ROLLBACK 'b'", prepare("c", 3))
     old = lose_source(topology)
-    if old.flavour == MYSQL_5_7:
-        topology.rewind_refused("tail_not_rewindable: XA COMMIT", old)
-    else:
-        topology.bring_back(old)
-        assert sorted(old.sql("XA RECOVER")) == sorted(topology.source.sql("XA RECOVER"))
+    topology.bring_back(old)
+    assert sorted(old.sql("XA RECOVER")) == sorted(topology.source.sql("XA RECOVER"))
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
@@ -215,7 +212,7 @@ def test_a_tail_is_found_below_later_transactions(protected):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("older, newer", [(MARIADB, MARIADB_11), (MYSQL_5_7, MYSQL_8_0)])
+@pytest.mark.parametrize("older, newer", [(MARIADB, MARIADB_11), (MYSQL_8_0, MYSQL)])
 def test_servers_of_different_versions_are_equal(world, older, newer):
     topology = Topology(world, flavours=[older, newer, newer], gates=True)
     topology.prepare().source.sql(TABLES)
@@ -265,7 +262,7 @@ def test_two_rows_that_have_swapped_a_value_are_found(protected):
     protected.refused("data_differs: `swap`", "rejoin", replica)
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 def test_a_rejoin_reads_only_the_rows_that_were_cut(topology):
     topology.source.sql("USE hf_load; CREATE TABLE big (note TEXT, shop CHAR(3), id INT UNSIGNED AUTO_INCREMENT, v INT,"
                         "PRIMARY KEY (id, shop)) AUTO_INCREMENT = 4000000000; INSERT INTO big (shop) VALUES ('ü');"

@@ -1,5 +1,5 @@
 """Errant transactions: those that change no data are filled in, and a node refuses what the source refuses."""
-from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, flavours, wait_for, wait_until
+from harness import BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, flavours, wait_for, wait_until
 
 HARMLESS = "FLUSH TABLES; /* nightly */ analyze table hf_load.commits; FLUSH PRIVILEGES"
 
@@ -68,7 +68,7 @@ def test_mariadb_finds_errant_transactions_in_any_of_its_files(protected):
     assert not examine(protected, heir)["harmless"]
 
 
-@flavours(full=BOTH, soak=[MARIADB_11, *OLDER])
+@flavours(full=BOTH, soak=MANAGEABLE)
 def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
     cluster = topology.cluster
     topology.waive("gtid_strict_mode")  # or the check that follows the switchover may enable it again, after the unmanage

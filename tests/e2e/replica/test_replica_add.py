@@ -6,8 +6,8 @@ import signal
 from pathlib import Path
 
 import pytest
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError, Topology,
-                     check_refusal, flavours, holds_for, limit, wait_for, wait_until)
+from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError,
+                     Topology, check_refusal, flavours, holds_for, limit, wait_for, wait_until)
 from harness.cable import Fault
 from status.test_json import differences, promised
 
@@ -418,7 +418,7 @@ def test_a_server_without_a_complete_binlog_is_refused_before_it_loses_anything(
     assert new.sql("SHOW TABLES FROM mine")
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 @pytest.mark.timeout(600)
 def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(world):
     topology = Topology(world, gates=True, cables=True).prepare()
@@ -496,7 +496,7 @@ def test_a_dump_does_not_make_writers_wait_for_a_report(world):
     assert source.sql("SHOW GLOBAL STATUS LIKE 'Com_flush'") == flushes  # its commits pause, so it is not locked
 
 
-@flavours(full=[MARIADB], soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
     topology = Topology(world, gates=True).prepare()
     source, donor, new = topology.source, topology.heir, topology.third

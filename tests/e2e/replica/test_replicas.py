@@ -59,7 +59,7 @@ def wait_readable(topology):
 # ---- a node is lost
 
 @pytest.mark.alone
-@flavours(default=MARIADB, full=MYSQL, soak=[MYSQL_8_0, MYSQL_5_7])
+@flavours(default=MARIADB, full=MYSQL, soak=MYSQL_8_0)
 def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, topology):
     cluster, replicas = topology.cluster, (topology.heir, topology.third)
     assert node_of(cluster, replicas[0]) is not node_of(cluster, replicas[1])

@@ -39,7 +39,7 @@ def test_a_failover_and_a_switchover_enable_a_thousand_events(world):
     assert result.out.count("> USE ") == 1
 
 
-@flavours(full=BOTH, soak="mysql-5.7")
+@flavours(full=BOTH)
 def test_clients_may_change_events_while_they_are_being_enabled(world):
     topology = Topology(world, gates=True, http=False, cables=True).prepare()
     topology.enable_failover()

@@ -7,7 +7,8 @@ import struct
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, MYSQL, Reader, SqlError, Topology, flavours, printed, wait_for, wait_until
+from harness import (BOTH, MANAGEABLE, MARIADB, MYSQL, Reader, SqlError, Topology, flavours, printed, wait_for,
+                     wait_until)
 from harness.impostor import Impostor, receive, send
 from harness.node import Node
 from harness.sql import Session
@@ -87,7 +88,7 @@ def test_the_host_of_a_replica_cannot_log_in_to_another_server(world, protected)
         assert all(admits(thief, user, secret) for user, secret in loot.items())
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(full=BOTH, soak=MANAGEABLE)
 def test_a_replica_that_is_no_candidate_can_only_be_watched_and_verified(topology):
     cluster, replica = topology.cluster, topology.third
     topology.ops("set", "--no-candidate", replica)

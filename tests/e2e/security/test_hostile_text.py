@@ -1,8 +1,8 @@
 """Text written by database users is data: in every character set, and on the terminal."""
 import re
 
-from harness import (ALL, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_9_7, NEWEST, PASSWORD, Topology, flavours,
-                     wait_until)
+from harness import (ALL, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_9_7, NEWEST, PASSWORD, Topology,
+                     flavours, wait_until)
 from harness.spare import last_gtid
 from replica.test_replica_add import Site, add, words
 
@@ -123,7 +123,7 @@ def test_a_dump_keeps_each_definition_in_any_character_set_and_sql_mode(world):
     assert not (world.dir / "ran").exists()
 
 
-@flavours(full=MYSQL, soak=ALL)
+@flavours(full=MYSQL, soak=MANAGEABLE)
 def test_the_name_of_an_event_stays_a_name_at_a_switchover(world, topology):
     source, heir = topology.source, topology.heir
     add_author(source)

@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, MYSQL_9_7, PASSWORD, Topology, flavours, wait_for,
-                     wait_until)
+from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, MYSQL_9_7, PASSWORD, Topology,
+                     flavours, wait_for, wait_until)
 
 SHOP = """CREATE DATABASE shop; USE shop;
     CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), note LONGTEXT);
@@ -150,7 +150,7 @@ def test_source_check_advises_on_undo_and_raises_no_problem(world):
     assert not advice()
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 def test_each_transaction_comes_once_although_eras_overlap(world):
     """The replicas' files were begun long before the source's, and repeat all of its transactions."""
     site = Topology(world, gates=True).prepare()

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import ALL, BOTH, MARIADB, MYSQL, Topology, Unattended, flavours, limit, now, wait_until
+from harness import ALL, BOTH, MANAGEABLE, MARIADB, MYSQL, Topology, Unattended, flavours, limit, now, wait_until
 from harness.values import all_columns, selected
 from replica.test_compare import Repeating
 from replica.test_exact_rows import LOOSE
@@ -230,7 +230,7 @@ CHURN = [HOT,
           "RENAME TABLE one TO swap, two TO one, swap TO two", "DROP DATABASE brief", "DO SLEEP(0.05)"]]
 
 
-@flavours(full=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=MANAGEABLE)
 @pytest.mark.alone  # on a busy machine the replicas lag constantly, and one pass takes minutes
 @pytest.mark.timeout(900)
 def test_ddl_lag_and_source_changes_cause_no_false_report(world):
