@@ -204,7 +204,7 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
     assert [file["file"] for file in cluster.json("log", "list")] == ["mysql-bin.000006"]
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     s3, cluster = world.s3(), topology.cluster
     topology.set("replica_grace=3")

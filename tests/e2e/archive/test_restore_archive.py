@@ -106,7 +106,7 @@ def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are
     assert s3.sizes() == objects and {request.method for request in s3.proxy.requests[requests:]} <= {"GET", "LIST"}
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     shop = Shop(world)
     cluster, source = shop.cluster, shop.source

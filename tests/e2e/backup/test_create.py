@@ -120,7 +120,7 @@ def test_encrypted_tables_are_refused_without_a_keyring(world):
         assert shop.create("--assume", "keyring-saved")["id"]
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(full=BOTH)
 def test_only_a_healthy_replica_is_copied(world):
     shop = Shop(world)
     replica = shop.replica
@@ -247,7 +247,7 @@ def test_an_interrupted_backup_is_not_listed_and_can_be_repeated(world):
     shop.cluster.holdfast("backup", "verify", good)
 
 
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_a_backup_is_rate_limited_and_waits_for_the_binlog(world):
     s3 = world.s3()
     shop = Shop(world, s3)

@@ -84,7 +84,7 @@ class Site:
         self.new.kill()
 
 
-@flavours(default=MARIADB, full=BOTH)
+@flavours(full=BOTH)
 def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world):
     shop = Shop(world)
     cluster, source, new = shop.cluster, shop.source, empty_server(world, "new")

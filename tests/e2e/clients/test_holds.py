@@ -108,7 +108,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     assert site.places() == {} and site.alarms() == []
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_replica_that_was_away_during_a_switchover_and_a_purge_gets_everything(world, topology):
     cluster = topology.cluster
     topology.set("replica_grace=1")

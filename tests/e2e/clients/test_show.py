@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness import MARIADB, MYSQL, MYSQL_8_4, MYSQL_9_7, NEWEST, SqlError, flavours, wait_until
+from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, MYSQL_9_7, NEWEST, SqlError, flavours, wait_until
 from harness.sql import Session
 
 EVERYWHERE = [
@@ -58,7 +58,7 @@ def write_events(source, node):
     return source.binlogs()[-1].name
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(full=BOTH, soak=NEWEST)
 def test_the_columns_have_the_names_and_types_that_they_have_at_a_server(world, cluster, source):
     node, replica = cluster[1], world.server("replica")
     replica.replicate_from(source, "follower")  # like a node, it is a replica that has a binlog

@@ -77,7 +77,7 @@ def delay(replica, seconds):
 
 # ---- the lists and the throttle
 
-@flavours(default=MARIADB, soak=MYSQL)
+@flavours(full=MARIADB, soak=MYSQL)
 def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topology):
     cluster, node, heir, third = topology.cluster, topology.cluster[1], topology.heir, topology.third
 

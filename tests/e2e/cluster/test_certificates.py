@@ -20,6 +20,7 @@ def verified(world, cluster, file):
         "-verify_hostname", "holdfast", check=False, quiet=True).status]
 
 
+@pytest.mark.full
 def test_the_file_verifies_every_member_or_the_command_fails(world):
     cluster = world.cluster()
     cluster.add_user("eye", "monitor")

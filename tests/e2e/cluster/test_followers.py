@@ -114,7 +114,7 @@ def test_kill_revoke_and_drop_user_end_a_dump_at_once(world):
     assert password not in cluster.log_text()
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(default=MYSQL, soak=NEWEST)
 def test_each_node_has_a_commit_as_soon_as_it_has_returned_or_says_that_it_cannot_know(world):
     cluster = world.cluster()
     source = world.protected_source(cluster)
@@ -145,6 +145,7 @@ def test_each_node_has_a_commit_as_soon_as_it_has_returned_or_says_that_it_canno
     assert reader.status and "1236" not in reader.err  # after that error, a reader would give up its position
 
 
+@pytest.mark.full
 def test_a_standby_that_is_replaced_stays_a_standby(world):
     cluster = world.cluster()
     cluster.holdfast("member", "set", 3, "--role=standby")

@@ -51,7 +51,7 @@ def restart_source(busy):
 
 
 @pytest.mark.alone
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(default=MYSQL, full=MARIADB, soak=ALL)
 def test_commits_go_on_when_a_node_is_killed_or_the_leader_is_transferred(busy):
     cluster = busy.cluster
     # Tools find the leader in the source's list of replicas.

@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from harness import MARIADB, NEWEST, SqlError, flavours, wait_until
+from harness import MARIADB, MYSQL, NEWEST, SqlError, flavours, wait_until
 
 
 class Site:
@@ -59,7 +59,7 @@ def wait_refused_as_by_a_source(replica):
     wait_until(lambda: re.search(f"1236.*{re.escape(text)}", replica.replica_status()["Last_IO_Error"]), 30)
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_file_stays_while_a_replica_may_need_it(world, site):
     first, source = site.first, site.source
     said = site.purge()
@@ -138,7 +138,7 @@ def test_purged_files_do_not_come_back_when_all_nodes_are_killed_in_the_middle(w
     wait_refused_as_by_a_source(late)
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(default=MYSQL, soak=NEWEST)
 def test_a_forced_purge_leaves_a_replica_behind(world, site):
     replica = world.replica(site.cluster[3])
     replica.catch_up(site.source)

@@ -39,7 +39,7 @@ def check_tables(reader, inventory):
     assert reader.copy.snapshot_rows > 0
 
 
-@flavours(full=[MYSQL_8_4, MARIADB])
+@flavours(default=MYSQL_8_4, full=MARIADB)
 def test_a_question_about_tables_is_refused_until_the_account_has_the_relay(world):
     site = CopyMode(world)
     source, node = site.source, site.node

@@ -68,7 +68,7 @@ def site(shared):
     return shared(Site)
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST + OLDER)
+@flavours(default=MYSQL, full=MARIADB, soak=NEWEST + OLDER)
 def test_a_snapshot_has_the_rows_and_the_position_of_one_moment(site):
     source, is_mariadb = site.source, site.source.is_mariadb
     with login(site.node) as session:

@@ -52,7 +52,7 @@ def frozen_guard(server):
         guard.resume()
 
 
-@flavours(default=MYSQL)
+@flavours(full=MYSQL)
 def test_a_relaxed_source_is_protected_and_stays_relaxed_under_a_new_leader(world):
     topology = relaxed(world)
     cluster, source = topology.cluster, topology.source
@@ -123,7 +123,7 @@ def test_the_setting_is_refused_without_a_recovery(world):
     cluster.holdfast(*ENABLE)
 
 
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_the_setting_is_refused_for_mariadb(world):
     cluster = Unattended(world).cluster
     cluster.refused("setting_conflict: 8.0.17", *ENABLE)

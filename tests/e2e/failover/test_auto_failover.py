@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from harness import (MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
                      flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
@@ -73,7 +73,7 @@ def test_with_the_gate_writes_are_back_within_a_second(world):
     topology.check_all_equal()
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(default=BOTH, soak=NEWEST)
 def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()
@@ -193,7 +193,7 @@ def test_the_leader_makes_a_restarted_source_writable_once(world, topology):
 
 
 @pytest.mark.background
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_second_writable_server_is_reported(topology):
     topology.enable_failover()
     topology.third.sql("SET GLOBAL read_only = OFF")
@@ -201,7 +201,7 @@ def test_a_second_writable_server_is_reported(topology):
                         if problem["kind"] == "server_condition" and topology.third.address in problem["text"]])
 
 
-@flavours(default=MYSQL, soak=NEWEST)
+@flavours(full=MYSQL, soak=NEWEST)
 def test_a_drill_changes_the_source(world, topology):
     old = topology.source
     topology.enable_failover()

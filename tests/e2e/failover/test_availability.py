@@ -455,7 +455,7 @@ def test_an_abandoned_candidate_gets_a_second_try(world):
 
 
 @pytest.mark.parametrize("trouble", ["slow", "silent"])
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(full=BOTH)
 def test_one_candidate_does_not_delay_the_other(world, trouble):
     topology = under_load(Unattended(world, cables=True))
     old, cable = topology.source, topology.cables[topology.heir]

@@ -190,7 +190,7 @@ def test_a_server_that_ignores_its_persisted_variables_is_reported(protected):
     assert "[persisted_globals_load]" in protected.ops("set", "--candidate", protected.heir).err
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_lowered_timeout_is_noticed_within_seconds(topology):
     topology.enable_failover()
     topology.source.sql("SET GLOBAL rpl_semi_sync_source_timeout = 10000")
@@ -321,7 +321,7 @@ def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(protected):
 
 # ---- the list of candidates
 
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_candidates_are_added_and_removed_and_the_highest_priority_wins(world):
     topology = Topology(world, gates=True)
     source, heir, third = topology.servers

@@ -33,7 +33,7 @@ def start_slow(world, server, statement):
     return slow
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
 def test_requests_and_an_open_transaction_finish_and_new_clients_wait(world, topology):
     port = Haproxy(world, topology).writers
     requests = Requests(world, port.number, think=0.05)

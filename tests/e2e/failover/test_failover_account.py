@@ -91,7 +91,7 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
     wait_for(lambda: [children(node) for node in cluster], [[], [], []])
 
 
-@flavours(default=MARIADB, soak=[MARIADB_11, MYSQL_8_4])
+@flavours(default=MYSQL_8_4, soak=[MARIADB, MARIADB_11])
 def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
     logs = [world.dir / "general.log", world.dir / "slow.log"]
     cluster = world.cluster(size=1)
@@ -216,7 +216,7 @@ def test_an_administrator_cannot_switch_off_the_check_of_the_servers_certificate
                                                     if int(row["Server_id"]) == stranger.port])[0]
 
 
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
     cluster = world.cluster(size=1, start=False)
     node, source = cluster[1], world.server("db1")

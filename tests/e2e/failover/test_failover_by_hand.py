@@ -193,7 +193,7 @@ def fail_over(site, number, is_listed):
     old_source_is_refused(site, old)
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=MYSQL_5_7)
+@flavours(default=BOTH, soak=MYSQL_5_7)
 def test_a_failover_by_hand_loses_no_commit(world):
     fail_over(Site(world), 2, is_listed=False)
 
@@ -360,7 +360,7 @@ def test_a_source_that_was_promoted_by_hand_takes_writes_after_a_restart(protect
     wait_until(lambda: "stays_read_only" in protected.conditions(new))
 
 
-@flavours(default=MYSQL, soak=MYSQL_8_0)
+@flavours(full=MYSQL, soak=MYSQL_8_0)
 def test_an_old_source_that_holdfast_had_promoted_obeys_the_read_only_of_its_option_file(protected):
     first, second, third = protected.servers
     first.kill()

@@ -105,7 +105,7 @@ def test_a_waiver_admits_a_candidate_with_another_domain_only_in_protected_mode(
 
 # ---- falling back
 
-@flavours(full=MARIADB, soak=MARIADB_11)
+@flavours(default=MARIADB, soak=MARIADB_11)
 def test_a_second_domain_ends_managed_mode_but_not_the_commits(world):
     topology = Unattended(world)
     cluster, source = topology.cluster, topology.source

@@ -83,7 +83,7 @@ def test_no_client_sees_an_error_when_any_one_node_is_lost(world, topology, faul
         each.check()
 
 
-@flavours(default=MYSQL, soak=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_readers_get_the_replicas_that_are_current_or_else_the_source(world, topology):
     source, first, second = topology.servers
     haproxy = Haproxy(world, topology)

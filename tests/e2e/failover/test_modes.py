@@ -53,7 +53,7 @@ def problems(cluster):
 
 # ---- protected mode
 
-@flavours(default=MARIADB, soak=[MYSQL, MYSQL_8_0, MYSQL_5_7])
+@flavours(default=MYSQL, soak=[MARIADB, MYSQL_8_0, MYSQL_5_7])
 @pytest.mark.parametrize("options", [
     pytest.param([], id="usual"),
     pytest.param(["--log-slave-updates=OFF", "--binlog-format=MIXED", "--binlog-checksum=NONE"], id="no_profile",
@@ -174,7 +174,7 @@ def test_the_preflight_lists_every_obstacle_before_anything_changes(world):
 
 # ---- managed mode
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_leaving_the_profile_ends_failovers_but_not_commits_until_the_check_is_waived(world):
     topology = Unattended(world)
     cluster = topology.cluster

@@ -556,7 +556,7 @@ def play(world, mixed, seconds):
     nemesis.print_counts()
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MYSQL, full=MARIADB)
 def test_all_machines_lose_power_and_a_replica_takes_over(world):
     Nemesis(world).play_round([Faults.all_lose_power_and_the_source_stays_down])
 

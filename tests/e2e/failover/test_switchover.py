@@ -43,7 +43,7 @@ def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world, topology)
     switchover.result(60)
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
 def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology = Topology(world, gates=True)
     source, heir = topology.source, topology.heir
@@ -129,7 +129,7 @@ def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old
     assert old.value("SELECT STATUS FROM information_schema.EVENTS") == "SLAVESIDE_DISABLED"
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(full=BOTH, soak=NEWEST)
 def test_a_replica_with_a_transaction_of_its_own_is_refused(topology):
     heir = topology.heir
     topology.waive("gtid_strict_mode,writable")  # the checks must not rely on the gate's report

@@ -90,7 +90,7 @@ def keep_cluster_out(server):
 
 # ---- a replaced source
 
-@flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
+@flavours(default=BOTH, soak=MARIADB_11)
 def test_a_crashed_source_is_replaced_and_comes_back_without_a_person(world):
     topology = gated(world)
     topology.enable_failover()
@@ -342,7 +342,7 @@ def test_a_released_source_starts_as_its_configuration_says(world):
 
 # ---- leave
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(default=MYSQL, soak=NEWEST)
 def test_an_orderly_stop_of_the_source_is_a_switchover(world):
     topology = gated(world)
     topology.enable_failover()

@@ -54,7 +54,7 @@ def check_write_closes(topology, server, text, shown, seconds=20):
 
 
 @pytest.mark.alone
-@flavours(default=MARIADB, full=BOTH, soak=MARIADB_11)
+@flavours(default=MYSQL, full=BOTH, soak=MARIADB_11)
 def test_a_write_on_a_replica_takes_it_offline(topology):
     wait_writes_forbidden(topology.third)
     topology.load(topology.source)
@@ -248,7 +248,7 @@ def test_a_promotion_ends_the_session_of_a_stalled_guard(topology):
 
 # ---- an old source
 
-@flavours(default=MARIADB, soak=[MYSQL, MARIADB_11])
+@flavours(full=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):
     first, second, hook = topology.source, topology.heir, topology.hook.path.read_text()
     topology.hook.path.write_text("#!/bin/sh\nexit 1\n")

@@ -102,7 +102,7 @@ def test_promote_rewind_and_rejoin_take_seconds(world, topology):
 
 # ---- refusals, and replicas that have read what is cut
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(full=BOTH, soak=NEWEST)
 def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     cluster, old = topology.cluster, topology.source
     hang(topology, ROW)

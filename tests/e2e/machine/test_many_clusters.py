@@ -264,7 +264,7 @@ def test_fifty_clusters_are_shown_within_a_second(world):
 
 # ---- maintenance
 
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_a_drained_machine_leads_nothing_and_counts_as_down(world):
     first, second, third = make_clusters(world, "blog", "shop", "wiki")
     source = protect(world, first, "shop")

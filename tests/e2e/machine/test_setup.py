@@ -357,6 +357,7 @@ def test_joins_that_are_killed_do_not_stop_a_source_that_is_in_use(world):
 # ---- nobody else gets in
 
 
+@pytest.mark.full
 def test_a_wrong_expired_revoked_or_used_up_token_gets_nobody_in(world):
     one, two, stranger = map(world.host, (1, 2, 3))
     used = one.init("shop", "--uses", "1")

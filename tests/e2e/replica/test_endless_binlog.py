@@ -98,7 +98,7 @@ def test_a_replica_that_was_away_gets_the_purged_transactions(world):
     cluster[2].holdfast("log", "verify")
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_find_and_undo_reach_into_the_archive_and_a_new_member_does_not_copy_it(world):
     cluster = world.cluster()
     source = world.protected_source(cluster, options=["--binlog-format=ROW"])

@@ -165,7 +165,7 @@ def test_every_kind_of_event_arrives_although_each_of_the_three_restarts(world, 
         assert replica.gtids() == source.gtids()
 
 
-@flavours(default=MARIADB, soak=ALL)
+@flavours(default=MYSQL, soak=ALL)
 def test_a_replica_needs_only_another_host_and_port(world):
     source = world.server("source")
     for user in ("repl", "follower"):

@@ -108,7 +108,7 @@ def check_is_copy(replica, source):
     assert traces(replica)[0] == []
 
 
-@flavours(default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL)
+@flavours(default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=ALL)
 @pytest.mark.timeout(900)
 def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_is_rebuilt(world):
     site = Site(world)
@@ -233,7 +233,7 @@ def test_a_server_with_only_some_tables_is_no_donor_and_is_not_moved_but_can_be_
     cluster.holdfast(*move)
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_the_proof_finds_a_donor_that_differs_silently(world):
     site = Site(world)
     donor, new = site.replica("db2"), site.empty_server("db3")

@@ -256,7 +256,7 @@ def test_without_an_account_a_move_or_a_rejoin_removes_an_old_list_of_nodes(prot
 
 # ---- what is applied
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(full=BOTH)
 def test_the_lag_is_that_of_what_is_applied(world, protected):
     cluster, replica, other = protected.cluster, protected.heir, protected.third
     node = cluster.followers()[0]

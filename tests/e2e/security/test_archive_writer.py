@@ -44,7 +44,7 @@ def stem(file):
     return f"{era:0>6}/{name.split('.')[1]:0>10}-{name}"
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_forged_marks_of_expiry_hide_no_file(world):
     bucket = Bucket(world)
     bucket.write_files(3)

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, PASSWORD, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, PASSWORD, flavours, holds_for, wait_for, wait_until
 from harness.pages import printed_line
 from harness.programs import built
 from harness.unattended import Unattended
@@ -26,7 +26,7 @@ def wait_trail_is_kept(cluster):
     wait_until(lambda: trail(cluster.any(), "FLUSH STATUS"))
 
 
-@flavours(default=MYSQL, full=BOTH)
+@flavours(full=BOTH)
 def test_each_command_names_its_account_also_after_the_leader_is_lost(world, topology):
     cluster, source = topology.cluster, topology.source
     cluster.add_user("dba1", "admin")
@@ -90,6 +90,7 @@ def test_the_local_socket_names_the_system_user_also_through_a_follower(world):
     assert world.run(*words, "--audit", env={"HOLDFAST_PASSWORD": PASSWORD}, check=False).status
 
 
+@pytest.mark.full
 def test_the_holder_of_a_token_is_named(world):
     first, second = world.host(1), world.host(2)
     invitation = first.init("shop")
@@ -120,6 +121,7 @@ def test_no_secret_is_recorded_and_no_line_can_be_forged(world):
     assert not re.search(f"hush|5ec2e7ab|{digest.encode().hex()}|^audit", recorded, re.I | re.M)
 
 
+@pytest.mark.full
 def test_an_account_without_privileges_drowns_neither_the_trail_nor_the_log(world):
     cluster = world.cluster(1)
     node = cluster[1]

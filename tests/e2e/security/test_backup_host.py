@@ -33,7 +33,7 @@ def replace(site, backup, **changes):
     delete(LATE)
 
 
-@flavours(default=MARIADB, full=BOTH)
+@flavours(full=BOTH)
 def test_a_verdict_on_the_backup_of_another_server_is_a_warning(world):
     site = Site(world)
     backup = site.backup()
@@ -65,7 +65,7 @@ def test_a_host_records_backups_only_under_its_own_name(world):
         host.sql(f"ALTER BACKUP '{host.value('SHOW NEW BACKUP ID')}' {start}")
 
 
-@flavours(default=MARIADB, full=BOTH)
+@flavours(full=BOTH)
 def test_a_backup_without_a_record_is_used_only_by_name(world):
     site = Site(world)
     backup = site.backup()

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from backup.test_restore_into import Site
-from harness import MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, flavours
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, flavours
 from harness.backups import create_backup
 from harness.programs import built, need_program
 from harness.restores import AS_ME, NoCluster, into
@@ -40,7 +40,7 @@ def spread_over_files(site):
     site.uploads.wait_caught_up()
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
+@flavours(full=BOTH, soak=MARIADB_11)
 def test_a_restore_runs_no_function_of_an_application(world):
     """MariaDB evaluates the second argument of ROUND whenever it opens the view."""
     site, marker = Site(world), world.dir / "marker"
@@ -93,7 +93,7 @@ def test_the_private_server_can_use_the_keyring_of_its_option_file(world):
 
 
 @needs_root
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_root_downloads_nothing_and_keeps_the_credentials_current(world):
     s3 = world.s3()
     site = Site(world, s3)
@@ -128,7 +128,7 @@ def test_root_downloads_nothing_and_keeps_the_credentials_current(world):
 
 @needs_root
 @needs_landlock
-@flavours(default=MARIADB)
+@flavours(full=MARIADB)
 def test_the_temporary_node_has_no_privilege_no_secret_and_only_its_directory(world):
     site, public = Site(world), public_directory(world)
     site.backup()

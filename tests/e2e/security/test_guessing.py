@@ -14,7 +14,7 @@ import time
 import pymysql
 import pytest
 
-from harness import MARIADB, MYSQL, PASSWORD, Topology, flavours, now, wait_for, wait_until
+from harness import BOTH, MARIADB, PASSWORD, Topology, flavours, now, wait_for, wait_until
 from machine.test_setup import key_of, request, speak_tls
 
 BURST, ACCOUNT_BURST, FIRST_TRIES = 20, 40, 100  # protocol/policy/throttle.h
@@ -101,6 +101,7 @@ def test_a_client_that_hangs_up_at_the_first_answer_is_charged_and_counted(node)
     assert "login failed" in node.log_text()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("user, address, most", [
     pytest.param("boss{n}", "127.0.0.2", BURST + 15, id="one-address"),
     pytest.param("boss", "127.0.1.{n}", ACCOUNT_BURST + FIRST_TRIES + 30, id="one-account")])
@@ -108,11 +109,13 @@ def test_more_connections_give_no_more_guesses(node, user, address, most):
     assert count_verdicts(lambda n: ask(node, user.format(n=n), "wrong", address.format(n=n % 250 + 1)), 300, 4) <= most
 
 
+@pytest.mark.full
 def test_a_change_of_user_is_a_guess_too(node):
     node.sql(f"CREATE USER nobody IDENTIFIED BY '{PASSWORD}'")
     assert count_verdicts(lambda n: ask(node, "boss", f"pw{n}", after_login=("nobody", PASSWORD)), 100, 4) <= BURST + 5
 
 
+@pytest.mark.full
 def test_a_login_that_is_closed_while_it_waits_learns_nothing(node):
     count_verdicts(lambda n: ask(node, "boss", f"pw{n}"), 1, 0.5)
     delayed = counter(node, "logins_delayed")
@@ -133,7 +136,7 @@ def test_a_pool_of_connections_is_not_taken_for_an_attack(world, node):
     assert counter(node, "logins_failed") == 0
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(full=BOTH)
 def test_guesses_lock_out_no_replica_and_no_gate_although_they_share_their_address(world, topology):
     cluster, heir, third = topology.cluster, topology.heir, topology.third
     cluster.add_user("reader", "replica")
@@ -166,6 +169,7 @@ def test_guesses_do_not_lock_out_a_server_that_is_known_by_its_name(world):
             assert answer_of(ask(node, name, PASSWORD), 2) == OK
 
 
+@pytest.mark.full
 def test_guesses_of_tokens_are_limited(world):
     cluster = world.cluster(3)
     token = cluster.json("token", "create")
@@ -231,6 +235,7 @@ def test_busy_connections_do_not_starve_the_health_checks(world):
         time.sleep(0.1)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("addresses", [pytest.param([f"127.0.0.{2 + n % 5}" for n in range(500)], id="five-addresses"),
                                        pytest.param(["127.0.0.1"] * 700, id="the-same-address")])
 def test_silent_connections_do_not_starve_the_health_checks(world, node, addresses):

@@ -141,7 +141,7 @@ def test_the_name_of_an_event_stays_a_name_at_a_switchover(world, topology):
     topology.check_all_equal()
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_names_and_values_cannot_control_the_terminal(world):
     site = Site(world)
     source, cluster = site.source, site.cluster

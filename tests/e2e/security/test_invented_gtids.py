@@ -30,7 +30,7 @@ def check_not_filled(topology, server, gtid):
     wait_until(lambda: "harmless_errant" not in topology.conditions(server))
 
 
-@flavours(default=MYSQL)
+@flavours(full=MYSQL)
 def test_invented_uuids_do_not_reach_the_source_but_maintenance_does(topology):
     source, heir, third = topology.servers
     invented = [f"{n:08x}-0000-0000-0000-000000000000:1" for n in range(1, 501)]

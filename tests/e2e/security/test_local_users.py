@@ -165,7 +165,7 @@ def site_of_nobody(world):
     return site
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_gate_that_root_starts_works_as_the_servers_user(world, victim):
     site = site_of_nobody(world)
     source = site.source

@@ -136,7 +136,7 @@ def test_show_create_user_moves_an_account_in_both_directions(world):
     assert "ass-word" not in node.log_text()
 
 
-@flavours(default=MARIADB, full=BOTH, soak=NEWEST)
+@flavours(full=BOTH, soak=NEWEST)
 def test_an_account_is_good_only_from_its_hosts_and_on_its_terms(world):
     cluster = world.cluster(1)
     node, source = cluster[1], world.followed_source(cluster)

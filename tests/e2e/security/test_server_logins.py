@@ -12,7 +12,7 @@ def key_problems(cluster):
     return {p["subject"]: p["command"] for p in cluster.json("status")["problems"] if p["kind"] == "key_changed"}
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(full=BOTH)
 def test_an_impostor_on_the_port_of_a_replica_gets_no_password(world, protected):
     user, impostor = protected.third.own_user("failover"), Impostor(world, protected.third)
     wait_until(lambda: impostor.users.count(user) > 1)

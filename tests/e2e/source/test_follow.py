@@ -213,7 +213,7 @@ def test_checksums_may_be_switched_off_and_on(world):
     pair.check_all_equal()
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(default=MYSQL, full=MARIADB, soak=ALL)
 def test_commits_are_acknowledged_when_semi_sync_is_switched_on_again(world):
     pair = Pair(world).start()
 

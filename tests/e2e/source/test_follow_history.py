@@ -21,7 +21,7 @@ def purge_all_but_the_newest(source):
 
 # ---- the first start
 
-@flavours(default=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_a_new_cluster_starts_with_the_file_that_is_asked_for(world):
     pair = Pair(world)
     source, node = pair.source, pair.node
@@ -116,7 +116,7 @@ def test_a_source_that_has_purged_what_the_node_lacks_is_refused(world):
     assert pair.replica.replicates()
 
 
-@flavours(default=MARIADB, soak=ALL)
+@flavours(default=MYSQL, soak=ALL)
 def test_a_source_that_was_reset_is_refused_until_the_old_history_is_put_away(world):
     pair = Pair(world).start()
     source, node = pair.source, pair.node
@@ -169,12 +169,12 @@ def test_a_source_that_was_reset_is_refused_until_the_old_history_is_put_away(wo
 
 # ---- other servers
 
-@flavours(default=MARIADB, full=MYSQL_8_0, soak=ALL)
+@flavours(default=MYSQL, full=MYSQL_8_0, soak=ALL)
 def test_another_server_at_the_address_of_the_source_is_refused(world):
     Pair(world).start().check_impostor_refused(world.server("other"))
 
 
-@flavours(default=MARIADB, soak=ALL)
+@flavours(full=MARIADB, soak=ALL)
 def test_of_several_addresses_the_one_with_the_source_is_followed(world):
     pair = Pair(world)
     source, node, dead_port = pair.source, pair.node, world.port()

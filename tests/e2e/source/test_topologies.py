@@ -109,7 +109,7 @@ def test_of_two_servers_that_replicate_from_each_other_either_can_be_followed(wo
 
 # ---- a cluster below another cluster
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_a_cluster_follows_a_node_of_another_cluster(world):
     source = first_source(world)
     source.enable_semi_sync()

@@ -50,6 +50,7 @@ class Prometheus:
         holds_for(lambda: self.firing() == set(alerts), seconds)
 
 
+@pytest.mark.full
 def test_the_rules_pass_their_own_tests(world):
     world.run(need("prometheus") / "bin/promtool", "test", "rules", MONITORING / "holdfast.rules-test.yml")
 

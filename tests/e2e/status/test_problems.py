@@ -371,7 +371,7 @@ def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
     outputs.expect_end("no_proof")
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 @raises("semi_sync_off", "unsafe_setting", "risky_setting", "loss_window")
 def test_a_source_with_wrong_settings(world, outputs):
     cluster = outputs.new_cluster()

@@ -2,6 +2,8 @@
 import re
 import time
 
+import pytest
+
 from harness import MARIADB, MYSQL, NEWEST, SOURCES, flavours, wait_for, wait_until
 
 
@@ -22,7 +24,7 @@ def replicas_at(node):
             for row in node.rows("SHOW CLUSTER REPLICAS")]
 
 
-@flavours(default=MARIADB, soak=NEWEST)
+@flavours(full=MARIADB, soak=NEWEST)
 def test_every_node_lists_the_replicas_of_all_nodes(world):
     cluster = world.cluster()
     source = world.protected_source(cluster)
@@ -53,7 +55,7 @@ def test_a_replica_with_an_old_password_is_counted_and_then_named(world):
     wait_check(cluster[3], 0, "HOLDFAST OK")
 
 
-@flavours(default=MARIADB, soak=MYSQL)
+@flavours(full=MARIADB, soak=MYSQL)
 def test_missing_nodes_are_in_the_verdict_and_in_the_exit_status(world):
     cluster = world.cluster()
     world.protected_source(cluster)
@@ -91,6 +93,7 @@ def test_a_node_has_the_status_variables_of_the_manual(world):
     assert sorted(name for name, _ in node.sql("SHOW STATUS LIKE 'Holdfast_%'")) == sorted(set(manual))
 
 
+@pytest.mark.full
 def test_status_says_whether_the_loss_of_a_site_is_survived(world):
     cluster = world.cluster(config={"node": {"site": "east"}}, http=True)
 

@@ -18,7 +18,7 @@ def managed(world):
     return topology
 
 
-@flavours(default=MARIADB, soak=MYSQL)
+@flavours(full=MARIADB, soak=MYSQL)
 def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
     topology = managed(world)
     cluster = topology.cluster

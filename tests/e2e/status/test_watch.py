@@ -50,7 +50,7 @@ def watch_pids(node):
     return [int(process.name) for process in Path("/proc").glob("[0-9]*") if runs_watch(process)]
 
 
-@flavours(default=MARIADB, soak=MYSQL)
+@flavours(default=MYSQL, soak=MARIADB)
 def test_health_the_leader_and_the_verdict_have_a_path_each(world):
     cluster = world.cluster(http=True)
     leader, (other, third) = cluster.leader(), cluster.followers()
@@ -72,7 +72,7 @@ def test_health_the_leader_and_the_verdict_have_a_path_each(world):
     assert metric(leader, "holdfast_protected") == 0
 
 
-@flavours(default=MYSQL, soak=[MARIADB, MARIADB_11])
+@flavours(full=MYSQL, soak=[MARIADB, MARIADB_11])
 def test_the_metrics_follow_the_cluster_and_the_rules_of_prometheus(world):
     promtool = need("prometheus") / "bin/promtool"
     cluster = world.cluster(http=True)
@@ -131,6 +131,7 @@ def test_holdfast_watch_lives_as_long_as_its_node(world):
     wait_for(lambda: watch_pids(node), [], 5)
 
 
+@pytest.mark.full
 def test_the_hook_runs_once_for_a_problem_and_again_if_it_cannot_start(world):
     hook = world.hook("page-me")
     cluster = world.cluster(config={"alarm": {"command": hook.path}})

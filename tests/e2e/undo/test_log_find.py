@@ -62,7 +62,7 @@ def shop(world, size=1, **options):
     return cluster, source
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(default=MYSQL, full=MARIADB, soak=ALL)
 def test_each_filter_finds_its_transactions(world):
     cluster, source = shop(world)
     source.sql(f"""USE shop; {log_statements(source)}

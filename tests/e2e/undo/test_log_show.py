@@ -381,7 +381,7 @@ def test_the_text_marks_changes_and_is_safe_for_a_terminal(world):
     log.node.refused("usage", "log", "show")
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_key_finds_the_history_of_a_row(world):
     log = Log(world)
     log.commit("CREATE TABLE t (id INT, code VARCHAR(9) CHARACTER SET latin1, price DECIMAL(5,2), raw BINARY(2), PRIMARY KEY (id, code)); "
@@ -401,7 +401,7 @@ def test_a_key_finds_the_history_of_a_row(world):
         assert log.node.refused("usage: --key", "log", "show", "--key", key).status == 2
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_follow_goes_on_through_ddl_and_a_failover_until_the_pipe_is_closed(world, topology):
     old, new = topology.source, topology.heir
     old.sql("CREATE DATABASE shop; CREATE TABLE shop.t (a INT PRIMARY KEY, b INT); INSERT INTO shop.t VALUES (0, 0)")

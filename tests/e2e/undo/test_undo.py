@@ -167,7 +167,7 @@ def test_a_source_without_gtids_can_be_undone_too(world):
     assert shop.sql("SELECT status, a FROM orders WHERE id < 4") == [("new", 7), ("paid", 1), ("new", 1)]
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(full=BOTH)
 def test_a_range_of_transactions_is_undone_and_an_unknown_one_stops_all(shop):
     before = shop.source.content()
     first, _, last = [shop.commit(text) for text in (
@@ -226,7 +226,7 @@ def test_updates_deletes_with_triggers_and_hard_types_are_undone(shop):
     assert shop.sql(exact) == before
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_later_change_of_another_column_stays(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x'")
     shop.commit("UPDATE orders SET a = 7 WHERE id = 1")
@@ -257,7 +257,7 @@ def test_refusal_cascade(shop):
     assert shop.undo(harmless, *APPLY)["ok"]
 
 
-@flavours(default=MYSQL_9_7)
+@flavours(full=MYSQL_9_7)
 def test_a_cascade_is_undone_where_the_binlog_shows_it(shop):
     shop.add_items("ON DELETE CASCADE ON UPDATE CASCADE")
     shop.sql("CREATE TABLE notes (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES items (id) "
@@ -275,7 +275,7 @@ def test_a_cascade_is_refused_if_the_newest_mysql_is_told_not_to_log_it(world):
     shop.check_refused("cascade", shop.commit("DELETE FROM orders"))
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_row_image(shop):
     shop.sql("CREATE TABLE texts (id INT PRIMARY KEY, a INT, t TEXT); INSERT INTO texts VALUES (1, 1, 'a'), (2, 2, 'b')")
     shop.check_undone("SET binlog_row_image = NOBLOB; UPDATE texts SET a = 0")
@@ -284,7 +284,7 @@ def test_refusal_row_image(shop):
         shop.check_refused("row_image", shop.commit(f"SET binlog_row_image = {image}; {mistake}"))
 
 
-@flavours(default=MARIADB, soak=MYSQL_8_0)
+@flavours(full=MARIADB, soak=MYSQL_8_0)
 @pytest.mark.parametrize("mistake_is_older", [False, True])
 def test_refusal_schema_change(world, mistake_is_older):
     need_program("pt-online-schema-change")
@@ -315,7 +315,7 @@ def test_a_trigger_that_is_newer_than_the_mistake_is_named(shop):
     assert re.findall(r"\w+_one", shop.world.run(*shop.command(mistake)).err) == ["second_one"]
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_ddl(shop):
     shop.sql("CREATE DATABASE other; CREATE TABLE other.orders (id INT PRIMARY KEY)")
     before, mistake = shop.sql("SELECT * FROM orders"), shop.commit("UPDATE orders SET a = 5")
@@ -363,7 +363,7 @@ def test_refusal_partial_json(shop):
     shop.check_refused("partial_json", shop.commit(partial))
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_refusal_no_key(shop):
     for name, definition in ("heap", "a INT"), ("nullable", "a INT UNIQUE"):
         shop.sql(f"CREATE TABLE {name} ({definition})")
@@ -504,7 +504,7 @@ def test_the_script_of_sql_fails_before_its_commit_if_a_row_has_changed_meanwhil
 
 # ---- the other conflicts
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_changed(shop):
     mistake = shop.commit("BEGIN; UPDATE orders SET status = 'x'; INSERT INTO orders (id) VALUES (6); COMMIT")
     case = shop.commit("UPDATE orders SET status = 'X' WHERE id = 1")
@@ -520,7 +520,7 @@ def test_conflict_changed(shop):
     assert shop.column("SELECT status FROM orders ORDER BY id") == ["X", "x ", None, "new", "new", None]
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_an_ignored_column_is_neither_compared_nor_restored(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x', a = a + 1, b = b + 1")
     shop.commit("UPDATE orders SET a = a + 1, b = b + 1 WHERE id = 1")
@@ -535,7 +535,7 @@ def test_conflict_deleted(shop):
     shop.check_conflicts(mistake, ("shop.orders", "id=2", "deleted", shop.commit("DELETE FROM orders WHERE id = 2")))
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_moved(shop):
     """Another row with the mistake's value has the key by now. Only the binlog can tell."""
     mistake = shop.commit("UPDATE orders SET status = 'x' WHERE id = 2")
@@ -544,7 +544,7 @@ def test_conflict_moved(shop):
     shop.check_conflicts(mistake, ("shop.orders", "id=2", "moved", later))
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_duplicate(shop):
     mistake = shop.commit("BEGIN; DELETE FROM orders WHERE id = 1; UPDATE orders SET code = 20 WHERE id = 2; COMMIT")
     key, code = shop.commit("INSERT INTO orders (id) VALUES (1)"), shop.commit("UPDATE orders SET code = 2 WHERE id = 5")
@@ -563,7 +563,7 @@ def test_a_duplicate_in_a_unique_key_on_a_generated_column_is_not_written(shop):
     assert shop.undo(mistake, *APPLY)["refusal"] in ("conflicts", "constraint") and shop.state() == state
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(full=MARIADB, soak=BOTH)
 def test_conflict_no_parent(shop):
     shop.add_items()
     mistake = shop.commit("DELETE FROM items")
@@ -915,7 +915,7 @@ def test_an_account_with_less_changes_nothing_and_is_told_what_it_lacks(shop):
             assert not report["ok"] and privilege in str(report["error"]) and shop.state() == state
 
 
-@flavours(default=MYSQL, soak=BOTH)
+@flavours(full=MYSQL, soak=BOTH)
 def test_only_an_account_that_may_read_the_binlog_can_undo(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
     for role, status in ("monitor", 1), ("replica,monitor", 0):

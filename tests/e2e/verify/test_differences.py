@@ -149,7 +149,7 @@ def test_every_kind_of_key_is_walked_completely(protected):
         assert len(rows_found(report)) == 14 and report["rows"] == 3500, columns
 
 
-@flavours(default=MARIADB, full=BOTH)
+@flavours(default=MYSQL, full=BOTH)
 def test_both_versions_are_printed(protected):
     source, replica = protected.source, protected.heir
     source.sql("USE hf_load; CREATE TABLE pay (id INT PRIMARY KEY, amount DECIMAL(6,2), note TEXT);"

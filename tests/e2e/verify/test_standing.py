@@ -131,7 +131,7 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     assert listed(topology, drifted) == "verified"
 
 
-@flavours(default=MARIADB, soak=MYSQL)
+@flavours(full=MARIADB, soak=MYSQL)
 def test_the_guide_and_the_limits_of_a_waiver(topology):
     source, heir, third = topology.servers
     reader = Reader(topology.cluster[1], {"db2": heir})
@@ -168,7 +168,7 @@ def test_the_guide_and_the_limits_of_a_waiver(topology):
     topology.switch(third)
 
 
-@flavours(default=MARIADB, soak=MYSQL)
+@flavours(full=MARIADB, soak=MYSQL)
 def test_a_verified_candidate_is_preferred(protected):
     source, heir, third = protected.servers
     result = protected.cluster.json("verify", "127.0.0.1:1", third.address, "--db-user", "ops", check=False)
