@@ -1,10 +1,9 @@
 """The nodes of one cluster. cluster[1] is the node with the id 1."""
 import re
-import secrets
 import shutil
 
 from .network import LOOPBACK
-from .node import Node
+from .node import MEMBERS_SECRET, Node
 from .server import PASSWORD
 from .timing import wait_until
 
@@ -16,7 +15,7 @@ class Cluster:
                       for number, place in enumerate(places or [LOOPBACK] * size, first_id)]
         secret = world.dir / "members-secret"
         if not secret.exists():
-            world.file(secret.name, secrets.token_urlsafe(32))
+            world.file(secret.name, MEMBERS_SECRET)
         raft = {"initial_cluster": ", ".join(f"{node.id}@{node.raft_address}" for node in self),
                 "secret_file": secret}
         for node in self:

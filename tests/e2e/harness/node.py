@@ -1,8 +1,10 @@
 """One holdfastd, and the ways to ask it: the command line tool, SQL and HTTP."""
 import functools
+import hashlib
 import http.client
 import os
 import re
+import secrets
 import ssl
 import subprocess
 from collections import namedtuple
@@ -17,6 +19,7 @@ from .timing import wait_until
 
 Answer = namedtuple("Answer", "status text headers")
 
+MEMBERS_SECRET = secrets.token_urlsafe(32)  # tests that run at the same time are in different processes
 FAULT = re.compile(r".*(?:Sanitizer|runtime error|internal check failed).*")
 
 
@@ -24,6 +27,16 @@ FAULT = re.compile(r".*(?:Sanitizer|runtime error|internal check failed).*")
 def shared_rsa_key():
     """Making a key for each node would take a quarter of the tests' processor time. Hosts still make their own."""
     return subprocess.run(["openssl", "genrsa", "2048"], check=True, capture_output=True, text=True).stdout
+
+
+@functools.cache
+def without_key_derivation():
+    """A command that starts a node with preload/known_key.c."""
+    salt, rounds = "holdfast members", 200000
+    key = hashlib.pbkdf2_hmac("sha256", MEMBERS_SECRET.encode(), f"{salt}\0".encode(), rounds)
+    return ["env", f"LD_PRELOAD={built('tests/e2e/known_key.so')}", f"KNOWN_KEY={key.hex()}",
+            f"KNOWN_ARGUMENTS=1 {rounds} {len(key)} {len(salt) + 1} {salt} {MEMBERS_SECRET}",
+            f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
 
 
 class Node(Cli, SqlEndpoint):
@@ -71,8 +84,9 @@ class Node(Cli, SqlEndpoint):
         path = self.dir / "holdfast.conf"
         path.write_text("".join(f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in keys.items())
                                 for section, keys in self.config.items()))
-        self.process = self.world.start(*self.place.enter, *self.wrapper, built(self.program), "--config", path,
-                                        log=self.log)
+        is_plain = self.program == "holdfastd" and not self.wrapper and "LD_PRELOAD" not in self.world.env
+        self.process = self.world.start(*self.place.enter, *(without_key_derivation() if is_plain else self.wrapper),
+                                        built(self.program), "--config", path, log=self.log)
         self.should_run = True
         if wait:
             self.wait_up()
