@@ -6,6 +6,7 @@ import pytest
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, flavours,
                      holds_for, wait_for)
 from harness.sql import Session
+from harness.world import LEAN
 
 pytestmark = pytest.mark.background
 
@@ -131,7 +132,7 @@ def login_error(proxy, server):
 @flavours(full=BOTH, soak=[*NEWEST, MYSQL_8_0])
 def test_one_application_cannot_lock_out_all_clients_of_a_proxy_unannounced(world):
     network = world.network()
-    world.server_options = ["--performance-schema=OFF", "--skip-name-resolve"]
+    world.server_options = LEAN
     topology = Topology(world, gates=True, network=network).prepare()
     cluster, heir, proxy = topology.cluster, topology.heir, network.place()
     assert "max_connect_errors" not in conditions(topology, heir)  # it has skip_name_resolve

@@ -56,8 +56,8 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
 @flavours(full=MYSQL)
 def test_a_backup_on_the_best_candidate_does_not_delay_a_failover(world, topology, visible):
     heir, third = topology.heir, topology.third
-    if visible:
-        heir.options.append("--performance-schema=ON")
+    if not visible:
+        heir.options.append("--performance-schema=OFF")
         heir.restart()
         wait_until(heir.replicates)
     topology.ops("set", heir, "--priority", "1")

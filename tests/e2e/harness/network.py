@@ -82,7 +82,8 @@ class Network:
         return Place(f"{net}.2", enter)
 
     def bring_up(self, place):
-        self.ip(place.enter, f"address add {place.host}/24 dev eth0", f"route add default via {place.host[:-1]}1")
+        """There is no route to the machine's name servers, so that a lookup fails at once instead of timing out."""
+        self.ip(place.enter, f"address add {place.host}/24 dev eth0", f"route add 10.77.0.0/16 via {place.host[:-1]}1")
 
     @contextlib.contextmanager
     def replacing(self, machine):

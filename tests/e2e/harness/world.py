@@ -28,6 +28,8 @@ from .server import PASSWORD, Server
 from .timing import wait_until
 
 MEMORY, ENOUGH_MEMORY = "/dev/shm", 8 << 30
+LEAN = ["--performance-schema=OFF", "--skip-name-resolve"]
+NO_BLOCKED_HOSTS = "--max-connect-errors=4294967295"  # as `holdfast check` advises for a server that resolves names
 
 
 def scratch_parent(on_disk):
@@ -48,7 +50,7 @@ class World:
         Lean servers start faster, because they have no performance schema and resolve no names.
         """
         self.flavour, self.quiet = flavour, quiet
-        self.server_options = ["--performance-schema=OFF", "--skip-name-resolve"] if lean else []
+        self.server_options = LEAN if lean else [NO_BLOCKED_HOSTS]
         self.gates_verify = False  # the gates know the nodes' certificates, and keep that list current
         self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e.", dir=scratch_parent(on_disk)))  # short, for Unix sockets
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
