@@ -70,7 +70,7 @@ def test_the_columns_have_the_names_and_types_that_they_have_at_a_server(world, 
     assert not wrong, "\n".join(wrong)
 
 
-@flavours(default=MARIADB, full=MYSQL, soak=NEWEST)
+@flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
 def test_events_are_shown_word_for_word_as_by_the_source(cluster, source):
     node = cluster[1]
     file = write_events(source, node)

@@ -63,7 +63,7 @@ def test_the_record_of_a_semi_sync_replica_has_each_transaction_with_its_ack(wor
     assert tap.file.stat().st_mode & 0o077 == 0 and record in tap.process.output
 
 
-@flavours(default=MARIADB, full=MYSQL)
+@flavours(default=MYSQL, full=MARIADB)
 def test_clients_work_through_the_tap_and_no_password_is_in_the_record(world):
     server = world.server("source")
     server.add_admin()

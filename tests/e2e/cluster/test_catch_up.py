@@ -3,7 +3,7 @@ import time
 
 import pytest
 
-from harness import MYSQL, NEWEST, flavours, wait_until
+from harness import MARIADB, MYSQL, NEWEST, flavours, wait_until
 from harness.footprint import memory
 
 BEGUN, FETCHED = "fetching binlog files that this node lacks", "fetched files installed"
@@ -45,7 +45,7 @@ def check_has_files(node, source, **options):
         assert (node.dir / "data/index" / file.parent.name / f"{file.name}.idx").stat().st_size
 
 
-@flavours(default=MYSQL, soak=NEWEST)
+@flavours(default=MARIADB, soak=NEWEST)
 def test_a_node_that_was_away_fetches_the_files_and_its_replica_goes_on(world, cluster, source):
     node = cluster.followers()[0]
     replica = world.replica(node)

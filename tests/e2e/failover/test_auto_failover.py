@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
+from harness import (MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
                      flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
@@ -73,7 +73,7 @@ def test_with_the_gate_writes_are_back_within_a_second(world):
     topology.check_all_equal()
 
 
-@flavours(default=BOTH, soak=NEWEST)
+@flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
 def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     topology.enable_failover()

@@ -193,7 +193,7 @@ def fail_over(site, number, is_listed):
     old_source_is_refused(site, old)
 
 
-@flavours(default=BOTH, soak=MYSQL_5_7)
+@flavours(default=MARIADB, full=MYSQL, soak=MYSQL_5_7)
 def test_a_failover_by_hand_loses_no_commit(world):
     fail_over(Site(world), 2, is_listed=False)
 

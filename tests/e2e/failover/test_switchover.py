@@ -43,7 +43,7 @@ def test_a_switchover_waits_a_moment_for_the_link_to_the_source(world, topology)
     switchover.result(60)
 
 
-@flavours(default=MYSQL, full=MARIADB, soak=NEWEST)
+@flavours(full=BOTH, soak=NEWEST)
 def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology = Topology(world, gates=True)
     source, heir = topology.source, topology.heir

@@ -69,7 +69,7 @@ def check_is_blocked_until_rebuilt(topology, start):
     assert not has_row(old)
 
 
-@flavours(default=MARIADB, full=MYSQL_8_4, soak=NEWEST)
+@flavours(full=[MYSQL_8_4, MARIADB], soak=NEWEST)
 def test_a_second_crash_loses_no_commit_and_status_advises_the_rebuild(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
@@ -92,7 +92,7 @@ def test_a_second_crash_loses_no_commit_and_status_advises_the_rebuild(world):
     check_is_blocked_until_rebuilt(topology, lambda server: server.start(wait=False))
 
 
-@flavours(default=MYSQL, full=BOTH)
+@flavours(full=BOTH)
 def test_a_source_is_not_rewound_after_a_second_power_cut(world):
     power = Power(world)
     topology = Topology(world, gates=True, network=power.network).prepare()

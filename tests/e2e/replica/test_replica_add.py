@@ -108,7 +108,7 @@ def check_is_copy(replica, source):
     assert traces(replica)[0] == []
 
 
-@flavours(default=MYSQL, full=[MARIADB, MYSQL_5_7], soak=ALL)
+@flavours(default=MARIADB, full=[MYSQL, MYSQL_5_7], soak=ALL)
 @pytest.mark.timeout(900)
 def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_is_rebuilt(world):
     site = Site(world)

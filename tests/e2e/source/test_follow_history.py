@@ -169,7 +169,7 @@ def test_a_source_that_was_reset_is_refused_until_the_old_history_is_put_away(wo
 
 # ---- other servers
 
-@flavours(default=MYSQL, full=MYSQL_8_0, soak=ALL)
+@flavours(default=MARIADB, full=MYSQL_8_0, soak=ALL)
 def test_another_server_at_the_address_of_the_source_is_refused(world):
     Pair(world).start().check_impostor_refused(world.server("other"))
 

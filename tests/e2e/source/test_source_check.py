@@ -83,7 +83,7 @@ def wrong_settings(source):
 
 
 @pytest.mark.timeout(600)
-@flavours(default=MYSQL, full=MARIADB, soak=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_each_wrong_setting_is_found_and_its_statement_corrects_it(world):
     pair = Pair(world)
     source, node = pair.source, pair.node

@@ -129,7 +129,7 @@ def shop(shared):
 
 # ---- the story
 
-@flavours(default=MARIADB, full=MYSQL, soak=ALL)
+@flavours(default=MYSQL, full=MARIADB, soak=ALL)
 def test_a_wrong_update_is_found_and_taken_back_with_one_node_and_no_semi_sync(world):
     shop = Shop(world, orders=5000)
     assert shop.source.semi_sync().get("status", "OFF") == "OFF"
@@ -234,7 +234,7 @@ def test_a_later_change_of_another_column_stays(shop):
     assert shop.sql("SELECT status, a FROM orders WHERE id < 3") == [("new", 7), ("new", 1)]
 
 
-@flavours(default=MARIADB, soak=BOTH)
+@flavours(default=MYSQL, soak=BOTH)
 def test_conflict_has_children_and_no_cascade_removes_a_later_child(shop):
     shop.add_items("ON DELETE CASCADE")
     mistake = shop.commit("INSERT INTO orders (id) VALUES (6), (7)")
