@@ -40,7 +40,8 @@ static void snapshot_put_finished(struct env_msg *msg)
         rio->first_index = put->compact_to + 1 > rio->first_index ? put->compact_to + 1
                                                                   : rio->first_index;
     }
-    put->req->cb(put->req, put->status);
+    /* While it closes, libraft frees a leader's snapshot only if that is reported as canceled. */
+    put->req->cb(put->req, put->replaces_log && rio->closing ? RAFT_CANCELED : put->status);
     if (rio->closing) {
         rio_finish_close(rio);
         return;
