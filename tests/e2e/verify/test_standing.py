@@ -104,9 +104,9 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     topology.wait_state(old, "refused" if old.is_mariadb else "replica")
 
     verify_continuously(topology)
+    good.use_dump_programs()
     for server in old, good:
         wait_listed(topology, server, "differs")
-        server.use_dump_programs()
         topology.cluster.refused("loss_not_accepted", "replica", "add", server.address, "--replace", "--yes", "--db-user", "ops")
     advice = {problem["command"] for problem in topology.cluster.json("status", check=False)["problems"]
               if problem["kind"] in ("replica_differs", "server_refused")}
@@ -117,7 +117,8 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
 
     topology.set("verify_rate=0")
     topology.refused("differs", "switchover", good)
-    topology.switch(good, "--accept-data-loss", "the source has drifted")
+    topology.cluster.holdfast("replica", "waive", good.address, "--accept-data-loss", "the source has drifted")
+    topology.switch(good)
     topology.ops("rejoin", old)
     assert verify(topology, old).status == 0
     assert (listed(topology, drifted), listed(topology, old)) == ("waived", "verified")
