@@ -13,7 +13,7 @@ from pathlib import Path
 from .binlog import as_sent, check_copy
 from .cli import Cli
 from .network import LOOPBACK
-from .programs import built
+from .programs import BUILD, built
 from .sql import SqlEndpoint
 from .timing import wait_until
 
@@ -34,7 +34,7 @@ def without_key_derivation():
     """A command that starts a node with preload/known_key.c."""
     salt, rounds = "holdfast members", 200000
     key = hashlib.pbkdf2_hmac("sha256", MEMBERS_SECRET.encode(), f"{salt}\0".encode(), rounds)
-    return ["env", f"LD_PRELOAD={built('tests/e2e/known_key.so')}", f"KNOWN_KEY={key.hex()}",
+    return ["env", f"LD_PRELOAD={BUILD}/tests/e2e/known_key.so", f"KNOWN_KEY={key.hex()}",
             f"KNOWN_ARGUMENTS=1 {rounds} {len(key)} {len(salt) + 1} {salt} {MEMBERS_SECRET}",
             f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
 
