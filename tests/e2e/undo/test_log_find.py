@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, MYSQL_9_7, PASSWORD, Topology,
-                     flavours, wait_for, wait_until)
+from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, Topology, flavours,
+                     wait_for, wait_until)
 
 SHOP = """CREATE DATABASE shop; USE shop;
     CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), note LONGTEXT);
@@ -217,7 +217,7 @@ def test_odd_times_neither_hide_transactions_nor_end_the_search(world):
     odd = {n: 1000000 for n in range(3, 600, 7)} | {404: 2100000000}
     since = next_second()
     source.sql(f"USE shop; {log_statements(source)}" + "".join(commit(odd.get(n, base + n)) for n in range(600)))
-    if source.flavour == MYSQL_9_7:  # it logs the real time of the commit too
+    if not source.has_old_words:  # it logs the real time of the commit too
         assert found("--since", since, "--until", at(time.time() + 1)) == done
         return
     for first in (0, 50, 222, 400, 590):

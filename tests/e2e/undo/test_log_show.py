@@ -6,7 +6,7 @@ import random
 import re
 import subprocess
 
-from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_9_7, NEWEST, flavours, rounds, wait_until
+from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, flavours, rounds, wait_until
 from harness.values import all_columns, selected
 
 
@@ -274,14 +274,14 @@ def test_names_come_from_the_source_only_if_no_ddl_came_between(world):
 
     ddl = log.commit("ALTER TABLE t MODIFY b INT FIRST")  # the types stay the same
     second = log.commit("INSERT INTO t (a, b) VALUES (4, 5)")
-    negative = "-2" if world.flavour == MYSQL_9_7 else {"signed": "-2", "unsigned": "4294967294"}
+    negative = "-2" if not log.source.has_old_words else {"signed": "-2", "unsigned": "4294967294"}
     assert log.after(first, second) == [{"@1": "1", "@2": negative}, {"c": "3"}, {"b": "5", "a": "4"}]
     assert ddl in log.warnings and "shop.other" not in log.warnings
 
     assert log.after("--key", "a=1") == [] and f"1 transactions could not be searched, from {first}" in log.warnings
     assert log.after("--key", "@1=1", "--table", "t") == [{"@1": "1", "@2": negative}]
 
-    if log.source.is_mariadb or world.flavour == MYSQL_9_7:
+    if world.flavour != MYSQL_5_7:
         assert log.after(log.commit("CREATE TABLE copy AS SELECT 7 AS d")) == [{"d": "7"}]
         log.metadata("FULL")
         third = log.commit("INSERT INTO other VALUES (6)")
@@ -299,7 +299,7 @@ def test_a_table_that_was_changed_behind_the_binlog_gives_no_names(world):
     changes = [("INT", "BIGINT"), ("VARCHAR(9)", "VARCHAR(10)"), ("CHAR(9)", "VARCHAR(9)"), ("DECIMAL(9,2)", "DECIMAL(9,3)"),
                ("TIME", "TIME(1)"), ("BIT(8)", "BIT(9)"), ("TEXT", "LONGTEXT"), ("INT", "INT NOT NULL"), ("INT", "INT, ADD d INT"),
                ("INT, d BIGINT", "INT, DROP d"), ("FLOAT", "DOUBLE")]
-    if world.flavour == MYSQL_9_7:
+    if not log.source.has_old_words:
         changes += [("INT", "INT UNSIGNED"), ("TEXT", "BLOB"), ("TEXT", "TEXT COLLATE utf8mb4_bin")]
     for i, (old, new) in enumerate(changes):
         gtid = log.commit(f"CREATE TABLE t{i} (c {old}); INSERT INTO t{i} (c) VALUES (1)")
