@@ -72,7 +72,14 @@ void problems_find_of_backups(const struct control *control, struct problem_list
             "Remove the cause. Then wait for the timer, or run on a replica's host",
             "holdfast backup create");
     }
-    if (damaged) {
+    if (damaged && backup_is_disputed(damaged) && decide_backup_is_last(&inventory.set, damaged)) {
+        problem_advise(
+            problem_add(list, PROBLEM_backup_damaged, SUBJECT,
+                        "backup %s is restored only if you name it with --backup: %s", damaged->id,
+                        damaged->error),
+            "Keep it, because the source may have been the faulty server. Repair the difference, and then run on a replica's host",
+            "holdfast backup create");
+    } else if (damaged) {
         problem_advise(problem_add(list, PROBLEM_backup_damaged, SUBJECT,
                                    "backup %s is damaged%s: %s", damaged->id,
                                    n_damaged > 1 ? ", and is not the only one" : "",

@@ -33,6 +33,11 @@ bool backup_is_usable(const struct backup_facts *b)
     return backup_is_sound(b) && !b->needs_older_server;
 }
 
+bool backup_is_disputed(const struct base_backup *b)
+{
+    return b->state == BACKUP_DAMAGED && b->failed_test == BACKUP_TEST_COMPARISON;
+}
+
 /* A damaged backup counts too: the report may be false, and a later test can withdraw it. */
 bool backup_needs_binlog(const struct base_backup *b)
 {
@@ -244,5 +249,5 @@ bool decide_backup_is_last(const struct backup_set *set, const struct base_backu
             return false;
         }
     }
-    return b->state == BACKUP_GOOD || b->state == BACKUP_UPLOADED;
+    return b->state == BACKUP_GOOD || b->state == BACKUP_UPLOADED || backup_is_disputed(b);
 }

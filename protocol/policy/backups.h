@@ -93,6 +93,9 @@ enum backup_state backup_state_of(const struct backup_facts *b);
 bool backup_is_in_use(const struct backup_facts *b);
 /* Can it be restored up to the present, with the version that the source has? */
 bool backup_is_usable(const struct backup_facts *b);
+/* Is it set aside only because its server has differed from the source? If the source was wrong,
+ * the backup is correct. */
+bool backup_is_disputed(const struct base_backup *b);
 bool backup_needs_binlog(const struct base_backup *b);
 /* Records the result of a test of a complete backup. `damage` is "" if the test passed. */
 void backup_note_test(struct base_backup *b, enum backup_test test, const char *damage);

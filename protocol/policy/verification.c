@@ -102,8 +102,9 @@ bool verification_casts_doubt(const struct verification *v, uint64_t copied_at)
     bool may_be_wrong = false;
     for (const struct differing_object *o = v->objects.all; o < v->objects.all + v->objects.n;
          o++) {
-        /* A difference that only a rejoin has seen was caused by a later crash. */
-        may_be_wrong |= !o->known.is_harmless && !o->by_rejoin;
+        /* A difference that only a rejoin has seen was caused by a later crash. An upgrade must not
+         * set aside the backups that version 0.4 has trusted because it blamed the source. */
+        may_be_wrong |= !o->known.is_harmless && !o->by_rejoin && o->known.blame != BLAME_SOURCE;
     }
     return may_be_wrong && copied_at >= v->equal_at;
 }

@@ -5,8 +5,10 @@ import subprocess
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, Uploads, flavours, holds_for, wait_for, wait_until
+from harness.backups import create_backup
 from harness.pages import Reader, printed
+from harness.restores import empty_server, into
 
 pytestmark = pytest.mark.background
 
@@ -130,6 +132,32 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
         drifted.start()
     rebuild.result(120)
     assert listed(topology, drifted) == "verified"
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+def test_the_last_backup_is_kept_if_the_source_has_lost_rows(world, protected):
+    def advice():
+        return [p["command"] for p in cluster.json("status", check=False)["problems"] if p["kind"] == "backup_damaged"]
+
+    cluster, source, replica = protected.cluster, protected.source, protected.third
+    Uploads(world, cluster).set()
+    create_shop(protected)
+    backup, correct = create_backup(world, cluster, replica)["id"], source.content()
+    source.locally("DELETE FROM shop.orders WHERE id = 1")
+    assert verify(protected, replica).status == 1
+    assert wait_until(advice) == ["holdfast backup create"]
+    cluster.refused("loss_not_accepted", "backup", "delete", backup, "--yes")
+    restored = empty_server(world, "restored")
+    cluster.holdfast(*into(restored, "--backup", backup))
+    restored.start()
+    assert restored.content() == correct
+
+    source.locally("INSERT INTO shop.orders VALUES (1, 499)")
+    assert verify(protected, replica).status == 0
+    create_backup(world, cluster, replica)
+    wait_for(advice, [f"holdfast backup delete {backup}"])
+    cluster.holdfast("backup", "delete", backup, "--yes")
+    wait_for(advice, [])
 
 
 @flavours(full=MARIADB, soak=MYSQL)

@@ -78,14 +78,15 @@ static void a_waiver_covers_only_what_was_known(void)
     UNIT_UINT(full_pass(&v, "a", 3), MATCH_DIFFERS);
 }
 
-static void a_verdict_of_version_0_4_is_neither_trusted_nor_passed_on(void)
+static void a_verdict_of_version_0_4_protects_only_backups_and_is_not_passed_on(void)
 {
     struct verification v = {0}, read;
     LOCAL_BUF(hex, 1 << 16);
     full_pass(&v, "a", 1);
+    UNIT_TRUE(verification_casts_doubt(&v, 300));
     v.objects.all[0].known.blame = BLAME_SOURCE;
     UNIT_UINT(verification_match(&v), MATCH_DIFFERS);
-    UNIT_TRUE(verification_casts_doubt(&v, 300));
+    UNIT_TRUE(!verification_casts_doubt(&v, 300));
     verification_put_hex(&v, &hex);
     UNIT_TRUE(verification_read_hex(buf_cstr(&hex), &read));
     UNIT_UINT(read.objects.all[0].known.blame, BLAME_UNKNOWN);
@@ -189,7 +190,7 @@ static void the_leader_rests_between_passes(void)
 UNIT_MAIN("verification", UNIT_TEST(a_partial_pass_completes_a_full_one),
           UNIT_TEST(neither_a_gap_nor_an_older_pass_clears_a_difference),
           UNIT_TEST(a_waiver_covers_only_what_was_known),
-          UNIT_TEST(a_verdict_of_version_0_4_is_neither_trusted_nor_passed_on),
+          UNIT_TEST(a_verdict_of_version_0_4_protects_only_backups_and_is_not_passed_on),
           UNIT_TEST(many_differences_fit_into_the_record),
           UNIT_TEST(a_source_change_passes_a_difference_on),
           UNIT_TEST(only_an_unexcused_difference_prevents_a_promotion),
