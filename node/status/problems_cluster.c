@@ -420,7 +420,7 @@ static void find_failover_problems(const struct control *control, struct problem
             problem_add(list, PROBLEM_failover_ended, "cluster",
                         "the cluster has fallen back to protected mode, because the source %s",
                         reason),
-            "A lost source now needs holdfast failover. To return, remove the cause and run holdfast source manage. To stay in protected mode",
+            "A lost source now needs holdfast failover. To return, remove the cause and run holdfast source manage --auto or --manual. To stay in protected mode",
             "holdfast source unmanage");
     } else if (state_mode(state) == MODE_PROTECTED && r.state != FAILOVER_OFF) {
         problem_advise(
