@@ -290,9 +290,9 @@ def encrypting_server(world, name):
     home, copy = need(world.flavour), world.dir / "programs"
     if world.run("cp", "-alT", home, copy, check=False, quiet=True).status:  # links need the same file system
         world.run("cp", "-aT", home, copy)
-    world.file("programs/root/usr/sbin/mysqld.my", '{"components": "file://component_keyring_file"}')
-    world.file("programs/root/usr/lib/mysql/plugin/component_keyring_file.cnf",
-               f'{{"path": "{world.dir}/keyring", "read_only": false}}')
+    [program], [component] = copy.glob("root/**/*bin/mysqld"), copy.glob("root/**/component_keyring_file.so")
+    world.file(program.with_suffix(".my"), '{"components": "file://component_keyring_file"}')
+    world.file(component.with_suffix(".cnf"), f'{{"path": "{world.dir}/keyring", "read_only": false}}')
     server = Server(world, name, world.flavour, ["--binlog-encryption=ON"])
     server.command = [word.replace(str(home), str(copy)) for word in server.command]
     server.start()
