@@ -27,6 +27,8 @@
     "A very large transaction causes this while it is being copied. Otherwise check the network from the source, and look for members that are slow or behind"
 #define MSG_EITHER_MAY_BE_CORRECT \
     "It may have the only correct data, so do not rebuild it until you know. To see both versions, and again after you have repaired or waived the difference"
+#define MSG_RETURN_OR_STAY \
+    "A lost source now needs holdfast failover. To return, remove the cause and run holdfast source manage --auto or --manual. To stay in protected mode"
 #define MSG_NAME_ONE_SOURCE \
     "Make your failover tool run holdfast source stop and holdfast source protect after a promotion. Then name only the current source; commits wait for a moment"
 #define MSG_REBUILD_ONLY_IF_SURE \
@@ -420,8 +422,7 @@ static void find_failover_problems(const struct control *control, struct problem
             problem_add(list, PROBLEM_failover_ended, "cluster",
                         "the cluster has fallen back to protected mode, because the source %s",
                         reason),
-            "A lost source now needs holdfast failover. To return, remove the cause and run holdfast source manage --auto or --manual. To stay in protected mode",
-            "holdfast source unmanage");
+            MSG_RETURN_OR_STAY, "holdfast source unmanage");
     } else if (state_mode(state) == MODE_PROTECTED && r.state != FAILOVER_OFF) {
         problem_advise(
             problem_add(
