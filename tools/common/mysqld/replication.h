@@ -19,7 +19,7 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
 
 struct replica_account {
     const char *user, *password;
-    bool receiver_only; /* MySQL's applier goes on, so leave its options out */
+    bool receiver_only; /* MySQL's applier keeps running, so its options are omitted */
     bool disables_list; /* stop using the list of sources (source_list.h), unless receiver_only */
 };
 
