@@ -59,7 +59,7 @@ def pytest_collection_modifyitems(config, items):
 
 
 def processor_is_free():
-    """Was a fifth of the processor time unused during the last moment? Work with a low priority does not count."""
+    """Was an eighth of the processor time unused during the last moment? Work with a low priority does not count."""
     def ticks():
         with open("/proc/stat") as stat:
             user, nice, system, idle, iowait, *rest = map(int, stat.readline().split()[1:9])
@@ -68,7 +68,7 @@ def processor_is_free():
     before = ticks()
     time.sleep(0.4)
     free, busy = (now - then for now, then in zip(ticks(), before))
-    return 4 * free > busy
+    return 7 * free > busy
 
 
 def takes_a_core(cores):

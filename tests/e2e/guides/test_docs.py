@@ -73,8 +73,9 @@ def test_every_section_that_a_manual_page_names_exists():
 
 
 def commands_that_tests_take():
-    calls = [node for file in SOURCES.glob("tests/e2e/*/*.py") if file.name != "test_docs.py" and file.parent.name != "harness"
-             for node in ast.walk(ast.parse(file.read_text()))
+    texts = [file.read_text() for file in SOURCES.glob("tests/e2e/*/*.py")
+             if file.name != "test_docs.py" and file.parent.name != "harness"]
+    calls = [node for text in texts if "printed" in text for node in ast.walk(ast.parse(text))
              if isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("printed", "printed_line")
              and isinstance(node.args[0], ast.Constant)]
     return {line for call in calls for _, line in printed(*map(ast.literal_eval, call.args))}

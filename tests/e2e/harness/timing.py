@@ -27,6 +27,7 @@ def wait_until(condition, seconds=GENEROUS, what=None):
     __tracebackhide__ = True
     began, seconds = now(), seconds if limits_apply else limit(seconds)
     while True:
+        asked = now()
         try:
             last = condition()
             if last:
@@ -35,7 +36,8 @@ def wait_until(condition, seconds=GENEROUS, what=None):
             last = error
         if now() > began + seconds:
             raise AssertionError(f"not after {seconds} s: {what or describe(condition)}\nlast result: {last}")
-        time.sleep(min(0.2, 0.01 + (now() - began) / 10))
+        # A condition that starts a program is asked less often, so that it leaves the processor to the servers.
+        time.sleep(min(0.2, max(0.01 + (now() - began) / 10, 3 * (now() - asked))))
 
 
 def wait_for(get, expected, seconds=GENEROUS, what=None):
