@@ -6,7 +6,7 @@ import time
 import pytest
 
 from harness import (MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
-                     flavours, holds_for, need_program, now, rounds, wait_for, wait_until)
+                     flavours, holds_for, limit, need_program, now, rounds, wait_for, wait_until)
 from harness.process import children_of
 
 # How long a living source is in trouble: longer than failover_stall.
@@ -85,7 +85,8 @@ def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
         topology.cables[old].cut()
         began = now()
         topology.wait_failover()
-        assert earlier_failovers > 1 or now() - began < 17  # only after two failovers does the leader wait for 18 s
+        # Only after two failovers does the leader wait for 18 s.
+        assert earlier_failovers > 1 or now() - began < limit(17)
         topology.cables[old].mend()
         time.sleep(2)  # ACKs from before the cut arrive now; the cluster holds their transactions
 
