@@ -24,7 +24,7 @@ def kill_programs(uploads):
 
 
 @flavours(full=MARIADB)
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(900)
 def test_the_uploader_is_killed_at_each_request(world):
     s3, cluster, source, uploads = archiving(world)
     killed = set()
@@ -48,8 +48,8 @@ def test_the_uploader_is_killed_at_each_request(world):
         s3.proxy.call(kill_once, answered=answered, times=10 ** 6)
     with world.load(source, clients=1, pause=0.1):
         while not wanted <= killed:
-            uploads.wait_progress(200)
-            uploads.wait_progress(200)
+            for _ in range(2):
+                uploads.wait_progress(30 * len(wanted) // 2)  # all kills can come in a row, with a backoff of 30 s
             source.sql("FLUSH BINARY LOGS")
             assert uploads.offline("verify")["ok"]
     uploads.check()
