@@ -65,8 +65,12 @@ def test_the_archive_follows_the_log_and_rests_with_it(world):
     assert f"holdfast_archive_last_timestamp_seconds {seconds(max(times))}\n" in cluster.leader().get("/metrics").text
     assert max(times) in cluster.holdfast("status").out
 
-    requests, entries = len(s3.proxy.requests), cluster.variable("applied_index")
-    holds_for(lambda: len(s3.proxy.requests) == requests and cluster.variable("applied_index") == entries, 4)
+    def rests():
+        requests, entries = len(s3.proxy.requests), cluster.variable("applied_index")
+        holds_for(lambda: len(s3.proxy.requests) == requests and cluster.variable("applied_index") == entries, 4)
+        return True
+
+    wait_until(rests)  # the audit record of the search above reaches the Raft log a few seconds late
 
     shown = [cluster.log_text(), cluster.holdfast("archive", "show").text, str(cluster.any().variables()),
              *(Path(f"/proc/{uploads.program(node).pid}/cmdline").read_text() for node in cluster),
