@@ -83,7 +83,7 @@ def test_a_file_stays_while_a_replica_may_need_it(world, site):
     site.write_files()
     site.wait_files_from(first)
     plan = site.purge("--dry-run")
-    assert re.search(f"{first}.*purged", plan) and "needs it" in plan
+    assert re.search(rf"{first}.*\s+fate: purged", plan) and re.search(r"needs\s+it", plan)
     assert site.have_from(first)
     assert re.search(f"file {needed} was not purged because replica .* of node 3 needs it", site.purge(at=2))
     site.wait_files_from(needed)
