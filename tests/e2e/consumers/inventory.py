@@ -83,11 +83,20 @@ class Inventory:
     def fail_over(self):
         """The source dies with transactions in its binlog that no node has."""
         topology, old = self.topology, self.topology.source
-        cable, doomed, leader = topology.cables[old], next(self.ids), topology.cluster.leader()
-        cable.cut()
-        self.world.background(old.sql, f"INSERT INTO inventory.journal VALUES ({doomed})")
-        wait_until(lambda: old.binlogs()[-1].stat().st_size > leader.binlogs()[-1].stat().st_size and
-                   old.semi_sync()["wait_sessions"])
+        cable, leader = topology.cables[old], topology.cluster.leader()
+
+        def strand_a_commit():
+            """MariaDB writes only one more group while a commit waits. If the nodes have both, this fails."""
+            cable.mend()
+            self.wait_commits(1)
+            cable.cut()
+            row = next(self.ids)
+            self.world.background(old.sql, f"INSERT INTO inventory.journal VALUES ({row})")
+            wait_until(lambda: old.binlogs()[-1].stat().st_size > leader.binlogs()[-1].stat().st_size and
+                       old.semi_sync()["wait_sessions"], 4)
+            return row
+
+        doomed = wait_until(strand_a_commit)
         self.before_kill()
         old.kill()
         cable.disconnect()
