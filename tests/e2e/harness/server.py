@@ -81,7 +81,7 @@ class Server(SqlEndpoint):
         def has_ended():
             return not self.process.running and not (self.restarts_itself and self.process.wait() < 0)
 
-        seconds = 900 if self.world.data_template else 60  # InnoDB looks at the file of each table
+        seconds = 900 if self.world.data_template else 180  # InnoDB looks at the file of each table
         wait_until(lambda: has_ended() or self.value("SELECT 1"), seconds, what=f"{self} answers")
         assert not has_ended(), f"{self} ended while starting"
 
