@@ -504,7 +504,9 @@ class ProtectedNemesis:
 
     def __init__(self, world, account):
         self.world, self.power = world, Power(world)
-        self.topology = Attended(world, network=self.power.network, options=DEFAULT_RECOVERY, account=account)
+        # Without the account, nobody repairs a torn relay log, so the servers have the option that the guide advises.
+        options = DEFAULT_RECOVERY if account else ["--relay-log-recovery=1"]
+        self.topology = Attended(world, network=self.power.network, options=options, account=account)
         self.power.sync()
         self.faults = ProtectedFaults(self.topology, self.power)
         self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
@@ -524,10 +526,13 @@ class ProtectedNemesis:
         self.world.note(f"==== round {self.rounds} of HOLDFAST_SEED={self.seed}")
         for n in range(len(topology.servers)):
             topology.load(*topology.servers[n:], *topology.servers[:n], clients=1, pause=0.04)
+        rebuilds = topology.operator.counts["replica add", True]
         self.faults.play_round(self.dice, kinds)
         topology.wait_whole()
         topology.wait_writes()
         topology.wait_whole()  # the first answer may have been older than the last fault
+        if topology.operator.counts["replica add", True] > rebuilds:
+            self.power.sync()  # see "Replica repair" in docs/limits.md
         self.excuse_loss_windows()
         topology.check_all_equal()
         topology.check_one_source()
