@@ -473,7 +473,8 @@ static void add_server_for_operator(const struct control *control, const struct 
             p,
             "Remove the cause, and start the server. Or run holdfast gate override on its machine, start it, save what only it has, and rebuild it",
             "holdfast replica add %s --replace --db-user USER", s->address);
-    } else if (verifications_get(cluster_state(control->cluster), s->server_id)->objects.n) {
+    } else if (verification_match(verifications_get(cluster_state(control->cluster),
+                                                    s->server_id)) == MATCH_DIFFERS) {
         problem_advise(p, MSG_EITHER_MAY_BE_CORRECT, "holdfast replica rejoin %s --db-user USER",
                        s->address);
     } else {
