@@ -159,10 +159,6 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id,
     if (servers_durability(state, server_id).state == SYNC_UNRECOVERED) {
         return SERVER_IS_UNSYNCED;
     }
-    if (status.match == MATCH_WAIVED &&
-        verification_is_harmless(verifications_get(state, server_id))) {
-        status.match = MATCH_UNVERIFIED;
-    }
     const char *why = decide_backup_donor(
         status, !strcmp(setting_text(state, SETTING_ID_backup_from_source), "on"));
     if (why || status.state == STATE_SOURCE) {

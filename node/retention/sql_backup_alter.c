@@ -119,8 +119,7 @@ static bool backup_check_server(struct backup_change *c, uint32_t server_id)
 
 static bool backup_is_second_choice(const struct state *state, uint32_t server_id)
 {
-    return server_id == servers_source_id(state) ||
-           verification_has_extra_accounts(verifications_get(state, server_id));
+    return server_id == servers_source_id(state) || verifications_get(state, server_id)->objects.n;
 }
 
 static bool backup_expects_replica(const struct backup_change *c)

@@ -77,7 +77,7 @@ void problems_find_of_backups(const struct control *control, struct problem_list
             problem_add(list, PROBLEM_backup_damaged, SUBJECT,
                         "backup %s is restored only if you name it with --backup: %s", damaged->id,
                         damaged->error),
-            "Keep it, because the source may have been the faulty server. Repair the difference, and then run on a replica's host",
+            "Keep it, because the source may have been the faulty server. Repair or waive the difference, and then run on a replica's host",
             "holdfast backup create");
     } else if (damaged) {
         problem_advise(problem_add(list, PROBLEM_backup_damaged, SUBJECT,

@@ -133,7 +133,7 @@ const char *decide_backup_donor(struct server_status status, bool allows_source)
     if (status.state != STATE_REPLICA) {
         return SERVER_STATE_MEANINGS[status.state];
     }
-    if (status.match == MATCH_DIFFERS || status.match == MATCH_WAIVED) {
+    if (status.match == MATCH_DIFFERS) {
         return "it differs from the source; see holdfast verify";
     }
     if (status.data == DATA_SUSPECT) {
@@ -242,12 +242,15 @@ void decide_backup_retention(const struct backup_set *set, struct backup_plan *p
 
 bool decide_backup_is_last(const struct backup_set *set, const struct base_backup *b)
 {
+    bool still_differs = false, has_other = false;
     for (size_t i = 0; i < set->n; i++) {
         const struct backup_facts *other = &set->all[i];
-        if (other->record != b && backup_is_usable(other) && !other->record->warning[0] &&
-            other->record->epoch == set->epoch) {
-            return false;
-        }
+        still_differs |= other->record == b && other->may_differ;
+        /* A backup from before the dispute may be a copy of the server that was wrong. */
+        has_other |= other->record != b && backup_is_usable(other) && !other->record->warning[0] &&
+                     other->record->epoch == set->epoch &&
+                     (!backup_is_disputed(b) || other->record->started >= b->checked);
     }
-    return b->state == BACKUP_GOOD || b->state == BACKUP_UPLOADED || backup_is_disputed(b);
+    return (still_differs || !has_other) &&
+           (b->state == BACKUP_GOOD || b->state == BACKUP_UPLOADED || backup_is_disputed(b));
 }

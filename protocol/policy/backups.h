@@ -120,8 +120,8 @@ const struct base_backup *backup_last_failure(const struct backup_set *set, uint
 /* Returns why a server must not be copied; NULL: it may be. */
 const char *decide_backup_donor(struct server_status status, bool allows_source);
 bool decide_backup_due(const struct backup_set *set);
-/* Does this server start a scheduled backup now? `is_last_resort`: it is the source or has extra
- * accounts, and another replica is expected to make the backup. */
+/* Does this server start a scheduled backup now? `is_last_resort`: it is the source or has a
+ * waived difference, and another replica is expected to make the backup. */
 bool decide_backup_turn(const struct backup_set *set, uint32_t server_id, bool is_last_resort);
 /* `has_hosts`: holdfast backup install was run for a server. */
 bool decide_backup_overdue(const struct backup_set *set, bool has_hosts);
@@ -146,7 +146,7 @@ struct backup_plan {
 };
 /* Fills in one plan for each backup. */
 void decide_backup_retention(const struct backup_set *set, struct backup_plan *plans);
-/* Does the deletion of this backup need the operator's consent to a loss? */
+/* May this be the last correct backup? Its deletion then needs the operator's consent to a loss. */
 bool decide_backup_is_last(const struct backup_set *set, const struct base_backup *b);
 
 #endif

@@ -104,7 +104,7 @@ bool verification_casts_doubt(const struct verification *v, uint64_t copied_at)
          o++) {
         /* A difference that only a rejoin has seen was caused by a later crash. An upgrade must not
          * set aside the backups that version 0.4 has trusted because it blamed the source. */
-        may_be_wrong |= !o->known.is_harmless && !o->by_rejoin && o->known.blame != BLAME_SOURCE;
+        may_be_wrong |= !o->is_waived && !o->by_rejoin && o->known.blame != BLAME_SOURCE;
     }
     return may_be_wrong && copied_at >= v->equal_at;
 }

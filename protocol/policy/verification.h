@@ -91,7 +91,7 @@ bool verification_is_harmless(const struct verification *v);
 bool verification_has_extra_accounts(
     const struct verification *v); /* is one difference of that kind? */
 enum server_match differing_match(const struct differing_object *o);
-/* May a copy of the server from that time have one of its present faults? */
+/* May a copy of the server from that time have a difference that nobody has waived? */
 bool verification_casts_doubt(const struct verification *v, uint64_t copied_at);
 /* When did the last pass begin that found the replica fit? 0: never, or it differs now. */
 uint64_t verification_time(const struct verification *v);

@@ -267,7 +267,7 @@ int cmd_backup_delete(struct cli *cli)
         backup_host_load(cli->dir, &(struct backup_host){.command = NULL})) {
         run_explain(r, "Database hosts cannot delete backups; run this command on a node.");
     } else if (is_last) {
-        consent_loss(r, "without backup %s, no backup can be restored up to the present", id);
+        consent_loss(r, "backup %s may be the last correct one that reaches the present", id);
     } else if (run_ok(r)) {
         consent_continue(r, "Backup %s will be deleted from the archive. This cannot be undone.",
                          id);

@@ -161,6 +161,23 @@ def test_the_last_backup_is_kept_if_the_source_has_lost_rows(world, protected):
 
 
 @flavours(full=MARIADB, soak=MYSQL)
+def test_backups_continue_after_a_replica_with_an_account_of_its_own_was_promoted(world, topology):
+    cluster, (old, heir, third) = topology.cluster, topology.servers
+    topology.set("verify_rate=0")
+    Uploads(world, cluster).set()
+    create_shop(topology)
+    heir.locally("CREATE USER reports IDENTIFIED BY 'secret'")
+    verify(topology, heir)
+    create_backup(world, cluster, third)
+    topology.switch(heir)
+    topology.wait_state(old, "replica")
+    assert (listed(topology, old), listed(topology, third)) == ("waived", "waived")
+    create_backup(world, cluster, old)
+    wait_for(lambda: [backup["state"] for backup in cluster.json("backup", "list")], ["good", "good"])
+    cluster.holdfast(*into(empty_server(world, "restored")))
+
+
+@flavours(full=MARIADB, soak=MYSQL)
 def test_the_guide_and_the_limits_of_a_waiver(topology):
     source, heir, third = topology.servers
     reader = Reader(topology.cluster[1], {"db2": heir})

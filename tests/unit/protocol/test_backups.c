@@ -197,6 +197,19 @@ static void a_weaker_test_does_not_clear_damage(void)
     UNIT_STR(plan(), "ck");
 }
 
+static void a_disputed_backup_needs_a_repair_and_a_later_backup(void)
+{
+    begin();
+    struct base_backup *b = add(BACKUP_GOOD, 2);
+    add(BACKUP_GOOD, 1);
+    backup_note_test(b, BACKUP_TEST_COMPARISON, "its server differs");
+    UNIT_TRUE(decide_backup_is_last(&set, b));
+    add(BACKUP_GOOD, 0);
+    UNIT_TRUE(!decide_backup_is_last(&set, b));
+    facts[0].may_differ = true;
+    UNIT_TRUE(decide_backup_is_last(&set, b));
+}
+
 static void only_a_sound_replica_or_an_allowed_source_is_copied(void)
 {
     for (int state = 0; state < SERVER_STATES; state++) {
@@ -206,7 +219,8 @@ static void only_a_sound_replica_or_an_allowed_source_is_copied(void)
                  state == STATE_REPLICA || state == STATE_SOURCE);
     }
     UNIT_TRUE(decide_backup_donor((struct server_status){.data = DATA_SUSPECT}, true));
-    UNIT_TRUE(decide_backup_donor((struct server_status){.match = MATCH_WAIVED}, true));
+    UNIT_TRUE(decide_backup_donor((struct server_status){.match = MATCH_DIFFERS}, true));
+    UNIT_TRUE(!decide_backup_donor((struct server_status){.match = MATCH_WAIVED}, true));
 }
 
 static void a_rebuild_needs_every_condition(void)
@@ -256,4 +270,5 @@ UNIT_MAIN("backups", UNIT_TEST(a_lost_server_is_changed_only_if_the_cluster_has_
           UNIT_TEST(a_failure_is_swept_and_remembered_until_a_success),
           UNIT_TEST(there_is_one_backup_per_interval), UNIT_TEST(failing_hosts_give_way),
           UNIT_TEST(a_weaker_test_does_not_clear_damage),
+          UNIT_TEST(a_disputed_backup_needs_a_repair_and_a_later_backup),
           UNIT_TEST(only_a_sound_replica_or_an_allowed_source_is_copied))

@@ -74,7 +74,7 @@ static bool donor_objects(struct copy *c)
         run_fail(r, ERROR_not_innodb, MSG_COPY_WOULD_STOP_COMMITS, d->name);
     }
     if (!c->from_source) {
-        inspect_check_copyable(r, d, true);
+        inspect_check_copyable(r, d, FOR_NEW_REPLICA);
     }
     if (!c->from_source && !c->clones) {
         donor_open_memory_tables(r, d);

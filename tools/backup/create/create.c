@@ -85,7 +85,7 @@ static void create_check_replica(struct creation *c)
 {
     bool is_copied = c->manifest.started;
     if (run_ok(c->r) && !c->manifest.is_of_source) {
-        inspect_check_copyable(c->r, &c->server, !is_copied);
+        inspect_check_copyable(c->r, &c->server, is_copied ? AFTER_BACKUP : FOR_BACKUP);
     }
 }
 

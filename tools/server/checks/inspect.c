@@ -1209,13 +1209,13 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
     return run_ok(r) && (in->as == OF_OTHER || in->rows_only || inspect_settings(r, s, in));
 }
 
-bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate)
+bool inspect_check_copyable(struct run *r, struct server *s, enum copy_purpose purpose)
 {
     struct check_set checks = {.has = {[CHECK_rejoined] = true,
                                        [CHECK_replication] = true,
                                        [CHECK_skips] = true,
                                        [CHECK_filtered] = true,
-                                       [CHECK_replicates] = must_replicate,
+                                       [CHECK_replicates] = purpose != AFTER_BACKUP,
                                        [CHECK_errant] = true,
                                        [CHECK_restart] = true,
                                        [CHECK_non_innodb_restart] = true}};
@@ -1227,7 +1227,8 @@ bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate
     if (k.durability == SYNC_UNRECOVERED) {
         run_fail(r, ERROR_needs_recovery, "%s: " SERVER_IS_UNSYNCED, s->name);
     }
-    if (k.differences[0] && !k.differs_harmlessly) {
+    if (purpose == FOR_NEW_REPLICA ? k.differences[0] && !k.differs_harmlessly
+                                   : k.status.match == MATCH_DIFFERS) {
         run_fail(r, ERROR_data_differs, "%s differs from the source in %s", s->name, k.differences);
     }
     inspect_server(r, s, &in);

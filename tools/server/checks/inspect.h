@@ -36,9 +36,12 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in);
 /* Only the settings, for a server that is connected and has no GTIDs. */
 bool inspect_settings(struct run *r, struct server *s, struct inspection *in);
 
-/* Fails unless this replica is an exact copy of the source, as far as is known. No waiver applies,
- * because a copy would spread the fault. */
-bool inspect_check_copyable(struct run *r, struct server *s, bool must_replicate);
+enum copy_purpose { FOR_NEW_REPLICA, FOR_BACKUP, AFTER_BACKUP };
+
+/* Fails unless this replica is an exact copy of the source, as far as is known. No waiver of a
+ * check applies, because a copy would spread the fault. A backup accepts a waived difference,
+ * because all replicas may have it, and there would then be no backups. */
+bool inspect_check_copyable(struct run *r, struct server *s, enum copy_purpose purpose);
 
 /* Does the server have more semi-sync replicas than `expected`, apart from the cluster? */
 bool inspect_has_semi_sync_replicas(struct run *r, struct server *s, uint64_t expected);
