@@ -18,6 +18,7 @@ ADDITIONS = """
 
 
 @pytest.mark.background
+@pytest.mark.timeout(900)
 @flavours(full=MARIADB, soak=BOTH)
 def test_zabbix_survives_a_switchover_and_a_failover(world):
     files = need("zabbix")

@@ -17,6 +17,7 @@ def test_a_topology_with_many_files_and_uuids_can_switch_over(world):
 
 
 @pytest.mark.background
+@pytest.mark.timeout(900)
 @flavours(full=MYSQL)
 def test_the_leaders_loop_does_not_work_for_each_file_or_replica(world):
     """Processor time is measured, because other tests run meanwhile."""
