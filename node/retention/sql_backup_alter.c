@@ -284,7 +284,7 @@ static bool backup_store_check(struct backup_change *c, const char *damage)
     if (c->old && c->old->may_differ) { /* this must outlast the repair of the server */
         backup_note_test(
             c->b, BACKUP_TEST_COMPARISON,
-            "its server was found to differ from the source, and may have differed already");
+            "its server was found to differ from the source; if the source is wrong, other backups may be wrong instead");
     }
     c->b->has_extra_accounts |= c->old && c->old->has_extra_accounts;
     c->b->epoch = c->set->epoch;

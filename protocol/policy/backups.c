@@ -203,7 +203,9 @@ bool decide_backup_overdue(const struct backup_set *set, bool has_hosts)
  * second of the window can be restored from it, if necessary with an older server, so only backups
  * before it may expire. A node must
  * have found its objects after it reached that age; this also takes a second clock to agree. A
- * backup with a warning displaces no other, because the warning may be right. */
+ * backup with a warning displaces no other, because the warning may be right. While a server
+ * differs from the source, its recent backups do not expire, because they may be the only correct
+ * ones. */
 void decide_backup_retention(const struct backup_set *set, struct backup_plan *plans)
 {
     bool has_good = false, has_rehearsed = false, has_anchor = false;
@@ -221,7 +223,7 @@ void decide_backup_retention(const struct backup_set *set, struct backup_plan *p
         } else if (state != BACKUP_DELETING) {
             plan->keeping = backup_is_in_use(facts)             ? KEEP_IN_USE
                             : state == BACKUP_GOOD && !has_good ? KEEP_NEWEST
-                            : !has_anchor                       ? KEEP_WINDOW
+                            : !has_anchor || facts->may_differ  ? KEEP_WINDOW
                             : b->rehearsed && !has_rehearsed    ? KEEP_REHEARSED
                                                                 : KEEP_NOT;
             plan->checks = plan->keeping &&

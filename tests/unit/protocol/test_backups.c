@@ -208,6 +208,10 @@ static void a_disputed_backup_needs_a_repair_and_a_later_backup(void)
     UNIT_TRUE(!decide_backup_is_last(&set, b));
     facts[0].may_differ = true;
     UNIT_TRUE(decide_backup_is_last(&set, b));
+    set.expire = 1;
+    UNIT_STR(plan(), "kkk");
+    facts[0].may_differ = false;
+    UNIT_STR(plan(), "dkk");
 }
 
 static void only_a_sound_replica_or_an_allowed_source_is_copied(void)
