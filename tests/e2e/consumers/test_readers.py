@@ -168,7 +168,10 @@ def test_a_library_gets_each_row_once_by_gtid_and_by_position(world, library):
     topology = Topology(world, gates=True, cables=True).prepare()
     inventory = Inventory(topology)
     readers = start_library(world, program, env, topology)
-    inventory.start().fail_over()
+    inventory.start()
+    # On MariaDB, the Python library sends no file name. After a failover, it would begin with the new source's files.
+    wait_until(lambda: all(re.search(r"(?m)^\d+$", reader.output) for reader in readers))
+    inventory.fail_over()
     inventory.switch()
     inventory.stop()
     check_library(readers, inventory)
