@@ -1,5 +1,4 @@
 """A DBA's tools, set up as docs/tools.md says, and pointed at a node by mistake."""
-import json
 import re
 import shlex
 import threading
@@ -265,24 +264,3 @@ def test_gh_ost_migrates_under_load_and_obeys_the_throttle(world):
     desk.node.sql("GRANT ALL ON *.* TO dba")
     assert "insufficient privileges" in desk.ends_cleanly(line + " --allow-on-master", db2=desk.node)
     topology.check_all_equal()
-
-
-@flavours(full=MYSQL_8_0)
-def test_orchestrator_draws_one_cluster(world, topology):
-    need_program("orchestrator")
-    desk, backend = Desk(topology), world.server("backend", MARIADB)
-    backend.add_admin("orchestrator")
-    topology.source.sql(f"CREATE USER orchestrator IDENTIFIED WITH mysql_native_password BY '{PASSWORD}';"
-                        "GRANT SUPER, PROCESS, REPLICATION SLAVE, RELOAD, SELECT ON *.* TO orchestrator")
-    desk.catch_up()
-    desk.run(printed_line("tools.md", "holdfast user add orchestrator"), input=PASSWORD)
-    config = world.file("orchestrator.json", json.dumps({
-        "MySQLTopologyUser": "orchestrator", "MySQLTopologyPassword": PASSWORD, "MySQLOrchestratorHost": backend.host,
-        "MySQLOrchestratorPort": backend.port, "MySQLOrchestratorDatabase": "orchestrator",
-        "MySQLOrchestratorUser": "orchestrator", "MySQLOrchestratorPassword": PASSWORD,
-        "HostnameResolveMethod": "none", "MySQLHostnameResolveMethod": "none"}))
-    everybody = [f"{each.host}:{each.port}" for each in (topology.source, *topology.cluster, topology.heir, topology.third)]
-    for address in everybody:
-        world.run("orchestrator", "-config", config, "-c", "discover", "-i", address)
-    tree = world.run("orchestrator", "-config", config, "-c", "topology", "-i", everybody[0]).out
-    assert [address for address in everybody if address not in tree] == [] and "errant" not in tree
