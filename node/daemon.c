@@ -200,6 +200,7 @@ static void admission_timer_fired(struct env_timer *timer)
 
 static void apply_changes_later(struct daemon *d)
 {
+    CHECK(!d->stopping); /* the message could arrive after `d` has been freed */
     env_post_once(d->loop, &d->refresh_msg, apply_changes);
 }
 
@@ -664,7 +665,6 @@ static void cluster_closed(void *arg)
     mem_free(d->control.failover);
     source_free(d->source);
     services_free(&d->control);
-    pem_end(d->reloading);
     certificate_close(&d->certificate);
     member_keys_free(&d->members);
     buf_free(&d->control.certificate_readers);
@@ -685,6 +685,7 @@ static void stop_parts(struct daemon *d)
     env_timer_close(&d->admit_timer);
     env_timer_close(&d->transfer);
     env_timer_close(&d->renewal_timer);
+    pem_end(d->reloading);
     failover_stop(d->control.failover);
     monitor_stop(d->monitor);
     services_stop(&d->control);

@@ -1,0 +1,60 @@
+/* test_daemon: the start and the end of one simulated node. Unlike the other simulated nodes, it
+ * has a certificate. */
+#include "tests/unit/unit.h"
+
+#include "node/daemon.h"
+#include "tests/sim/disk.h"
+#include "tests/sim/env_sim.h"
+
+static void start(struct sim_process *process, struct env *env, void *config)
+{
+    struct daemon *daemon;
+    struct errmsg em;
+    if (daemon_start(env, config, &daemon, &em)) {
+        sim_fail(sim_host_sim(sim_process_host(process)), "the node does not start: %s", em.text);
+    }
+    sim_process_set(process, daemon);
+}
+
+static void stopped(void *process)
+{
+    sim_exit(process);
+}
+
+static void reload_and_stop(struct sim_process *process, void *config)
+{
+    (void)config;
+    daemon_reload(sim_process_get(process));
+    daemon_stop(sim_process_get(process), stopped, process);
+}
+
+static bool has_ended(void *host)
+{
+    return !sim_host_process(host);
+}
+
+static void a_stop_abandons_the_reload_of_the_certificate(void)
+{
+    static const struct sim_program program = {start, reload_and_stop, NULL};
+    struct sim *sim = sim_new(unit_seed());
+    struct sim_host *host = sim_host_new(sim, "node1");
+    struct config config;
+    struct errmsg em;
+    config_defaults(&config);
+    UNIT_REQUIRE(
+        config_parse("node1",
+                     "[node]\nid = 1\ndata_dir = /data\n"
+                     "[mysql]\nlisten = 0.0.0.0:3307\nsocket = /run/holdfast.sock\n"
+                     "[raft]\nlisten = 127.0.0.1:4307\ninitial_cluster = 1@127.0.0.1:4307\n",
+                     &config, &em) == 0);
+    UNIT_REQUIRE(disk_mkdir(sim_host_disk(host), "/data", 0) == 0);
+    for (int round = 0; round < 10; round++) { /* the threads' timing differs each time */
+        sim_start(host, &program, &config);
+        sim_run(sim, 3 * ENV_S);
+        sim_stop(host);
+        UNIT_REQUIRE(sim_run_until(sim, has_ended, host, 10 * ENV_S));
+    }
+    sim_free(sim);
+}
+
+UNIT_MAIN("daemon", UNIT_TEST(a_stop_abandons_the_reload_of_the_certificate))
