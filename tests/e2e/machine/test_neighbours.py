@@ -115,8 +115,10 @@ def wait_for_logs_to_go(hosts):
 
 def leave_free(host, megabytes):
     disk = os.statvfs(host.files)
-    with open(host.files / "ballast", "wb") as file:
-        os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - megabytes * MB)
+    surplus = disk.f_bavail * disk.f_frsize - megabytes * MB
+    if surplus > 0:
+        with open(host.files / "ballast", "ab") as file:
+            os.posix_fallocate(file.fileno(), file.tell(), surplus)
 
 
 @flavours(full=MARIADB)
@@ -183,9 +185,13 @@ def test_the_replica_of_a_dead_node_does_not_stop_commits_for_lack_of_room(world
     fleet.holdfast("busy", "setting", "set", "disk_budget=10M")
     footprint.write_binlog(busy, 80)
     wait_for_logs_to_go(fleet.hosts[:2])
-    for host in fleet.hosts[:2]:
-        leave_free(host, 9)
-    wait_until(lambda: "mysql-bin.000001" not in files_of(fleet, "busy"), 90)
+
+    def is_purged():
+        for host in fleet.hosts[:2]:
+            leave_free(host, 9)  # a Raft log may give more room back, and the hold would then rightly stay
+        return "mysql-bin.000001" not in files_of(fleet, "busy")
+
+    wait_until(is_purged, 90)
     busy.sql("CREATE DATABASE returns")
 
 
