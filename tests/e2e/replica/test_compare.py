@@ -99,7 +99,7 @@ UNLOGGED = [  # a change that the binlog does not show, what takes it back, and 
 ]
 
 
-@flavours(full=MARIADB, soak=MARIADB_11)
+@flavours(default=MARIADB, soak=MARIADB_11)
 def test_each_kind_of_unlogged_change_is_found_although_nothing_was_cut(topology):
     topology.source.sql(TABLES)
     topology.wait_rewindable()

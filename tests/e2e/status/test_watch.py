@@ -131,7 +131,6 @@ def test_holdfast_watch_lives_as_long_as_its_node(world):
     wait_for(lambda: watch_pids(node), [], 5)
 
 
-@pytest.mark.full
 def test_the_hook_runs_once_for_a_problem_and_again_if_it_cannot_start(world):
     hook = world.hook("page-me")
     cluster = world.cluster(config={"alarm": {"command": hook.path}})

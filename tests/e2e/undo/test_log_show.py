@@ -352,7 +352,7 @@ def test_every_collation_in_the_binlog_has_the_name_that_the_source_gives_it(wor
 # ---- the command
 
 
-@flavours(full=MYSQL, soak=BOTH)
+@flavours(default=MYSQL, soak=BOTH)
 def test_the_text_marks_changes_and_is_safe_for_a_terminal(world):
     log = Log(world)
     ddl = log.commit("CREATE TABLE orders (id INT PRIMARY KEY, status ENUM('new', 'x'), note TEXT, raw BLOB, f FLOAT)")
@@ -381,7 +381,7 @@ def test_the_text_marks_changes_and_is_safe_for_a_terminal(world):
     log.node.refused("usage", "log", "show")
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(default=MARIADB, soak=BOTH)
 def test_a_key_finds_the_history_of_a_row(world):
     log = Log(world)
     log.commit("CREATE TABLE t (id INT, code VARCHAR(9) CHARACTER SET latin1, price DECIMAL(5,2), raw BINARY(2), PRIMARY KEY (id, code)); "

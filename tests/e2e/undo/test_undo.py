@@ -645,7 +645,7 @@ def test_a_generated_value_is_never_cut(shop):
         assert shop.undo(mistake, later, *APPLY)["ok"]
 
 
-@flavours(full=[MARIADB, MARIADB_11])
+@flavours(default=MARIADB, full=MARIADB_11)
 def test_generated_values_come_back_if_the_mistake_begins_with_an_insert(shop):
     """MariaDB 11.8 logs generated columns for an INSERT, but not for an UPDATE or a DELETE."""
     shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED); INSERT INTO t (id, a) VALUES (1, 1)")

@@ -9,7 +9,7 @@ import traceback
 
 import pytest
 
-from harness import BOTH, MARIADB_11, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, flavours, rounds
+from harness import BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, flavours, rounds
 from undo.history import History, as_text, read_snapshot
 from undo.model import PRESENT_TIME, Prediction, Transaction, starts_cascade
 from undo.site import Site
@@ -224,7 +224,7 @@ def play(world, count):
     return seen
 
 
-@flavours(full=BOTH)
+@flavours(default=MYSQL, full=MARIADB)
 def test_a_few_random_histories_are_undone_as_the_model_predicts(world):
     play(world, 15)
 
