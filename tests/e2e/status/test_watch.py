@@ -233,10 +233,11 @@ def test_the_page_draws_the_tree_and_the_last_change(world, topology):
     delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
     stopped.sql("STOP REPLICA SQL_THREAD")
     topology.load(source)
+    lag = "lag (at least )?[1-9]"  # it is not exact if the lag began before the node looked
     text = scene(browser, "tree", node, "Topology: 2 replicas", rf"\|{source.address} source, 1",
                  r"Highest replica lag\|[1-9]\d* s\|",
-                 rf"\|{stopped.address} candidate, [0-9.]+ applier stopped, lag [1-9]",
-                 rf"\|{delayed.address} replica, [0-9.]+ replicating, lag [1-9].*intentionally delayed by 10 min",
+                 rf"\|{stopped.address} candidate, [0-9.]+ applier stopped, {lag}",
+                 rf"\|{delayed.address} replica, [0-9.]+ replicating, {lag}.*intentionally delayed by 10 min",
                  r"Automatic failover\W*(ready|not possible)", rf"Candidates\W*{stopped.address}\|", "Nobody right now",
                  rf"Recent events.*ago Switchover from {delayed.address} to {source.address}, because", absent=" gone")
     assert f"|{source.address} replica" not in text
