@@ -132,7 +132,7 @@ KEYS = {  # a column of a key, and its value in row n
 MARIADB_KEYS = {"UUID": "CONCAT(LEFT(MD5(n), 12), '10008', RIGHT(MD5(n), 15))", "INET6": "UNHEX(MD5(n))"}
 
 
-@flavours(full=BOTH, soak=ALL)
+@flavours(default=MARIADB, full=MYSQL, soak=ALL)
 def test_every_kind_of_key_is_walked_completely(protected):
     source, replica = protected.source, protected.heir
     keys = {**KEYS, **(MARIADB_KEYS if source.is_mariadb else {})}
