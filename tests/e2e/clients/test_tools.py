@@ -215,15 +215,17 @@ def test_a_node_answers_what_orchestrator_decides_by(world):
     source.add_user("follower")
     cluster.follow(source)
     cluster.wait_variable("source_phase", "streaming")
+    node.holdfast(*printed_line("tools.md", "holdfast user add orchestrator").split()[1:], input=PASSWORD)
 
-    assert not node.sql("show variables like 'maxscale%'")
-    assert node.sql("select @@global.hostname, ifnull(@@global.report_host, ''), @@global.server_id, @@global.version, "
-                    "@@global.version_comment, @@global.read_only, @@global.binlog_format, @@global.log_bin, "
-                    "@@global.log_slave_updates")[0][5] == 1
-    with pytest.raises(SqlError, match="1146"):
-        node.sql("SELECT MEMBER_ID, MEMBER_HOST, MEMBER_PORT, MEMBER_STATE, MEMBER_ROLE, "
-                 "@@global.group_replication_group_name, @@global.group_replication_single_primary_mode "
-                 "FROM performance_schema.replication_group_members WHERE MEMBER_STATE != 'OFFLINE'")
+    with node.connect(user="orchestrator", password=PASSWORD) as session:
+        assert not session.sql("show variables like 'maxscale%'")
+        assert session.sql("select @@global.hostname, ifnull(@@global.report_host, ''), @@global.server_id, "
+                           "@@global.version, @@global.version_comment, @@global.read_only, @@global.binlog_format, "
+                           "@@global.log_bin, @@global.log_slave_updates")[0][5] == 1
+        with pytest.raises(SqlError, match="1146"):
+            session.sql("SELECT MEMBER_ID, MEMBER_HOST, MEMBER_PORT, MEMBER_STATE, MEMBER_ROLE, "
+                        "@@global.group_replication_group_name, @@global.group_replication_single_primary_mode "
+                        "FROM performance_schema.replication_group_members WHERE MEMBER_STATE != 'OFFLINE'")
 
 
 @flavours(full=MYSQL_8_0, soak=MYSQL)
