@@ -200,7 +200,8 @@ static void admission_timer_fired(struct env_timer *timer)
 
 static void apply_changes_later(struct daemon *d)
 {
-    CHECK(!d->stopping); /* the message could arrive after `d` has been freed */
+    /* refresh_msg is part of the daemon, so a stop could free it before the loop has run it. */
+    CHECK(!d->stopping);
     env_post_once(d->loop, &d->refresh_msg, apply_changes);
 }
 

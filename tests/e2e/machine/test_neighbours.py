@@ -187,8 +187,9 @@ def test_the_replica_of_a_dead_node_does_not_stop_commits_for_lack_of_room(world
     wait_for_logs_to_go(fleet.hosts[:2])
 
     def is_purged():
+        # The file is purged only while the disks are nearly full, so this refills any space that a Raft log frees.
         for host in fleet.hosts[:2]:
-            leave_free(host, 9)  # a Raft log may give more room back, and the hold would then rightly stay
+            leave_free(host, 9)
         return "mysql-bin.000001" not in files_of(fleet, "busy")
 
     wait_until(is_purged, 90)

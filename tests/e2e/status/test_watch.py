@@ -233,7 +233,8 @@ def test_the_page_draws_the_tree_and_the_last_change(world, topology):
     delayed.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
     stopped.sql("STOP REPLICA SQL_THREAD")
     topology.load(source)
-    lag = "lag (at least )?[1-9]"  # it is not exact if the lag began before the node looked
+    # The page shows only a lower bound if a replica fell behind before the node began to measure its lag.
+    lag = "lag (at least )?[1-9]"
     text = scene(browser, "tree", node, "Topology: 2 replicas", rf"\|{source.address} source, 1",
                  r"Highest replica lag\|[1-9]\d* s\|",
                  rf"\|{stopped.address} candidate, [0-9.]+ applier stopped, {lag}",

@@ -1,5 +1,6 @@
-/* test_daemon: the start and the end of one simulated node. Unlike the other simulated nodes, it
- * has a certificate. */
+/* test_daemon: checks that a node stops cleanly while it is reloading its TLS certificate.
+ *
+ * The test starts the node itself, because tests/sim/node_sim.c runs nodes without TLS. */
 #include "tests/unit/unit.h"
 
 #include "node/daemon.h"
@@ -48,7 +49,8 @@ static void a_stop_abandons_the_reload_of_the_certificate(void)
                      "[raft]\nlisten = 127.0.0.1:4307\ninitial_cluster = 1@127.0.0.1:4307\n",
                      &config, &em) == 0);
     UNIT_REQUIRE(disk_mkdir(sim_host_disk(host), "/data", 0) == 0);
-    for (int round = 0; round < 10; round++) { /* the threads' timing differs each time */
+    /* The simulator schedules the node's threads differently in each round. */
+    for (int round = 0; round < 10; round++) {
         sim_start(host, &program, &config);
         sim_run(sim, 3 * ENV_S);
         sim_stop(host);
