@@ -6,15 +6,12 @@
  * restarts the node. Losing the majority or the source never causes a restart. */
 #include "node/notify.h"
 
+#include "node/os/service.h"
 #include "protocol/base/check.h"
 
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -29,30 +26,6 @@ static struct {
     char status[STATUS_SIZE];
 } notify;
 
-__attribute__((format(printf, 1, 2))) static void send_notice(const char *fmt, ...)
-{
-    const char *path = getenv("NOTIFY_SOCKET");
-    struct sockaddr_un to = {.sun_family = AF_UNIX};
-    char text[STATUS_SIZE + 64];
-    va_list ap;
-    if (!path || !path[0] || strlen(path) >= sizeof to.sun_path) {
-        return;
-    }
-    va_start(ap, fmt);
-    vsnprintf(text, sizeof text, fmt, ap);
-    va_end(ap);
-    memcpy(to.sun_path, path, strlen(path));
-    socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path));
-    if (path[0] == '@') { /* an abstract socket: it has no file */
-        to.sun_path[0] = 0;
-    }
-    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd >= 0) {
-        (void)sendto(fd, text, strlen(text), MSG_NOSIGNAL, (const struct sockaddr *)&to, size);
-        close(fd);
-    }
-}
-
 static void notify_timer_fired(struct env_timer *timer)
 {
     char status[STATUS_SIZE];
@@ -62,10 +35,10 @@ static void notify_timer_fired(struct env_timer *timer)
     daemon_status(notify.daemon, status, sizeof status);
     if (strcmp(status, notify.status) != 0) {
         memcpy(notify.status, status, sizeof status);
-        send_notice("STATUS=%s", status);
+        service_notify("STATUS=%s", status);
     }
     if (notify.watchdog && daemon_writing(notify.daemon) < notify.watchdog) {
-        send_notice("WATCHDOG=1");
+        service_notify("WATCHDOG=1");
     }
     env_timer_start(timer, ENV_S);
 }
@@ -87,20 +60,20 @@ void notify_begin(struct env *loop, struct daemon *daemon)
     notify.watchdog = read_watchdog();
     env_timer_open(loop, &notify.timer, notify_timer_fired);
     env_timer_start(&notify.timer, 0);
-    send_notice("READY=1");
+    service_notify("READY=1");
 }
 
 void notify_reloading(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
-    send_notice("RELOADING=1\nMONOTONIC_USEC=%lld",
-                (long long)now.tv_sec * 1000000 + now.tv_nsec / 1000);
+    service_notify("RELOADING=1\nMONOTONIC_USEC=%lld",
+                   (long long)now.tv_sec * 1000000 + now.tv_nsec / 1000);
 }
 
 void notify_reloaded(void)
 {
-    send_notice("READY=1");
+    service_notify("READY=1");
 }
 
 void notify_stopping(void)
@@ -109,5 +82,5 @@ void notify_stopping(void)
         notify.daemon = NULL;
         env_timer_close(&notify.timer);
     }
-    send_notice("STOPPING=1");
+    service_notify("STOPPING=1");
 }
