@@ -171,6 +171,7 @@ static const struct env_ops env_uv_ops = {
     .stream_pause = stream_pause,
     .stream_reset_at_death = stream_reset_at_death,
     .stream_hand = stream_hand,
+    .stream_detach = stream_detach,
     .stream_close = stream_close,
     .open = file_open,
     .pread = file_pread,

@@ -137,6 +137,7 @@ size_t stream_pending(struct env_stream *stream);
 void stream_pause(struct env_stream *stream, bool paused);
 void stream_reset_at_death(struct env_stream *stream);
 void stream_hand(struct env_stream *stream, const struct env_stream_handler *handler, void *owner);
+struct env_socket *stream_detach(struct env_stream *stream);
 void stream_close(struct env_stream *stream);
 
 /* env_uv_listen.c */

@@ -10,6 +10,7 @@
 #include "node/uv/env_uv_impl.h"
 #include "protocol/base/mem.h"
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
@@ -249,6 +250,23 @@ void stream_hand(struct env_stream *stream, const struct env_stream_handler *han
     CHECK(stream->state != STREAM_CONNECTING);
     stream->handler = handler;
     stream->owner = owner;
+}
+
+/* libuv cannot move a handle to another loop, so the socket lives on in a second descriptor. */
+struct env_socket *stream_detach(struct env_stream *stream)
+{
+    uv_os_fd_t fd;
+    loop_check(stream->loop);
+    if (stream->state != STREAM_OPEN || link_pending(stream->link) ||
+        uv_fileno(&stream->link->h.any, &fd) || (fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)) < 0) {
+        return NULL;
+    }
+    struct env_socket *socket = MEM_NEW(struct env_socket, .head = stream->head, .fd = fd,
+                                        .is_path = stream->link->h.any.type == UV_NAMED_PIPE);
+    loop_later_cancel(stream->loop, &stream->later);
+    link_close(stream->link);
+    stream_free(stream);
+    return socket;
 }
 
 void stream_close(struct env_stream *stream)

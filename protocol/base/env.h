@@ -187,6 +187,9 @@ struct env_ops {
     /* Gives a connected stream to another owner, whose handler is called from now on. */
     void (*stream_hand)(struct env_stream *stream, const struct env_stream_handler *handler,
                         void *owner);
+    /* Turns an accepted stream back into a socket, which any env can attach. Nothing may be
+     * waiting to be written. NULL: that has failed, and the stream is unchanged. May be NULL. */
+    struct env_socket *(*stream_detach)(struct env_stream *stream);
     /* Frees the stream; none of its callbacks is called any more. Written bytes are still sent if
      * the peer takes them within a second. */
     void (*stream_close)(struct env_stream *stream);
@@ -382,6 +385,10 @@ static inline void env_stream_set_owner(struct env_stream *s,
                                         const struct env_stream_handler *handler, void *owner)
 {
     ENV_OF(s)->ops->stream_hand(s, handler, owner);
+}
+static inline struct env_socket *env_stream_detach(struct env_stream *s)
+{
+    return ENV_OF(s)->ops->stream_detach ? ENV_OF(s)->ops->stream_detach(s) : NULL;
 }
 static inline void env_stream_close(struct env_stream *s)
 {

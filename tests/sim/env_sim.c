@@ -318,6 +318,7 @@ const struct env_ops sim_env_ops = {
     .stream_pending = sim_stream_pending,
     .stream_pause = sim_stream_pause,
     .stream_hand = sim_stream_hand,
+    .stream_detach = sim_stream_detach,
     .stream_close = sim_stream_close,
     .open = sim_open,
     .pread = sim_pread,

@@ -217,6 +217,7 @@ size_t sim_stream_pending(struct env_stream *stream);
 void sim_stream_pause(struct env_stream *stream, bool paused);
 void sim_stream_hand(struct env_stream *stream, const struct env_stream_handler *handler,
                      void *owner);
+struct env_socket *sim_stream_detach(struct env_stream *stream);
 void sim_stream_close(struct env_stream *stream);
 
 int sim_open(struct env *env, const char *path, int flags, struct env_file **file,

@@ -394,6 +394,19 @@ static void run_linger(void *arg)
     net_stream_bury(s);
 }
 
+struct env_socket *sim_stream_detach(struct env_stream *s)
+{
+    CHECK(!s->released && s->process->sim->current == s->env);
+    if (s->told || s->out.len) {
+        return NULL;
+    }
+    net_stream_cancel(s, &s->read);
+    net_stream_cancel(s, &s->drained);
+    s->env->streams--;
+    s->env = NULL;
+    return (struct env_socket *)s;
+}
+
 void sim_stream_close(struct env_stream *s)
 {
     struct sim *sim = s->process->sim;
