@@ -31,6 +31,12 @@ bool check_is_for_relaxing(enum check_id id)
     return id == CHECK_syncs || id == CHECK_recovery || id == CHECK_innodb_only;
 }
 
+bool check_is_for_semi_sync(enum check_id id)
+{
+    return id == CHECK_semi_sync || id == CHECK_wait_point || id == CHECK_timeout ||
+           id == CHECK_wait_without_replica || id == CHECK_other_clients;
+}
+
 bool check_may_be_waived(enum check_id id, enum mode mode)
 {
     switch (id) {

@@ -46,6 +46,8 @@ bool check_is_in_profile(enum check_id id);
 bool check_doubts_data(enum check_id id);
 bool check_may_be_waived(enum check_id id, enum mode mode);
 bool check_is_for_relaxing(enum check_id id); /* it is made only with durability=cluster */
+/* Does this check only serve to make semi-sync reliable? A proven barrier then takes its place. */
+bool check_is_for_semi_sync(enum check_id id);
 
 /* Adds the checks of a comma-separated list, or of "none". Returns E_INVALID if a name is unknown
  * or cannot be waived in the policy's mode; the other names are still added. */

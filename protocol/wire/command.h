@@ -36,6 +36,7 @@ enum command {
     COM_STMT_FETCH = 0x1c,
     COM_BINLOG_DUMP_GTID = 0x1e,
     COM_RESET_CONNECTION = 0x1f,
+    COM_FEED = 0x68, /* our own: see protocol/admin/feed.h */
 };
 
 /* Sets the message for a packet that cannot be read. Returns E_MALFORMED. */

@@ -398,6 +398,11 @@ struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files
     return ssl ? tls_ctx_from_ssl(ssl, mode) : NULL;
 }
 
+void tls_ctx_ignore_dates(struct tls_ctx *ctx)
+{
+    (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx->ssl), X509_V_FLAG_NO_CHECK_TIME);
+}
+
 void tls_ctx_trust_each(struct tls_ctx *ctx)
 {
     (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx->ssl), X509_V_FLAG_PARTIAL_CHAIN);

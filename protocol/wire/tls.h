@@ -51,6 +51,8 @@ struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files
 
 /* Lets a client trust each certificate of `ca`, even a server's own one that a CA has signed. */
 void tls_ctx_trust_each(struct tls_ctx *ctx);
+/* Makes a client accept a certificate that has expired, or is not valid yet. */
+void tls_ctx_ignore_dates(struct tls_ctx *ctx);
 
 /* `cert` and `key` are required. With `ca`, a client may show a certificate, which must then be
  * signed by that CA. */

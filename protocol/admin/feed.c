@@ -1,0 +1,44 @@
+/* feed.c: writes and reads the messages between a node and a guard. */
+#include "protocol/admin/feed.h"
+
+#include "protocol/base/fields.h"
+
+#include <stddef.h>
+
+/* clang-format off */
+#define F(type, name) FIELD(type, struct feed_message, name)
+static const struct field position_fields[] = {
+    F(u64, position.era), F(u64, position.offset), F(text, position.file)};
+static const struct field order_fields[] = {
+    F(u8, order.verb), F(u32, order.number), F(u64, order.process)};
+static const struct field report_fields[] = {
+    F(u64, report.process), F(u32, report.order), F(flag, report.is_armed), F(flag, report.is_lifted),
+    F(flag, report.has_waited), F(flag, report.is_holding), F(u64, report.held_ms)};
+#undef F
+/* clang-format on */
+
+static const struct layout {
+    const struct field *fields;
+    size_t n;
+} LAYOUTS[] = {[FEED_POSITION] = {FIELDS(position_fields)},
+               [FEED_ORDER] = {FIELDS(order_fields)},
+               [FEED_REPORT] = {FIELDS(report_fields)}};
+
+int feed_put(struct wire *w, const struct feed_message *m)
+{
+    struct buf *b = wire_begin(w);
+    buf_u8(b, (uint8_t)m->kind);
+    fields_put(b, m, LAYOUTS[m->kind].fields, LAYOUTS[m->kind].n);
+    return wire_end(w);
+}
+
+bool feed_read(const struct packet *p, struct feed_message *m)
+{
+    enum { ERROR_PACKET = 0xff };
+    struct cur c = cur_of(p->data, p->len);
+    *m = (struct feed_message){.kind = cur_u8(&c)};
+    if (m->kind < sizeof LAYOUTS / sizeof *LAYOUTS) {
+        fields_get(&c, m, LAYOUTS[m->kind].fields, LAYOUTS[m->kind].n);
+    }
+    return cur_ok(&c) && (unsigned)m->kind != ERROR_PACKET;
+}

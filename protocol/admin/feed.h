@@ -1,0 +1,65 @@
+/* feed.h: the feed, a connection on which a node tells a guard how much of its server's binlog the
+ * cluster holds. The guard passes that on to the barrier (tools/barrier).
+ *
+ * The guard logs in to each node as usual, and sends COM_FEED with its server_id in four bytes.
+ * From then on each packet is one of the messages below, and sequence numbers mean nothing. Every
+ * node sends an order twice a second, and the guard answers each with a report. Only the leader
+ * sends positions, and orders other than ORDER_NONE and ORDER_LIFT.
+ *
+ * Unknown messages, and further bytes at the end of a message, are ignored. */
+#ifndef HOLDFAST_PROTOCOL_ADMIN_FEED_H
+#define HOLDFAST_PROTOCOL_ADMIN_FEED_H
+
+#include "protocol/wire/wire.h"
+
+#include <limits.h>
+
+enum {
+    FEED_ORDER_MS = 500,    /* between two orders, if nothing changes */
+    FEED_SILENCE_MS = 3000, /* after this time without a message, each side ends the connection */
+    FEED_PACKET_MAX = 1024  /* bytes */
+};
+
+/* The cluster holds the server's present binlog up to here. */
+struct feed_position {
+    uint64_t era, offset;
+    char file[NAME_MAX + 1];
+};
+
+struct feed_order {
+    enum feed_verb {
+        ORDER_NONE,
+        ORDER_ARM,
+        ORDER_DISARM,
+        /* The server is not the source, so no position will come for a group that it holds. */
+        ORDER_DISARM_OR_KILL,
+        ORDER_LIFT /* `holdfast source release`; it has no number */
+    } verb;
+    uint32_t number; /* see struct barrier */
+    uint64_t process;
+};
+
+struct guard_report {
+    bool is_known;    /* this is not sent; false: no guard is connected, and the rest is 0 */
+    uint64_t process; /* 0: the server runs without the library */
+    uint32_t order;   /* the number of the last one that was carried out */
+    bool is_armed, is_lifted;
+    bool has_waited;  /* a group has had to wait since the server started */
+    bool is_holding;  /* a group is waiting now */
+    uint64_t held_ms; /* for how long no waiting group has passed */
+};
+
+struct feed_message {
+    enum feed_kind { FEED_POSITION = 1, FEED_ORDER, FEED_REPORT } kind;
+    union {
+        struct feed_position position;
+        struct feed_order order;
+        struct guard_report report;
+    };
+};
+
+int feed_put(struct wire *w, const struct feed_message *m);
+/* Returns false if the packet is too short for its kind, or is an error packet. */
+bool feed_read(const struct packet *p, struct feed_message *m);
+
+#endif
