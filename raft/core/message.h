@@ -25,12 +25,14 @@
  * (level_check in raft/level.h). */
 /* a test builds a program with the next level ("make holdfastd-next") */
 #ifndef HOLDFAST_FEATURE_LEVEL
-#define HOLDFAST_FEATURE_LEVEL 3
+#define HOLDFAST_FEATURE_LEVEL 4
 #endif
 
 enum { FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL };
 /* The level of version 0.4, the oldest from which a cluster upgrades. */
 enum { LEVEL_OLDEST = 3 };
+/* From this level on, every member can feed a barrier, so one may be armed. */
+enum { LEVEL_BARRIER = 4 };
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot

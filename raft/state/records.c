@@ -22,6 +22,9 @@ static const struct field record_fence_fields[] = {
 #define F(type, name) FIELD(type, struct record_durability, name)
 static const struct field record_durability_fields[] = {F(u32, server_id), F(u8, state), F(text, note)};
 #undef F
+#define F(type, name) FIELD(type, struct record_barrier, name)
+static const struct field record_barrier_fields[] = {F(u32, server_id), F(u8, is.state), F(u32, is.order), F(u64, is.process)};
+#undef F
 #define F(type, name) FIELD(type, struct record_proof, name)
 static const struct field record_proof_fields[] = {F(u32, early_server_id)};
 #undef F
@@ -232,6 +235,9 @@ static int record_get_fields(struct cur *c, uint8_t kind, struct record *record)
         cur_fail(c);
     }
     if (kind == RECORD_DURABILITY && record->durability.state >= SYNC_STATES) {
+        cur_fail(c);
+    }
+    if (kind == RECORD_BARRIER && record->barrier.is.state >= BARRIER_STATES) {
         cur_fail(c);
     }
     if (kind == RECORD_VERIFICATION && record->verification.objects.n > VERIFY_OBJECTS_MAX) {

@@ -18,6 +18,7 @@
 #include "protocol/admin/token.h"
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/policy/backups.h"
+#include "protocol/policy/barrier.h"
 #include "protocol/policy/binlog_rate.h"
 #include "protocol/policy/durability.h"
 #include "protocol/policy/findings.h"
@@ -265,6 +266,12 @@ struct record_durability {
     char note[400]; /* why the gate cannot take the next step; "": nothing prevents that */
 };
 
+/* The barrier of a server: see node/monitor/monitor_barrier.c. */
+struct record_barrier {
+    uint32_t server_id;
+    struct barrier is;
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -292,7 +299,8 @@ struct record_durability {
     X(EVENTS_PART, events_part, record_events_part, 1) \
     X(HISTORY, history, binlog_history, 0) \
     X(CREDENTIAL, credential, record_credential, 1) \
-    X(LOCK_KEY, lock_key, record_lock_key, 0)
+    X(LOCK_KEY, lock_key, record_lock_key, 0) \
+    X(BARRIER, barrier, record_barrier, 1)
 
 /* clang-format off */
 enum record_kind {

@@ -125,6 +125,24 @@ struct record_durability servers_durability(const struct state *s, uint32_t serv
     return (struct record_durability){.server_id = server_id};
 }
 
+struct barrier servers_barrier(const struct state *s, uint32_t server_id)
+{
+    for (size_t i = 0; i < s->records.n; i++) {
+        const struct record *r = &s->records.all[i];
+        if (r->kind == RECORD_BARRIER && r->barrier.server_id == server_id) {
+            return r->barrier.is;
+        }
+    }
+    return (struct barrier){.state = BARRIER_OFF};
+}
+
+bool servers_source_has_barrier(const struct state *s)
+{
+    uint32_t id = servers_source_id(s);
+    return barrier_is_proven(servers_barrier(s, id)) && state_mode(s) == MODE_MANAGED &&
+           servers_has_gate(s, id);
+}
+
 bool servers_source_is_unrecovered(const struct state *s)
 {
     return state_mode(s) == MODE_MANAGED && !source_change_owns_source(s) &&
@@ -299,6 +317,7 @@ static bool record_is_of_server(const struct record *r, const void *server_id)
     case RECORD_CUT_ROWS: return r->cut_rows.server_id == id;
     case RECORD_VERIFICATION: return r->verification.server_id == id;
     case RECORD_DURABILITY: return r->durability.server_id == id;
+    case RECORD_BARRIER: return r->barrier.server_id == id;
     default: return false;
     }
 }

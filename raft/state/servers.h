@@ -28,6 +28,11 @@ struct record_durability servers_durability(const struct state *s, uint32_t serv
 /* Has the server at the source's address lost unsynced writes? It then counts as dead. */
 bool servers_source_is_unrecovered(const struct state *s);
 
+struct barrier servers_barrier(const struct state *s, uint32_t server_id);
+/* Is the source's barrier proven? No commit can then return without the cluster, whatever happens
+ * to semi-sync. */
+bool servers_source_has_barrier(const struct state *s);
+
 enum rejoining_by servers_rejoining(const struct state *s, const struct record_server *server);
 bool servers_forbids_writes(const struct state *s, const struct record_server *server);
 /* What people call a server: its address, or "server_id N" if the cluster knows none. */

@@ -335,26 +335,26 @@ def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_o
 
     cluster.wait_protected()
     commit_under(first)
-    assert levels() == {"3"}
+    assert levels() == {"4"}
     install(new, second)
     commit_under(second)  # an upgraded node leads two old ones
     install(new, third)
     commit_under(first)  # an old node leads two upgraded ones
-    holds_for(lambda: levels() == {"3"}, 2)  # the nodes report their levels every second
+    holds_for(lambda: levels() == {"4"}, 2)  # the nodes report their levels every second
     install(old, third)  # so far there is a way back
 
     install(new, third)
     install(new, first)
-    wait_for(levels, {"4"}, 30)
-    assert cluster.log_text().count("feature level to 4: all members") == 1
+    wait_for(levels, {"5"}, 30)
+    assert cluster.log_text().count("feature level to 5: all members") == 1
     ledger.wait_commits(200)
     commit_under(third)
 
     second.stop()
     second.program = old
-    check_start_fails(second, "the cluster uses feature level 4, this holdfastd supports only 3: "
+    check_start_fails(second, "the cluster uses feature level 5, this holdfastd supports only 4: "
                               "install the one that ran here before, or a newer one")
-    check_recover_fails(second, "feature level 4", "--yes")
+    check_recover_fails(second, "feature level 5", "--yes")
     ledger.wait_commits(200)
     second.program = new
     second.start()
@@ -364,8 +364,8 @@ def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_o
     fourth = cluster.new_node(4, first)
     first.holdfast("member", "add", 4, fourth.raft_address, "--no-wait")
     assert fourth.wait_exit() == 2
-    assert "node 4 supports only feature level 3, cluster" in fourth.log_text()
-    assert "uses level 4: install a newer holdfastd" in fourth.log_text()
+    assert "node 4 supports only feature level 4, cluster" in fourth.log_text()
+    assert "uses level 5: install a newer holdfastd" in fourth.log_text()
     fourth.program = new
     fourth.start()
     wait_for(lambda: voters(first), [1, 2, 3, 4])

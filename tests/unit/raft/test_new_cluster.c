@@ -392,26 +392,26 @@ static void who_cannot_be_one_is_told(void)
     refused(&(struct variation){.phase = FORMATION_JOINED}, 0, "");
 }
 
-/* The cluster was upgraded to feature level 4. A program that supports only level 3 must not change
+/* The cluster was upgraded to feature level 5. A program that supports only level 4 must not change
  * its log: it refuses to recover it, as it refuses to start with it (raft/cluster.c). */
 static void a_newer_level_is_refused(void)
 {
-    const char *text = "the cluster uses feature level 4, this holdfastd supports only 3: install";
-    CU_ASSERT_TRUE_FATAL(FEATURE_LEVEL == 3);
-    refused(&(struct variation){.level = 4}, E_VERSION, text);
-    refused(&(struct variation){.level = 4, .snapshot = true}, E_VERSION, text);
+    const char *text = "the cluster uses feature level 5, this holdfastd supports only 4: install";
+    CU_ASSERT_TRUE_FATAL(FEATURE_LEVEL == 4);
+    refused(&(struct variation){.level = 5}, E_VERSION, text);
+    refused(&(struct variation){.level = 5, .snapshot = true}, E_VERSION, text);
     refused(&(struct variation){.level = 3}, 0, "");
-    for (unsigned version = 0; version <= 4; version++) {
+    for (unsigned version = 0; version <= 5; version++) {
         struct entry_head head;
         struct cur body;
         struct buf b;
         buf_init(&b, ENTRY_MAX);
         entry_noop(&b);
-        entry_set_level(&b, 4); /* a program never writes a version that it cannot read */
-        UNIT_INT(b.data[0], 3);
+        entry_set_level(&b, 5); /* a program never writes a version that it cannot read */
+        UNIT_INT(b.data[0], 4);
         b.data[0] = (uint8_t)version;
         UNIT_INT(entry_read(b.data, b.len, &head, &body),
-                 version >= 1 && version <= 3 ? 0 : E_VERSION);
+                 version >= 1 && version <= 4 ? 0 : E_VERSION);
         buf_free(&b);
     }
 }
