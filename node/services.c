@@ -13,6 +13,7 @@
 #include "node/retention/capacity.h"
 #include "node/retention/holds.h"
 #include "node/retention/retention.h"
+#include "node/source/source.h"
 #include "node/statements.h"
 #include "node/status/problems.h"
 #include "protocol/base/mem.h"
@@ -32,6 +33,11 @@ void services_open(struct control *control)
     control->problems = problems_new(control);
 }
 
+static void services_take_feed(struct control *control, const struct feed_request *request)
+{
+    feeds_adopt(source_feeds(control->source), request);
+}
+
 int services_serve(struct control *control, struct store *store, struct view *view,
                    struct serve **serve, struct errmsg *em)
 {
@@ -49,6 +55,7 @@ int services_serve(struct control *control, struct store *store, struct view *vi
                                     .judge = control->errant ? errant_replica : NULL,
                                     .judged_left = errant_left,
                                     .lease = leases_request,
+                                    .feed = services_take_feed,
                                     .read = audit_trail_read};
     int rv = *serve ? 0 : control_listen(control->loop, control->config, serve, em);
     return rv ? rv : serve_open(&host, store, view, serve, em);

@@ -301,6 +301,13 @@ void released_store(struct failover *f); /* only on the leader */
 /* Does a member or a stored check say that the source was released? */
 bool released_is_known(const struct failover *f);
 
+/* ---- sql_servers.c ---- */
+
+struct sql_call;
+bool sql_read_u32(struct sql_call *call, uint32_t *value);
+/* Fails the statement unless it comes from that server's gate, or from an account with a role. */
+bool sql_may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles);
+
 /* ---- sql_source_change.c ---- */
 
 /* Adds a cell: why a server that has lost writes may have commits that the cluster lacks. */

@@ -1,6 +1,6 @@
 /* fence.c: keeps the fence record, the source's last answers to the checks of its settings. After
  * the source is lost, the record says whether it could commit without the cluster, and whether it
- * may be rewound. See failover.h.
+ * may be rewound. See failover.h. With a proven barrier, nothing that concerns semi-sync counts.
  *
  * Failure modes: the record is missing, or is about another source or cluster. Then the source
  * counts as unprotected. */
@@ -35,13 +35,18 @@ static void fence_note(char *reason, size_t size, bool applies, const struct che
 }
 
 /* False: a check that matters has no result. */
-static bool fence_from_checks(const struct setting_checks *checks, struct record_fence *r)
+static bool fence_from_checks(const struct setting_checks *checks, bool has_barrier,
+                              struct record_fence *r)
 {
     const unsigned failover = DANGER_TWO_SOURCES | DANGER_FAILOVER;
-    bool known = setting_checks_timeout(checks, &r->timeout);
+    bool known = setting_checks_timeout(checks, &r->timeout) || has_barrier;
+    r->timeout = has_barrier && r->timeout < NEVER_GIVES_UP ? NEVER_GIVES_UP : r->timeout;
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
         const struct check_row *row = &CHECK_ROWS[c->id];
+        if (has_barrier && check_is_for_semi_sync(c->id)) {
+            continue;
+        }
         known = known && !check_is_missing(c, failover | DANGER_REWIND);
         if (c->state > GRADE_OK || c->is_waived) { /* a waiver does not make a rewind safe */
             fence_note(r->no_failover, sizeof r->no_failover,
@@ -51,7 +56,7 @@ static bool fence_from_checks(const struct setting_checks *checks, struct record
             fence_note(r->rewind_risk, sizeof r->rewind_risk, row->dangers & DANGER_REWIND, c);
         }
     }
-    if (checks->counters.known && !checks->counters.on) {
+    if (checks->counters.known && !checks->counters.on && !has_barrier) {
         snprintf(r->no_failover, sizeof r->no_failover, "its semi-sync status was OFF");
         memcpy(r->no_rewind, r->no_failover, sizeof r->no_rewind);
     }
@@ -105,7 +110,9 @@ void fence_renew(struct failover *f)
         return;
     }
     /* The record also vouches that a commit without an ACK would be noticed. */
-    bool known = fence_from_checks(report.checks, &now) && report.counts_losses;
+    bool has_barrier = servers_source_has_barrier(state);
+    bool known = fence_from_checks(report.checks, has_barrier, &now) &&
+                 (report.counts_losses || has_barrier);
     /* A source that has just restarted read-only commits nothing, whatever its other settings are.
      * A procedure corrects them before it makes the source writable. */
     if (report.checks->read_only &&
@@ -182,7 +189,8 @@ bool fence_was_passed(const struct failover *f)
     const struct era_end *closed = source_change_owns_source(state) && change->end.era
                                        ? &change->end
                                        : source_change_earlier_end(state);
-    if (f->committed_end.asked_at <= f->watchdog.progress_at || !state_file(state)) {
+    if (f->committed_end.asked_at <= f->watchdog.progress_at || !state_file(state) ||
+        servers_source_has_barrier(state)) {
         return false;
     }
     char address[SOURCE_ADDRESS_SIZE];
@@ -200,14 +208,17 @@ static struct record_fence fence_judge(const struct failover *f)
 {
     const struct state *state = failover_state(f);
     struct record_fence r = fence_current(f);
+    bool is_lifted = servers_barrier(state, servers_source_id(state)).state == BARRIER_LIFTED;
     const char *why =
         failover_mode(f) == MODE_COPY ? "holdfast source protect was not in effect"
         : released_is_known(f)        ? RELEASED_FINDING
+        : is_lifted                   ? "an override or a release had lifted its barrier"
         : !r.era                      ? "its settings had not been checked"
         : strcmp(r.cluster, cluster_name(f->cluster)) != 0
             ? "the cluster went through --force-new-cluster, and may be missing acknowledged "
               "commits"
         : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
+        : servers_source_has_barrier(state)           ? NULL
         : monitor_get_proof(f->monitor).returns_early ? "a probe had returned before its ACK"
         : fence_was_passed(f) ? "it had confirmed a commit that the cluster is missing"
         : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"
@@ -234,7 +245,8 @@ enum fence failover_fence(struct failover *f, const char **reason)
 {
     struct record_fence last = fence_judge(f);
     struct failed_check other;
-    bool has_other = fence_find_other_acks(failover_state(f), &other);
+    bool has_other = !servers_source_has_barrier(failover_state(f)) &&
+                     fence_find_other_acks(failover_state(f), &other);
     enum fence fence =
         decide_fence(&(struct fence_facts){.mode = failover_mode(f),
                                            .waits_for_us = !last.no_failover[0] && !has_other,

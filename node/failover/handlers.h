@@ -21,6 +21,10 @@ void sql_alter_cut_rows(struct sql_call *call);
 void sql_show_source_events(struct sql_call *call);
 void sql_alter_source_events(struct sql_call *call);
 
+/* sql_barrier.c */
+void sql_show_barrier(struct sql_call *call);
+void sql_alter_barrier(struct sql_call *call);
+
 /* sql_source.c */
 void sql_change_source(struct sql_call *call);
 void sql_run_replica(struct sql_call *call);

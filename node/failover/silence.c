@@ -15,8 +15,8 @@
  *   missing. That says nothing about the source, and does not count as silence.
  * - The leader changes. The new leader counts from the last answer that either of them has had.
  *
- * While commits wait on MariaDB, the query asks for the end of its last confirmed commit, because
- * KILL QUERY can release a commit there without an ACK. */
+ * While commits wait on a MariaDB source without a proven barrier, the query asks for the end of
+ * its last confirmed commit, because KILL QUERY can release a commit there without an ACK. */
 #include "node/failover/failover_impl.h"
 
 #include "node/source/client.h"
@@ -132,7 +132,7 @@ static bool committed_end_matters(const struct failover *f)
 {
     const struct state_era *era = state_era(failover_state(f));
     return era && dialect_parse(era->origin.flavour, era->origin.version).has_binlog_snapshot &&
-           !failover_source_has_started(f) &&
+           !failover_source_has_started(f) && !servers_source_has_barrier(failover_state(f)) &&
            (source_change_owns_source(failover_state(f)) ||
             env_now(f->loop) - f->watchdog.progress_at >= WAITING_S * ENV_S);
 }

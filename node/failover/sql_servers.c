@@ -44,12 +44,12 @@ static bool is_gate_of(const struct sql_call *call, uint32_t server_id)
 }
 
 /* The machine of a replica must not be able to speak for the source. */
-static bool may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles)
+bool sql_may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles)
 {
     return is_gate_of(call, server_id) || sql_require_role(call, roles);
 }
 
-static bool read_u32(struct sql_call *call, uint32_t *value)
+bool sql_read_u32(struct sql_call *call, uint32_t *value)
 {
     uint64_t number = 0;
     if (sql_read_number(call, &number) && number > UINT32_MAX) {
@@ -138,6 +138,7 @@ static void put_server(struct table *table, const struct control *control,
     struct record_durability durability = servers_durability(state, s->server_id);
     TABLE_4(table, SYNC_STATE_NAMES[durability.state], durability.note,
             yes_no(durability_may_relax(control, s->server_id)), servers_rank(state, s));
+    table_text(table, BARRIER_STATE_NAMES[servers_barrier(state, s->server_id).state]);
 }
 
 void sql_show_servers(struct sql_call *call)
@@ -145,8 +146,8 @@ void sql_show_servers(struct sql_call *call)
     const struct state *state = cluster_state(call->control->cluster);
     uint32_t server_id = 0;
     bool one = sql_peek(call)->kind != TOKEN_END;
-    if ((one && !read_u32(call, &server_id)) || !sql_expect_end(call) ||
-        !(one ? may_speak_for(call, server_id, SQL_MONITOR)
+    if ((one && !sql_read_u32(call, &server_id)) || !sql_expect_end(call) ||
+        !(one ? sql_may_speak_for(call, server_id, SQL_MONITOR)
               : sql_require_role(call, SQL_MONITOR)) ||
         (!sql_row_has(call, "LOCAL") && !sql_majority_confirms(call))) {
         return;
@@ -225,9 +226,9 @@ void sql_check_server(struct sql_call *call)
     char lock[SERVER_LOCK_SIZE] = "";
     struct env_addr addr;
     uint32_t server_id = 0;
-    if (!read_u32(call, &server_id) || !sql_need_word(call, "HAS") ||
+    if (!sql_read_u32(call, &server_id) || !sql_need_word(call, "HAS") ||
         !sql_need_word(call, "LOCK") || !sql_read_text(call, "LOCK", lock, sizeof lock) ||
-        !sql_expect_end(call) || !may_speak_for(call, server_id, SQL_ADMIN)) {
+        !sql_expect_end(call) || !sql_may_speak_for(call, server_id, SQL_ADMIN)) {
         return;
     }
     struct record_server server = servers_get(state, server_id);
@@ -253,7 +254,7 @@ void sql_check_server(struct sql_call *call)
 void sql_check_filtered(struct sql_call *call)
 {
     uint32_t server_id = 0;
-    if (!read_u32(call, &server_id) || !sql_expect_end(call) || !sql_majority_confirms(call)) {
+    if (!sql_read_u32(call, &server_id) || !sql_expect_end(call) || !sql_majority_confirms(call)) {
         return;
     }
     if (servers_status(cluster_state(call->control->cluster), server_id).data == DATA_SUSPECT) {
@@ -548,7 +549,7 @@ static void read_assignment(struct sql_call *call, struct server_change *change)
     uint32_t number = 0;
     if (sql_take_word(call, "filtered")) {
         sql_need_mark(call, "=");
-        change->events |= EVENT(read_u32(call, &number) && number ? ON_SUSPECTED : ON_COMPARED);
+        change->events |= EVENT(sql_read_u32(call, &number) && number ? ON_SUSPECTED : ON_COMPARED);
         return;
     }
     while (i < N_SETTABLE && !sql_take_word(call, settable[i].name)) {
@@ -562,7 +563,7 @@ static void read_assignment(struct sql_call *call, struct server_change *change)
     change->set |= 1u << i;
     if (settable[i].type == FIELD_text) {
         sql_read_public(call, settable[i].name, member, settable[i].size);
-    } else if (read_u32(call, &number) && settable[i].type == FIELD_flag) {
+    } else if (sql_read_u32(call, &number) && settable[i].type == FIELD_flag) {
         *(bool *)member = number != 0;
     } else if (!call->failed) {
         *(uint32_t *)member = number;
@@ -627,7 +628,7 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         change->new_data = sql_match(call, "WITH NEW DATA");
         change->events |= sql_match(call, "AFTER REBUILD") ? EVENT(ON_SUSPECTED) : 0;
         if (sql_take_word(call, "MAX_USER_CONNECTIONS")) {
-            read_u32(call, &with->max_user_connections);
+            sql_read_u32(call, &with->max_user_connections);
         }
     } else if (sql_take_word(call, "GATE")) {
         change->verb = VERB_GATE;
@@ -650,7 +651,7 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
         sql_read_text(call, "WROTE", change->written, sizeof change->written);
     } else if (sql_match(call, "CLOSES MAX_USER_CONNECTIONS")) {
         change->verb = VERB_CLOSES;
-        read_u32(call, &with->max_user_connections);
+        sql_read_u32(call, &with->max_user_connections);
     } else if (sql_take_word(call, "DURABILITY")) {
         change->verb = VERB_DURABILITY;
         read_durability(call, change);
@@ -681,8 +682,8 @@ static void read_server_change(struct sql_call *call, struct server_change *chan
 void sql_alter_server(struct sql_call *call)
 {
     struct server_change change = {.by_admin = call->session->roles & ROLE_ADMIN};
-    if (!read_u32(call, &change.with.server_id) ||
-        !may_speak_for(call, change.with.server_id, SQL_ADMIN)) {
+    if (!sql_read_u32(call, &change.with.server_id) ||
+        !sql_may_speak_for(call, change.with.server_id, SQL_ADMIN)) {
         return;
     }
     if (sql_take_word(call, "LEAVES")) {
@@ -712,7 +713,7 @@ void sql_show_cut_rows(struct sql_call *call)
 {
     const struct records *records = &cluster_state(call->control->cluster)->records;
     struct record key = {.kind = RECORD_CUT_ROWS};
-    if (!read_u32(call, &key.cut_rows.server_id) || !sql_expect_end(call)) {
+    if (!sql_read_u32(call, &key.cut_rows.server_id) || !sql_expect_end(call)) {
         return;
     }
     struct table *table = table_for(ANSWER_CUT);
@@ -744,9 +745,10 @@ void sql_alter_cut_rows(struct sql_call *call)
     struct record record = {.kind = RECORD_CUT_ROWS, .cut_rows.length = 0};
     struct record_cut_rows *rows = &record.cut_rows;
     char hex[2 * CUT_PART_BYTES + 1];
-    if (!read_u32(call, &rows->server_id) || !may_speak_for(call, rows->server_id, SQL_ADMIN) ||
-        !sql_need_word(call, "PART") || !read_u32(call, &rows->part) ||
-        !sql_read_text(call, "PART", hex, sizeof hex) || !sql_expect_end(call)) {
+    if (!sql_read_u32(call, &rows->server_id) ||
+        !sql_may_speak_for(call, rows->server_id, SQL_ADMIN) || !sql_need_word(call, "PART") ||
+        !sql_read_u32(call, &rows->part) || !sql_read_text(call, "PART", hex, sizeof hex) ||
+        !sql_expect_end(call)) {
         return;
     }
     rows->length = (uint32_t)strlen(hex) / 2;

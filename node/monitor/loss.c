@@ -12,6 +12,12 @@
 enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
 {
     const struct source_counters *n = &s->counters;
+    if (s->has_barrier) {
+        loss->protected_once |= n->known;
+        loss->yes_tx = n->known ? n->yes_tx : loss->yes_tx;
+        loss->no_tx = n->known ? n->no_tx : loss->no_tx;
+        return s->open && s->streaming && s->caught_up ? LOSS_END : LOSS_NONE;
+    }
     if (!n->known) {
         return LOSS_NONE; /* no answer, or no semi-sync (the check "semi_sync" reports that) */
     }

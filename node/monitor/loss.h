@@ -8,6 +8,8 @@
  * - The source's semi-sync is off while we stream, and it is writable. It counts nothing then.
  * - We receive a transaction that the source committed while its semi-sync was off.
  *
+ * None of these matters while the source has a proven barrier.
+ *
  * Pure. Owner: node/monitor/monitor_alarms.c. */
 #ifndef HOLDFAST_NODE_MONITOR_LOSS_H
 #define HOLDFAST_NODE_MONITOR_LOSS_H
@@ -37,6 +39,7 @@ struct loss_sample {
     uint64_t streaming_s; /* for how many seconds we have been streaming */
     bool expected;        /* the source was protected by a procedure, so semi-sync should be on */
     bool read_only;       /* the source takes no writes */
+    bool has_barrier;     /* it is proven, so no commit has returned without the cluster */
     bool open;            /* a loss window is open */
     /* we hold everything that the source has; only used while a window is open */
     bool caught_up;

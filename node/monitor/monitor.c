@@ -16,6 +16,7 @@
 
 #include "node/monitor/quorum.h"
 #include "node/monitor/verdict.h"
+#include "node/source/feeds.h"
 #include "raft/state/mode.h"
 #include "raft/state/settings.h"
 
@@ -264,6 +265,7 @@ static void monitor_ticked(struct env_timer *timer)
     monitor_end_stale_window(m);
     monitor_note_unlogged_commits(m);
     monitor_tend_probe(m);
+    monitor_tend_barriers(m);
     monitor_next_step(m);
     if (!m->client || !monitor_link_streams(m)) {
         monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_WAITS,
@@ -379,6 +381,7 @@ static void monitor_begin_anew(struct monitor *m)
 void monitor_leading(struct monitor *m, bool leading)
 {
     m->leading = leading;
+    m->barrier = (struct monitor_barrier){.is_proposing = m->barrier.is_proposing};
     monitor_begin_anew(m);
     if (leading) {
         /* transactions that arrive from now on may have been committed while nobody watched */
@@ -413,6 +416,7 @@ struct monitor *monitor_new(struct env *loop, struct cluster *cluster, struct so
 {
     struct monitor *m = MEM_NEW(struct monitor, .loop = loop, .cluster = cluster, .source = source,
                                 .serve = *serve);
+    feeds_watch(source_feeds(source), monitor_tend_barriers, m);
     env_timer_open(loop, &m->tick, monitor_ticked);
     env_timer_start(&m->tick, ENV_S);
     return m;
@@ -421,6 +425,7 @@ struct monitor *monitor_new(struct env *loop, struct cluster *cluster, struct so
 void monitor_stop(struct monitor *m)
 {
     m->stopped = true;
+    feeds_watch(source_feeds(m->source), NULL, NULL);
     env_timer_close(&m->tick);
     client_end(&m->client);
     client_end(&m->probe.client);

@@ -11,6 +11,7 @@
 #define HOLDFAST_NODE_MONITOR_MONITOR_H
 
 #include "node/source/source.h"
+#include "protocol/policy/barrier.h"
 #include "protocol/policy/setting_checks.h"
 
 struct monitor;
@@ -26,6 +27,14 @@ struct proof_report {
     const char *obstacle; /* why the newest probe has proved nothing */
     bool lacks_account;
     bool cannot_write; /* the obstacle is an I/O error on the source */
+};
+
+struct barrier_report {
+    enum barrier_state state;
+    struct guard_report guard; /* as this node has it */
+    bool holds_commits;  /* they have waited for a second, or would wait for lack of a guard */
+    bool is_settled;     /* the last wish has been carried out */
+    uint64_t unproven_s; /* for how long the source's barrier has been wanted in vain */
 };
 
 struct monitor_report {
@@ -64,6 +73,10 @@ void monitor_credential_changed(struct monitor *monitor);
 
 void monitor_get_report(const struct monitor *monitor, struct monitor_report *report);
 struct proof_report monitor_get_proof(const struct monitor *monitor);
+struct barrier_report monitor_get_barrier(const struct monitor *monitor, uint32_t server_id);
+/* Repeat this until the report says that the wish is settled. */
+struct barrier_report monitor_wish_for_barrier(struct monitor *monitor, uint32_t server_id,
+                                               enum barrier_wish wish);
 
 /* The verdict (node/monitor/verdict.h) from everything that this node knows. *since gets the time
  * when the verdict last changed between yes and no, by this node's wall clock. It is kept in memory

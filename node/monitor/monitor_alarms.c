@@ -99,8 +99,8 @@ void monitor_begin_probe_window(struct monitor *m)
 {
     const struct state *state = cluster_state(m->cluster);
     const struct monitor_probe *p = &m->probe;
-    if (m->proposals || !monitor_returns_early(m) || !m->address[0] ||
-        state_alarm_open(state, ALARM_LOSS_WINDOW)) {
+    if (m->proposals || !monitor_returns_early(m) || monitor_has_proven_barrier(m) ||
+        !m->address[0] || state_alarm_open(state, ALARM_LOSS_WINDOW)) {
         return;
     }
     struct alarm a = {.kind = ALARM_LOSS_WINDOW, .since = p->proved_wall};
@@ -199,7 +199,7 @@ static void watch_other_clients(struct monitor *m, uint64_t ours)
     const struct alarm *open = state_alarm_open(cluster_state(m->cluster), ALARM_OTHER_CLIENT);
     uint64_t others = m->counters.clients > ours ? m->counters.clients - ours : 0;
     uint64_t wanted = m->last.n ? m->last.acks_wanted : 1;
-    bool bad = others && wanted <= others;
+    bool bad = others && wanted <= others && !monitor_has_proven_barrier(m);
     if ((bad && !m->others_for) || (!bad && !m->alone_for)) {
         m->check_at = 0; /* repeat the check, so that it says the same as the alarm */
     }
@@ -276,6 +276,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
         .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000 : 0,
         .expected = state_mode(cluster_state(m->cluster)) != MODE_COPY,
         .read_only = m->last.read_only,
+        .has_barrier = monitor_has_proven_barrier(m),
         .open = open != NULL,
         .caught_up = caught_up && !monitor_returns_early(m) && !m->last.logs_nothing};
     /* Skip the sample while a proposed entry may still open or close a loss window. Never skip the
@@ -290,9 +291,9 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     }
     uint64_t lost = m->loss.lost;
     enum loss_step step = loss_take(&m->loss, &s);
-    bool is_protected = m->counters.known && m->counters.on && s.streaming &&
-                        (caught_up || s.unprotected);
-    if (!m->counters.on || m->loss.lost != lost || monitor_returns_early(m)) {
+    bool is_protected = s.has_barrier || (m->counters.known && m->counters.on && s.streaming &&
+                                          (caught_up || s.unprotected));
+    if ((!m->counters.on && !s.has_barrier) || m->loss.lost != lost || monitor_returns_early(m)) {
         /* the source may have committed more without our ACK: ask for its GTIDs again */
         monitor_forget_window_target(m);
     }

@@ -43,6 +43,21 @@ struct monitor_probe {
     bool cannot_write; /* the source has answered the last probe with an I/O error */
 };
 
+enum { WISHES_MAX = REJOINS_MAX + 4 }; /* at one time; a further one displaces the oldest */
+
+struct monitor_barrier {
+    bool is_proposing;
+    uint64_t unproven_since; /* see struct barrier_report; 0: it is proven, or not wanted */
+    struct wish {
+        uint32_t server_id;
+        enum barrier_wish wish;
+        uint64_t until;
+    } wishes[WISHES_MAX];
+    /* The barrier that the present probe tests, and the one that was tested last. 0: none. */
+    uint32_t testing_server, testing_order, tested_server, tested_order;
+    bool has_passed;
+};
+
 struct monitor {
     struct env *loop;
     struct cluster *cluster;
@@ -78,6 +93,7 @@ struct monitor {
     uint32_t purged_held_crc; /* of the last gtid_purged of which the cluster held everything */
 
     struct monitor_probe probe;
+    struct monitor_barrier barrier;
 
     struct source_counters counters;
     uint64_t answered_at; /* when the last sample or check was answered, ns */
@@ -170,6 +186,14 @@ void monitor_tend_probe(struct monitor *m); /* each second */
 void monitor_cancel_probe(struct monitor *m, unsigned pause_s, const char *why);
 void monitor_forget_proof(struct monitor *m);
 bool monitor_returns_early(const struct monitor *m);
+
+/* ---- monitor_barrier.c */
+
+void monitor_tend_barriers(void *monitor); /* each second, and when a guard has news */
+bool monitor_has_proven_barrier(const struct monitor *m);
+/* Both return false if this probe tests semi-sync instead. */
+bool monitor_begin_barrier_test(struct monitor *m);
+bool monitor_end_barrier_test(struct monitor *m, bool has_passed);
 
 /* ---- monitor_imported.c */
 

@@ -2,7 +2,8 @@
  * dedicated connection.
  *
  * Happy path: the link finds the probe in the binlog and delays its ACK for a moment
- * (node/source/source_probe.c). COMMIT returns only after that ACK.
+ * (node/source/source_probe.c). COMMIT returns only after that ACK. If the source has an armed
+ * barrier, the probe tests that instead: the link delays the position, and not the ACK.
  *
  * Failure modes:
  * - COMMIT returns before the ACK. That is stored in the Raft log, and counts only once it is
@@ -91,6 +92,7 @@ static void probe_note_good(struct monitor *m)
     probe_finish(m, PAUSE_S, "");
     p->is_logged = true;
     p->abandoned = 0;
+    monitor_end_barrier_test(m, true);
     if (++p->good_in_a_row >= GOOD_TO_RECOVER || !monitor_returns_early(m)) {
         p->proved_at = env_now(m->loop);
         p->proved_wall = env_wall(m->loop);
@@ -101,6 +103,10 @@ static void probe_note_good(struct monitor *m)
 
 static void probe_note_early(struct monitor *m)
 {
+    if (monitor_end_barrier_test(m, false)) {
+        probe_finish(m, 0, "the probe passed the barrier before its position");
+        return; /* the next probe tests semi-sync */
+    }
     m->probe.good_in_a_row = 0;
     m->check_at = 0; /* the check may find the cause */
     probe_finish(m, PAUSE_S, "the probe returned before its ACK");
@@ -152,7 +158,9 @@ static const char *probe_find_obstacle(const struct monitor *m)
         return "the cluster cannot acknowledge commits";
     }
     /* The verdict is "no" already, and a probe would only add an unprotected transaction. */
-    return m->counters.known && !m->counters.on ? "semi-sync is off" : NULL;
+    const struct state *state = cluster_state(m->cluster);
+    bool has_barrier = barrier_may_be_armed(servers_barrier(state, servers_source_id(state)));
+    return m->counters.known && !m->counters.on && !has_barrier ? "semi-sync is off" : NULL;
 }
 
 /* ---- the statements ---- */
@@ -198,8 +206,8 @@ static void probe_send(struct monitor *m, enum probe_step step)
         buf_printf(&sql, "SAVEPOINT %s", p->savepoint);
         break;
     default:
-        source_expect_probe(m->source, p->savepoint, p->round_trip / 1000,
-                            monitor_returns_early(m));
+        source_expect_probe(m->source, p->savepoint, p->round_trip / 1000, monitor_returns_early(m),
+                            monitor_begin_barrier_test(m));
         buf_str(&sql, "COMMIT");
         break;
     }

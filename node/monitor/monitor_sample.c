@@ -13,6 +13,7 @@
 #include "node/monitor/source_variables.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
+#include "raft/state/servers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -175,6 +176,10 @@ static void counters_answered(void *owner, int status, const struct result *r)
         m->counters = (struct source_counters){0};
     } else {
         counters_read(&m->counters, r);
+        /* Semi-sync does not count the commits that the barrier holds. */
+        uint32_t source_id = servers_source_id(cluster_state(m->cluster));
+        m->counters.waiting += !m->counters.waiting &&
+                               monitor_get_barrier(m, source_id).holds_commits;
         if (m->counters.yes_tx != m->stuck_yes_tx) { /* the source commits again */
             m->check_after = m->abandoned = 0;
         }
@@ -190,8 +195,9 @@ static void counters_answered(void *owner, int status, const struct result *r)
     } else if (!m->hanging_since) {
         m->hanging_since = env_now(m->loop);
     }
-    if (m->counters.on && (state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW) ||
-                           source_maybe_unprotected(m->source, &held))) {
+    if ((m->counters.on || monitor_has_proven_barrier(m)) &&
+        (state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW) ||
+         source_maybe_unprotected(m->source, &held))) {
         monitor_query(m, client_dialect(m->client).select_gtid_position, source_gtids_answered);
         return;
     }

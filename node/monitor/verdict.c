@@ -90,7 +90,7 @@ static void find_early_commits(struct problem_list *list, const struct source_st
 }
 
 static void find_unsafe_settings(struct problem_list *list, const struct source_status *link,
-                                 const struct monitor_report *report)
+                                 const struct monitor_report *report, bool has_barrier)
 {
     const struct setting_checks *checks = report->checks;
     bool reported = !checks->n ||
@@ -110,6 +110,9 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
     for (size_t i = 0; i < checks->n; i++) {
         const struct check_result *c = &checks->results[i];
         char subject[SOURCE_ADDRESS_SIZE + 64];
+        if (has_barrier && check_is_for_semi_sync(c->id)) {
+            continue;
+        }
         if (check_is_missing(c, DANGER_COMMITS) && !reported) {
             reported = true;
             struct problem *p = problem_add(list, PROBLEM_settings_unchecked, link->address,
@@ -229,12 +232,15 @@ static void find_link_problems(struct problem_list *list, const struct state *st
     if (link->catching_up) {
         find_catching_up(list, link, report);
     }
-    find_semi_sync_off(list, link, report);
-    if (report && report->proof.returns_early) {
+    bool has_barrier = servers_source_has_barrier(state);
+    if (!has_barrier) {
+        find_semi_sync_off(list, link, report);
+    }
+    if (report && report->proof.returns_early && !has_barrier) {
         find_early_commits(list, link);
     }
     if (report) {
-        find_unsafe_settings(list, link, report);
+        find_unsafe_settings(list, link, report, has_barrier);
     }
 }
 

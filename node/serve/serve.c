@@ -506,6 +506,15 @@ static void serve_take_note(struct env_msg *msg)
         }
         mem_free(note->lease);
         break;
+    case NOTE_FEED:
+        if (note->serve->anchor->serve && note->serve->host.feed) {
+            note->serve->host.feed(note->serve->host.control, note->feed);
+        } else {
+            env_socket_close(note->feed->socket);
+            wire_free(note->feed->wire);
+        }
+        mem_free(note->feed);
+        break;
     case NOTE_READ:
         if (note->serve->anchor->serve && note->serve->host.read) {
             note->serve->host.read(note->serve->host.control, &note->read->author,

@@ -10,6 +10,7 @@
 
 #include "node/serve/lease.h"
 #include "node/serve/refused.h"
+#include "node/source/feeds.h"
 #include "node/sql/sql_session.h"
 #include "raft/cluster.h"
 #include "storage/store.h"
@@ -89,6 +90,8 @@ struct serve_host {
     void (*judged_left)(struct control *control, uint32_t connection_id);
     /* Takes a relay's request. The answer comes with serve_answer_lease. */
     void (*lease)(struct control *control, const struct lease_request *request);
+    /* Takes over the connection of a guard. May be NULL. */
+    void (*feed)(struct control *control, const struct feed_request *request);
     /* Called when a client that is no replica begins to read the binlog. May be NULL. */
     void (*read)(struct control *control, const struct audit_author *author, const char *text);
 };

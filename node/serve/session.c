@@ -564,6 +564,24 @@ static int register_replica(struct session *s, const struct packet *p, struct er
     return 0;
 }
 
+/* The machine of a replica must not be able to speak for the source's barrier. */
+static int begin_feed(struct session *s, const struct packet *p)
+{
+    struct cur c = cur_of(p->data + 1, p->len - 1);
+    uint32_t server_id = cur_u32(&c);
+    bool is_its_gate = s->sql.roles & ROLE_GATE && server_of_account(s->sql.user) == server_id;
+    if (!cur_ok(&c) || !server_id) {
+        return E_MALFORMED;
+    }
+    if (session_account(s) && (is_its_gate || s->sql.roles & ROLE_ADMIN)) {
+        session_become_feed(s, server_id);
+    } else {
+        put_err(s->wire, ER_ACCESS_DENIED, NULL,
+                "Access denied; this needs the account " GATE_USER_FORMAT, server_id);
+    }
+    return 0;
+}
+
 /* Runs one command. Afterwards the answer is in the wire, or the session waits for the loop, is a
  * dump, or is over. */
 static void session_command(struct session *s, const struct packet *p)
@@ -598,6 +616,7 @@ static void session_command(struct session *s, const struct packet *p)
             "a node cannot list fields; use SHOW COLUMNS and the relay: holdfast user set NAME --relay");
         break;
     case COM_REGISTER_SLAVE: rv = register_replica(s, p, &em); break;
+    case COM_FEED: rv = begin_feed(s, p); break;
     case COM_BINLOG_DUMP:
     case COM_BINLOG_DUMP_GTID: dump_begin(s, p); break;
     default: put_err(s->wire, ER_UNKNOWN_COM, NULL, "Unknown command"); break;

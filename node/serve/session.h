@@ -132,6 +132,8 @@ void session_flush(struct session *session);
 /* closes the connection; output that was already flushed is still sent */
 void session_end(struct session *session);
 void session_send_and_end(struct session *session);
+/* Ends the session, but gives its connection to the loop as the feed of this server's guard. */
+void session_become_feed(struct session *session, uint32_t server_id);
 /* Cleans a name that a client gives itself, because operators read and copy it. Letters, digits and
  * . - : _ stay; others become ?. */
 void session_clean_name(char *name);

@@ -106,10 +106,30 @@ void session_end(struct session *s)
         dump_close(s->dump);
     }
     env_timer_close(&s->timer);
-    wire_gather_to(s->wire, NULL);
-    env_stream_close(s->stream);
+    if (s->stream) {
+        wire_gather_to(s->wire, NULL);
+        env_stream_close(s->stream);
+    }
     s->stream = NULL;
     env_post(s->env, &s->end_msg);
+}
+
+void session_become_feed(struct session *s, uint32_t server_id)
+{
+    struct worker *w = s->worker;
+    struct env_socket *socket = env_stream_detach(s->stream);
+    if (socket) {
+        struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note,
+                                       .serve = w->serve, .kind = NOTE_FEED);
+        n->feed = MEM_NEW(struct feed_request, .socket = socket, .wire = s->wire,
+                          .server_id = server_id);
+        snprintf(n->feed->user, sizeof n->feed->user, "%s", s->sql.user);
+        snprintf(n->feed->account_host, sizeof n->feed->account_host, "%s", s->sql.account_host);
+        s->stream = NULL;
+        s->wire = wire_new(0); /* our callers may still look at one */
+        env_post(w->loop, &n->msg);
+    }
+    session_end(s);
 }
 
 void session_send_and_end(struct session *s)

@@ -364,6 +364,11 @@ void source_may_be_gone(struct source *s)
     }
 }
 
+struct feeds *source_feeds(const struct source *s)
+{
+    return s->feeds;
+}
+
 void source_trim(struct source *s)
 {
     buf_trim(&s->batch.bytes);
@@ -384,9 +389,9 @@ void source_latency_reset(struct source *s)
 
 struct source *source_new(struct env *loop, struct cluster *cluster)
 {
-    struct source *s = MEM_NEW(struct source, .loop = loop, .cluster = cluster,
-                               .ready = source_ready_new(loop, cluster),
-                               .backoff_ms = SOURCE_BACKOFF_FIRST_MS);
+    struct source *s = MEM_NEW(
+        struct source, .loop = loop, .cluster = cluster, .ready = source_ready_new(loop, cluster),
+        .feeds = feeds_new(loop, cluster), .backoff_ms = SOURCE_BACKOFF_FIRST_MS);
     buf_init(&s->batch.bytes, ENTRY_MAX);
     buf_init(&s->batch.txns, ENTRY_MAX);
     result_init(&s->result, SOURCE_RESULT_MAX);
@@ -401,6 +406,7 @@ void source_stop(struct source *s)
 {
     client_end(&s->client);
     source_leading(s, false);
+    feeds_close(s->feeds);
     source_ready_free(s->ready);
     s->ready = NULL;
 }
@@ -411,6 +417,8 @@ void source_free(struct source *s)
     source_set_protected(s);
     source_forget_peer(s);
     source_ready_free(s->ready);
+    feeds_close(s->feeds);
+    mem_free(s->feeds);
     env_timer_close(&s->timer);
     env_timer_close(&s->early_ack.timer);
     env_timer_close(&s->probe.timer);

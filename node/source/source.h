@@ -10,6 +10,7 @@
 #include "protocol/base/latency.h"
 #include "raft/cluster.h"
 
+struct feeds;
 struct source;
 
 /* The stages of an acknowledgement, for latency measurements. */
@@ -76,6 +77,7 @@ struct source *source_new(struct env *loop, struct cluster *cluster);
 void source_stop(struct source *source); /* closes the connection for good */
 /* Call it when cluster_close is done: proposals refer to the link until then. */
 void source_free(struct source *source);
+struct feeds *source_feeds(const struct source *source); /* see feeds.h */
 void source_leading(struct source *source, bool leading);
 /* True for some seconds after a dump began. The source may then still count ended connections of
  * this node, or of the previous leader, among its semi-sync clients. */
@@ -141,9 +143,9 @@ enum probe_progress {
 };
 
 /* Call it before the probe's COMMIT is sent. The arguments are the name of its savepoint, and those
- * of decide_ack_delay_us. */
+ * of decide_ack_delay_us. With `tests_barrier`, its position is delayed instead of its ACK. */
 void source_expect_probe(struct source *source, const char *name, uint64_t round_trip_us,
-                         bool is_suspect);
+                         bool is_suspect, bool tests_barrier);
 enum probe_progress source_probe_progress(const struct source *source);
 void source_forget_probe(struct source *source); /* sends a delayed ACK at once */
 

@@ -7,6 +7,7 @@
 #define HOLDFAST_NODE_SOURCE_SOURCE_IMPL_H
 
 #include "node/source/client.h"
+#include "node/source/feeds.h"
 #include "node/source/source.h"
 
 #include "protocol/binlog/event.h"
@@ -155,11 +156,11 @@ struct source_probe {
     uint64_t number; /* counts the probes */
     char name[PROBE_NAME_SIZE];
     uint64_t expected_at, round_trip_us, delay_us;
-    bool is_suspect;
+    bool is_suspect, tests_barrier;
     bool is_arriving; /* the open transaction is the probe */
     struct env_timer timer;
     bool is_delay_over;
-    /* the newest delayed ACK; position 0: none */
+    /* the newest delayed ACK, or position for the barrier; position 0: none */
     char ack_file[FILE_NAME_SIZE];
     uint64_t ack_position;
 };
@@ -184,6 +185,7 @@ struct source {
     uint64_t connection;
 
     struct source_ready *ready;
+    struct feeds *feeds;
     enum cluster_reach reach; /* what the link has found; see source_reachable */
     struct client *client;    /* connects and logs in; NULL before and after that */
     struct client_link link;
@@ -336,13 +338,17 @@ void source_early_ack_open(struct source *s);
 void source_probe_open(struct source *s);
 /* Takes each event of the file. True: it has ended the probe. */
 bool source_probe_take_event(struct source *s, const uint8_t *event, size_t n, bool ends_txn);
-/* True: this ACK, which covers the probe `number`, will be sent later. */
-bool source_probe_delay_ack(struct source *s, uint64_t number, const char *file, uint64_t position);
+/* True: this ACK, or this position for the barrier, will be sent later. It covers the probe
+ * `number`. */
+bool source_probe_delays(struct source *s, bool is_for_barrier, uint64_t number, const char *file,
+                         uint64_t position);
 
 /* source_stream.c */
 void source_stream_begin(struct source *s);
 /* The position must be committed. */
 void source_stream_ack(struct source *s, const char *file, uint64_t position);
+/* The same for the barrier. */
+void source_stream_feed(struct source *s, const char *file, uint64_t position);
 void source_stream_packet(struct source *s, const struct packet *p);
 /* All packets of one read have been handled: proposes what is complete. */
 void source_stream_flush(struct source *s);

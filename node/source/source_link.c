@@ -80,6 +80,7 @@ void source_disconnect(struct source *s)
     client_free(&s->client);
     client_link_close(&s->link);
     source_early_ack_end(s);
+    feeds_forget_position(s->feeds);
     env_timer_stop(&s->probe.timer);
     s->probe.progress = PROBE_UNKNOWN;
     s->status.semi_sync = s->status.catching_up = s->silent = false;

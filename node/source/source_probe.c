@@ -2,6 +2,8 @@
  *
  * ACKs are cumulative, so every ACK from the end of the probe on is delayed, and only the newest of
  * them is sent. The delay begins when the first one is due. ACKs before the probe are not delayed.
+ * A probe that tests the barrier gets its ACK at once, and the positions for the guard are delayed
+ * in the same way.
  *
  * Failure mode: the connection ends. The next dump request counts as an ACK, so the probe's
  * progress becomes unknown. */
@@ -17,7 +19,8 @@ static void probe_end_delay(struct source *s, enum probe_progress progress)
     struct source_probe *p = &s->probe;
     env_timer_stop(&p->timer);
     if (p->progress == PROBE_RECEIVED && p->ack_position) {
-        source_stream_ack(s, p->ack_file, p->ack_position);
+        (p->tests_barrier ? source_stream_feed : source_stream_ack)(s, p->ack_file,
+                                                                    p->ack_position);
     }
     p->progress = progress;
     p->ack_position = 0;
@@ -42,7 +45,7 @@ void source_probe_open(struct source *s)
 }
 
 void source_expect_probe(struct source *s, const char *name, uint64_t round_trip_us,
-                         bool is_suspect)
+                         bool is_suspect, bool tests_barrier)
 {
     struct source_probe *p = &s->probe;
     probe_end_delay(s, s->status.phase == SOURCE_STREAMING ? PROBE_EXPECTED : PROBE_UNKNOWN);
@@ -50,6 +53,7 @@ void source_expect_probe(struct source *s, const char *name, uint64_t round_trip
     p->expected_at = env_now(s->loop);
     p->round_trip_us = round_trip_us;
     p->is_suspect = is_suspect;
+    p->tests_barrier = tests_barrier;
     snprintf(p->name, sizeof p->name, "%s", name);
 }
 
@@ -79,10 +83,12 @@ bool source_probe_take_event(struct source *s, const uint8_t *event, size_t n, b
     return true;
 }
 
-bool source_probe_delay_ack(struct source *s, uint64_t number, const char *file, uint64_t position)
+bool source_probe_delays(struct source *s, bool is_for_barrier, uint64_t number, const char *file,
+                         uint64_t position)
 {
     struct source_probe *p = &s->probe;
-    if (p->progress != PROBE_RECEIVED || number != p->number) {
+    if (p->progress != PROBE_RECEIVED || number != p->number ||
+        is_for_barrier != p->tests_barrier) {
         return false;
     }
     if (!p->ack_position) {

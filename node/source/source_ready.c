@@ -13,6 +13,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/recent.h"
+#include "raft/state/servers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -264,6 +265,13 @@ void source_get_contact(const struct source *s, struct cluster_contact *contact)
                                         .last_round_trip = recent_last(&r->round_trips),
                                         .heard_at = r->heard_at,
                                         .heard_since = r->heard_since};
+    /* A node that the source's guard does not reach could release no commit. Without a round trip,
+     * it is not chosen as a better leader. */
+    const struct state *state = cluster_state(s->cluster);
+    uint32_t id = servers_source_id(state);
+    if (barrier_may_be_armed(servers_barrier(state, id)) && !feeds_report(s->feeds, id).is_known) {
+        contact->round_trip = 0;
+    }
     /* While the link does not read its socket, a silence says nothing about the source. */
     uint64_t read_at = s->paused ? env_now(s->loop) : s->read_at;
     if (s->status.phase != SOURCE_OFF && read_at > contact->heard_at) {

@@ -5,6 +5,7 @@
  * EVENTS entry when it has reached its target size, or when a transaction has ended in it and few
  * enough entries are uncommitted. When the entry is applied in the term in which it was proposed, a
  * quorum has it on disk. Then the link acknowledges the last event in it that asked for an ACK.
+ * Just before that, it sends the source's guard the end of the last transaction, asked or not.
  *
  * New files: an artificial ROTATE event announces a new file. Its FILE entry carries the GTID state
  * before the file, which is at the head of the file. So the entry is proposed when the event after
@@ -43,6 +44,8 @@ struct inflight_entry { /* an entry that was proposed and is not applied yet */
     uint64_t connection;
     char file[FILE_NAME_SIZE];
     uint64_t ack, asked_at, probe; /* as in struct source_batch */
+    uint64_t boundary;             /* the same; 0: no transaction ends in this entry */
+    uint64_t passed_probe;         /* the number of the probe that `boundary` covers; 0: none */
     size_t bytes;
     uint64_t transactions;
     /* False: the entry has only a part of a transaction, which is cut off again if the connection
@@ -96,9 +99,31 @@ static void source_send_ack(struct source *s, const struct inflight_entry *f)
     }
     const struct state_file *committed = state_file(cluster_state(s->cluster));
     CHECK(committed && (strcmp(committed->name, f->file) != 0 || f->ack <= committed->size));
-    if (!source_probe_delay_ack(s, f->probe, f->file, f->ack)) {
+    if (!source_probe_delays(s, false, f->probe, f->file, f->ack)) {
         source_stream_ack(s, f->file, f->ack);
         record_ack_latency(s, f);
+    }
+}
+
+/* While the link catches up, it may be reading files of an old name, whose numbers mean nothing. */
+void source_stream_feed(struct source *s, const char *file, uint64_t position)
+{
+    struct feed_position at = {.era = s->era, .offset = position};
+    snprintf(at.file, sizeof at.file, "%s", file);
+    if (!s->status.catching_up && !source_has_old_name(s, file)) {
+        feeds_send_position(s->feeds, s->peer.origin.server_id, &at);
+    }
+}
+
+static void source_send_position(struct source *s, const struct inflight_entry *f)
+{
+    if (!f->boundary || s->connection != f->connection || s->status.phase != SOURCE_STREAMING) {
+        return;
+    }
+    const struct state_file *committed = state_file(cluster_state(s->cluster));
+    CHECK(committed && (strcmp(committed->name, f->file) != 0 || f->boundary <= committed->size));
+    if (!source_probe_delays(s, true, f->passed_probe, f->file, f->boundary)) {
+        source_stream_feed(s, f->file, f->boundary);
     }
 }
 
@@ -137,6 +162,7 @@ static void inflight_entry_applied(void *arg, int status)
             source_reset_backoff(s);
         }
         s->status.transactions += f->transactions;
+        source_send_position(s, f); /* first, because its way through the guard is longer */
         source_send_ack(s, f);
     } else if (s->connection == f->connection) {
         struct failed_proposal *c = MEM_NEW(struct failed_proposal, .source = s,
@@ -159,6 +185,8 @@ static void propose_entry(struct source *s, struct buf *entry, size_t bytes, uin
                 .ack = s->batch.ack, .probe = s->batch.probe, .asked_at = s->batch.asked_at,
                 .bytes = bytes, .transactions = transactions, .progress = progress);
     snprintf(f->file, sizeof f->file, "%s", s->file);
+    f->boundary = bytes && s->batch.complete ? s->batch.boundary : 0;
+    f->passed_probe = s->probe.progress == PROBE_RECEIVED ? s->probe.number : 0;
     s->in_flight += bytes;
     s->moved_at = s->flights++ ? s->moved_at : env_now(s->loop);
     cluster_propose(s->cluster, entry, inflight_entry_applied, f);
@@ -530,6 +558,10 @@ void source_stream_begin(struct source *s)
     s->status.behind = s->peer.behind;
     s->was_far_behind = s->peer.behind > SOURCE_NEARLY_CAUGHT_UP;
     note_unprotected(s);
+    const struct state_file *held = state_file(cluster_state(s->cluster));
+    if (held && held->era == s->era) { /* as the dump request does for semi-sync */
+        source_stream_feed(s, held->name, s->batch.boundary);
+    }
     env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
     if (s->status.semi_sync && s->peer.origin.flavour == FLAVOUR_MYSQL &&
         cluster_voters(s->cluster) == 1) {

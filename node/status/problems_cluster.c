@@ -12,6 +12,7 @@
 #include "node/monitor/verdict.h"
 #include "node/replicas/roster.h"
 #include "node/serve/session.h"
+#include "raft/core/message.h"
 #include "raft/state/servers.h"
 #include "node/source/login_policy.h"
 #include "raft/state/verifications.h"
@@ -23,6 +24,10 @@
 /* clang-format off */
 #define MSG_CHECK_HUNG_STORAGE \
     "Check whether the storage of that machine is hung or full. To fail over at once, switch the machine off"
+#define MSG_RESTART_FOR_BARRIER \
+    "Restart each candidate through its gate. Then switch over, and restart the old source too"
+#define MSG_RESTART_GUARD \
+    "Restart the guard on the source's host, and check that it reaches every node. Only if commits cannot wait, run there"
 #define MSG_LOOK_FOR_SLOW_PATH \
     "A very large transaction causes this while it is being copied. Otherwise check the network from the source, and look for members that are slow or behind"
 #define MSG_EITHER_MAY_BE_CORRECT \
@@ -294,6 +299,8 @@ static void find_stalled_commits(const struct control *control, const struct sou
 {
     struct monitor_report report;
     monitor_get_report(control->monitor, &report);
+    struct barrier_report barrier =
+        monitor_get_barrier(control->monitor, servers_source_id(cluster_state(control->cluster)));
     uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
     uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
     struct failover_report failover;
@@ -331,11 +338,58 @@ static void find_stalled_commits(const struct control *control, const struct sou
                 link->address),
             "Commits wait until there is room. Enlarge the disks, or see what keeps old files from being purged",
             "holdfast log purge --to %s --dry-run", newest);
+    } else if (seconds >= STALLED_S && barrier.holds_commits && !barrier.guard.is_known) {
+        problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
+                                   "commits on %s have been waiting at its barrier for %" PRIu64
+                                   " s, because its guard is not connected to the leader",
+                                   link->address, seconds),
+                       MSG_RESTART_GUARD,
+                       "holdfast gate override --writable --accept-data-loss REASON");
     } else if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
         problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
                                    "commits on %s have been waiting for an ACK for %" PRIu64 " s",
                                    link->address, seconds),
                        MSG_LOOK_FOR_SLOW_PATH, "holdfast member list");
+    }
+}
+
+static struct problem *add_missing_barrier(struct problem_list *list, const char *address,
+                                           const char *why)
+{
+    return problem_add(list, PROBLEM_no_barrier, address,
+                       "the source has no proven barrier, so its commits rely on semi-sync: %s",
+                       why);
+}
+
+static void find_missing_barrier(const struct control *control, const char *address,
+                                 struct problem_list *list)
+{
+    enum { OVERDUE_S = 15 }; /* a new source needs a few seconds for its proof */
+    uint32_t source_id = servers_source_id(cluster_state(control->cluster));
+    struct barrier_report b = monitor_get_barrier(control->monitor, source_id);
+    struct proof_report proof = monitor_get_proof(control->monitor);
+    if (b.state == BARRIER_LIFTED) {
+        verdict_advise_protect(
+            add_missing_barrier(list, address, "an override or a release has lifted it"),
+            "Protect the source again", address);
+    } else if (b.unproven_s < OVERDUE_S) {
+        return;
+    } else if (cluster_level(control->cluster) < LEVEL_BARRIER) {
+        add_missing_barrier(list, address, "a node still runs an older version")->action =
+            "Finish the upgrade of the nodes";
+    } else if (!b.guard.is_known) {
+        add_missing_barrier(list, address, "its guard is not connected to the leader")->action =
+            "Upgrade Holdfast on the source's host, and check that its guard runs and reaches every node";
+    } else if (!b.guard.process) {
+        problem_advise(add_missing_barrier(list, address, "the server has not loaded the library"),
+                       MSG_RESTART_FOR_BARRIER, "holdfast switchover");
+    } else if (b.state == BARRIER_FAILED) {
+        verdict_advise_protect(
+            add_missing_barrier(list, address, "a commit has passed it without the cluster"),
+            "Use a server version that Holdfast is tested with. To repeat the proof", address);
+    } else if (!proof.is_enabled) {
+        problem_advise(add_missing_barrier(list, address, "the probe is disabled"),
+                       "Enable the probe", "holdfast setting set probe=auto");
     }
 }
 
@@ -388,7 +442,10 @@ static void find_risky_settings(const struct control *control, const char *addre
     for (size_t i = 0; i < report.checks->n; i++) {
         const struct check_result *c = &report.checks->results[i];
         char subject[SOURCE_ADDRESS_SIZE + 64];
-        if (c->state == GRADE_WARN) {
+        /* Semi-sync is needed again after a restart, until the barrier has its new proof. */
+        bool is_covered = c->state == GRADE_CRITICAL && check_is_for_semi_sync(c->id) &&
+                          servers_source_has_barrier(cluster_state(control->cluster));
+        if (c->state == GRADE_WARN || is_covered) {
             snprintf(subject, sizeof subject, "%s %s", address, c->name);
             problem_advise_on_setting(problem_add(list, PROBLEM_risky_setting, subject,
                                                   "%s of the source: %s (wanted: %s)", c->name,
@@ -741,6 +798,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     struct source_status link;
     source_get_status(control->source, &link);
     find_stalled_commits(control, &link, list);
+    find_missing_barrier(control, link.address, list);
     find_missing_proof(control, link.address, list);
     find_risky_settings(control, link.address, list);
     find_removed_auto_follow(state, &link, list);

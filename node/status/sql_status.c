@@ -89,6 +89,9 @@ static void put_protection(const struct status_facts *f, struct table *t)
     }
     TABLE_ROW(t, NAME(protected_reason), reason);
     put_time(t, NAME(protected_since), since);
+    const struct state *state = cluster_state(f->control->cluster);
+    TABLE_ROW(t, NAME(barrier),
+              BARRIER_STATE_NAMES[servers_barrier(state, servers_source_id(state)).state]);
     struct proof_report proof = monitor_get_proof(f->control->monitor);
     TABLE_ROW(t, NAME(probe), proof.is_enabled ? "yes" : "no");
     if (proof.has_proof) {

@@ -17,6 +17,7 @@
     A(AUDIT, "SHOW AUDIT") \
     A(ARCHIVE_KEY, "SHOW ARCHIVE KEYS") \
     A(BACKUP, "SHOW BACKUPS") \
+    A(BARRIER, "SHOW BARRIER", "ALTER BARRIER", "ALTER LOCAL BARRIER") \
     A(CAPACITY, "CHECK CAPACITY") \
     A(CERTIFICATE, "SHOW CLUSTER CERTIFICATES") \
     A(CHANGE, "SHOW SOURCE CHANGES") \
@@ -96,6 +97,8 @@
     C(a, Size, NUMBER) C(a, Stored, NUMBER) C(a, Started, TEXT) C(a, Finished, TEXT) \
     C(a, Verified, TEXT) C(a, Rehearsed, TEXT) C(a, Needs_from, TEXT) C(a, Gtids, TEXT) \
     C(a, Hash, TEXT) C(a, Warning, TEXT) C(a, Extra_accounts, TEXT)
+#define COLUMNS_OF_BARRIER(C, O, a) \
+    C(a, State, TEXT) C(a, Guard, TEXT) C(a, Holds_commits, TEXT) C(a, Settled, TEXT)
 #define COLUMNS_OF_CAPACITY(C, O, a) \
     C(a, Name, TEXT) C(a, State, TEXT) C(a, Text, TEXT)
 #define COLUMNS_OF_CERTIFICATE(C, O, a) \
@@ -201,7 +204,7 @@
     C(a, Strict_gtids, TEXT) C(a, Hook_pending, TEXT) C(a, Stays_offline, TEXT) \
     C(a, Guarded, TEXT) MATCH_COLUMNS(C, a) C(a, Differences, TEXT) C(a, Harmless, TEXT) \
     C(a, Has_conclusive_pass, TEXT) C(a, Rebuild, TEXT) C(a, Doubt, TEXT) C(a, Durability, TEXT) \
-    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER)
+    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER) O(a, Barrier, TEXT)
 #define COLUMNS_OF_SOURCE(C, O, a) \
     C(a, Address, TEXT) C(a, Host, TEXT) C(a, Port, NUMBER) C(a, Draining, TEXT)
 #define COLUMNS_OF_SOURCE_CHECK(C, O, a) \

@@ -76,6 +76,7 @@ enum problem_scope {
     K(archive_paused, URGENT, CLUSTER, 0, "the cluster was recovered from one node, and only reads its archive until the archive is set again") \
     K(archive_stalled, URGENT, CLUSTER, 0, "the archive is missing transactions, and has received nothing for ten minutes, or for 60 times archive_interval if that is shorter") \
     K(member_unreachable, WEAKENED, CLUSTER, 5, "a member does not answer") \
+    K(no_barrier, WEAKENED, SOURCE, 0, "in managed mode, the source has no proven barrier, so only semi-sync makes its commits wait") \
     K(no_proof, WEAKENED, SOURCE, 0, "no probe has succeeded for 30 seconds, so only the source's settings and counters show that commits wait") \
     K(disk_hangs, WEAKENED, CLUSTER, 0, "a write to a member's disk has not returned for two seconds or more; the member stores no commits") \
     K(disk_slow, WEAKENED, CLUSTER, 15, "small writes to a member's disk usually take 50 ms or more; so does each commit that needs this member") \

@@ -18,6 +18,7 @@
     V(protected_since, "", true, "when that state began") \
     V(probe, "holdfast_probe_enabled", true, "does the leader commit probes on the source?") \
     V(proof_age_seconds, "holdfast_proof_age_seconds", true, "seconds since a probe last proved that commits wait for the cluster; empty: this leader has no proof") \
+    V(barrier, "", true, "the state of the source's barrier: off, armed, proven, restarted, disarming, lifted or failed") \
     V(version, "", false, "version of this node's program") \
     V(cluster_id, "", false, "UUID assigned to the cluster when it was formed") \
     V(node_id, "", false, "id of this node") \
