@@ -77,6 +77,10 @@
       "`ON` during that recovery; one worker if the server does not preserve the commit order", \
       "another crash must again leave a prefix of the log", \
       "stays until a restart") \
+    V("plugin_load_add", "", \
+      "the plugin `holdfast_barrier` at each start through the gate; `gate install` also loads it at once", \
+      "no commit may return without the cluster", \
+      "after `gate uninstall`, it does nothing, and ends with the next restart") \
     V("clone", "", \
       "the plugin is installed for `replica add` and `backup create`", \
       "it makes a consistent copy", \

@@ -380,11 +380,18 @@ int cmd_gate_leave(struct cli *cli)
 int cmd_gate_options(struct cli *cli)
 {
     bool has_stopped = !strcmp(cli->words[0], "stopped");
-    if (!cli->options.gate.unit || (!has_stopped && strcmp(cli->words[0], "starting") != 0)) {
-        return report_usage("gate options: give starting or stopped, and --unit");
+    bool is_upgraded = !strcmp(cli->words[0], "upgraded");
+    if (!is_upgraded &&
+        (!cli->options.gate.unit || (!has_stopped && strcmp(cli->words[0], "starting") != 0))) {
+        return report_usage("gate options: give upgraded, or give starting or stopped, and --unit");
     }
     struct run *r = procedure_begin(cli);
-    gate_set_options(r, has_stopped ? procedure_find_server(cli, r) : NULL, cli->options.gate.unit);
+    if (is_upgraded) {
+        gate_renew_all(r);
+    } else {
+        gate_set_options(r, has_stopped ? procedure_find_server(cli, r) : NULL,
+                         cli->options.gate.unit);
+    }
     return procedure_end(cli, r);
 }
 

@@ -11,6 +11,7 @@
 #include "tools/common/client/conn.h"
 
 #include "build.h"
+#include "protocol/admin/feed.h"
 #include "protocol/admin/known_hosts.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
@@ -38,7 +39,7 @@ enum { PACKET_MAX = 64 << 20, READ_SIZE = 65536 };
 
 struct conn {
     int fd;
-    char ip[INET_ADDRSTRLEN];
+    char ip[INET_ADDRSTRLEN], peer_ip[CONN_IP_SIZE];
     struct wire *wire;
     /* timeout of the current step: the connect with its login, or one answer */
     unsigned step_ms;
@@ -176,6 +177,8 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
         rv = conn_connect_address(c, ai->ai_addr, ai->ai_addrlen, em);
         if (!rv) {
             conn_print_ip(ai, addr->host, c->ip);
+            (void)getnameinfo(ai->ai_addr, ai->ai_addrlen, c->peer_ip, sizeof c->peer_ip, NULL, 0,
+                              NI_NUMERICHOST);
         }
         if (!rv || rv == E_TIMEOUT) {
             break;
@@ -295,6 +298,9 @@ static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool 
             return E_TLS;
         }
         tls_ctx_trust_each(tls); /* a gate knows the nodes' certificates, and not their CA */
+        if (opts->ignores_dates) {
+            tls_ctx_ignore_dates(tls);
+        }
     }
     struct client_auth_attr attrs[4] = {{"program_name", "holdfast"},
                                         {"_client_name", "holdfast"},
@@ -352,7 +358,11 @@ int conn_open(const struct conn_opts *opts, struct conn **conn, bool *refused, s
     struct conn *c;
     *conn = NULL;
     *refused = false;
-    int rv = conn_connect(&opts->addr, opts->connect_ms, &c, em);
+    struct env_addr addr = opts->addr;
+    if (opts->ip) {
+        snprintf(addr.host, sizeof addr.host, "%s", opts->ip);
+    }
+    int rv = conn_connect(&addr, opts->connect_ms, &c, em);
     c->answer_ms = opts->answer_ms;
     rv = rv ? rv : conn_open_session(c, opts, refused, em);
     if (rv) {
@@ -581,6 +591,39 @@ int conn_dump_next(struct conn *c, const uint8_t **event, size_t *n, struct errm
     *event = s.event;
     *n = s.n;
     return s.kind == STREAM_EVENT;
+}
+
+int conn_feed_begin(struct conn *c, uint32_t server_id, struct errmsg *em)
+{
+    wire_seq_reset(c->wire);
+    struct buf *b = wire_begin(c->wire);
+    buf_u8(b, COM_FEED);
+    buf_u32(b, server_id);
+    (void)wire_end(c->wire); /* conn_flush returns the same error */
+    wire_seq_check(c->wire, false);
+    conn_begin_step(c, c->answer_ms);
+    return conn_flush(c, em);
+}
+
+int conn_feed_next(struct conn *c, struct feed_message *m, struct errmsg *em)
+{
+    struct packet p;
+    conn_begin_step(c, c->answer_ms);
+    int rv = conn_next_packet(c, &p, em);
+    return rv || feed_read(&p, m)
+               ? rv
+               : err_set(em, E_UNSUPPORTED, "the node refuses; it may run an older version");
+}
+
+int conn_feed_send(struct conn *c, const struct feed_message *m, struct errmsg *em)
+{
+    (void)feed_put(c->wire, m); /* conn_flush returns the same error */
+    return conn_flush(c, em);
+}
+
+const char *conn_peer_ip(const struct conn *c)
+{
+    return c->peer_ip;
 }
 
 const char *conn_ip(const struct conn *c)

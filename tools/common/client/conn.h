@@ -19,15 +19,20 @@
 
 struct binlog_dump;
 struct conn;
+struct feed_message;
+
+enum { CONN_IP_SIZE = 64 }; /* bytes of a numeric address of any family */
 
 /* The strings are needed only during conn_open. */
 struct conn_opts {
     struct env_addr addr;
+    const char *ip; /* connect there, instead of resolving the name; may be NULL */
     const char *user;
     const char *password;           /* "": none */
     enum tls_mode tls_mode;         /* a local socket never uses TLS, whatever this says */
     const char *ssl_ca;             /* certificates in PEM format; NULL: those of the system */
     const char *ssl_cert, *ssl_key; /* our own, in PEM format; NULL: none */
+    bool ignores_dates;             /* of certificates, so that a wrong clock does no harm */
     /* without TLS: encrypt the password with a key that the server itself offers, and send it */
     bool public_key;
     struct key_trust trust;
@@ -93,11 +98,18 @@ int conn_dump(struct conn *conn, const char *file, uint32_t server_id, const voi
 int conn_request_dump(struct conn *conn, const struct binlog_dump *dump, struct errmsg *em);
 int conn_dump_next(struct conn *conn, const uint8_t **event, size_t *n, struct errmsg *em);
 
+/* Turns the connection to a node into a feed (protocol/admin/feed.h). conn_feed_next returns
+ * E_UNSUPPORTED if the node has refused that. */
+int conn_feed_begin(struct conn *conn, uint32_t server_id, struct errmsg *em);
+int conn_feed_next(struct conn *conn, struct feed_message *m, struct errmsg *em);
+int conn_feed_send(struct conn *conn, const struct feed_message *m, struct errmsg *em);
+
 /* Between two statements: has the server closed the connection? */
 bool conn_has_ended(const struct conn *conn);
 
 /* The peer's IPv4 address. "": it has none, or its name resolves to a loopback address. */
 const char *conn_ip(const struct conn *conn);
+const char *conn_peer_ip(const struct conn *conn); /* the same for any kind of IP address */
 /* Appends each such address of a host, with `before` in front of it. */
 void conn_put_ips(struct buf *b, const char *before, const char *host);
 const char *conn_version(const struct conn *conn); /* the server's version, from its greeting */

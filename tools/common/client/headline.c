@@ -60,6 +60,7 @@ static const struct headline {
     {PROBLEM_member_behind, "$ has fallen behind"},
     {PROBLEM_two_voters, "the cluster has only two voters"},
     {PROBLEM_short_timeout, "the source's semi-sync timeout is short"},
+    {PROBLEM_no_barrier, "the source has no proven barrier"},
     {PROBLEM_no_proof, "no recent probe has shown that commits wait"},
     {PROBLEM_disk_slow, "the disk of $ is slow"},
 };

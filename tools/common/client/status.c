@@ -127,6 +127,7 @@ static void status_print_json(struct buf *b, const struct report *r)
     status_json_str(&j, "protected_but", status, STATUS_protected_but);
     json_bool(&j, "probe", value_is_yes(status_shown(status, STATUS_probe)));
     json_number(&j, "proof_age_seconds", status_shown(status, STATUS_proof_age_seconds));
+    json_str(&j, "barrier", rows_find(status, "Holdfast_", "barrier"));
     json_str(&j, "mode", rows_find(status, "Holdfast_", "mode"));
     status_json_waivers(&j, rows_find(status, "Holdfast_", "waivers"));
     status_json_part(&j, "problems", "problems_error", &r->problems);

@@ -6,6 +6,7 @@
 
 #include "protocol/admin/states.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/barrier.h"
 #include "protocol/policy/durability.h"
 #include "tools/common/client/grid.h"
 #include "tools/common/client/headline.h"
@@ -111,8 +112,11 @@ static void put_mode_and_failover(struct buf *b, const struct result *status)
                *waivers = rows_find(status, "Holdfast_", "waivers");
     const char *failover = VALUE(failover), *reason = VALUE(failover_reason);
     bool is_off = !strcmp(failover, FAILOVER_STATE_NAMES[FAILOVER_OFF]);
+    const char *barrier = rows_find(status, "Holdfast_", "barrier");
+    bool has_barrier = barrier && !strcmp(barrier, BARRIER_STATE_NAMES[BARRIER_PROVEN]);
     if (VALUE(proof_age_seconds)[0]) {
-        put_line(b, "proof: a commit waited for the cluster %s s ago", VALUE(proof_age_seconds));
+        put_line(b, "proof: a commit waited %s %s s ago",
+                 has_barrier ? "at the barrier" : "for the cluster", VALUE(proof_age_seconds));
     } else if (value_is_yes(VALUE(probe))) {
         put_line(b, "proof: none yet");
     }

@@ -54,6 +54,7 @@ static const struct config_option {
     {"relay_log_index", NEEDS_VALUE, MEMBER(relay_log_index)},
     {"tmpdir", NEEDS_VALUE, MEMBER(tmpdir)},
     {"init_file", NEEDS_VALUE, MEMBER(init_file)},
+    {"plugin_dir", NEEDS_VALUE, MEMBER(plugin_dir)},
     {"socket", NEEDS_VALUE, MEMBER(socket)},
     {"server_id", NEEDS_VALUE, MEMBER(server_id)},
     {"max_user_connections", NEEDS_VALUE, MEMBER(max_user_connections)},

@@ -3,6 +3,7 @@
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
+#include "protocol/policy/barrier.h"
 #include "tools/ha/gate/start.h"
 #include "tools/server/host/node_list.h"
 
@@ -129,6 +130,12 @@ bool ask_state(struct asker *a, struct standing *state)
     int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
                                      rows_text(&answer, 0, SERVER_Durability));
     state->durability = durability < 0 ? SYNC_DURABLE : (enum sync_state)durability;
+    const char *barrier = rows_optional(&answer, 0, SERVER_Barrier);
+    int barrier_state = state_name_find(BARRIER_STATE_NAMES, BARRIER_STATES,
+                                        barrier ? barrier : "");
+    state->keeps_barrier =
+        role != SERVER_REPLACED && barrier_state >= 0 &&
+        barrier_may_be_armed((struct barrier){.state = (enum barrier_state)barrier_state});
     state->may_relax = value_is_yes(rows_text(&answer, 0, SERVER_May_relax));
     snprintf(state->note, sizeof state->note, "%s", rows_text(&answer, 0, SERVER_Durability_note));
     snprintf(state->doubt, sizeof state->doubt, "%s", rows_text(&answer, 0, SERVER_Doubt));
@@ -170,6 +177,13 @@ bool ask_tell_durability(struct asker *a, const struct standing *known, enum syn
     sql_literal(&literal, "", line);
     return (known && known->durability == state && !strcmp(known->note, line)) ||
            ask_alter(a, "DURABILITY %s %s", SYNC_STATE_NAMES[state], buf_cstr(&literal));
+}
+
+bool ask_report_lift(struct asker *a)
+{
+    LOCAL_RESULT(answer);
+    LOCAL_STR(sql) = mem_printf("ALTER BARRIER %" PRIu32 " RELEASE", a->server_id);
+    return ask_send(a, sql, &answer);
 }
 
 void ask_renew_nodes(struct asker *a, const struct local_server *s)

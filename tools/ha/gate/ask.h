@@ -24,6 +24,7 @@ struct standing {
     bool stays_offline;   /* see struct start_facts */
     bool forbids_writes;  /* see decide_forbidding_writes */
     bool must_end;        /* it was replaced as the source, and may still run as one */
+    bool keeps_barrier;   /* it is the source, and its barrier has to be armed after a restart */
     /* The source has committed nothing beyond this position, where the cluster's copy ends. "":
      * that is not known. */
     char acked_file[NAME_MAX + 1];
@@ -64,6 +65,8 @@ bool ask_tell_start(struct asker *a, const char *verb, const struct local_server
  * NULL, has both values already. */
 bool ask_tell_durability(struct asker *a, const struct standing *known, enum sync_state state,
                          const char *note);
+/* Says that the barrier is about to be lifted on this machine. */
+bool ask_report_lift(struct asker *a);
 /* Renews the list of nodes (node_list.h), if the gate has one. Call it only after a majority has
  * answered: a node that is cut off may not know the present members. */
 void ask_renew_nodes(struct asker *a, const struct local_server *s);

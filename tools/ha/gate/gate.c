@@ -323,6 +323,7 @@ static bool gate_ask_cluster(struct gate *g)
         run_recover(g->r, attempt, "the server starts with its binlog as it is");
     }
     local_strict_set(g->r, g->s, state.strict_gtids);
+    local_armed_set(g->r, g->s, state.keeps_barrier);
     g->role = SERVER_ROLE_NAMES[state.role];
     /* The cluster has decided, so the operator's earlier decision ends. */
     if (state.role != SERVER_UNMANAGED) {
@@ -381,6 +382,7 @@ static void gate_write_start(struct gate *g)
         local_binlog_note_recovery(g->r, g->s);
     }
     local_leaving_set(g->r, g->s, false);
+    g->s->arms_barrier = g->start.fenced && local_armed_read(g->s);
     start_write(g->r, g->s, g->start);
 }
 

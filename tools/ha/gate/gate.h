@@ -6,7 +6,9 @@
  *     relax.c      switches the source's syncs off and on, for durability=cluster
  *     recovery*.c  recover such a source after a crash of its machine
  *     start.c      turns the gate's decision into the server's options and its init file
- *     guard.c      while it runs: ends a replaced source, and closes a replica that takes a write
+ *     supervisor.c while it runs: the guard, which keeps the next two running
+ *     feeder.c     tells the barrier (local_barrier.h) how much the cluster holds
+ *     guard.c      ends a replaced source, and closes a replica that takes a write
  *     leave.c      before an orderly stop
  *     stopped.c    while its unit is stopped: restricts starts outside the unit
  *     wrapper.c    does all three around the server's command
@@ -29,9 +31,14 @@ void gate_pass(struct run *r, struct local_server *s);
 void gate_wrap(struct run *r, struct local_server *s, const char *host_dir);
 /* `until`: returns when this descriptor is readable; -1: never returns. */
 void gate_guard(struct run *r, const struct local_server *s, int until);
+/* The part of that in guard.c. It returns when the process has ended. */
+void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p);
 void gate_leave(struct run *r, const struct local_server *s);
 /* Runs as root. `s` is the server if its unit has just stopped, and NULL if it is starting. */
 void gate_set_options(struct run *r, struct local_server *s, const char *unit);
+/* Runs as root after an upgrade: rewrites the files of each installed gate, and restarts its guard.
+ */
+void gate_renew_all(struct run *r);
 void gate_override(struct run *r, const struct local_server *s, bool writable);
 
 /* `unit` NULL: the unit in which the server runs. */

@@ -1,5 +1,5 @@
-/* guard.c: `holdfast gate guard` runs alongside a running server, and kills it if a majority says
- * that it was replaced as the source.
+/* guard.c: the guard's watcher (supervisor.c) runs alongside a server, and kills it if a majority
+ * says that it was replaced as the source.
  *
  * Such a server never reaches the gate without intervention. It is writable, its commits wait for
  * an ACK that never comes, and so it cannot be made read-only. SIGTERM would answer these commits
@@ -12,7 +12,8 @@
  * (local_writes.h): it reports the transaction, takes the server offline, and ends its client
  * sessions.
  *
- * The guard also keeps the gate's list of nodes current (node_list.h), and carries out
+ * A source that has restarted gets its barrier back as soon as it admits a login, even without the
+ * cluster. The guard also keeps the gate's list of nodes current (node_list.h), and carries out
  * durability=cluster (relax.h, schema_sync.h).
  *
  * Failure mode: no majority answers. The guard then only restores the syncs. */
@@ -23,12 +24,11 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/ha/gate/ask.h"
+#include "tools/ha/gate/local_barrier.h"
 #include "tools/ha/gate/local_writes.h"
 #include "tools/ha/gate/recovery.h"
 #include "tools/ha/gate/relax.h"
 #include "tools/ha/gate/schema_sync.h"
-
-#include <poll.h>
 
 enum {
     ASK_MS = 500,     /* between two questions */
@@ -37,13 +37,8 @@ enum {
     SILENCE_S = 2,    /* without a majority, before the syncs are restored */
     EXPIRE_S = 60,    /* between two looks for expired files */
     NODES_S = 10,     /* between two renewals of the list of nodes */
-    LOOK_MS = 100     /* between two looks for a server, or at its binlog */
+    LOOK_MS = 100     /* between two looks at the server's binlog */
 };
-
-static bool guard_sleep(int until, int ms)
-{
-    return poll(&(struct pollfd){.fd = until, .events = POLLIN}, 1, ms) <= 0;
-}
 
 static void guard_obey(struct asker *a, const struct local_server *s, const struct local_process *p,
                        const struct standing *state)
@@ -62,6 +57,7 @@ static void guard_obey(struct asker *a, const struct local_server *s, const stru
         local_news_keep(a->r, s, NULL);
     }
     local_strict_set(a->r, s, state->strict_gtids);
+    local_armed_set(a->r, s, state->keeps_barrier);
     if (!state->gate) {
         ask_alter(a, "GATE ON");
     }
@@ -100,7 +96,8 @@ static bool guard_answer_write(struct asker *a, const struct local_server *s, st
     local_server_log_in(r, s, &session);
     server_identify(r, &session);
     server_limit_lock_waits(r, &session, 1);
-    if (semi_sync_count(r, &session).waiting) {
+    LOCAL_PAGE(page) = barrier_attach(local_server_locker(s));
+    if (semi_sync_count(r, &session).waiting || barrier_read(page).is_holding) {
         return false; /* such a commit has not returned, and KILL would complete it */
     }
     bool has_session = !run_recover(r, attempt, "the guard cannot log in to its server");
@@ -161,10 +158,31 @@ static bool guard_pause(const struct local_server *s, const struct local_process
 
 /* ---- the loop ---- */
 
-/* Returns when the process has ended. */
-static void guard_watch(struct asker *a, const struct local_server *s,
-                        const struct local_process *p)
+/* Returns false if it has to be tried again. A login shows that crash recovery and the init file
+ * have finished. Both may write to the binlog, before the cluster can connect. */
+static bool guard_arm_after_start(struct run *r, const struct local_server *s,
+                                  const struct local_process *p)
 {
+    LOCAL_PAGE(page) = barrier_attach(p->pid);
+    LOCAL_SERVER(session);
+    if (!s->arms_barrier || local_marker_read(s) == MARKER_WRITABLE || barrier_read(page).order) {
+        return true;
+    }
+    if (!local_server_is_listening(s)) {
+        return false;
+    }
+    struct attempt attempt = run_attempt(r);
+    if (local_server_log_in(r, s, &session) && (page || (page = barrier_attach(p->pid)))) {
+        barrier_arm_unasked(page);
+    }
+    return !run_recover(r, attempt, NULL);
+}
+
+void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p)
+{
+    LOCAL_ASKER(asker, r, s->server_id);
+    struct asker *a = &asker;
+    bool has_armed = false;
     size_t failures = 0; /* in a row */
     double renew_at = 0, heard_at = clock_seconds(), expire_at = heard_at + EXPIRE_S;
     struct relax_worker worker = {0};
@@ -174,6 +192,7 @@ static void guard_watch(struct asker *a, const struct local_server *s,
     struct leftovers leftovers = {.has_crashed = false};
     clock_gettime(CLOCK_REALTIME, &leftovers.started);
     do {
+        has_armed = has_armed || guard_arm_after_start(r, s, p);
         bool forbade_writes = state.forbids_writes;
         struct binlog_cursor end = local_writes_end(s); /* the answer covers all before it */
         struct attempt attempt = run_attempt(a->r);
@@ -222,16 +241,4 @@ static void guard_watch(struct asker *a, const struct local_server *s,
     schema_sync_stop(&schemas);
     relax_stop_worker(&worker);
     relax_end_after_exit(a->r, s, p->pid);
-}
-
-void gate_guard(struct run *r, const struct local_server *s, int until)
-{
-    LOCAL_ASKER(asker, r, s->server_id);
-    do {
-        LOCAL_PROCESS(p) = local_server_process(r, s);
-        struct local_server current = *s; /* each start has a new password */
-        if (p.fd >= 0 && local_server_read(r, &current, true)) {
-            guard_watch(&asker, &current, &p);
-        }
-    } while (run_ok(r) && guard_sleep(until, LOOK_MS));
 }

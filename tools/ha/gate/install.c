@@ -3,7 +3,8 @@
  *
  * Happy path of install: check that the cluster knows this particular server, and could open it if
  * it were closed. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and one
- * on the server. Write the files (systemd.h), and start the guard. The server is not restarted.
+ * on the server. On MySQL, load the barrier. Write the files (systemd.h), and start the guard. The
+ * server is not restarted.
  *
  * Both commands need root throughout. So they switch to the server's user only for each step that
  * touches its files (AS_OWNER, and the functions of tools/common/client/file.h).
@@ -17,12 +18,12 @@
 #include "tools/common/client/file.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/ha/gate/ask.h"
+#include "tools/ha/gate/local_barrier.h"
 #include "tools/ha/gate/start.h"
 #include "tools/ha/gate/systemd.h"
 #include "tools/server/host/enrol.h"
 
 #include <errno.h>
-#include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,6 +32,9 @@
 /* clang-format off */
 #define MSG_DISK_MAY_MISS_COMMITS \
     "the disk of %s may be missing commits, which only its gate can restore. Start the server if it is down, and first run: holdfast setting set durability=server"
+#define MSG_BARRIER_HOLDS_COMMITS \
+    "the barrier of %s holds commits that the cluster has not confirmed, so its guard has to stay; see holdfast status.\n" \
+    "To let them return without the cluster: holdfast gate override --writable --accept-data-loss REASON"
 /* clang-format on */
 
 #define NOT_RUNNING "no server is running on %s. Start it first"
@@ -117,9 +121,27 @@ static bool install_check_access(struct run *r, const struct local_server *s, co
            run_fail(r, ERROR_file_error, "the owner of %s has no access to %s", s->dir, path);
 }
 
-/* ---- the accounts ---- */
+/* ---- changes on the server ---- */
 
-static void install_local_account(struct run *r, struct local_server *s, struct server *session)
+/* The gate's options load the plugin at later starts. A row in mysql.plugin would get into copies
+ * of the data, on machines that may lack the library. */
+static void install_load_plugin(struct run *r, const struct local_server *s, struct server *session)
+{
+    if (!run_ok(r) || s->dialect.preloads_barrier) {
+        return;
+    }
+    LOCAL_STR(dir) = mem_str(server_value(r, session, "SELECT @@GLOBAL.plugin_dir"));
+    barrier_provide_plugin(r, s, dir);
+    struct attempt attempt = run_attempt(r);
+    if (!barrier_plugin_is_loaded(r, session)) {
+        server_change(r, session,
+                      "INSTALL PLUGIN holdfast_barrier SONAME '" BARRIER_PLUGIN_FILE "'");
+        server_change(r, session, "DELETE FROM mysql.plugin WHERE name = '" BARRIER_PLUGIN "'");
+    }
+    run_recover(r, attempt, "the server has no barrier until it restarts");
+}
+
+static void install_on_server(struct run *r, struct local_server *s, struct server *session)
 {
     LOCAL_SECRET(statements, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
@@ -133,7 +155,7 @@ static void install_local_account(struct run *r, struct local_server *s, struct 
     start_put_account(s, "...", &shown);
     buf_u8(&statements, 0);
     buf_u8(&shown, 0);
-    run_say(r, "Create the gate's account on the server:");
+    run_say(r, "Prepare the server for the gate:");
     if (!server_change(r, session, "SET SESSION sql_log_bin = 0")) {
         return;
     }
@@ -145,6 +167,7 @@ static void install_local_account(struct run *r, struct local_server *s, struct 
     for (char *rest = (char *)statements.data, *rest_shown = (char *)shown.data; rest[0];) {
         server_change_secret(r, session, strsep(&rest, "\n"), strsep(&rest_shown, "\n"));
     }
+    install_load_plugin(r, s, session);
     if (super) {
         struct cleanup cleanup = run_cleanup_begin(r);
         server_change(r, session, "SET GLOBAL super_read_only = ON");
@@ -167,7 +190,7 @@ static void install_finish(struct run *r, const struct local_server *s, const ch
             r, "%s now starts and stops through the gate. %s", unit,
             s->dialect.has_offline_mode
                 ? "It need not be restarted."
-                : "Restart it once while it is a replica, so that the gate can lock clients out.");
+                : "Restart it once while it is a replica, so that it loads its barrier, and the gate can lock clients out.");
     } else {
         run_done(
             r,
@@ -243,7 +266,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
         systemd_make_directory_of(in.credentials);
     }
     enrol_finish(r, &e);
-    install_local_account(r, s, &session);
+    install_on_server(r, s, &session);
     run_say(r, "Add the gate to the server's unit:");
     /* This init file is only for a start by hand: systemd runs the gate, which writes its own. */
     run_say(r, "  write %s/" GATE_INIT_FILE, s->dir);
@@ -285,19 +308,62 @@ static void uninstall_tell_cluster(struct run *r, const struct installation *in)
     }
 }
 
+/* A server that still runs must be found even if its configuration is gone. */
+static struct page *uninstall_find_barrier(struct run *r, const struct installation *in)
+{
+    static struct local_server s;
+    struct local_options options = systemd_local_options(in);
+    struct attempt attempt = run_attempt(r);
+    local_server_find(r, &options, &s);
+    if (run_recover(r, attempt, NULL)) {
+        snprintf(s.dir, sizeof s.dir, "%s", in->data_dir);
+        (void)owner_find(s.dir, &s.user, NULL);
+        s.dialect.locks_aria_log = local_server_locker(&s) <= 0;
+    }
+    AS_OWNER(s.user);
+    return barrier_attach(local_server_locker(&s));
+}
+
+/* No commit could return without the guard, so the barrier is disarmed first. The guard reports
+ * that to the cluster, and still delivers the position for a group that is waiting. */
+static bool uninstall_disarm(struct run *r, const struct installation *in, struct page *page)
+{
+    enum { HELD_MS = 1000, PASS_S = 3 };
+    if (barrier_read(page).is_armed && barrier_read(page).held_ms < HELD_MS) {
+        run_say(r, "  disarm the barrier");
+        if (r->options.dry_run) {
+            return true;
+        }
+        barrier_lift(page, false);
+    }
+    double deadline = clock_seconds() + PASS_S;
+    while (barrier_read(page).is_holding && clock_seconds() < deadline) {
+        clock_nap();
+    }
+    return !barrier_read(page).is_holding ||
+           run_fail(r, ERROR_commits_wait, MSG_BARRIER_HOLDS_COMMITS, in->unit);
+}
+
 static void uninstall_remove(struct run *r, const struct installation *in)
 {
-    static const char *const files[] = {GATE_INIT_FILE, GATE_LAST_FILE,   GATE_MARKER_FILE,
-                                        GATE_NEWS_FILE, GATE_STRICT_FILE, GATE_CRASH_FILE,
-                                        GATE_LEFT_FILE, GATE_LOCK_FILE};
+    static const char *const files[] = {
+        GATE_INIT_FILE,  GATE_LAST_FILE, GATE_MARKER_FILE, GATE_NEWS_FILE,  GATE_STRICT_FILE,
+        GATE_CRASH_FILE, GATE_LEFT_FILE, GATE_LOCK_FILE,   GATE_ARMED_FILE, GATE_HOSTS_FILE};
     LOCAL_STR(mark) = server_config_path(in->data_dir, GATE_UNSYNCED_FILE, "");
     if (!access(mark, F_OK)) {
         run_fail(r, ERROR_needs_recovery, MSG_DISK_MAY_MISS_COMMITS, in->unit);
         return;
     }
     run_say(r, "Remove the gate from %s:", in->unit);
+    LOCAL_PAGE(page) = uninstall_find_barrier(r, in);
+    if (!uninstall_disarm(r, in, page)) {
+        return;
+    }
     systemd_remove_options(r, in);
     systemd_remove_units(r, in);
+    if (barrier_read(page).is_armed && !r->options.dry_run) { /* by the guard's last order */
+        barrier_lift(page, true);
+    }
     uninstall_tell_cluster(r, in); /* only now: the guard would say GATE ON again */
     systemd_remove(r, in->credentials);
     LOCAL_STR(dir) = systemd_state_directory(in);
@@ -323,8 +389,8 @@ void gate_uninstall(struct run *r, const struct local_options *options, const ch
     LOCAL_STR(name) = unit ? systemd_unit_name(unit) : NULL;
     struct installation in;
     size_t n = 0;
-    glob_t found = {0};
-    (void)glob(SYSTEMD_DIR "/*.service.d/" SYSTEMD_DROP_IN, 0, NULL, &found);
+    glob_t found;
+    systemd_find_drop_ins(&found);
     json_open(&r->json, "units", '[');
     for (size_t i = 0; i < found.gl_pathc && run_ok(r) && install_check_root(r); i++) {
         if (systemd_read_drop_in(r, found.gl_pathv[i], &in) && (!name || !strcmp(name, in.unit)) &&
@@ -343,6 +409,6 @@ void gate_uninstall(struct run *r, const struct local_options *options, const ch
     } else if (!r->options.dry_run) {
         run_done(
             r,
-            "A running server is not affected. From its next start on, only its own configuration applies: a replica needs read_only there.");
+            "A running server keeps running. From its next start on, only its own configuration applies: a replica needs read_only there.");
     }
 }

@@ -4,7 +4,8 @@
  * performs a switchover, and the server stops as a replica.
  *
  * Failure modes: the server is still a source afterwards, or nobody answers. SIGTERM would answer
- * its waiting commits with OK, although the cluster may be missing them. So the server is made
+ * its waiting commits with OK, although the cluster may be missing them; an armed barrier would
+ * make the shutdown hang instead. So the server is made
  * read-only first. If that fails, and nothing else proves that no commit can wait, it gets
  * SIGKILL. */
 #include "tools/ha/gate/gate.h"
@@ -12,6 +13,7 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/ha/gate/ask.h"
+#include "tools/ha/gate/local_barrier.h"
 #include "tools/ha/gate/relax.h"
 
 enum {
@@ -79,18 +81,20 @@ static bool leave_set_read_only(struct run *r, struct server *session)
 static bool leave_stop_commits(struct run *r, const struct local_server *s)
 {
     LOCAL_SERVER(session);
+    LOCAL_PAGE(page) = barrier_attach(local_server_locker(s));
     r->node->timeout = LOCAL_S;
     local_server_log_in(r, s, &session);
     session.extra_time = 1; /* the server's own limit for the lock comes first */
     server_limit_lock_waits(r, &session, LOCAL_S);
-    if (!server_find_plugin(r, &session) || !session.semi_sync_on) {
+    if (!server_find_plugin(r, &session) ||
+        (!session.semi_sync_on && !barrier_read(page).is_armed)) {
         return run_ok(r);
     }
     struct attempt attempt = run_attempt(r);
     /* A long statement is no reason for a crash: the shutdown would end its session anyway. But a
      * commit that waits for its ACK must not be killed, because it would take effect. */
     if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, attempt, NULL)) {
-        if (semi_sync_count(r, &session).waiting) {
+        if (semi_sync_count(r, &session).waiting || barrier_read(page).is_holding) {
             return run_fail(r, ERROR_commits_wait, "commits are waiting for an ACK");
         }
         read_only_end_sessions(r, &session, LOCAL_S - 1);
@@ -98,7 +102,7 @@ static bool leave_stop_commits(struct run *r, const struct local_server *s)
     }
     /* On MariaDB, administrators commit in spite of read_only. */
     struct waiting w = run_begin_wait(r, LOCAL_S);
-    while (semi_sync_count(r, &session).waiting) {
+    while (run_ok(r) && (semi_sync_count(r, &session).waiting || barrier_read(page).is_holding)) {
         run_wait(r, &w, "commits are waiting for an ACK");
     }
     return run_ok(r);

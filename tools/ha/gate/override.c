@@ -1,7 +1,8 @@
 /* override.c: `holdfast gate override` opens the server on this machine without any node.
  *
  * Happy path: write the marker, which a waiting gate and later ones obey if no majority answers. If
- * the server is running, open it through the local account.
+ * the server is running, lift its barrier, which needs neither the guard nor a login. Then open it
+ * through the local account.
  *
  * Failure mode: a second source. So --writable needs --accept-data-loss, and is refused if a
  * majority answers and says that this server is not the source. */
@@ -10,6 +11,7 @@
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/ha/gate/ask.h"
+#include "tools/ha/gate/local_barrier.h"
 #include "tools/ha/gate/relax.h"
 #include "tools/ha/gate/start.h"
 #include "tools/server/host/unsynced.h"
@@ -21,7 +23,8 @@ static bool override_confirm_writable(struct run *r, const struct local_server *
 {
     LOCAL_ASKER(a, r, s->server_id);
     struct standing state;
-    if (!ask_state_of_any(&a, &state)) {
+    bool has_majority = ask_state_of_any(&a, &state);
+    if (!has_majority) {
         run_say(r, "No majority of the nodes answers: %s", a.error);
     } else if (state.role != SERVER_SOURCE && state.role != SERVER_UNMANAGED) {
         return run_fail(
@@ -30,11 +33,18 @@ static bool override_confirm_writable(struct run *r, const struct local_server *
             " is not the source (role: %s). To make it the source: holdfast switchover, or holdfast failover",
             s->server_id, SERVER_ROLE_NAMES[state.role]);
     }
-    return consent_loss(
-        r,
-        "commits on server %" PRIu32
-        " will return without an ACK, including those that are waiting now. If the cluster has promoted another server, there will be two sources",
-        s->server_id);
+    if (!consent_loss(
+            r,
+            "commits on server %" PRIu32
+            " will return without an ACK, including those that are waiting now. If the cluster has promoted another server, there will be two sources",
+            s->server_id)) {
+        return false;
+    }
+    if (has_majority) { /* the guard may be dead, and the cluster must stop relying on the barrier
+                         */
+        ask_report_lift(&a);
+    }
+    return true;
 }
 
 static void override_running(struct run *r, const struct local_server *s, bool writable)
@@ -77,6 +87,10 @@ void gate_override(struct run *r, const struct local_server *s, bool writable)
         local_marker_set(r, s, writable ? MARKER_WRITABLE : MARKER_READABLE);
     }
     if (running && writable) {
+        LOCAL_PAGE(page) = barrier_attach(local_server_locker(s));
+        if (page) {
+            barrier_lift(page, true);
+        }
         relax_end_now(r, s, local_server_locker(s));
     }
     if (running) {

@@ -9,6 +9,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/password.h"
+#include "tools/ha/gate/local_barrier.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -39,6 +40,9 @@ void start_put_options(const struct local_server *s, struct buf *lines)
     buf_printf(lines, "init-file=%s/" GATE_INIT_FILE "\nread-only=ON\nevent-scheduler=OFF\n",
                s->dir);
     buf_str(lines, s->dialect.closed_start_options);
+    if (!s->dialect.preloads_barrier && s->dialect.can_be_managed) {
+        buf_str(lines, "plugin-load-add=" BARRIER_PLUGIN_FILE "\n");
+    }
 }
 
 /* The account is dropped first, because a password history may forbid ALTER USER. */

@@ -12,7 +12,6 @@
 #include "tools/server/host/systemctl.h"
 
 #include <errno.h>
-#include <glob.h>
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -111,6 +110,18 @@ char *systemd_state_directory(const struct installation *in)
     return mem_printf("/var/lib/holdfast_gate-%s", stem);
 }
 
+char *systemd_preload_path(const struct installation *in)
+{
+    LOCAL_STR(stem) = systemd_stem(in);
+    return mem_printf("/run/" GATE_NAME "-%s.env", stem);
+}
+
+struct local_options systemd_local_options(const struct installation *in)
+{
+    return (struct local_options){.data_dir = in->data_dir,
+                                  .server_config = in->server_config[0] ? in->server_config : NULL};
+}
+
 static char *systemd_drop_in_path(const struct installation *in)
 {
     return mem_printf(SYSTEMD_DIR "/%s.d/" SYSTEMD_DROP_IN, in->unit);
@@ -203,6 +214,12 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
                     "%s was changed manually: its section [X-Holdfast] is incomplete", path);
 }
 
+void systemd_find_drop_ins(glob_t *found)
+{
+    *found = (glob_t){0};
+    (void)glob(SYSTEMD_DIR "/*.service.d/" SYSTEMD_DROP_IN, 0, NULL, found);
+}
+
 bool systemd_read_unit(struct run *r, const char *unit, struct installation *in)
 {
     LOCAL_STR(path) = mem_printf(SYSTEMD_DIR "/%s.d/" SYSTEMD_DROP_IN, unit);
@@ -282,14 +299,19 @@ static bool systemd_options_win(struct run *r, const struct local_server *s)
     return r->options.dry_run || !memcmp(&read, &again, sizeof read);
 }
 
+void systemd_put_options(const struct local_server *s, struct buf *text)
+{
+    buf_str(text, HEADING "# The gate opens the server again, in the init file.\n[mysqld]\n");
+    start_put_options(s, text);
+}
+
 static bool systemd_write_options(struct run *r, const struct local_server *s, const char *dir,
                                   const char *name, struct installation *in)
 {
     LOCAL_BUF(text, TEXT_MAX);
     LOCAL_STR(path) = mem_printf("%s/%s", dir, name);
     snprintf(in->option_file, sizeof in->option_file, "%s", path);
-    buf_str(&text, HEADING "# The gate opens the server again, in the init file.\n[mysqld]\n");
-    start_put_options(s, &text);
+    systemd_put_options(s, &text);
     return systemd_check_word(r, path) && systemd_write(r, path, &text);
 }
 
@@ -416,11 +438,13 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     LOCAL_STR(guard_path) = mem_printf(SYSTEMD_DIR "/%s", guard);
     LOCAL_STR(drop_in_path) = systemd_drop_in_path(in);
     LOCAL_BUF(text, TEXT_MAX);
+    /* Commits wait for the guard, so it stops after the server, and is restarted at once. */
     buf_printf(&text,
                HEADING "[Unit]\nDescription=Holdfast's guard of %s\nDocumentation=man:holdfast(1)\n"
-                       "PartOf=%s\nStartLimitIntervalSec=0\n\n"
-                       "[Service]\nUser=%u\nGroup=%u\nRestart=always\nRestartSec=1\n",
-               in->unit, in->unit, (unsigned)s->user.uid, (unsigned)s->user.gid);
+                       "PartOf=%s\nBefore=%s\nStartLimitIntervalSec=0\n\n"
+                       "[Service]\nUser=%u\nGroup=%u\nRestart=always\nRestartSec=100ms\n"
+                       "WatchdogSec=5\nKillSignal=SIGKILL\nSuccessExitStatus=SIGKILL\n",
+               in->unit, in->unit, in->unit, (unsigned)s->user.uid, (unsigned)s->user.gid);
     systemd_put_command(r, in, "ExecStart=", "guard", &text);
     systemd_put_restrictions(in, GUARD_RESTRICTIONS, &text);
     systemd_write(r, guard_path, &text);
@@ -435,6 +459,10 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     systemd_put_nodes(&text);
     buf_str(&text, "\n\n[Service]\n# A crashed source waits for a majority of the nodes.\n"
                    "TimeoutStartSec=infinity\n");
+    if (s->dialect.preloads_barrier) {
+        LOCAL_STR(preload) = systemd_preload_path(in);
+        buf_printf(&text, "# This adds the barrier to LD_PRELOAD.\nEnvironmentFile=-%s\n", preload);
+    }
     struct installation as_root = *in;
     as_root.credentials[0] = 0; /* root must not obey a file of the server's user */
     systemd_put_command(r, &as_root, "ExecStartPre=-+", "options starting --unit %n", &text);
@@ -467,6 +495,8 @@ bool systemd_remove_units(struct run *r, const struct installation *in)
     }
     systemd_remove(r, watcher);
     systemd_remove(r, service);
+    LOCAL_STR(preload) = systemd_preload_path(in);
+    systemd_remove(r, preload);
     if (systemd_remove(r, drop_in_path) && !r->options.dry_run) {
         (void)rmdir(drop_in_dir); /* fails if the user has drop-ins there */
     }

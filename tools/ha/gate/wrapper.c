@@ -10,12 +10,13 @@
  * the gate. All three become the server's user. The wrapper itself keeps its privileges, which the
  * server's command may need, and opens nothing in the data directory.
  *
- * Failure modes: the guard dies: it is restarted. The wrapper is killed: the server and the guard
- * keep running. */
+ * Failure modes: the guard dies or is suspended: it is restarted. The wrapper is killed: the server
+ * and the guard keep running. */
 #include "tools/ha/gate/gate.h"
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/parent.h"
+#include "tools/ha/gate/local_barrier.h"
 #include "tools/ha/gate/rebuild.h"
 #include "tools/ha/gate/relax.h"
 #include "tools/ha/gate/start.h"
@@ -31,7 +32,7 @@ enum {
     CANNOT_RUN = 127, /* exit status if the server's program is missing, as in a shell */
     BY_SIGNAL = 128,  /* a shell adds this to the number of a signal */
     REQUEST_POLL_MS = 200,
-    GUARD_PAUSE_S = 1 /* before a guard that has died is started again */
+    GUARD_PAUSE_MS = 100 /* before a guard that has died is started again */
 };
 
 static const int STOP_SIGNALS[] = {SIGTERM, SIGINT, SIGQUIT};
@@ -52,6 +53,16 @@ static void wrapper_give_up(int number)
     _exit(BY_SIGNAL + number);
 }
 
+/* The plugin is linked at each start, because a container's directories do not outlive it. */
+static void wrapper_provide_barrier(const struct wrapper *w)
+{
+    if (w->s->dialect.preloads_barrier) {
+        LOCAL_STR(list) = barrier_preload_list();
+        setenv("LD_PRELOAD", list, 1);
+    }
+    barrier_provide_plugin(w->r, w->s, w->s->config.plugin_dir);
+}
+
 static void wrapper_exec_server(const struct wrapper *w)
 {
     LOCAL_BUF(options, RUN_TEXT_MAX);
@@ -67,6 +78,7 @@ static void wrapper_exec_server(const struct wrapper *w)
         argv[n++] = mem_printf("--%.*s", (int)strcspn(line, "\n"), line);
     }
     argv[n] = NULL;
+    wrapper_provide_barrier(w);
     unsetenv("HOLDFAST_PASSWORD");
     signal(SIGPIPE, SIG_DFL);
     sigprocmask(SIG_SETMASK, &w->mask_before, NULL);
@@ -76,11 +88,11 @@ static void wrapper_exec_server(const struct wrapper *w)
 }
 
 /* The guard and `leave` keep the signals blocked, so a signal to the process group spares them. */
-static void wrapper_start_guard(struct wrapper *w, unsigned pause_s)
+static void wrapper_start_guard(struct wrapper *w, unsigned pause_ms)
 {
     w->guard = fork();
     if (!w->guard) {
-        sleep(pause_s);
+        clock_sleep(pause_ms);
         struct attempt attempt = run_attempt(w->r);
         if (local_server_enter(w->r, w->s, true)) {
             gate_guard(w->r, w->s, w->server.fd);
@@ -139,12 +151,17 @@ static void wrapper_sync_files(struct wrapper *w)
 static void wrapper_reap(struct wrapper *w)
 {
     int status;
-    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
-        if (pid == w->server.pid) {
+    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
+        if (WIFSTOPPED(status)) {
+            if (pid == w->guard) {
+                kill(pid, SIGKILL);
+            }
+        } else if (pid == w->server.pid) {
             wrapper_sync_files(w);
             wrapper_end_like(w, status);
         } else if (pid == w->guard) {
-            wrapper_start_guard(w, GUARD_PAUSE_S);
+            /* A guard that has failed would most likely fail again at once. */
+            wrapper_start_guard(w, WIFSIGNALED(status) ? GUARD_PAUSE_MS : 10 * GUARD_PAUSE_MS);
         } else if (pid == w->leave) {
             w->leave = 0;
             kill(w->server.pid, SIGTERM);

@@ -109,15 +109,36 @@ bool local_strict_read(const struct local_server *s)
     return local_read(s, GATE_STRICT_FILE, &text)[0];
 }
 
-bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict)
+/* Creates a file with this line, or removes it if `line` is NULL. */
+static bool local_flag_set(struct run *r, const struct local_server *s, const char *name,
+                           const char *line)
 {
     LOCAL_BUF(content, TEXT_MAX);
-    buf_str(&content, "gtid_strict_mode\n");
-    if (!s->dialect.has_gtid_domains || is_strict == local_strict_read(s)) {
+    if (!line == !local_read(s, name, &content)[0]) {
         return run_ok(r);
     }
-    return is_strict ? local_server_write(r, s, GATE_STRICT_FILE, &content)
-                     : local_server_remove(r, s, GATE_STRICT_FILE);
+    buf_printf(&content, "%s\n", line ? line : "");
+    return line ? local_server_write(r, s, name, &content) : local_server_remove(r, s, name);
+}
+
+bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict)
+{
+    return s->dialect.has_gtid_domains
+               ? local_flag_set(r, s, GATE_STRICT_FILE, is_strict ? "gtid_strict_mode" : NULL)
+               : run_ok(r);
+}
+
+/* The file names the server, so that it means nothing in a copy of the data directory. */
+bool local_armed_read(const struct local_server *s)
+{
+    LOCAL_BUF(text, TEXT_MAX);
+    return strtoul(local_read(s, GATE_ARMED_FILE, &text), NULL, 10) == s->server_id;
+}
+
+bool local_armed_set(struct run *r, const struct local_server *s, bool is_armed)
+{
+    LOCAL_STR(line) = mem_printf("%" PRIu32, s->server_id);
+    return local_flag_set(r, s, GATE_ARMED_FILE, is_armed ? line : NULL);
 }
 
 #define CRASHED " AFTER CRASH"
@@ -162,6 +183,8 @@ bool local_news_keep(struct run *r, const struct local_server *s, const struct s
 
 /* ---- what the server is ---- */
 
+#define ARMS_BARRIER "arms_barrier"
+
 bool local_server_remember(struct run *r, const struct local_server *s)
 {
     LOCAL_SECRET(text, TEXT_MAX);
@@ -169,6 +192,7 @@ bool local_server_remember(struct run *r, const struct local_server *s)
                s->password, s->credentials, s->config.socket, s->server_id);
     buf_printf(&text, "max_user_connections=%s\nevent_scheduler=%s\n",
                s->config.max_user_connections, s->config.event_scheduler);
+    buf_str(&text, s->arms_barrier ? ARMS_BARRIER "\n" : "");
     return local_server_write(r, s, GATE_LAST_FILE, &text);
 }
 
@@ -178,6 +202,7 @@ static void local_recall(struct local_server *s)
     if (!local_read(s, GATE_LAST_FILE, &text)[0]) {
         return;
     }
+    s->arms_barrier = strstr(buf_cstr(&text), "\n" ARMS_BARRIER "\n");
     for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\n"));) {
         if (!strncmp(line, "password=", 9)) {
             snprintf(s->password, sizeof s->password, "%s", line + 9);
@@ -408,15 +433,19 @@ bool local_server_connect(struct run *r, const struct local_server *s, struct se
     return server_connect(r, session, path);
 }
 
+bool local_server_is_listening(const struct local_server *s)
+{
+    LOCAL_STR(path) = local_socket(s);
+    struct env_addr socket;
+    return !env_addr_parse(path, 0, &socket, NULL) && conn_is_listening(&socket);
+}
+
 /* A server closes its socket when its shutdown begins. The file alone would prove nothing, because
  * somebody may have run `gate leave` without stopping the server. */
 bool local_server_is_leaving(const struct local_server *s)
 {
     LOCAL_BUF(text, TEXT_MAX);
-    LOCAL_STR(path) = local_socket(s);
-    struct env_addr socket;
-    return local_read(s, GATE_LEFT_FILE, &text)[0] && !env_addr_parse(path, 0, &socket, NULL) &&
-           !conn_is_listening(&socket);
+    return local_read(s, GATE_LEFT_FILE, &text)[0] && !local_server_is_listening(s);
 }
 
 bool local_leaving_set(struct run *r, const struct local_server *s, bool is_leaving)

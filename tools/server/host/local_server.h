@@ -7,6 +7,8 @@
  *     holdfast-gate.last   what the last gate knew, for the commands that come after it
  *     holdfast-gate.open   the marker of `holdfast gate override`
  *     holdfast-gate.strict exists while the gate has to set gtid_strict_mode
+ *     holdfast-gate.armed  exists while the cluster wants the barrier armed
+ *     holdfast-gate.hosts  the IP addresses at which the guard has reached the nodes
  *     holdfast-gate.news   what the cluster has not been told yet, because no majority answered
  *     holdfast-gate.crash  names the binlog file with which the last crash recovery began
  *     holdfast-gate.left   `gate leave` has proved that no commit waits, or can begin to
@@ -33,6 +35,8 @@
 #define GATE_LEFT_FILE GATE_NAME ".left"
 #define GATE_LOCK_FILE GATE_NAME ".lock"
 #define GATE_STRICT_FILE GATE_NAME ".strict"
+#define GATE_ARMED_FILE GATE_NAME ".armed"
+#define GATE_HOSTS_FILE GATE_NAME ".hosts"
 
 /* NULL: not given. */
 struct local_options {
@@ -50,6 +54,7 @@ struct local_server {
     uint32_t server_id;
     char password[64];          /* of the local account; "": unknown */
     char credentials[PATH_MAX]; /* absolute; "": unknown */
+    bool arms_barrier;          /* the gate has started it as a source that had an armed barrier */
 };
 
 /* Reads the configuration, and finds the data directory and its user. Opens nothing in it. */
@@ -90,6 +95,7 @@ bool local_process_has_ended(const struct local_process *p, int wait_ms);
 bool local_process_kill(struct run *r, const struct local_process *p); /* SIGKILL */
 void local_process_close(struct local_process *p);
 
+bool local_server_is_listening(const struct local_server *s); /* on its socket */
 /* Connects through the server's socket, with r->options.user and r->password. */
 bool local_server_connect(struct run *r, const struct local_server *s, struct server *session);
 /* The same with server_open. */
@@ -119,6 +125,9 @@ bool local_server_remove(struct run *r, const struct local_server *s,
  * starts without a majority. */
 bool local_strict_read(const struct local_server *s);
 bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict);
+/* The same for the question whether the barrier has to be armed after a start. */
+bool local_armed_read(const struct local_server *s);
+bool local_armed_set(struct run *r, const struct local_server *s, bool is_armed);
 
 /* Returns true if `gate leave` has stopped the server's commits, and its shutdown has begun. */
 bool local_server_is_leaving(const struct local_server *s);

@@ -1,0 +1,59 @@
+/* test_barrier_page.c: for which binlog a position counts, and which orders the guard ignores. */
+#include "tools/ha/gate/local_barrier.h"
+
+#include "tests/unit/unit.h"
+#include "tools/barrier/page.h"
+
+#include <stdio.h>
+
+static void store(struct page *page, uint64_t era, const char *file, uint64_t offset)
+{
+    struct feed_position at = {.era = era, .offset = offset};
+    snprintf(at.file, sizeof at.file, "%s", file);
+    barrier_store_position(page, &at);
+}
+
+static bool holds(const struct page *page, const char *file, uint64_t offset)
+{
+    return page_cluster_holds(page, page_position(file, offset));
+}
+
+static void a_position_covers_what_precedes_it(void)
+{
+    struct page page = {0};
+    CU_ASSERT(!holds(&page, "bin.000001", 4));
+    store(&page, 1, "bin.999999", 500);
+    store(&page, 1, "bin.999999", 400); /* from a deposed leader */
+    CU_ASSERT(holds(&page, "bin.999998", 1ull << 33) && holds(&page, "bin.999999", 500));
+    CU_ASSERT(!holds(&page, "bin.999999", 501) && !holds(&page, "bin.1000000", 4));
+    store(&page, 2, "bin.16777215", 500);
+    store(&page, 2, "bin.16777216", 4); /* the number no longer fits */
+    CU_ASSERT(holds(&page, "bin.16777215", 500) && !holds(&page, "bin.16777216", 5));
+}
+
+static void after_a_reset_only_a_later_era_counts(void)
+{
+    struct page page = {0};
+    store(&page, 1, "bin.000007", 500);
+    page.is_reset = true;
+    store(&page, 1, "bin.000007", 600);
+    CU_ASSERT(!holds(&page, "bin.000001", 200));
+    store(&page, 2, "bin.000001", 200);
+    CU_ASSERT(holds(&page, "bin.000001", 200) && !holds(&page, "bin.000001", 201));
+}
+
+static void a_late_order_undoes_neither_a_newer_one_nor_an_override(void)
+{
+    struct page page = {0};
+    barrier_obey(&page, 2, true);
+    barrier_obey(&page, 1, false);
+    CU_ASSERT(barrier_read(&page).is_armed);
+    barrier_lift(&page, true);
+    barrier_obey(&page, 2, true);
+    barrier_arm_unasked(&page);
+    CU_ASSERT(barrier_read(&page).is_lifted);
+}
+
+UNIT_MAIN("barrier_page", UNIT_TEST(a_position_covers_what_precedes_it),
+          UNIT_TEST(after_a_reset_only_a_later_era_counts),
+          UNIT_TEST(a_late_order_undoes_neither_a_newer_one_nor_an_override))

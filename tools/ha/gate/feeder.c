@@ -1,0 +1,309 @@
+/* feeder.c: keeps a feed open to every node, and passes what arrives on to the barrier.
+ *
+ * Happy path: each node has a thread, which logs in and then only reads. So a node that hangs
+ * delays nothing, and a new leader finds its connection ready. The main thread does whatever
+ * touches a disk: it follows the list of nodes, and stores the addresses that their names have had.
+ *
+ * Failure modes:
+ * - A connection fails, or is silent. Its thread connects again, for as long as the node is listed.
+ * - The name server is down, or this host's clock is wrong. A node is tried at its last address
+ *   first, and the dates in its certificate are ignored.
+ * - This process dies or hangs. Commits wait until the guard has started another one
+ * (supervisor.c). */
+#include "tools/ha/gate/feeder.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/wire/command.h"
+#include "tools/barrier/page.h"
+#include "tools/common/client/input.h"
+#include "tools/ha/gate/local_barrier.h"
+#include "tools/server/host/node_list.h"
+
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/syscall.h>
+
+enum {
+    LOOK_MS = 100,
+    LIST_MS = 1000,    /* between two reads of the list of nodes */
+    CONNECT_MS = 2000, /* for a connect and its login */
+    RETRY_FIRST_MS = 20,
+    RETRY_MAX_MS = 500,
+    DENIED_MS = 5000, /* after a refused login, which the node logs */
+    KILL_MS = 2000    /* a server that is not the source may hold a group for this long */
+};
+
+struct feeder;
+
+struct feed_thread {
+    struct feeder *feeder;
+    bool runs, is_listed;
+    struct env_addr node;
+    char ip[CONN_IP_SIZE]; /* at which the node was last reached; "": nowhere yet */
+};
+
+struct feeder {
+    const struct local_server *s;
+    const struct local_process *server;
+    const struct node *account;
+    pthread_mutex_t lock; /* for the rest; it is never held during I/O */
+    struct page *page;    /* NULL: the server has no barrier, or not yet */
+    char *certificates;
+    bool has_new_ip;
+    /* An order to arm waits until the cluster holds what the server had written when it came. */
+    uint32_t pending_order;
+    uint64_t pending_position;
+    struct feed_thread threads[2 * NODE_ADDRS_MAX]; /* that of a removed node may linger */
+};
+
+/* ---- messages ---- */
+
+/* Arming at once would stop a source while the cluster catches up. It would stop it forever on a
+ * server version whose positions the library misreads. */
+static void feeder_arm_if_caught_up(struct feeder *f)
+{
+    if (!f->pending_order) {
+        return;
+    }
+    if (!page_reaches(f->page->written, f->pending_position)) { /* the binlog was reset */
+        f->pending_position = f->page->written;
+    }
+    if (!f->pending_position || page_cluster_holds(f->page, f->pending_position)) {
+        barrier_obey(f->page, f->pending_order, true);
+        f->pending_order = 0;
+    }
+}
+
+/* Returns true if the server has to be killed. */
+static bool feeder_take_order(struct feeder *f, const struct feed_order *order)
+{
+    if (order->verb == ORDER_LIFT) {
+        f->pending_order = 0;
+        barrier_lift(f->page, true);
+    }
+    if (order->process != f->page->process || order->number < barrier_read(f->page).order) {
+        return false;
+    }
+    if (order->verb == ORDER_ARM && order->number > f->pending_order) {
+        f->pending_order = order->number;
+        f->pending_position = f->page->written;
+    } else if (order->verb == ORDER_DISARM || order->verb == ORDER_DISARM_OR_KILL) {
+        barrier_obey(f->page, order->number, false);
+    }
+    return order->verb == ORDER_DISARM_OR_KILL && barrier_read(f->page).held_ms >= KILL_MS;
+}
+
+static int feeder_take_message(struct feeder *f, struct conn *conn, const struct feed_message *m,
+                               struct errmsg *em)
+{
+    pthread_mutex_lock(&f->lock);
+    bool must_kill = f->page && m->kind == FEED_ORDER && feeder_take_order(f, &m->order);
+    if (f->page && m->kind == FEED_POSITION) {
+        barrier_store_position(f->page, &m->position);
+    }
+    bool was_pending = f->pending_order;
+    feeder_arm_if_caught_up(f);
+    bool reports = m->kind == FEED_ORDER || (was_pending && !f->pending_order);
+    struct feed_message answer = {.kind = FEED_REPORT};
+    if (reports) {
+        answer.report = barrier_read(f->page);
+    }
+    pthread_mutex_unlock(&f->lock);
+    if (must_kill) {
+        (void)syscall(SYS_pidfd_send_signal, f->server->fd, SIGKILL, NULL, 0);
+        report_warn("killed the server: it is not the source, and its barrier held a commit");
+    }
+    return reports ? conn_feed_send(conn, &answer, em) : 0;
+}
+
+/* ---- the thread of one node ---- */
+
+static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refused,
+                          struct errmsg *em)
+{
+    struct feeder *f = t->feeder;
+    pthread_mutex_lock(&f->lock);
+    LOCAL_STR(certificates) = f->certificates ? mem_str(f->certificates) : NULL;
+    LOCAL_STR(ip) = mem_str(t->ip);
+    pthread_mutex_unlock(&f->lock);
+    struct conn_opts opts = {.addr = t->node,
+                             .ip = ip[0] ? ip : NULL,
+                             .user = f->account->user ? f->account->user : "root",
+                             .password = f->account->password,
+                             .tls_mode = tls_choice_mode(&f->account->tls),
+                             .ssl_ca = certificates,
+                             .ignores_dates = true,
+                             .connect_ms = CONNECT_MS,
+                             .answer_ms = FEED_SILENCE_MS};
+    int rv = conn_open(&opts, conn, refused, em);
+    if (rv && opts.ip) { /* the name may have moved */
+        opts.ip = NULL;
+        rv = conn_open(&opts, conn, refused, em);
+    }
+    if (!rv && !opts.ip && !t->node.is_path && strcmp(t->node.host, conn_peer_ip(*conn)) != 0) {
+        pthread_mutex_lock(&f->lock);
+        f->has_new_ip |= strcmp(t->ip, conn_peer_ip(*conn)) != 0;
+        snprintf(t->ip, sizeof t->ip, "%s", conn_peer_ip(*conn));
+        pthread_mutex_unlock(&f->lock);
+    }
+    return rv;
+}
+
+/* Returns when the connection has failed. True: it has worked until then. */
+static bool feeder_use_connection(struct feed_thread *t, bool *refused, struct errmsg *em)
+{
+    struct conn *conn;
+    struct feed_message m;
+    bool has_worked = false;
+    int rv = feeder_connect(t, &conn, refused, em);
+    rv = rv ? rv : conn_feed_begin(conn, t->feeder->s->server_id, em);
+    while (!rv && !(rv = conn_feed_next(conn, &m, em))) {
+        has_worked = true;
+        rv = feeder_take_message(t->feeder, conn, &m, em);
+    }
+    *refused |= rv == E_UNSUPPORTED;
+    conn_close(conn);
+    return has_worked;
+}
+
+static bool feeder_keeps_thread(struct feed_thread *t)
+{
+    pthread_mutex_lock(&t->feeder->lock);
+    bool runs = t->runs = t->is_listed;
+    pthread_mutex_unlock(&t->feeder->lock);
+    return runs;
+}
+
+static void *feeder_serve_node(void *arg)
+{
+    struct feed_thread *t = arg;
+    unsigned pause_ms = RETRY_FIRST_MS;
+    bool has_said = false;
+    do {
+        struct errmsg em = {""};
+        bool refused;
+        if (feeder_use_connection(t, &refused, &em)) {
+            pause_ms = RETRY_FIRST_MS;
+            has_said = false;
+        } else if (!has_said) {
+            has_said = true;
+            report_warn("the guard gets no positions for the barrier from %s:%u: %s", t->node.host,
+                        (unsigned)t->node.port, em.text);
+        }
+        clock_sleep(refused ? DENIED_MS : pause_ms);
+        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
+    } while (feeder_keeps_thread(t));
+    return NULL;
+}
+
+/* ---- the list of nodes ---- */
+
+/* The file has " NAME=IP" for each node that is known by a name. */
+static void feeder_recall_ip(const char *stored, struct feed_thread *t)
+{
+    LOCAL_STR(key) = mem_printf(" %s=", t->node.host);
+    const char *at = strstr(stored, key), *ip = at ? at + strlen(key) : "";
+    snprintf(t->ip, sizeof t->ip, "%.*s", (int)strcspn(ip, " \n"), ip);
+}
+
+static void feeder_store_ips(struct run *r, struct feeder *f)
+{
+    LOCAL_BUF(text, NODE_LIST_MAX);
+    pthread_mutex_lock(&f->lock);
+    for (size_t i = 0; f->has_new_ip && i < sizeof f->threads / sizeof *f->threads; i++) {
+        if (f->threads[i].runs && f->threads[i].ip[0]) {
+            buf_printf(&text, " %s=%s", f->threads[i].node.host, f->threads[i].ip);
+        }
+    }
+    f->has_new_ip = false;
+    pthread_mutex_unlock(&f->lock);
+    if (text.len) {
+        struct attempt attempt = run_attempt(r);
+        local_server_write(r, f->s, GATE_HOSTS_FILE, &text);
+        run_recover(r, attempt, "the next guard will need the name server");
+    }
+}
+
+static void feeder_list_node(struct feeder *f, const struct env_addr *node, const char *stored_ips)
+{
+    struct feed_thread *unused = NULL;
+    for (size_t i = 0; i < sizeof f->threads / sizeof *f->threads; i++) {
+        struct feed_thread *t = &f->threads[i];
+        if (t->runs && t->node.port == node->port && !strcmp(t->node.host, node->host)) {
+            t->is_listed = true;
+            return;
+        }
+        unused = unused || t->runs ? unused : t;
+    }
+    pthread_t thread;
+    if (unused) { /* otherwise the next read of the list tries again */
+        *unused = (struct feed_thread){.feeder = f, .is_listed = true, .node = *node};
+        feeder_recall_ip(stored_ips, unused);
+        unused->runs = !pthread_create(&thread, NULL, feeder_serve_node, unused) &&
+                       !pthread_detach(thread);
+    }
+}
+
+static void feeder_read_list(struct feeder *f)
+{
+    struct env_addr nodes[NODE_ADDRS_MAX];
+    LOCAL_BUF(list, NODE_LIST_MAX);
+    LOCAL_BUF(stored_ips, NODE_LIST_MAX);
+    LOCAL_STR(path) = server_config_path(f->s->dir, GATE_HOSTS_FILE, "");
+    (void)input_read_path(path, &stored_ips);
+    size_t n = node_list_read(f->account, &list) ? node_list_addresses(buf_cstr(&list), nodes) : 0;
+    if (f->account->tls.ca && !list.len) {
+        return; /* without these certificates, no node could be verified */
+    }
+    pthread_mutex_lock(&f->lock);
+    mem_free(f->certificates);
+    f->certificates = list.len ? mem_str(buf_cstr(&list)) : NULL;
+    for (size_t i = 0; i < sizeof f->threads / sizeof *f->threads; i++) {
+        f->threads[i].is_listed = false;
+    }
+    for (size_t i = 0; i < (n ? n : f->account->naddrs); i++) {
+        feeder_list_node(f, n ? &nodes[i] : &f->account->addrs[i], buf_cstr(&stored_ips));
+    }
+    pthread_mutex_unlock(&f->lock);
+}
+
+/* ---- the main thread ---- */
+
+/* MySQL gets its plugin while it runs, so the search continues. */
+static void feeder_find_page(struct feeder *f)
+{
+    struct page *page = f->page ? NULL : barrier_attach(f->server->pid);
+    if (!page) {
+        return;
+    }
+    if (!barrier_read(page).order && local_marker_read(f->s) == MARKER_WRITABLE) {
+        barrier_lift(page, true);
+    }
+    pthread_mutex_lock(&f->lock);
+    f->page = page;
+    pthread_mutex_unlock(&f->lock);
+}
+
+void feeder_run(struct run *r, const struct local_server *s, const struct local_process *server,
+                _Atomic unsigned *pulse)
+{
+    static struct feeder f = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    bool has_started = false;
+    double list_at = 0;
+    f.s = s;
+    f.server = server;
+    f.account = r->node;
+    do {
+        /* A server has its page before it listens. Until then, "no barrier" would be a guess. */
+        bool listens = !has_started && local_server_is_listening(s);
+        feeder_find_page(&f);
+        has_started |= listens || f.page;
+        if (has_started && clock_seconds() >= list_at) {
+            feeder_read_list(&f);
+            list_at = clock_seconds() + LIST_MS / 1000.0;
+        }
+        feeder_store_ips(r, &f);
+        ++*pulse;
+    } while (!local_process_has_ended(server, LOOK_MS));
+}
