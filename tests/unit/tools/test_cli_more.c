@@ -260,7 +260,9 @@ static void release_names_the_replicas_that_get_nothing(void)
     START(
         node, {"SHOW SOURCE", "OK"}, {"RELEASE", "OK"}, {"SET", "OK"}, {"STOP", "OK"},
         {"SHOW SERVERS", "OK"},
-        {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_source_server_id\t1"},
+        {"ALTER BARRIER", "State\tGuard\tHolds_commits\tSettled\noff\tno\tno\tyes"},
+        {"SHOW CLUSTER STATUS",
+         "Variable_name\tValue\nHoldfast_source_server_id\t1\nHoldfast_era_server_id\t1"},
         {"SHOW CLUSTER REPLICAS",
          "Node#\tServer_id#\tAddress\tState\n1\t7\t10.0.0.7:4711\tconnected\n2\t8\t10.0.0.8:4712\tgone\n3\t9\t10.0.0.9:4713\tconnected"});
     struct ran r = cli_run("", "-S", node.socket, "source", "release", NULL);
@@ -269,7 +271,7 @@ static void release_names_the_replicas_that_get_nothing(void)
         "2 replicas read from the nodes and get nothing from now on, until the cluster follows a source again: 10.0.0.7 (server_id 7), 10.0.0.9 (server_id 9)\n");
     cli_expect_log(
         &node,
-        "SHOW SOURCE\nSHOW SOURCE CHANGES\nALTER DURABILITY HOLD\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSET GLOBAL holdfast_mode = 'copy'\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW SERVERS\nSHOW CLUSTER REPLICAS\nSTOP REPLICA\n");
+        "SHOW SOURCE\nSHOW SOURCE CHANGES\nALTER DURABILITY HOLD\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSET GLOBAL holdfast_mode = 'copy'\nALTER BARRIER 1 RELEASE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW SERVERS\nSHOW CLUSTER REPLICAS\nSTOP REPLICA\n");
     fake_node_stop(&node);
 }
 

@@ -3,6 +3,7 @@
 
 #include "protocol/admin/replica_user.h"
 #include "protocol/base/check.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/gtid_difference.h"
@@ -383,6 +384,7 @@ static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
         demotion_end_sessions(r, s);
     }
     semi_sync_check_no_waiting(r, s);
+    barrier_disarm(r, s);
     semi_sync_switch_off(r, s);
     if (s->acknowledges) { /* nodes need no ACKs, and an old source must not get any */
         semi_sync_stop_acks(r, s);

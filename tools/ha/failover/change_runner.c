@@ -18,6 +18,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/client/status.h"
 #include "tools/common/mysqld/backup_sessions.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/client_drain.h"
 #include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/demotion.h"
@@ -262,6 +263,7 @@ bool change_runner_open(struct run *r, struct server *s)
     /* After a crash the cluster takes the unacknowledged transactions, before any client sees them.
      */
     semi_sync_await_cluster(r, s);
+    barrier_arm(r, s);
     change_log_all_domains(r, s);
     change_skip_cut_numbers(r, s);
     strict_gtids_apply(r, s, run_policy(r));
@@ -417,6 +419,7 @@ static void change_restore_new(struct change_runner *c)
     CHECK(change_is_at(c, SOURCE_CHANGE_UNDOING));
     struct server *s = &c->new;
     semi_sync_check_no_waiting(r, s);
+    barrier_disarm(r, s);
     semi_sync_switch_off(r, s);
     if (s->channels) {
         replica_start(r, s);

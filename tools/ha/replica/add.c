@@ -22,6 +22,7 @@
 #include "protocol/base/mem.h"
 #include "tools/backup/copy/copy.h"
 #include "tools/backup/restore/replacement.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/own_server_id.h"
@@ -252,6 +253,7 @@ static void add_end_semi_sync(struct run *r, struct server *s)
     semi_sync_check_no_waiting(r, s);
     read_only_set(r, s);
     semi_sync_check_no_waiting(r, s);
+    barrier_disarm(r, s);
     semi_sync_switch_off(r, s);
 }
 

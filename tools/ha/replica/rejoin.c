@@ -19,6 +19,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/errant.h"
@@ -331,6 +332,7 @@ static void rejoin_replicate(struct rejoining *j)
 static void rejoin_restore_replica(struct rejoining *j)
 {
     if (j->known.status.state == STATE_INTERRUPTED) {
+        barrier_disarm(j->r, j->s);
         semi_sync_switch_off(j->r, j->s);
     }
     if ((j->known.status.state == STATE_INTERRUPTED || j->scope != COMPARE_NOTHING) &&

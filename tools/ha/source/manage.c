@@ -10,6 +10,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/redeem.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/read_only.h"
@@ -21,6 +22,7 @@
 #include "tools/common/mysqld/server_accounts.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* clang-format off */
@@ -239,10 +241,19 @@ void unmanage_source(struct run *r)
 {
     manage_read_cluster(r);
     run_check_no_change(r);
+    uint32_t source_id = (uint32_t)strtoul(run_status(r, STATUS_era_server_id), NULL, 10);
+    /* If the source is lost, this command is the way to promote a server without a gate. */
+    bool is_there = run_source_phase(r) == SOURCE_STREAMING;
+    if (is_there) {
+        barrier_check_holds_nothing(r, source_id);
+    }
     durability_restore_syncs(r);
     run_set(r, "failover", "off");
     if (run_mode(r) == MODE_MANAGED) {
         run_set(r, "mode", MODE_NAMES[MODE_PROTECTED]);
+    }
+    if (is_there) {
+        barrier_await_disarmed(r, source_id);
     }
     if (run_read_settings(r) && !r->options.dry_run) {
         run_done(r, MSG_NO_LONGER_MANAGED,

@@ -19,6 +19,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/common/client/progress.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/read_only.h"
@@ -652,6 +653,11 @@ void protect_source(struct run *r, const struct protect_options *options)
             events_remember(r, &s);
             run_recover(r, attempt, "a failover will not know which scheduled events to enable");
         }
+        if (run_mode(r) == MODE_MANAGED && server_identify(r, &s) &&
+            semi_sync_await_cluster(r, &s)) {
+            barrier_arm(r, &s);
+        }
+        run_recover(r, attempt, "the barrier may not be armed");
         release_mark_remove(r, &s);
         run_recover(r, attempt,
                     "the mark of a release may remain, and prevent an automatic failover");

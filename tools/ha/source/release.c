@@ -1,18 +1,21 @@
 /* release.c: `holdfast source release` ends the protection of the source.
  *
  * Happy path: tell the cluster, so that it no longer fails over. Switch off semi-sync on the
- * source, so that no commit waits there. Then stop following. Without HOST and --db-user the
- * cluster switches semi-sync off with its own account, on a connection that is already logged in.
- * On a source whose commits are stuck, a new login might hang.
+ * source and lift its barrier, so that no commit waits there. Then stop following. Without HOST and
+ * --db-user the cluster switches semi-sync off with its own account, on a connection that is
+ * already logged in. On a source whose commits are stuck, a new login might hang.
  *
  * Failure modes:
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
  *   source would wait forever otherwise.
+ * - The guard does not lift the barrier. It does so when it returns, and the error names the
+ * override.
  * - The cluster has no leader. With HOST or --db-user semi-sync is switched off anyway,
  *   so that commits continue. The cluster still follows the source when it has a leader again, and
  *   learns of the release from its marks (release_mark.h). */
 #include "tools/ha/source/procedures.h"
 
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/read_only.h"
@@ -55,7 +58,8 @@
     "Run this command again, or protect the source: holdfast source protect HOST"
 #define MSG_IF_NO_LOGIN_WORKS \
     "If no login works there, first prevent a failover: holdfast setting set mode=copy\n" \
-    "Then make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)"
+    "Then make sure that holdfast history shows no new one, and run in a session that is already open: SET GLOBAL rpl_semi_sync_source_enabled = OFF (MariaDB and MySQL 5.7: rpl_semi_sync_master_enabled)\n" \
+    "If the source has a gate, run this on its host instead: holdfast gate override --writable --accept-data-loss REASON"
 /* clang-format on */
 
 /* Warns about the connected replicas. They stay connected and look up to date, while the source
@@ -115,13 +119,17 @@ static void release_name_gates(struct run *r)
     }
 }
 
-static void release_stop_following(struct run *r)
+/* Semi-sync is off by now. `s`: see release_open_source. */
+static void release_finish(struct run *r, struct server *s)
 {
+    uint32_t source_id = (uint32_t)strtoul(run_status(r, STATUS_era_server_id), NULL, 10);
+    bool is_released = barrier_release(r, source_id, true);
+    release_open_source(r, s);
     release_name_replicas(r);
     release_name_gates(r);
     run_change(r, "STOP REPLICA");
     json_bool(&r->json, "still_followed", false);
-    if (!r->options.dry_run) {
+    if (barrier_check_released(r, is_released) && !r->options.dry_run) {
         failover_account_say_left(r);
         run_done(r, MSG_RELEASED);
     }
@@ -192,6 +200,7 @@ static void release_without_majority(struct run *r, struct server *s)
     server_identify(r, s);
     release_mark_others(r, s, &unmarked);
     semi_sync_switch_off(r, s);
+    barrier_check_released(r, barrier_release(r, s->server_id, false));
     release_mark_source(r, s);
     json_bool(&r->json, "still_followed", true);
     if (run_ok(r) && unmarked.len) {
@@ -223,8 +232,8 @@ static void release_with_majority(struct run *r, struct server *s)
     }
     bool was_sent = run_ok(r);
     if (semi_sync_switch_off(r, s)) {
-        release_open_source(r, s);
-        release_stop_following(r);
+        run_read_status(r);
+        release_finish(r, s);
     } else if (was_sent && !r->failure.number) {
         run_explain(r, MSG_SEMI_SYNC_UNKNOWN, s->name);
     } else if (before != MODE_COPY) {
@@ -271,8 +280,7 @@ static void release_by_cluster(struct run *r)
     }
     run_read_status(r);
     run_set_mode(r, MODE_COPY);
-    release_open_source(r, NULL);
-    release_stop_following(r);
+    release_finish(r, NULL);
 }
 
 void release_source(struct run *r, char *address)
