@@ -29,7 +29,8 @@ enum {
     RESTART_S = 3600,
     END_S = 60, /* for a CLONE to end after KILL, or after its server has gone silent */
     PLUGIN_IN_USE = 1883,
-    NO_SUPERVISOR = 3707
+    NO_SUPERVISOR = 3707,
+    PLUGIN_MISSING = 3870
 };
 
 /* Each copy holds this lock on its donor. So no other one removes the plugin meanwhile. */
@@ -198,6 +199,10 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
         report_warn(
             "the copy is complete, and %s has shut down. Nothing restarts it, so start it now",
             c->recipient->name);
+    } else if (rv == E_PEER && answer.code == PLUGIN_MISSING && run_ok(r)) {
+        run_fail(r, ERROR_copy_failed,
+                 "CLONE on %s failed: %s\nInstall the package of that plugin on its host",
+                 c->recipient->name, em.text);
     } else if (rv && run_ok(r)) {
         run_fail(r, ERROR_copy_failed,
                  "CLONE on %s failed: %s\nThat server must be able to connect to %s",

@@ -9,6 +9,7 @@
 #include "tools/backup/copy/copy.h"
 
 #include "protocol/base/mem.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/rows/verify/compare.h"
@@ -17,6 +18,8 @@
 /* clang-format off */
 #define MSG_COPY_WOULD_STOP_COMMITS \
     "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or use a backup: set backup_from_source=on, run holdfast backup create on the source, and then this command on the new server, with -h NODE -u ADMINISTRATOR"
+#define MSG_CLONE_NEEDS_PLUGIN \
+    "%s lacks the file of the barrier's plugin, so it cannot CLONE %s, and a dump is used. For the faster copy, install Holdfast's package on its host"
 /* clang-format on */
 
 #define MEMORY_TABLES \
@@ -58,6 +61,10 @@ static bool donor_objects(struct copy *c)
     c->from_source = server_is_source(r, d);
     c->has_unsafe_tables = compare_has_unsafe_tables(r, d);
     c->clones = d->dialect.has_clone && !c->has_unsafe_tables;
+    if (c->clones && barrier_plugin_is_loaded(r, d) && barrier_plugin_is_missing(r, s)) {
+        report_warn(MSG_CLONE_NEEDS_PLUGIN, s->name, d->name);
+        c->clones = false;
+    }
     if (!c->clones && !c->has_unsafe_tables) {
         c->has_unsafe_tables = server_scan_catalog(r, d, "SELECT 1 " MEMORY_TABLES " LIMIT 1")[0];
     }
