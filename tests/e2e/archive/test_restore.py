@@ -368,7 +368,7 @@ def test_a_copy_of_the_source_goes_on_after_a_kill_and_a_restart(world):
     held.release()
     stopping.result(70)
     server.restart()
-    wait_until(lambda: int(server.semi_sync()["wait_sessions"]))
+    wait_until(lambda: int(server.waiting_commits()))
     spare.restore(*point, timeout=40)
     assert (orders(spare), server.semi_sync()["status"]) == (7, "ON")
 

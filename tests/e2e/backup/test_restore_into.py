@@ -280,7 +280,7 @@ def test_a_copy_with_a_commit_that_was_only_prepared_starts(world):
     site.backup(replica)
     replica.enable_semi_sync()  # stops the next commit half-way, as the backup lock can with parallel appliers
     site.order()
-    wait_for(lambda: replica.semi_sync()["wait_sessions"], 1)
+    wait_for(replica.waiting_commits, 1)
     replica.locally("UPDATE mysql.innodb_table_stats SET n_rows = n_rows + 1")  # syncs the redo log
     replica.kill()
     site.restore(env=site.programs(**{"mbstream": f"cat >/dev/null; cp -r {replica.dir}/data/* .", "mariadb-backup": ""}))

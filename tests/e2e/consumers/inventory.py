@@ -93,7 +93,7 @@ class Inventory:
             row = next(self.ids)
             self.world.background(old.sql, f"INSERT INTO inventory.journal VALUES ({row})")
             wait_until(lambda: old.binlogs()[-1].stat().st_size > leader.binlogs()[-1].stat().st_size and
-                       old.semi_sync()["wait_sessions"], 4)
+                       old.waiting_commits(), 4)
             return row
 
         doomed = wait_until(strand_a_commit)

@@ -127,7 +127,7 @@ def test_an_unacknowledged_commit_is_rolled_back_and_its_gtid_is_not_reused(worl
     fcntl.flock(lock, fcntl.LOCK_EX)  # or the guard restores the syncs if the next steps are slow
     topology.power.cut(*topology.cluster)
     world.background(old.sql, "INSERT INTO hf_load.a VALUES (1)")
-    wait_until(lambda: old.semi_sync()["wait_sessions"])
+    wait_until(old.waiting_commits)
     topology.power.sync()
     topology.power.signal_all(old, signal.SIGSTOP)
     os.close(lock)

@@ -2,13 +2,11 @@
 import contextlib
 import fcntl
 import os
-from pathlib import Path
 
 import pytest
 
 from harness import MARIADB, MYSQL, Unattended, flavours, holds_for, limit, wait_for, wait_until
 from harness.pages import printed_line
-from harness.process import Child
 from harness.relaxed import DURABLE, RELAXED, syncs
 
 pytestmark = pytest.mark.background
@@ -42,9 +40,7 @@ def relaxed(world):
 
 @contextlib.contextmanager
 def frozen_guard(server):
-    pid = server.process.pid
-    children = map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
-    [guard] = [Child(child) for child in children if child != server.database().pid]
+    guard = server.guard().watcher
     guard.pause()
     try:
         yield

@@ -7,7 +7,6 @@ import pytest
 
 from harness import (MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
                      flavours, holds_for, limit, need_program, now, rounds, wait_for, wait_until)
-from harness.process import children_of
 
 # How long a living source is in trouble: longer than failover_stall.
 TROUBLE_SECONDS = 25 * len(rounds(1))
@@ -15,9 +14,7 @@ TROUBLE_SECONDS = 25 * len(rounds(1))
 
 def pause_guard(server):
     """Keeps the gate from killing a replaced source, as if it could not reach the nodes."""
-    for name, child in children_of(server.process):
-        if name == "holdfast":
-            child.pause()
+    server.guard().watcher.pause()
 
 
 def kill_sources(world, topology, count):
@@ -113,7 +110,7 @@ def check_no_failover_during(topology, session, error):
             except SqlError as failure:
                 assert failure.args[0] == 1094  # the session has ended by itself
         time.sleep(0.05)
-    assert error in topology.cluster.log_text()
+    assert re.search(error, topology.cluster.log_text())
     assert topology.change() == before
 
 
@@ -123,7 +120,7 @@ def test_no_failover_while_the_source_denies_access(topology):
     with topology.source.connect() as session:
         account = topology.source.own_account()
         session.sql(f"SET sql_log_bin = 0; RENAME USER {account} TO away")
-        check_no_failover_during(topology, session, "Access denied")
+        check_no_failover_during(topology, session, "Access denied|1524")  # MySQL 8.4 has both for a missing account
         session.sql(f"RENAME USER away TO {account}")
     topology.cluster.wait_protected()
 

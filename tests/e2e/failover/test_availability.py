@@ -386,7 +386,7 @@ def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
         if when == "in_a_new_file":  # another commit waits afterwards
             old.sql("SET GLOBAL max_binlog_size = 4096")
         commit = world.background(client.sql, "INSERT INTO hf_load.commits VALUES (1, 0, REPEAT('x', 2000))")
-        wait_until(lambda: old.semi_sync()["wait_sessions"])
+        wait_until(old.waiting_commits)
         if when == "in_a_new_file":
             old.sql("SET GLOBAL max_binlog_size = 1 << 30")
             world.background(old.sql, "INSERT INTO hf_load.commits VALUES (2, 0, '')")

@@ -207,8 +207,8 @@ def test_a_candidate_with_a_semi_sync_replica_is_refused(topology):
 
 
 @flavours(full=MYSQL, soak=NEWEST)
-def test_a_paused_semi_sync_replica_prevents_a_failover(world):
-    topology = Topology(world, gates=True, cables=True).prepare()
+def test_without_a_barrier_a_paused_semi_sync_replica_prevents_a_failover(world):
+    topology = Topology(world, gates=True, cables=True, barrier=False).prepare()
     topology.enable_failover()
     acknowledge_commits_of(topology.third, topology.source)
     topology.third.sql("STOP REPLICA")
@@ -388,16 +388,16 @@ def test_a_server_without_tls_1_2_replicates_from_a_node(protected):
 
 @flavours(full=BOTH, soak=NEWEST)
 def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world):
-    """The source has every setting that Holdfast asks for. max_statement_time is safe."""
-    topology = Topology(world, gates=True, cables=True).prepare()
+    """The source has every setting that Holdfast asks for, but no barrier. max_statement_time is safe."""
+    topology = Topology(world, gates=True, cables=True, barrier=False).prepare()
     old = topology.source
     topology.set("probe=off")  # only the INSERT may wait
-    wait_for(lambda: old.semi_sync()["wait_sessions"], 0)
+    wait_for(old.waiting_commits, 0)
     topology.cables[old].cut()
     if old.is_mariadb:
         old.sql("SET GLOBAL max_statement_time = 1")
     commit = world.background(insert, old, 1, timeout=8)
-    wait_for(lambda: old.semi_sync()["wait_sessions"], 1)
+    wait_for(old.waiting_commits, 1)
     holds_for(lambda: not commit.done(), 3)
 
     old.kill_sessions("INFO LIKE 'INSERT%'", "QUERY")

@@ -17,8 +17,10 @@ from datetime import datetime
 
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, PASSWORD, Attended, Power, SqlError,
-                     Unattended, flavours, limit, now, wait_for, wait_until)
+from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, PASSWORD, Attended, Haproxy, Power,
+                     SqlError, Unattended, flavours, limit, now, wait_for, wait_until)
+from harness.probe import wait_barrier
+from harness.register import Register, judge, need_porcupine
 
 pytestmark = pytest.mark.background
 
@@ -173,6 +175,41 @@ class Faults:
         pairs = list(itertools.product(site, [other for other in self.nodes + self.servers if other not in site]))
         yield from self.partition(self.seconds(dice), *pairs, *(pair[::-1] for pair in pairs))
 
+    def while_commits_wait(self, dice, steps):
+        """The source is cut off, and `steps` happen to it a moment later."""
+        cut = self.cut(0, self.source(), self.nodes)
+        next(cut)
+        yield dice.uniform(0.2, 2)
+        yield from steps
+        yield self.seconds(dice)
+        yield from cut
+
+    def kill_writers(self, server, what):
+        self.world.note(f"the writers on {server} get KILL {what}")
+        killing = self.world.background(server.kill_sessions, "USER = 'app' AND INFO IS NOT NULL", what)
+        deadline = now() + 2  # the server may be frozen
+        yield lambda: killing.done() or now() > deadline
+
+    def queries_time_out(self, dice):
+        """A driver ends such a query with KILL QUERY from another connection."""
+        yield from self.while_commits_wait(dice, self.kill_writers(self.source(), "QUERY"))
+
+    def sessions_are_killed(self, dice):
+        yield from self.while_commits_wait(dice, self.kill_writers(self.source(), "CONNECTION"))
+
+    def shut_down(self, server, seconds):
+        self.world.note(f"{server} gets SHUTDOWN")
+        process, deadline = server.process, now() + 15
+        self.killed.setdefault(server, now())
+        self.world.background(server.sql, "SHUTDOWN", timeout=2)
+        yield lambda: not process.running or now() > deadline
+        yield seconds
+        self.topology.switch_on(server)
+
+    def operator_shuts_down(self, dice):
+        source = self.source()
+        yield from self.alone(source, self.while_commits_wait(dice, self.shut_down(source, dice.uniform(0, 3))))
+
     def packets_go_one_way(self, dice):
         one, way = dice.choice([self.source(), self.leader()]), dice.choice([1, -1])
         yield from self.partition(self.seconds(dice), *((one, node)[::way] for node in self.nodes if node is not one))
@@ -274,9 +311,10 @@ class Faults:
 
     UNATTENDED_KINDS = [disk_stays_hung, large_packets_stay_lost, source_stays_silent_and_a_node_is_blind]
     POWER_KINDS = [server_loses_power, replica_loses_power, node_loses_power, several_lose_power]
+    BARRIER_KINDS = [queries_time_out, sessions_are_killed, operator_shuts_down]  # semi-sync alone loses commits
     KINDS = [server_crashes, server_crashes, server_is_down, server_freezes, server_reboots, node_crashes,
              node_freezes, server_is_cut_off, node_is_cut_off, site_is_cut_off, packets_go_one_way, leader_changes,
-             operator_switches, switchover_is_hit_at_a_step, failover_is_hit_at_a_step, *POWER_KINDS]
+             operator_switches, switchover_is_hit_at_a_step, failover_is_hit_at_a_step, *POWER_KINDS, *BARRIER_KINDS]
 
     def play_round(self, dice, kinds):
         """Each fault has dice of its own, so that the timing does not change what a seed means."""
@@ -362,7 +400,8 @@ class ProtectedFaults(Faults):
     LASTING_KINDS = [source_stays_down, source_stays_cut_off, source_stays_frozen,
                      Faults.all_lose_power_and_the_source_stays_down]
     KINDS = [failover_is_hit_at_a_step] * 3 + [kind for kind in Faults.KINDS if kind not in (
-        Faults.operator_switches, Faults.switchover_is_hit_at_a_step, Faults.failover_is_hit_at_a_step)]
+        Faults.operator_switches, Faults.switchover_is_hit_at_a_step, Faults.failover_is_hit_at_a_step,
+        *Faults.BARRIER_KINDS)]
 
 
 class Clients:
@@ -389,8 +428,11 @@ class Clients:
 
 
 class Nemesis:
-    def __init__(self, world, mixed=False, file_system="ext4"):
-        """`mixed`: clients also write to a MyISAM table, and run DDL. Then a server may need a rebuild."""
+    def __init__(self, world, mixed=False, file_system="ext4", has_proxy=False):
+        """`mixed`: clients also write to a MyISAM table, and run DDL. Then a server may need a rebuild.
+
+        `has_proxy`: further clients go through HAProxy, and their history has to be linearizable.
+        """
         self.world, self.mixed, self.power = world, mixed, Power(world, file_system)
         self.network = self.power.network
         self.topology = Unattended(world, network=self.network, options=DEFAULT_RECOVERY)
@@ -401,6 +443,8 @@ class Nemesis:
         self.dice, self.rounds = random.Random(self.seed), 0
         self.read = {}  # the id of each row that a client has read, and where
         self.backup, self.rebuilds = None, 0
+        self.proxy = has_proxy and Haproxy(world, self.topology, self.network.place())
+        self.judged = 0  # the number of operations that Porcupine has checked
 
     def start_clients(self):
         def read(server):
@@ -470,7 +514,9 @@ class Nemesis:
         topology, dice = self.topology, self.dice
         self.rounds += 1
         self.world.note(f"==== round {self.rounds} of HOLDFAST_SEED={self.seed}")
+        wait_barrier(topology.cluster)
         clients = self.start_clients()
+        register = self.proxy and Register(self.world, topology.source, self.proxy.writers)
         self.faults.play_round(dice, dice.choices(kinds, k=dice.randint(1, most)))
         healed = now()
         topology.wait_writes()
@@ -481,6 +527,10 @@ class Nemesis:
         clients.stop()
         for load in topology.loads:
             load.stop()
+        if register:
+            register.stop()
+            register.check()
+            self.judged += len(register.operations)
 
         self.world.ledger.check(topology.source)
         rows = {row[0] for row in topology.source.sql("SELECT id FROM hf_load.commits")}
@@ -496,7 +546,7 @@ class Nemesis:
     def print_counts(self):
         print(f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts on "
               f"{self.power.file_system}, {self.topology.number} source changes, {len(self.world.ledger.commits())} "
-              f"commits, {len(self.read)} rows read, {self.rebuilds} rebuilds")
+              f"commits, {len(self.read)} rows read, {self.judged} operations judged, {self.rebuilds} rebuilds")
 
 
 class ProtectedNemesis:
@@ -550,11 +600,17 @@ class ProtectedNemesis:
               f"windows, {sum(operator.counts.values())} commands ({operator.summary()})")
 
 
-def play(world, mixed, seconds):
-    nemesis, began = Nemesis(world, mixed), now()
+def play(world, tables, seconds):
+    mixed, has_proxy = tables == "mixed", tables == "linearizable"
+    if has_proxy:
+        need_porcupine()
+    nemesis, began = Nemesis(world, mixed, has_proxy=has_proxy), now()
     while now() < began + seconds:
         if not mixed and nemesis.rounds % 3 == 1:
             nemesis.play_round(Faults.UNATTENDED_KINDS)
+            continue
+        if not mixed and nemesis.rounds % 3 == 2:
+            nemesis.play_round(Faults.BARRIER_KINDS, most=2)
             continue
         # A power cut corrupts MyISAM tables, with or without Holdfast.
         nemesis.play_round([kind for kind in Faults.KINDS if not (mixed and kind in Faults.POWER_KINDS)], most=3)
@@ -580,10 +636,19 @@ def test_power_cuts(world, file_system):
 
 
 @pytest.mark.timeout(MINUTES * 60 + 900)
-@pytest.mark.parametrize("tables", ["innodb", pytest.param("mixed", marks=pytest.mark.soak)])
+@pytest.mark.parametrize("tables", ["innodb", "linearizable", pytest.param("mixed", marks=pytest.mark.soak)])
 @flavours(full=BOTH, soak=MARIADB_11)
 def test_random_faults(world, tables):
-    play(world, tables == "mixed", MINUTES * 60)
+    play(world, tables, MINUTES * 60)
+
+
+@pytest.mark.full
+def test_porcupine_rejects_a_read_of_a_replaced_value(world):
+    def history(read):
+        steps = [(True, 1), (True, 2), (False, read)]
+        return [{"Writes": writes, "Value": value, "Began": 2 * n, "Ended": 2 * n + 1} for n, (writes, value) in enumerate(steps)]
+
+    assert [judge(world, history(read)) for read in (2, 1)] == ["Ok", "Illegal"]
 
 
 @pytest.mark.timeout(MINUTES * 60 + 900)

@@ -159,7 +159,7 @@ def test_an_unacknowledged_probe_is_rewound(world):
     for node in cluster:
         node.pause()
     commit.release()
-    wait_until(lambda: old.semi_sync()["wait_sessions"])
+    wait_until(old.waiting_commits)
     old.kill()
     leader.kill()
     for node in set(cluster) - {leader}:

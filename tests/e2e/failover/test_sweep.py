@@ -150,7 +150,7 @@ class Rejoin(Promote):
     def before(self):
         cable = self.topology.cables[self.topology.source]
         cable.cut()  # so that there is a tail to cut, and a table to compare
-        wait_until(lambda: self.topology.source.semi_sync()["wait_sessions"])
+        wait_until(self.topology.source.waiting_commits)
         Promote.start(self)
         cable.disconnect()
         cable.mend()

@@ -1,9 +1,10 @@
-"""MariaDB keeps running if it cannot write its binlog. If it cannot create the next file, it even keeps committing."""
-import resource
+"""MariaDB keeps running if it cannot write its binlog. If it cannot create the next file, it even keeps committing.
 
+A barrier ends such a server. These tests are about a source that has none.
+"""
 import pytest
 
-from harness import MARIADB, MARIADB_11, SqlError, Unattended, flavours, holds_for, limit, wait_for, wait_until
+from harness import MARIADB, MARIADB_11, Unattended, flavours, holds_for, limit, wait_for, wait_until
 from harness.probe import kinds
 
 from .test_availability import under_load
@@ -12,14 +13,7 @@ pytestmark = pytest.mark.background
 
 
 def break_binlog(server):
-    pid = server.database().pid
-    with server.connect() as session, pytest.raises(SqlError):
-        usual = resource.prlimit(pid, resource.RLIMIT_NOFILE)
-        resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, usual[1]))
-        try:
-            session.sql("FLUSH BINARY LOGS")
-        finally:
-            resource.prlimit(pid, resource.RLIMIT_NOFILE, usual)
+    server.fail_rotation()
     assert not server.sql("SHOW MASTER STATUS")
 
 
@@ -30,7 +24,7 @@ def trusted_replicas(topology):
 
 @flavours(default=MARIADB, soak=MARIADB_11)
 def test_no_replica_is_promoted_after_the_source_has_restarted_with_its_binlog(world):
-    topology = under_load(Unattended(world))
+    topology = under_load(Unattended(world, barrier=False))
     source = topology.source
     break_binlog(source)
     wait_for(lambda: trusted_replicas(topology), [], limit(15))
@@ -45,7 +39,7 @@ def test_no_replica_is_promoted_after_the_source_has_restarted_with_its_binlog(w
 
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_verification_does_not_clear_the_replicas_of_such_a_source(world):
-    topology = Unattended(world, settings=["probe=off", "verify_rate=100"])
+    topology = Unattended(world, barrier=False, settings=["probe=off", "verify_rate=100"])
     source, cluster = topology.source, topology.cluster
     source.sql("CREATE TABLE hf_load.a (id INT PRIMARY KEY, n INT); INSERT INTO hf_load.a VALUES (1, 100)")
     break_binlog(source)
@@ -60,7 +54,7 @@ def test_a_verification_does_not_clear_the_replicas_of_such_a_source(world):
 
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_such_a_source_is_not_trusted_after_it_was_replaced(world):
-    topology = under_load(Unattended(world, settings=["verify_rate=0"]))
+    topology = under_load(Unattended(world, barrier=False, settings=["verify_rate=0"]))
     old = topology.source
     old.sql("USE hf_load; CREATE TABLE a (id INT PRIMARY KEY, n INT); INSERT INTO a SELECT seq, 0 FROM seq_1_to_300000")
     for load in topology.loads:
@@ -79,7 +73,7 @@ def test_such_a_source_is_not_trusted_after_it_was_replaced(world):
 
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_new_leader_does_not_take_such_a_source_for_one_that_hangs(world):
-    topology = Unattended(world, settings=["probe=off", "failover_stall=5"])
+    topology = Unattended(world, barrier=False, settings=["probe=off", "failover_stall=5"])
     break_binlog(topology.source)
     topology.cluster.leader().kill()
     topology.load()
@@ -90,7 +84,7 @@ def test_a_new_leader_does_not_take_such_a_source_for_one_that_hangs(world):
 @pytest.mark.on_disk
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_status_says_that_writes_are_down_while_the_binlog_cannot_be_written(world):
-    topology = under_load(Unattended(world))
+    topology = under_load(Unattended(world, barrier=False))
     binlog = topology.source.binlogs()[-1]
     if world.run("chattr", "+i", binlog, check=False).status:
         pytest.skip("a file cannot be made immutable here")

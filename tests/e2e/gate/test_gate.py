@@ -10,7 +10,7 @@ from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, NEWEST, PASSW
                      flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.process import children_of
 from status.test_json import differences, promised
-from gate.test_rewind import ROW, guards_of, hang, has_row
+from gate.test_rewind import ROW, hang, has_row
 
 APP = {"user": "app", "password": PASSWORD, "timeout": 5}
 
@@ -370,7 +370,7 @@ def test_an_orderly_stop_never_answers_a_commit_that_waits(world):
 
     kill_nodes(cluster)
     hung = world.background(source.sql, ROW, user="app", password=PASSWORD)
-    wait_for(lambda: source.semi_sync()["wait_sessions"], 1)
+    wait_for(source.waiting_commits, 1)
     began = now()
     assert source.stop() == -signal.SIGKILL
     assert now() - began < limit(12)
@@ -558,7 +558,7 @@ def test_the_wrapper_is_transparent(world):
     cluster, source = lone_source(world)
     check_refusal(server_command(source, "run", "--format", "json", check=False), "server_running")
 
-    (guard,) = guards_of(source)
+    guard = source.guard().supervisor
     guard.signal(signal.SIGKILL)
     cluster.any().sql(f"ALTER SERVER {source.port} GATE OFF")
     wait_for(lambda: standing(cluster, source)["Gate"], "yes")  # a new guard has said so
@@ -570,6 +570,6 @@ def test_the_wrapper_is_transparent(world):
     source.dies_with_gate = False
     source.start()
     source.process.kill()
-    holds_for(lambda: source.value("SELECT 1") and guards_of(source), 1)
+    holds_for(lambda: source.value("SELECT 1") and source.guard(), 1)
     source.database().signal(signal.SIGKILL)
     wait_until(lambda: not children_of(source.process))

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from harness import MARIADB, MYSQL, PASSWORD, check_refusal, flavours, holds_for, wait_for, wait_until
+from harness import MARIADB, MYSQL, PASSWORD, check_refusal, flavours, holds_for, limit, now, wait_for, wait_until
 from harness.machine import Machine
 from harness.server import Server
 from harness.sql import SqlEndpoint
@@ -70,6 +70,7 @@ class Site(SqlEndpoint):
         self.machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
             "[mysqld]\nserver-id = 1\nlog-bin\nlog-slave-updates\nbinlog-format = ROW\nsync-binlog = 1\n"
             "innodb-buffer-pool-size = 32M\n"))
+        self.machine.write("/lib/systemd/system/mariadb.service.d/preload.conf", "[Service]\nEnvironment=LD_PRELOAD=libm.so.6\n")
         return "mariadb"
 
     def configure_nodes(self):
@@ -199,6 +200,24 @@ def lose_and_restart_the_source(site, replicas):
     world.ledger.check(site)
 
 
+def disturb_the_guard(site):
+    """The barrier joins the operator's own library. Commits continue whatever happens to its guard."""
+    machine, guard = site.machine, "holdfast-guard-mariadb"
+    wait_for(lambda: site.variable("barrier"), "proven")
+    pid = machine.property("mariadb", "MainPID")
+    assert "libm.so.6" in machine.run("grep", "-z", "^LD_PRELOAD=/usr/lib/holdfast/", f"/proc/{pid}/environ").out
+    for seconds, *command in [(1, "systemctl", "kill", "--signal=KILL", guard), (1, "dpkg", "-i", "/root/holdfast_0_all.deb"),
+                              (8, "systemctl", "kill", "--signal=STOP", guard)]:
+        before = machine.property(guard, "MainPID")
+        with site.world.load(site):
+            began = now()
+            machine.run(*command)
+            site.world.ledger.wait_commits()
+        assert site.world.ledger.longest_outage(began) < limit(seconds)
+        assert machine.property(guard, "MainPID") != before
+    assert (machine.property("mariadb", "MainPID"), site.variable("source")) == (pid, DB1)
+
+
 def boot_everything_at_once(site, replicas):
     site.machine.cut_power()
     for replica in replicas:
@@ -249,6 +268,7 @@ def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(sit
     wait_for(lambda: site.variable("source_rewindable"), "yes")
 
     lose_and_restart_the_source(site, replicas)
+    disturb_the_guard(site)
     boot_everything_at_once(site, replicas)
     lose_the_nodes_for_good(site)
     uninstall(site)
@@ -270,11 +290,23 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.sql("SET GLOBAL super_read_only = ON")  # as on a replica
     machine.run("holdfast", "gate", "install", token)
     assert site.value("SELECT @@super_read_only")
+    assert site.sql("SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'holdfast_barrier'")
+    assert not site.sql("SELECT 1 FROM mysql.plugin WHERE name = 'holdfast_barrier'")
     for end in (["kill", "--signal=KILL"], ["restart"]):
         machine.run("systemctl", *end, "mysqld")
         wait_until(site.write)
         assert site.value("SELECT @@init_file") == "/var/lib/db/data/holdfast-gate.sql"
-    machine.run("holdfast", "gate", "uninstall", "--unit", "mysqld")
+    site.ops("manage", "--manual")
+    wait_for(lambda: site.variable("barrier"), "proven")
+    machine.run("systemctl", "stop", *NODE_UNITS[1:])
+    waiting = site.world.background(site.sql, "CREATE DATABASE held")
+    holds_for(lambda: not waiting.done(), 1)
+    site.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+    check_refusal(machine.run("holdfast", "gate", "uninstall", "--format", "json", check=False), "commits_wait")
+    machine.run("systemctl", "start", *NODE_UNITS[1:])
+    waiting.result(60)
+    wait_until(lambda: machine.run("holdfast", "gate", "uninstall", "--unit", "mysqld"))
+    assert site.write()
     assert config.read_text() == before
 
 

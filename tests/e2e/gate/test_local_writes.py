@@ -9,7 +9,6 @@ from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
 from harness.topology import PARALLEL_APPLIERS
-from gate.test_rewind import guards_of
 
 pytestmark = pytest.mark.background
 
@@ -71,7 +70,7 @@ def test_a_write_is_found_in_a_new_file_that_has_the_name_of_the_old_one(topolog
     wait_writes_forbidden(replica)
     replica.sql("STOP REPLICA; RESET MASTER; " + harmless * 50)
     holds_for(lambda: not replica.closed, 2)
-    guard, = guards_of(replica)
+    guard = replica.guard().watcher
     guard.signal(signal.SIGSTOP)
     replica.sql(f"RESET MASTER; {INSERT}; " + harmless * 100)
     guard.signal(signal.SIGCONT)

@@ -10,7 +10,6 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, NEWEST, check_times, check_refusal, flavours,
                      need_program, now, rounds, wait_for, wait_until)
-from harness.process import children_of
 
 ROW = "INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')"
 
@@ -24,7 +23,7 @@ def hang(topology, statement):
     topology.wait_rewindable()
     topology.cluster.holdfast("source", "stop", "--yes")
     hung = topology.world.background(topology.source.sql, f"USE hf_load; {statement}")
-    wait_for(lambda: topology.source.semi_sync()["wait_sessions"], 1, 20)
+    wait_for(topology.source.waiting_commits, 1, 20)
     return hung
 
 
@@ -38,10 +37,6 @@ def lose_source(topology, *words):
 def rejoin_manually(topology):
     """Outside managed mode the gates still rewind, but the leader leaves the rejoin to the operator."""
     topology.cluster.holdfast("source", "unmanage")
-
-
-def guards_of(server):
-    return [child for name, child in children_of(server.process) if name == "holdfast"]
 
 
 def changes(topology):
@@ -107,7 +102,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     cluster, old = topology.cluster, topology.source
     hang(topology, ROW)
     topology.rewind_refused("not_replaced", old)
-    (guard,) = guards_of(old)
+    guard = old.guard().watcher
     guard.signal(signal.SIGSTOP)  # or it would kill the replaced server
     topology.promote(topology.heir)
     topology.rewind_refused("server_running", old)

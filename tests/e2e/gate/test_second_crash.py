@@ -42,7 +42,7 @@ def test_a_source_is_not_rewound_after_its_crash_recovery_has_begun(world, topol
 
 def leave_waiting(source, statement):
     source.world.background(source.sql, statement)
-    wait_for(lambda: source.semi_sync()["wait_sessions"], 1, 20)
+    wait_for(source.waiting_commits, 1, 20)
 
 
 def check_is_blocked_until_rebuilt(topology, start):

@@ -194,7 +194,7 @@ def test_a_torn_file_is_followed_up_to_its_last_complete_transaction(world):
         tear(source, shape)
         source.start()
         waiting = world.background(writes, source)
-        wait_for(lambda: source.semi_sync()["wait_sessions"], 1)
+        wait_for(source.waiting_commits, 1)
         cluster.holdfast("source", "start")
         assert waiting.result(20), shape
         assert ids(source) == list(range(number + 1))

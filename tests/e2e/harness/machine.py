@@ -127,7 +127,8 @@ class Machine:
     def make_package(self, version="0"):
         """Makes /root/holdfast_VERSION_all.deb: a package of the programs that were built."""
         tree = self.dir.with_name(f"{self.name}-package-{version}")
-        for name in ("usr/bin/holdfast", "usr/sbin/holdfastd", "usr/sbin/holdfast-watch"):
+        for name in ("usr/bin/holdfast", "usr/sbin/holdfastd", "usr/sbin/holdfast-watch",
+                     "usr/lib/holdfast/holdfast_barrier_mariadb.so", "usr/lib/holdfast/holdfast_barrier_mysql.so"):
             (tree / name).parent.mkdir(parents=True, exist_ok=True)
             (tree / name).symlink_to(built(Path(name).name))
         self.world.run(SOURCES / "packaging/package", "deb", tree, version, "all", self.root / "root",

@@ -39,10 +39,15 @@ def probed_source(world, cluster, cable=False, **options):
     return source
 
 
-@contextlib.contextmanager
-def stray_ack(world, cluster, source):
-    """A client acknowledges a later file and disconnects. At the end, the operator follows the advice."""
-    file, position = source.position()
+def wait_barrier(cluster, state="proven"):
+    __tracebackhide__ = True
+    cluster.wait_variable("barrier", f"^{state}$")
+
+
+def act_as_semi_sync_replica(source, acknowledges_later_file):
+    """Requests a dump from the end of the binlog, which counts as an ACK, and disconnects."""
+    file = source.binlogs()[-1]  # a statement would wait behind the commits
+    file, position = file.name, file.stat().st_size
     with source.connect() as session:
         session.sql("SET @rpl_semi_sync_slave = 1, @rpl_semi_sync_replica = 1, @mariadb_slave_capability = 4, "
                     "@master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', "
@@ -50,8 +55,15 @@ def stray_ack(world, cluster, source):
         session.connection._execute_command(COM_BINLOG_DUMP, struct.pack("<IHI", position, 0, 77) + file.encode())
         session.connection._read_packet()
         ack = b"\xef" + struct.pack("<Q", 4) + b"mysql-bin.999999"
-        session.connection._sock.sendall(struct.pack("<I", len(ack)) + ack)
+        if acknowledges_later_file:
+            session.connection._sock.sendall(struct.pack("<I", len(ack)) + ack)
         time.sleep(2)  # MySQL looks for new semi-sync clients once a second
         session.interrupt()
+
+
+@contextlib.contextmanager
+def stray_ack(world, cluster, source):
+    """A client acknowledges a later file. At the end, the operator follows the advice."""
+    act_as_semi_sync_replica(source, True)
     yield
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; SET GLOBAL rpl_semi_sync_source_enabled = ON")

@@ -98,8 +98,8 @@ class Process:
 class Child:
     """A process that one of ours has started."""
 
-    def __init__(self, pid):
-        self.pid = pid
+    def __init__(self, pid, parent=None):
+        self.pid, self.parent = pid, parent
 
     def signal(self, number):
         with contextlib.suppress(ProcessLookupError):
@@ -119,14 +119,14 @@ def children_of(process):
     for path in Path("/proc").glob("[0-9]*/stat"):
         with contextlib.suppress(OSError):  # it has just ended
             # A process that is being removed shows -1 as its group, and does not match.
-            if not (fields := re.match(r"(\d+) \((.*)\) (\S) \d+ (\d+)", path.read_text(), re.S)):
+            if not (fields := re.match(r"(\d+) \((.*)\) (\S) (\d+) (\d+)", path.read_text(), re.S)):
                 continue
-            pid, name, state, group = fields.groups()
+            pid, name, state, parent, group = fields.groups()
             if int(group) == process.pid != int(pid) and state != "Z":
-                children.append((name, Child(int(pid))))
+                children.append((name, Child(int(pid), int(parent))))
     return children
 
 
 def child_of(process, but_not):
-    """Returns a child whose program does not have the name `but_not`, or None."""
-    return next((child for name, child in children_of(process) if name != but_not), None)
+    """Returns a child whose name does not begin with `but_not`, or None."""
+    return next((child for name, child in children_of(process) if not name.startswith(but_not)), None)

@@ -5,19 +5,25 @@ my.cnf, data/, binlog/, relay/, sock and error.log. Its server_id is its port.
 
 After use_gate(), `process` is `holdfast gate run`, which runs the server as its child.
 """
+import contextlib
 import re
+import resource
 import shutil
 import signal
 import threading
+from collections import namedtuple
 
+from .barrier import page_of
 from .network import LOOPBACK
-from .process import child_of
+from .process import Child, child_of, children_of
 from .programs import E2E, built, need
 from .sql import SqlEndpoint, SqlError
 from .timing import wait_until
 
 PASSWORD = "secret"  # of every account that the harness makes
 RESTART = 16  # the exit status with which MySQL asks its supervisor for a restart
+
+Guard = namedtuple("Guard", "supervisor feeder watcher")
 
 BEFORE_8_4 = {"SHOW BINARY LOG STATUS": "SHOW MASTER STATUS", "RESET BINARY LOGS AND GTIDS": "RESET MASTER"}
 OLD_WORDS = {
@@ -127,10 +133,34 @@ class Server(SqlEndpoint):
                     f"\n# node {n.id} {n.address}\n{(n.dir / 'data/server-cert.pem').read_text()}" for n in cluster)))
             self.gate_file.write_text(f"{self.gate_file.read_text()}ssl-mode = verify_ca\nssl-ca = {nodes}\n")
 
+    def omit_barrier(self):
+        """From its next start on, the server has no barrier, like one that was last started by version 0.4."""
+        if self.is_mariadb:
+            self.wrapper = ["env", "-u", "LD_PRELOAD"]
+        else:
+            self.options.append("--loose-holdfast-barrier=OFF")
+
     def gate_command(self, verb, *words):
         """The command line of `holdfast gate VERB` on this server's machine."""
         return [*self.place.enter, built("holdfast"), "--defaults-file", self.gate_file, "gate", verb,
                 "--server-config", self.config, *words]
+
+    def guard(self):
+        """The processes of the guard by their roles, once they run: supervisor, feeder and watcher."""
+        def find():
+            children = children_of(self.process)
+            feeder = next((child for name, child in children if name == "holdfast-feeder"), None)
+            watcher = feeder and next((c for name, c in children if name == "holdfast" and c.parent == feeder.parent), None)
+            return watcher and Guard(Child(feeder.parent), feeder, watcher)
+
+        return wait_until(find, what=f"the guard of {self} runs")
+
+    def keep_guard_down(self):
+        """Kills the guard. The wrapper starts no other until process.resume()."""
+        guard = self.guard()
+        self.process.pause()
+        for process in guard:
+            process.signal(signal.SIGKILL)
 
     def restart_like_systemd(self, delay=0.1):
         """From now on the server starts again `delay` seconds after a signal has ended it.
@@ -269,6 +299,18 @@ class Server(SqlEndpoint):
                 content[f"{schema}.{table}"] = session.columns, len(rows), sum(map(hash, rows))
         return content
 
+    def fail_rotation(self):
+        """The server is out of file descriptors when it tries to create its next binlog file."""
+        pid = self.database().pid
+        with self.connect() as session, contextlib.suppress(SqlError, ProcessLookupError):
+            usual = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, usual[1]))
+            try:
+                session.sql("FLUSH BINARY LOGS")
+            finally:
+                resource.prlimit(pid, resource.RLIMIT_NOFILE, usual)
+            raise AssertionError("the rotation has succeeded")
+
     def binlogs(self):
         names = (self.dir / "binlog/mysql-bin.index").read_text().split()
         return [self.dir / "binlog" / name.split("/")[-1] for name in names]
@@ -294,6 +336,11 @@ class Server(SqlEndpoint):
         """The counters: status ("ON"), clients, yes_tx, no_tx, wait_sessions, ... Empty without the plugin."""
         return {name.split("_", 4)[4]: int(value) if value.isdigit() else value
                 for name, value in self.sql("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_source%'")}
+
+    def waiting_commits(self):
+        """Semi-sync does not count a group that the barrier holds, which MySQL may call first."""
+        with page_of(self.database().pid) as page:
+            return self.semi_sync()["wait_sessions"] or page.waiting
 
     def replicate_from(self, upstream, user="repl", password=PASSWORD, tls=True, at=None):
         """Follows a server or a node: by GTID, or from the file and position `at`."""

@@ -19,13 +19,14 @@ PARALLEL_APPLIERS = ("loose-slave_parallel_threads = 16\nloose-slave_parallel_mo
 
 class Topology:
     def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
-                 http=True, options=(), account=True, pager=False, before=None, settings=()):
+                 http=True, options=(), account=True, pager=False, before=None, settings=(), barrier=True):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
         of its own. `config` and `options` are those of Server, for all servers. With http="tls", the nodes answer
         HTTPS. Without `account`, the nodes have no failover account. With `pager`, self.pager is their
-        alarm hook. `before` is called with each server before it has accounts or replicates.
+        alarm hook. `before` is called with each server before it has accounts or replicates. Without `barrier`, the
+        gates start the servers without one.
         """
         def place():
             return network.place() if network else LOOPBACK
@@ -47,7 +48,7 @@ class Topology:
         for setting in settings:
             self.set(setting)
         if gates:
-            self.servers = start_servers(config=config, gate=self.cluster)
+            self.servers = start_servers(config=config, gate=self.cluster, barrier=barrier)
         self.source, self.heir, self.third = self.servers
         self.cables = {server: world.cable(server) for server in self.servers if cables}
         self.loads = []

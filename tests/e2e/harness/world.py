@@ -70,15 +70,18 @@ class World:
 
     # ---- the parts of a story
 
-    def server(self, name, flavour=None, wait=True, gate=None, **options):
+    def server(self, name, flavour=None, wait=True, gate=None, barrier=True, **options):
         """Starts a server, by default of the test's flavour. The options are those of Server.
 
-        `gate` is a cluster: the server starts through the gate, which asks that cluster.
+        `gate` is a cluster: the server starts through the gate, which asks that cluster. Without `barrier`, see
+        Server.omit_barrier.
         """
         server = Server(self, name, flavour or self.flavour, **options)
         self.servers.append(server)
         if gate:
             server.use_gate(gate)
+        if not barrier:
+            server.omit_barrier()
         server.start(wait=wait)
         return server
 

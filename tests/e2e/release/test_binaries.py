@@ -21,8 +21,9 @@ def is_portable(version):
 
 @pytest.mark.parametrize("cpu", CPUS)
 def test_the_programs_need_only_what_the_oldest_systems_have(world, cpu):
-    programs = list(unpack(world, f"*-linux-{cpu}.tar.gz").glob("usr/*bin/*"))
-    assert len(programs) == 3
+    tree = unpack(world, f"*-linux-{cpu}.tar.gz")
+    programs = [*tree.glob("usr/*bin/*"), *tree.glob("usr/lib/holdfast/*.so")]
+    assert len(programs) == 5
     for program in programs:
         elf = world.run("readelf", "--wide", "--dynamic", "--version-info", "--segments", program, quiet=True).out
         assert set(re.findall(r"Shared library: \[(.*)\]", elf)) <= LIBRARIES

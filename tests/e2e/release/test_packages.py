@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(2400)]
 
 FORMATS = {"node1": "tar", "node2": "deb", "node3": "rpm", "db1": "deb", "db2": "rpm"}
 FILES = {"tar": "holdfast-*-linux-x86_64.tar.gz", "deb": "holdfast_*_amd64.deb", "rpm": "holdfast-*.x86_64.rpm"}
-UNITS = ("holdfast@shop", "holdfast-watch", "holdfast-guard-mariadb", "mariadb")
+UNITS = ("holdfast@shop", "holdfast-watch", "mariadb")  # an upgrade restarts only the guard
 
 
 def start_machines(world, suite, libraries=None):

@@ -30,7 +30,7 @@ def hang(topology, *statements):
     for statement in statements:
         topology.world.background(topology.source.sql, f"USE hf_load; {statement}")
         time.sleep(0.4)
-    wait_until(lambda: topology.source.semi_sync()["wait_sessions"])
+    wait_until(topology.source.waiting_commits)
 
 
 def lose_source(topology):

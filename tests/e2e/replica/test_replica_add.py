@@ -427,7 +427,7 @@ def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(w
     old.sql("SET GLOBAL event_scheduler = OFF; CREATE TABLE shop.plain (id INT) ENGINE=MyISAM")
     topology.cables[old].cut()
     world.background(old.sql, "INSERT INTO shop.plain VALUES (1)")
-    wait_until(lambda: old.semi_sync()["wait_sessions"])
+    wait_until(old.waiting_commits)
     old.kill()
     topology.promote(topology.heir)
     topology.cables[old].mend()
@@ -466,7 +466,7 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
 
     start_writable()
     commit = world.background(old.sql, "INSERT INTO hf_load.commits VALUES (1, 1, '')", user="app", password=PASSWORD)
-    wait_until(lambda: old.semi_sync()["wait_sessions"])
+    wait_until(old.waiting_commits)
     cluster.refused("commits_wait", *words(old, "--replace", "--yes", "--accept-data-loss=test"))
     holds_for(lambda: not commit.done(), 1)
     old.kill()
@@ -474,7 +474,7 @@ def test_an_old_source_releases_its_waiting_events_for_a_rebuild_but_never_a_cli
 
     start_writable()
     old.sql("SET GLOBAL event_scheduler = ON")
-    wait_until(lambda: old.semi_sync()["wait_sessions"])
+    wait_until(old.waiting_commits)
     add(cluster, old, "--replace", "--yes", "--accept-data-loss=test")
     check_is_copy(old, topology.source)
 

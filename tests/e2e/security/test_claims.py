@@ -169,7 +169,7 @@ def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind
     topology.cluster.holdfast("source", "stop", "--yes")
     world.background(old.sql, "INSERT INTO hf_load.notes VALUES "
                               "(1, \"CREATE USER IF NOT EXISTS 'holdfast_released'@'localhost'\")")
-    wait_for(lambda: old.semi_sync()["wait_sessions"], 1)
+    wait_for(old.waiting_commits, 1)
     topology.switch_off(old)
     topology.promote(topology.heir)
     topology.switch_on(old)

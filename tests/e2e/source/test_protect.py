@@ -346,7 +346,7 @@ def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(worl
     site.protect_and_configure()
     node.pause()
     world.background(source.sql, "CREATE OR REPLACE TABLE hf_load.ddl AS SELECT 1 AS a")
-    wait_for(lambda: source.semi_sync()["wait_sessions"], 1)
+    wait_for(source.waiting_commits, 1)
     source.kill()
     source.start()
     assert "DDL_LOG: Crash recovery executed" in source.log.read_text()

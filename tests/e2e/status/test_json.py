@@ -259,7 +259,7 @@ def check_source_changes(contract, topology):
     topology.wait_rewindable()
     contract.check("source stop", "--yes")
     topology.world.background(heir.sql, "INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')")
-    wait_for(lambda: heir.semi_sync()["wait_sessions"], 1)
+    wait_for(heir.waiting_commits, 1)
     heir.kill()
     assert len(contract.ops("compensate HOST HOST", source, third)["servers"]) == 2
     assert contract.ops("compensate", third, "--via", topology.cluster[1].address)["holds_everything"]

@@ -169,6 +169,19 @@ def test_an_automatic_failover(world, outputs):
     outputs.expect_end("failover")
 
 
+@flavours(full=MARIADB)
+@raises("no_barrier")
+def test_a_source_without_a_barrier(world, outputs):
+    cluster = outputs.new_cluster()
+    source = protect(world, cluster, gate=cluster, barrier=False)
+    candidate = world.replica(cluster[1], "candidate", gate=cluster)
+    candidate.catch_up(source)
+    ops(cluster, "manage", candidate.address)
+    obey(cluster, outputs.expect("no_barrier", source.address, "holdfast switchover"))
+    outputs.expect_end("no_barrier")
+    cluster.wait_variable("barrier", "^proven$")
+
+
 @flavours(full=MYSQL)
 @raises("key_changed", "loss_accepted")
 def test_a_changed_key_and_an_accepted_risk(world, outputs):
