@@ -49,6 +49,7 @@ nav:
           - failover.md
           - routing.md
           - gate.md
+          - barrier.md
       - Backup and recovery:
           - undo.md
           - archive.md
