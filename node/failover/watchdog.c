@@ -148,7 +148,8 @@ static void watchdog_calm(struct failover *f, enum stall stall)
     w->has_given_up = false;
 }
 
-/* New transactions are no progress if their ACKs do not reach the source. */
+/* New transactions are no progress if their ACKs or their positions do not reach the source. MySQL
+ * continues to write its binlog while a group waits. */
 static bool watchdog_note_progress(struct failover *f)
 {
     struct watchdog *w = &f->watchdog;
@@ -168,7 +169,8 @@ static bool watchdog_note_progress(struct failover *f)
     }
     gtid_set_free(w->executed);
     w->executed = gtid_set_copy(state->executed);
-    if (monitor.waiting_s >= LINK_SILENT_S || source_change_owns_source(state)) {
+    if (monitor.waiting_s >= LINK_SILENT_S || source_change_owns_source(state) ||
+        monitor_get_barrier(f->monitor, w->source_id).holds_commits) {
         return false;
     }
     w->progress_at = env_now(f->loop);
