@@ -49,6 +49,7 @@ enum { IN_USE_FLAG_OFFSET = 21 }; /* in a binlog file */
 static _Atomic int newest_fd = -1;    /* of the binlog file that is being written */
 static _Atomic uint64_t newest_start; /* the position at which that file begins */
 OF_THREAD uint64_t group_end;         /* 0: this thread is not between the two mutexes */
+OF_THREAD bool awaits_space;          /* this thread's last write to the binlog has failed */
 OF_THREAD int substitute_fd = -1;     /* see close */
 
 bool server_is_shutting_down(void)
@@ -71,7 +72,8 @@ static uint64_t find_end_of_binlog(void)
     int saved_errno = errno;
     bool is_open = !fstat(newest_fd, &st);
     errno = saved_errno;
-    end_server_if(!is_open);
+    end_server_if(!is_open || awaits_space);
+    awaits_space = false;
     return is_open ? newest_start | (uint64_t)st.st_size : 0;
 }
 
@@ -145,12 +147,15 @@ EXPORTED ssize_t pwrite64(int fd, const void *data, size_t size, off64_t offset)
     return NEXT(pwrite64)(fd, data, size, offset);
 }
 
-/* If the disk is full, the server waits for space, and loses nothing. */
+/* If the disk is full, the thread waits for space, and loses nothing. But KILL makes it give up,
+ * and go on to commit, with a part of its group still in the server's buffer. */
 EXPORTED ssize_t write(int fd, const void *data, size_t size)
 {
     ssize_t written = NEXT(write)(fd, data, size);
-    end_server_if(written < 0 && fd >= 0 && fd == newest_fd && errno != EINTR && errno != ENOSPC &&
-                  errno != EDQUOT);
+    if (fd >= 0 && fd == newest_fd) {
+        awaits_space = written < 0;
+        end_server_if(written < 0 && errno != EINTR && errno != ENOSPC && errno != EDQUOT);
+    }
     return written;
 }
 
