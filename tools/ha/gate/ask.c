@@ -186,7 +186,7 @@ bool ask_report_lift(struct asker *a)
     return ask_send(a, sql, &answer);
 }
 
-void ask_renew_nodes(struct asker *a, const struct local_server *s)
+void ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard_memory *memory)
 {
     struct node *node = a->r->node;
     LOCAL_BUF(list, NODE_LIST_MAX);
@@ -195,10 +195,12 @@ void ask_renew_nodes(struct asker *a, const struct local_server *s)
         return;
     }
     node->extra_time = ATTEMPT_S; /* the node waits that long for a silent member */
-    bool fetched = node_list_fetch(node, buf_cstr(&list), &next);
+    bool fetched = node_list_fetch(node, memory->nodes[0] ? memory->nodes : buf_cstr(&list), &next);
     node->extra_time = 0;
-    if (fetched && strcmp(buf_cstr(&list), buf_cstr(&next)) != 0 &&
-        ask_use_list(a, buf_cstr(&next))) {
+    if (fetched && !strcmp(buf_cstr(&list), buf_cstr(&next))) {
+        feeder_offer_nodes(memory, "");
+    } else if (fetched && ask_use_list(a, buf_cstr(&next))) {
+        feeder_offer_nodes(memory, buf_cstr(&next));
         local_file_write(a->r, node->tls.ca, &next, s->user.uid, s->user.gid, 0600);
         run_say(a->r, "The nodes have changed. The gate now knows %zu of them.", a->n);
     }

@@ -10,6 +10,7 @@
 #define HOLDFAST_TOOLS_HA_GATE_ASK_H
 
 #include "protocol/policy/durability.h"
+#include "tools/ha/gate/feeder.h"
 #include "tools/server/host/local_server.h"
 
 /* The answer of a majority about the server: its row of SHOW SERVERS. */
@@ -69,7 +70,7 @@ bool ask_tell_durability(struct asker *a, const struct standing *known, enum syn
 bool ask_report_lift(struct asker *a);
 /* Renews the list of nodes (node_list.h), if the gate has one. Call it only after a majority has
  * answered: a node that is cut off may not know the present members. */
-void ask_renew_nodes(struct asker *a, const struct local_server *s);
+void ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard_memory *memory);
 /* True only if the leader has reached the server with this server_id, and the lock is not there
  * (local_server_take_lock). a->error then names that server. */
 bool ask_is_other_server(struct asker *a, const char *lock);

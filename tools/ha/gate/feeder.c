@@ -17,7 +17,6 @@
 #include "tools/barrier/page.h"
 #include "tools/common/client/input.h"
 #include "tools/ha/gate/local_barrier.h"
-#include "tools/server/host/node_list.h"
 
 #include <pthread.h>
 #include <signal.h>
@@ -179,15 +178,15 @@ static void *feeder_serve_node(void *arg)
 {
     struct feed_thread *t = arg;
     unsigned pause_ms = RETRY_FIRST_MS;
-    bool has_said = false;
+    struct errmsg said = {""};
     do {
         struct errmsg em = {""};
         bool refused;
         if (feeder_use_connection(t, &refused, &em)) {
             pause_ms = RETRY_FIRST_MS;
-            has_said = false;
-        } else if (!has_said) {
-            has_said = true;
+            said.text[0] = 0;
+        } else if (strcmp(said.text, em.text) != 0) {
+            said = em;
             report_warn("the guard gets no positions for the barrier from %s:%u: %s", t->node.host,
                         (unsigned)t->node.port, em.text);
         }
@@ -245,14 +244,29 @@ static void feeder_list_node(struct feeder *f, const struct env_addr *node, cons
     }
 }
 
-static void feeder_read_list(struct feeder *f)
+void feeder_offer_nodes(struct guard_memory *memory, const char *list)
+{
+    memory->version |= 1;
+    snprintf(memory->nodes, sizeof memory->nodes, "%s", list);
+    memory->version++;
+}
+
+static void feeder_read_list(struct feeder *f, const struct guard_memory *memory)
 {
     struct env_addr nodes[NODE_ADDRS_MAX];
     LOCAL_BUF(list, NODE_LIST_MAX);
     LOCAL_BUF(stored_ips, NODE_LIST_MAX);
     LOCAL_STR(path) = server_config_path(f->s->dir, GATE_HOSTS_FILE, "");
     (void)input_read_path(path, &stored_ips);
-    size_t n = node_list_read(f->account, &list) ? node_list_addresses(buf_cstr(&list), nodes) : 0;
+    unsigned version = memory->version;
+    buf_bytes(&list, memory->nodes, strnlen(memory->nodes, NODE_LIST_MAX));
+    atomic_thread_fence(memory_order_acquire);
+    if (version % 2 || version != memory->version) {
+        return;
+    }
+    size_t n = list.len || node_list_read(f->account, &list)
+                   ? node_list_addresses(buf_cstr(&list), nodes)
+                   : 0;
     if (f->account->tls.ca && !list.len) {
         return; /* without these certificates, no node could be verified */
     }
@@ -286,7 +300,7 @@ static void feeder_find_page(struct feeder *f)
 }
 
 void feeder_run(struct run *r, const struct local_server *s, const struct local_process *server,
-                _Atomic unsigned *pulse)
+                struct guard_memory *memory)
 {
     static struct feeder f = {.lock = PTHREAD_MUTEX_INITIALIZER};
     bool has_started = false;
@@ -300,10 +314,10 @@ void feeder_run(struct run *r, const struct local_server *s, const struct local_
         feeder_find_page(&f);
         has_started |= listens || f.page;
         if (has_started && clock_seconds() >= list_at) {
-            feeder_read_list(&f);
+            feeder_read_list(&f, memory);
             list_at = clock_seconds() + LIST_MS / 1000.0;
         }
         feeder_store_ips(r, &f);
-        ++*pulse;
+        memory->pulse++;
     } while (!local_process_has_ended(server, LOOK_MS));
 }

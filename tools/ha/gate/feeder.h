@@ -4,10 +4,21 @@
 #define HOLDFAST_TOOLS_HA_GATE_FEEDER_H
 
 #include "tools/server/host/local_server.h"
+#include "tools/server/host/node_list.h"
 
+/* The processes of the guard share this memory. */
+struct guard_memory {
+    _Atomic unsigned pulse; /* the feeder raises it several times a second */
+    /* The watcher's list of nodes, until it has found that list in the file; then "". The version
+     * is odd while the list changes. */
+    _Atomic unsigned version;
+    char nodes[NODE_LIST_MAX + 1];
+};
+
+void feeder_offer_nodes(struct guard_memory *memory, const char *list);
 /* Runs until the server has ended, and then leaves threads behind, so it needs a process of its
- * own. It raises *pulse several times a second. */
+ * own. */
 void feeder_run(struct run *r, const struct local_server *s, const struct local_process *server,
-                _Atomic unsigned *pulse);
+                struct guard_memory *memory);
 
 #endif

@@ -31,8 +31,10 @@ void gate_pass(struct run *r, struct local_server *s);
 void gate_wrap(struct run *r, struct local_server *s, const char *host_dir);
 /* `until`: returns when this descriptor is readable; -1: never returns. */
 void gate_guard(struct run *r, const struct local_server *s, int until);
+struct guard_memory;
 /* The part of that in guard.c. It returns when the process has ended. */
-void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p);
+void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p,
+                 struct guard_memory *memory);
 void gate_leave(struct run *r, const struct local_server *s);
 /* Runs as root. `s` is the server if its unit has just stopped, and NULL if it is starting. */
 void gate_set_options(struct run *r, struct local_server *s, const char *unit);

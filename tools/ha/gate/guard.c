@@ -178,7 +178,8 @@ static bool guard_arm_after_start(struct run *r, const struct local_server *s,
     return !run_recover(r, attempt, NULL);
 }
 
-void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p)
+void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p,
+                 struct guard_memory *memory)
 {
     LOCAL_ASKER(asker, r, s->server_id);
     struct asker *a = &asker;
@@ -217,7 +218,7 @@ void guard_watch(struct run *r, const struct local_server *s, const struct local
                 recovery_remove_leftovers(a->r, s, &leftovers);
             }
             if (failures || clock_seconds() >= renew_at) {
-                ask_renew_nodes(a, s);
+                ask_renew_nodes(a, s, memory);
                 renew_at = clock_seconds() + NODES_S;
             }
             failures = 0;

@@ -36,7 +36,7 @@ struct supervisor {
     struct run *r;
     struct local_server server; /* each start has a new password */
     struct local_process process;
-    _Atomic unsigned *pulse;
+    struct guard_memory *memory;
     struct child feeder, watcher;
 };
 
@@ -76,11 +76,11 @@ static void supervisor_start_children(struct supervisor *v)
 {
     if (child_restart(&v->feeder)) {
         prctl(PR_SET_NAME, "holdfast-feeder");
-        feeder_run(v->r, &v->server, &v->process, v->pulse);
+        feeder_run(v->r, &v->server, &v->process, v->memory);
         _exit(0);
     }
     if (child_restart(&v->watcher)) {
-        guard_watch(v->r, &v->server, &v->process);
+        guard_watch(v->r, &v->server, &v->process, v->memory);
         _exit(0);
     }
 }
@@ -97,10 +97,10 @@ static void supervisor_tell_service_manager(void)
 /* Looks are counted instead of seconds, because this process may have been suspended too. */
 static void supervisor_attend_server(struct supervisor *v)
 {
-    unsigned seen = *v->pulse, silent_looks = 0;
+    unsigned seen = v->memory->pulse, silent_looks = 0;
     do {
-        silent_looks = *v->pulse == seen ? silent_looks + 1 : 0;
-        seen = *v->pulse;
+        silent_looks = v->memory->pulse == seen ? silent_looks + 1 : 0;
+        seen = v->memory->pulse;
         if (silent_looks >= HANG_LOOKS) {
             child_kill(&v->feeder);
             silent_looks = 0;
@@ -123,9 +123,9 @@ static void supervisor_attend_server(struct supervisor *v)
 void gate_guard(struct run *r, const struct local_server *s, int until)
 {
     struct supervisor v = {.r = r};
-    v.pulse = mmap(NULL, sizeof *v.pulse, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1,
-                   0);
-    if (v.pulse == MAP_FAILED) {
+    v.memory = mmap(NULL, sizeof *v.memory, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1,
+                    0);
+    if (v.memory == MAP_FAILED) {
         run_fail(r, ERROR_system_error, "cannot start the guard: %s", strerror(errno));
         return;
     }
