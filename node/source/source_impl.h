@@ -177,6 +177,8 @@ struct source {
     /* The bits of `refused` whose servers are refused only for now, for example because they lack
      * transactions which we hold, or are read-only. These addresses are tried again. */
     uint64_t lacking;
+    /* Why the last of the other addresses in `refused` was refused. */
+    char refusal[sizeof((struct source_status *)0)->error];
     struct env_timer timer; /* next attempt; time limits of queries, short dumps and silence */
     /* the silence limit has passed once; the socket is checked a last time */
     bool silent;

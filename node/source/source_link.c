@@ -211,6 +211,10 @@ bool source_failed(struct source *s, uint16_t code, const char *fmt, ...)
         source_next_candidate(s, &full_round);
     }
     retry_after_delay(s, full_round);
+    /* The refusal of another address has a remedy, which a dead server's error would hide. */
+    if (code == UNREACHABLE && s->refused & ~s->lacking) {
+        memcpy(s->status.error, s->refusal, sizeof s->status.error);
+    }
     return false;
 }
 
@@ -228,6 +232,9 @@ bool source_refuse(struct source *s, bool lacks, const char *fmt, ...)
     bool known = (s->lacking & bit) && !strcmp(before, s->status.error);
     env_log(s->loop, known ? ENV_DEBUG : ENV_ERROR, "source: not following %s: %s",
             s->status.address, s->status.error);
+    if (!lacks) {
+        memcpy(s->refusal, s->status.error, sizeof s->refusal);
+    }
     s->refused |= bit;
     s->lacking = lacks ? s->lacking | bit : s->lacking & ~bit;
     if (source_next_candidate(s, &full_round)) {
