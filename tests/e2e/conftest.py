@@ -148,9 +148,9 @@ def shared(request, shared_sites, flavour):
 
 
 @pytest.fixture
-def topology(world):
+def topology(request, world):
     """Managed mode with manual failover: three nodes, a source and two candidates, all with the gate."""
-    return Topology(world, gates=True).prepare()
+    return Topology(world, gates=True, barrier=not request.node.get_closest_marker("without_barrier")).prepare()
 
 
 @pytest.fixture

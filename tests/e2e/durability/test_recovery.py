@@ -196,7 +196,7 @@ def test_a_missing_commit_before_innodbs_last_prevents_the_recovery(world):
 
 @flavours(full=MYSQL_8_4)
 def test_a_server_with_a_commit_that_the_cluster_lacks_is_not_rebuilt(world):
-    topology = Relaxed(world, backups=True)
+    topology = Relaxed(world, backups=True, barrier=False)
     old = topology.source
     topology.power.cut(*topology.cluster)
     old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; INSERT INTO hf_load.a VALUES (1); FLUSH LOCAL ENGINE LOGS")

@@ -253,8 +253,7 @@ def test_the_guard_lets_a_replaced_source_finish_its_shutdown(world, topology):
 def test_the_servers_are_upgraded_from_8_0_to_8_4_one_at_a_time(world, topology):
     def upgrade(server):
         assert server.stop() == 0
-        server.command = [word.replace(MYSQL_8_0, MYSQL_8_4) for word in server.command]
-        server.flavour = MYSQL_8_4
+        server.use_version(MYSQL_8_4)
         server.start()
         topology.update_roles()
         topology.wait_state(server, "replica")

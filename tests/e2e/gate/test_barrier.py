@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, PASSWORD, Unattended, check_times, flavours,
-                     holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, PASSWORD, SickDisk, Unattended, check_times,
+                     flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.barrier import page_of
 from harness.ledger import OK
 from harness.probe import kinds, wait_barrier, wait_proofs
@@ -78,6 +78,21 @@ def test_all_kinds_of_commits_and_rotations_pass_even_without_semi_sync(world):
     assert (source.database().pid, topology.cluster.variable("barrier")) == (pid, "proven")
     topology.check_all_equal()
     assert {attempt.outcome for attempt in world.ledger.tries[:-4]} == {OK}
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_mariadb_ends_if_a_commit_is_killed_while_it_waits_for_space(world):
+    """It would keep that commit in its buffer, and log it later, although it has rolled it back."""
+    disk = SickDisk(world)
+    topology = proven(world, settings=["failover_stall=0"])
+    source, process = topology.source, topology.source.process
+    topology.set("probe=off")
+    disk.fill_binlog()
+    start_held_commit(world, source)
+    assert process.running
+    source.kill_sessions("INFO LIKE 'INSERT%'", "QUERY")
+    assert process.wait(limit(70)) == -signal.SIGKILL
+    assert "cannot continue its binlog" in source.log.read_text()
 
 
 # ---- the proof
@@ -180,7 +195,7 @@ def test_kills_of_the_guard_and_of_the_leader_cost_neither_an_error_nor_a_failov
     topology.check_all_equal()
 
 
-@flavours(full=MARIADB, soak=BOTH)
+@flavours(full=BOTH)
 def test_a_guard_that_hangs_is_restarted_and_one_that_stays_dead_causes_a_failover(world):
     topology = proven(world)
     source = topology.source
@@ -195,6 +210,23 @@ def test_a_guard_that_hangs_is_restarted_and_one_that_stays_dead_causes_a_failov
     source.process.resume()
     topology.wait_whole()
     topology.check_all_equal()
+
+
+@flavours(full=MARIADB)
+def test_the_feeder_gets_new_certificates_that_the_gate_cannot_store(world):
+    world.gates_verify = True
+    topology = proven(world)
+    topology.set("failover=off")
+    topology.load(topology.source)
+    nodes = world.dir / f"{topology.source}-nodes.pem"
+    if world.run("chattr", "+i", nodes, check=False).status:
+        pytest.skip("a file cannot be made immutable here")
+    world.cleanup.callback(world.run, "chattr", "-i", nodes)
+    topology.cluster.holdfast("rotate", "certificates", "--yes", "--wait", "30")
+    for node in topology.cluster:
+        node.stop()
+        node.start()
+        world.ledger.wait_commits(seconds=limit(20))
 
 
 # ---- the ways out
@@ -265,6 +297,7 @@ def test_unmanage_disarms_but_not_while_a_commit_is_held(world):
 def test_a_server_without_the_file_of_the_plugin_gets_a_dump_instead_of_a_clone(world):
     topology = proven(world)
     topology.source.use_dump_programs()
+    topology.source.sql("GRANT ALL ON *.* TO ops")
     new = world.server("new")
     new.add_admin()
     words = topology.ops_words("add", new, "--yes")

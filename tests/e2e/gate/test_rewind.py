@@ -252,7 +252,7 @@ def test_each_kind_of_statement_is_rolled_back_or_refused(topology):
         topology.check_all_equal()
 
 
-# ---- commits that return without an ACK before the rewind
+# ---- commits that return without an ACK before the rewind, which a barrier would have prevented
 
 def blind(topology):
     """While the nodes are stopped, they do not see what the source does."""
@@ -282,6 +282,7 @@ def check_noticed(topology, refusal, *words):
     topology.check_all_equal()
 
 
+@pytest.mark.without_barrier
 @flavours(full=MARIADB, soak=NEWEST)
 def test_leak_when_the_semi_sync_timeout_ends(topology):
     topology.wait_rewindable()
@@ -295,6 +296,7 @@ def test_leak_when_the_semi_sync_timeout_ends(topology):
     check_noticed(topology, "rewind_would_lose_commits")
 
 
+@pytest.mark.without_barrier
 @flavours(full=MARIADB, soak=NEWEST)
 def test_leak_when_semi_sync_is_switched_off_unseen(topology):
     hung = hang(topology, f"{ROW}; INSERT INTO commits VALUES (8, 0, 'second')")
@@ -305,6 +307,7 @@ def test_leak_when_semi_sync_is_switched_off_unseen(topology):
     check_noticed(topology, "tail_not_rewindable|data_differs")
 
 
+@pytest.mark.without_barrier
 @flavours(full=MYSQL, soak=NEWEST)
 def test_leak_by_kill_query(topology):
     hang(topology, ROW)
@@ -314,6 +317,7 @@ def test_leak_by_kill_query(topology):
     check_noticed(topology, "data_differs|cut_transactions")
 
 
+@pytest.mark.without_barrier
 @flavours(full=MARIADB, soak=NEWEST)
 def test_leak_by_a_shutdown_that_ends_in_sigkill(topology):
     hang(topology, ROW)
@@ -323,6 +327,7 @@ def test_leak_by_a_shutdown_that_ends_in_sigkill(topology):
     check_noticed(topology, "tail_not_rewindable|data_differs|cut_transactions")
 
 
+@pytest.mark.without_barrier
 @flavours(full=MARIADB, soak=NEWEST)
 def test_leak_by_a_restart(topology):
     topology.wait_rewindable()
@@ -334,6 +339,7 @@ def test_leak_by_a_restart(topology):
     check_noticed(topology, "tail_not_rewindable", "--force")  # the cluster still waits for that start
 
 
+@pytest.mark.without_barrier
 @flavours(full=MYSQL, soak=NEWEST)
 def test_leak_that_the_nodes_see(topology):
     hang(topology, ROW)

@@ -21,7 +21,8 @@ class SickDisk:
         env = {"LD_PRELOAD": str(built("tests/e2e/sick_disk.so")), "SICK_DISK": str(self.control),
                "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
         if node:
-            node.wrapper = ["env", *(f"{name}={value}" for name, value in env.items())]
+            node.wrapper = ["env", *(f"{name}={value}" for name, value in env.items() if name != "LD_PRELOAD"),
+                            "sh", "-c", 'LD_PRELOAD="$LD_PRELOAD $0" exec "$@"', env["LD_PRELOAD"]]  # keeps a barrier
         else:
             world.env.update(env)
 

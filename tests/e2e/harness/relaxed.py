@@ -98,12 +98,12 @@ def enable_rebuilds(topology):
 class Powered(Unattended):
     """The source is durable."""
 
-    def __init__(self, world, file_system="ext4", backups=False, options=()):
+    def __init__(self, world, file_system="ext4", backups=False, options=(), barrier=True):
         """Without `backups`, a server that needs a rebuild fails the test."""
         self.power = Power(world, file_system)
         self.busy_schemas = []  # clients write to these all the time, so check() does not compare them
         super().__init__(world, network=self.power.network, config=PARALLEL_APPLIERS, options=[*DEFAULT_RECOVERY, *options],
-                         http="tls")
+                         http="tls", barrier=barrier)
         self.source.sql(SCHEMA)
         self.twin = world.server("twin", place=self.power.network.place(), options=["--sync-binlog=0"])
         self.cluster.add_user("twin", "replica")

@@ -51,8 +51,7 @@ class Server(SqlEndpoint):
             world.run("cp", "-r", "--sparse=always", world.data_template, self.dir / "data", timeout=1800, quiet=True)
             for part in ("binlog", "relay", "tmp"):
                 (self.dir / part).mkdir()
-        self.command = world.run(E2E / "servers/server", flavour, self.dir, self.port, quiet=True).out.splitlines()
-        self.command += world.server_options
+        self.use_version(flavour)
         self.options = [f"--bind-address={self.host}", *options]
         self.wrapper = []  # a command that starts the server, such as env
         self.process = None
@@ -67,6 +66,12 @@ class Server(SqlEndpoint):
         return self.name
 
     # ---- the process
+
+    def use_version(self, flavour):
+        """The next start runs this version, on the same data."""
+        self.flavour = flavour
+        self.command = self.world.run(E2E / "servers/server", flavour, self.dir, self.port, quiet=True).out.splitlines()
+        self.command += self.world.server_options
 
     def start(self, *options, wait=True):
         """`options` hold for this start only."""
