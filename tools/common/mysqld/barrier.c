@@ -54,7 +54,7 @@ struct barrier_answer {
 static struct barrier_answer barrier_ask(struct run *r, const char *sql)
 {
     if (!run_try(r, sql) &&
-        (!run_ok(r) || r->node->error_number == ERROR_syntax_error || !run_sql(r, "%s", sql))) {
+        (!run_ok(r) || r->node->error_number == ER_PARSE || !run_sql(r, "%s", sql))) {
         return (struct barrier_answer){.state = BARRIER_OFF, .is_settled = true};
     }
     int state = state_name_find(BARRIER_STATE_NAMES, BARRIER_STATES,
@@ -104,8 +104,7 @@ bool barrier_disarm(struct run *r, struct server *s)
     if (answer.is_settled) {
         return run_ok(r);
     }
-    /* A server starts disarmed, so one that has restarted since it was the source needs no guard.
-     */
+    /* A server starts disarmed, so no guard is needed if it has restarted since its last check. */
     if (!answer.has_guard && known_servers_read(r) &&
         server_start_time(r, s) != known_server_find(r, s->server_id).checked_start) {
         return run_ok(r);

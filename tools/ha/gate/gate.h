@@ -38,8 +38,7 @@ void guard_watch(struct run *r, const struct local_server *s, const struct local
 void gate_leave(struct run *r, const struct local_server *s);
 /* Runs as root. `s` is the server if its unit has just stopped, and NULL if it is starting. */
 void gate_set_options(struct run *r, struct local_server *s, const char *unit);
-/* Runs as root after an upgrade: rewrites the files of each installed gate, and restarts its guard.
- */
+/* After an upgrade, root rewrites the files of each installed gate, and restarts its guard. */
 void gate_renew_all(struct run *r);
 void gate_override(struct run *r, const struct local_server *s, bool writable);
 

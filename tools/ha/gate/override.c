@@ -40,8 +40,8 @@ static bool override_confirm_writable(struct run *r, const struct local_server *
             s->server_id)) {
         return false;
     }
-    if (has_majority) { /* the guard may be dead, and the cluster must stop relying on the barrier
-                         */
+    /* The guard may be dead, and the cluster must stop relying on the barrier. */
+    if (has_majority) {
         ask_report_lift(&a);
     }
     return true;
