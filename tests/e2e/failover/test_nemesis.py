@@ -435,7 +435,7 @@ class Nemesis:
         """
         self.world, self.mixed, self.power = world, mixed, Power(world, file_system)
         self.network = self.power.network
-        self.topology = Unattended(world, network=self.network, options=DEFAULT_RECOVERY)
+        self.topology = Unattended(world, network=self.network, options=DEFAULT_RECOVERY, http="tls" if has_proxy else True)
         self.topology.set("failover_pause=0")  # flap protection is outside the promise
         self.power.sync()
         self.faults = Faults(self.topology, self.power)
