@@ -183,8 +183,10 @@ def test_an_application_notices_only_pauses(world):
     assert of_requests == [] and len(of_pool) <= 5 and pause < limit(2)
     assert {change["kind"] for change in shop.holdfast("history")} == {"switch"}
     assert not application.query('count_over_time(ALERTS{alertstate="firing"}[1h])')
-    pages = [path.read_text() for name in NODES if (path := shop.machines[name].path(PAGED)).exists()]
-    assert not pages, pages
+    pages = {line.split()[2] for name in NODES if (path := shop.machines[name].path(PAGED)).exists()
+             for line in path.read_text().splitlines()}
+    assert pages <= (set() if shop.is_mysql else {"no_barrier"})  # MariaDB loads the barrier at its first restart
+    wait_for(lambda: status(shop.node)["barrier"], "proven")
 
     application.pool.stop()
     application.pool = Pool(world, 3306, application.machine.place, rate=0)
