@@ -18,8 +18,9 @@
 #include <inttypes.h>
 
 enum {
-    WISH_MS = 500, /* a wish lapses unless it is repeated within this time */
-    HELD_MS = 1000 /* a group that has waited this long is not merely under way */
+    WISH_MS = 500,     /* a wish lapses unless it is repeated within this time */
+    RESTART_MS = 1000, /* a guard that has died is back within this time */
+    HELD_MS = 1000     /* a group that has waited this long is not merely under way */
 };
 
 static struct feeds *monitor_feeds(const struct monitor *m)
@@ -45,6 +46,9 @@ static struct barrier_facts barrier_collect(const struct monitor *m, uint32_t se
     const struct monitor_barrier *b = &m->barrier;
     bool is_checked = link.phase == SOURCE_STREAMING && m->link_since == link.since_wall &&
                       !m->checking && m->last.n;
+    bool is_writable = status.state == STATE_SOURCE && is_checked && !m->last.read_only;
+    bool lacks_guard = b->guardless_since &&
+                       m->answered_at > b->guardless_since + RESTART_MS * ENV_MS;
     bool has_proof = b->tested_server == server_id &&
                      b->tested_order == servers_barrier(state, server_id).order;
     return (struct barrier_facts){.is_managed = state_mode(state) == MODE_MANAGED &&
@@ -52,8 +56,9 @@ static struct barrier_facts barrier_collect(const struct monitor *m, uint32_t se
                                   .has_gate = status.startup == STARTUP_GATE,
                                   .server = status.state,
                                   .is_followed = feeds_followed(monitor_feeds(m)) == server_id,
-                                  .is_writable = status.state == STATE_SOURCE && is_checked &&
-                                                 !m->last.read_only,
+                                  .is_writable = is_writable,
+                                  .seems_overridden = is_writable && lacks_guard &&
+                                                      m->counters.known && !m->counters.on,
                                   .wish = barrier_find_wish(m, server_id),
                                   .proof = !has_proof      ? PROOF_NONE
                                            : b->has_passed ? PROOF_PASSED
@@ -102,11 +107,21 @@ static void barrier_note_unproven(struct monitor *m)
     }
 }
 
+static void barrier_note_guardless(struct monitor *m)
+{
+    if (feeds_report(monitor_feeds(m), servers_source_id(cluster_state(m->cluster))).is_known) {
+        m->barrier.guardless_since = 0;
+    } else if (!m->barrier.guardless_since) {
+        m->barrier.guardless_since = env_now(m->loop);
+    }
+}
+
 void monitor_tend_barriers(void *monitor)
 {
     struct monitor *m = monitor;
     const struct record_server *s;
     barrier_note_unproven(m);
+    barrier_note_guardless(m);
     if (!m->leading || m->stopped || cluster_level(m->cluster) < LEVEL_BARRIER) {
         return;
     }

@@ -51,8 +51,9 @@ enum barrier_wish {
 struct barrier_facts {
     bool is_managed, has_gate;
     enum server_state server;
-    bool is_followed; /* the link reads its binlog, and is not far behind */
-    bool is_writable; /* as seen since the link has connected */
+    bool is_followed;      /* the link reads its binlog, and is not far behind */
+    bool is_writable;      /* as seen since the link has connected */
+    bool seems_overridden; /* it still answers without a guard, and is writable without semi-sync */
     enum barrier_wish wish;
     enum { PROOF_NONE, PROOF_PASSED, PROOF_FAILED } proof; /* under the present order */
     struct guard_report guard;
