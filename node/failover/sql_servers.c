@@ -702,7 +702,9 @@ void sql_alter_server(struct sql_call *call)
 void sql_note_release(struct sql_call *call)
 {
     struct errmsg em;
-    if (sql_expect_end(call) && failover_note_release(call->control->failover, &em)) {
+    uint32_t source_id = servers_source_id(cluster_state(call->control->cluster));
+    if (sql_may_speak_for(call, source_id, SQL_ADMIN) && sql_expect_end(call) &&
+        failover_note_release(call->control->failover, &em)) {
         sql_fail(call, ERROR_invalid_argument, "%s", em.text);
     }
 }

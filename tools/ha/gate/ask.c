@@ -59,14 +59,19 @@ void ask_end(struct asker *a)
     }
 }
 
+static void ask_take_next_node(struct asker *a)
+{
+    node_close(a->r->node);
+    a->at = (a->at + 1) % a->n;
+    a->r->node->addrs[0] = a->addrs[a->at];
+}
+
 static bool ask_failed(struct asker *a, bool denied, const char *error)
 {
     snprintf(a->error, sizeof a->error, "%.*s", (int)strcspn(error, "\n"), error);
     a->denied = denied;
     if (a->n) {
-        node_close(a->r->node);
-        a->at = (a->at + 1) % a->n;
-        a->r->node->addrs[0] = a->addrs[a->at];
+        ask_take_next_node(a);
     }
     return false;
 }
@@ -179,11 +184,18 @@ bool ask_tell_durability(struct asker *a, const struct standing *known, enum syn
            ask_alter(a, "DURABILITY %s %s", SYNC_STATE_NAMES[state], buf_cstr(&literal));
 }
 
-bool ask_report_lift(struct asker *a)
+void ask_report_override(struct asker *a, bool has_majority)
 {
     LOCAL_RESULT(answer);
     LOCAL_STR(sql) = mem_printf("ALTER BARRIER %" PRIu32 " RELEASE", a->server_id);
-    return ask_send(a, sql, &answer);
+    if (has_majority) {
+        ask_send(a, sql, &answer);
+    }
+    for (size_t i = 0; !has_majority && i < a->n; i++) {
+        if (ask_send(a, "ALTER NODE SOURCE RELEASED", &answer)) {
+            ask_take_next_node(a);
+        }
+    }
 }
 
 void ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard_memory *memory)

@@ -41,9 +41,7 @@ static bool override_confirm_writable(struct run *r, const struct local_server *
         return false;
     }
     /* The guard may be dead, and the cluster must stop relying on the barrier. */
-    if (has_majority) {
-        ask_report_lift(&a);
-    }
+    ask_report_override(&a, has_majority);
     return true;
 }
 
