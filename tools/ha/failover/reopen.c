@@ -28,6 +28,8 @@
     "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel"
 /* clang-format on */
 
+enum { CATCH_UP_S = 10 };
+
 static bool reopen_is_read_only(struct run *r, struct server *s)
 {
     return dialect_is_read_only(server_value(r, s, "SELECT @@GLOBAL.read_only"));
@@ -98,7 +100,6 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
  * cluster has caught up only when it has also reached the file that the server writes now. */
 static void reopen_await_current_file(struct run *r, struct server *s)
 {
-    enum { CATCH_UP_S = 10 };
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     while (s->dialect.has_binlog_snapshot && !r->options.dry_run &&
            server_ask(r, s, "SHOW STATUS LIKE 'Binlog_snapshot_file'")) {
@@ -110,6 +111,18 @@ static void reopen_await_current_file(struct run *r, struct server *s)
         }
         run_wait(r, &w, "the cluster is at %s, and has not reached %s of %s yet", held, file,
                  s->name);
+    }
+}
+
+/* An overridden source is writable already, and may be far ahead. With semi-sync, its commits would
+ * wait until the cluster has caught up. */
+static void reopen_await_backlog(struct run *r, struct server *s)
+{
+    struct waiting w = run_begin_wait(r, CATCH_UP_S);
+    server_look(r, s);
+    while (!r->options.dry_run && !s->read_only && run_read_status_and_gtids(r) &&
+           gtid_brings_more(r->held, s->has)) {
+        run_wait(r, &w, "the cluster has not caught up with %s yet", s->name);
     }
 }
 
@@ -135,6 +148,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     if (reopening == REOPEN_WRITES) {
         run_read_status_and_gtids(r);
         reopen_check_not_replaced(r, s);
+        reopen_await_backlog(r, s);
         reopen_await_current_file(r, s);
         change_runner_open(r, s);
     } else if (reopening == REOPEN_SEMI_SYNC) {
