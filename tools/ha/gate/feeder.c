@@ -29,7 +29,7 @@ enum {
     CONNECT_MS = 2000, /* for a connect and its login */
     RETRY_FIRST_MS = 20,
     RETRY_MAX_MS = 500,
-    DENIED_MS = 5000, /* after a refused login, which the node logs */
+    DENIED_MS = 5000, /* the longest pause after a refused login, which the node logs */
     KILL_MS = 2000    /* a server that is not the source may hold a group for this long */
 };
 
@@ -190,8 +190,10 @@ static void *feeder_serve_node(void *arg)
             report_warn("the guard gets no positions for the barrier from %s:%u: %s", t->node.host,
                         (unsigned)t->node.port, em.text);
         }
-        clock_sleep(refused ? DENIED_MS : pause_ms);
-        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
+        clock_sleep(pause_ms);
+        /* A refusal may be brief: a new member has no accounts yet. */
+        unsigned max_ms = refused ? DENIED_MS : RETRY_MAX_MS;
+        pause_ms = 2 * pause_ms < max_ms ? 2 * pause_ms : max_ms;
     } while (feeder_keeps_thread(t));
     return NULL;
 }
@@ -305,6 +307,7 @@ void feeder_run(struct run *r, const struct local_server *s, const struct local_
     static struct feeder f = {.lock = PTHREAD_MUTEX_INITIALIZER};
     bool has_started = false;
     double list_at = 0;
+    unsigned version = 0;
     f.s = s;
     f.server = server;
     f.account = r->node;
@@ -313,7 +316,8 @@ void feeder_run(struct run *r, const struct local_server *s, const struct local_
         bool listens = !has_started && local_server_is_listening(s);
         feeder_find_page(&f);
         has_started |= listens || f.page;
-        if (has_started && clock_seconds() >= list_at) {
+        if (has_started && (clock_seconds() >= list_at || memory->version != version)) {
+            version = memory->version;
             feeder_read_list(&f, memory);
             list_at = clock_seconds() + LIST_MS / 1000.0;
         }

@@ -36,7 +36,7 @@ enum {
     REPORTS_MAX = 20, /* of one write, while the server cannot be closed */
     SILENCE_S = 2,    /* without a majority, before the syncs are restored */
     EXPIRE_S = 60,    /* between two looks for expired files */
-    NODES_S = 10,     /* between two renewals of the list of nodes */
+    NODES_S = 10,     /* between two renewals of the list of nodes, except on the source */
     LOOK_MS = 100     /* between two looks at the server's binlog */
 };
 
@@ -219,7 +219,8 @@ void guard_watch(struct run *r, const struct local_server *s, const struct local
             }
             if (failures || clock_seconds() >= renew_at) {
                 ask_renew_nodes(a, s, memory);
-                renew_at = clock_seconds() + NODES_S;
+                /* A barrier needs a feed from a new member before that member leads. */
+                renew_at = state.keeps_barrier && run_ok(r) ? 0 : clock_seconds() + NODES_S;
             }
             failures = 0;
             heard_at = clock_seconds();
