@@ -118,22 +118,25 @@ static enum stall watchdog_find_stall(struct failover *f, const struct voters *v
         !(state->source.running || source_change_owns_source(state))) {
         return STALL_NONE;
     }
-    return decide_stall(&(struct stall_facts){
-        .quiet_s = (env_now(f->loop) - f->watchdog.progress_at) / ENV_S,
-        .stalled_s = (env_now(f->loop) - f->watchdog.calm_at) / ENV_S,
-        .is_changing = source_change_owns_source(state),
-        .cluster_can_ack = cluster_can_ack(voters, &link),
-        .awaits_recovery = failover_awaits_recovery(f),
-        .source_answers = source_answers(f, voters),
-        .is_closed = source_is_closed(f, &monitor),
-        .link = link_state(f, &link),
-        .probes = watchdog_probes(f),
-        .sessions = monitor.waiting_s >= LINK_SILENT_S ? SESSIONS_AWAIT_ACK : sessions.state,
-        .oldest_commit_s = sessions.oldest_commit_s,
-        .oldest_writer_s = sessions.oldest_writer_s,
-        .statements_hang = sessions_hang(f) && monitor.unseen_s >= QUIET_S,
-        .redo_hangs = monitor.disk_hangs_s != 0,
-        .commits_fail = monitor.proof.cannot_write});
+    bool awaits_cluster = monitor.waiting_s >= LINK_SILENT_S ||
+                          (sessions.state == SESSIONS_COMMIT &&
+                           monitor_get_barrier(f->monitor, servers_source_id(state)).holds_commits);
+    return decide_stall(
+        &(struct stall_facts){.quiet_s = (env_now(f->loop) - f->watchdog.progress_at) / ENV_S,
+                              .stalled_s = (env_now(f->loop) - f->watchdog.calm_at) / ENV_S,
+                              .is_changing = source_change_owns_source(state),
+                              .cluster_can_ack = cluster_can_ack(voters, &link),
+                              .awaits_recovery = failover_awaits_recovery(f),
+                              .source_answers = source_answers(f, voters),
+                              .is_closed = source_is_closed(f, &monitor),
+                              .link = link_state(f, &link),
+                              .probes = watchdog_probes(f),
+                              .sessions = awaits_cluster ? SESSIONS_AWAIT_ACK : sessions.state,
+                              .oldest_commit_s = sessions.oldest_commit_s,
+                              .oldest_writer_s = sessions.oldest_writer_s,
+                              .statements_hang = sessions_hang(f) && monitor.unseen_s >= QUIET_S,
+                              .redo_hangs = monitor.disk_hangs_s != 0,
+                              .commits_fail = monitor.proof.cannot_write});
 }
 
 /* ---- the evidence ---- */
