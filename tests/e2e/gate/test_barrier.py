@@ -114,6 +114,17 @@ def test_a_lapse_of_semi_sync_opens_no_loss_window(world):
     topology.check_all_equal()
 
 
+@flavours(full=MARIADB)
+def test_another_semi_sync_replica_does_not_prevent_a_failover(world):
+    topology = proven(world)
+    topology.load()
+    world.replica(topology.source, "other", options=["--rpl-semi-sync-slave-enabled"])
+    problem(topology.cluster, "risky_setting")
+    holds_for(lambda: topology.cluster.variable("failover") == "ready", 8)
+    topology.switch_off(topology.source)
+    topology.wait_failover()
+
+
 @flavours(full=BOTH)
 def test_a_source_without_the_library_is_judged_by_semi_sync(world):
     topology = Unattended(world, barrier=False)
@@ -207,9 +218,27 @@ def test_a_guard_that_hangs_is_restarted_and_one_that_stays_dead_causes_a_failov
     source.keep_guard_down()
     topology.wait_failover()
     assert world.ledger.longest_outage(began) < limit(30)
+    assert "disk" not in topology.cluster.json("history")[0]["cause"]
     source.process.resume()
     topology.wait_whole()
     topology.check_all_equal()
+
+
+@pytest.mark.alone
+@flavours(full=MARIADB)
+def test_a_new_member_can_lead_at_once(world):
+    world.gates_verify = True
+    topology = proven(world)
+    cluster, pauses = topology.cluster, []
+    topology.load(topology.source)
+    for number in (4, 5, 6):
+        old, new = cluster.followers()[0], cluster.new_node(number, cluster.leader())
+        cluster.holdfast("member", "add", new.id, new.raft_address, "--wait", "30")
+        pauses.append(longest_pause_after(world, lambda: cluster.holdfast("member", "lead", new.id)))
+        old.should_run = False
+        new.holdfast("member", "remove", old.id, "--wait", "30")
+        cluster.nodes.remove(old)
+    check_times("after a new member has taken the lead", pauses, 1)
 
 
 @flavours(full=MARIADB)
@@ -252,6 +281,70 @@ def test_the_override_frees_commits_without_guard_and_nodes_and_blocks_the_failo
     wait_barrier(cluster, "lifted")
     assert cluster.variable("failover") != "ready"
     cluster.holdfast(*problem(cluster, "no_barrier")["command"].replace("USER", "ops").split()[1:], "--yes")
+    wait_barrier(cluster)
+
+
+def override_and_write_a_backlog(world, topology):
+    source = topology.source
+    world.run(*source.gate_command("override", *OVERRIDE))
+    source.sql("CREATE TABLE hf_load.backlog (id INT AUTO_INCREMENT PRIMARY KEY, filler LONGBLOB);" +
+               "INSERT INTO hf_load.backlog (filler) VALUES (REPEAT('x', 500000));" * 60 +
+               "CREATE TABLE hf_load.after_backlog (id INT PRIMARY KEY)")
+
+
+def has_backlog(topology):
+    return not topology.heir.sql("SELECT 1 FROM information_schema.TABLES WHERE TABLE_NAME = 'after_backlog'")
+
+
+def check_no_failover(topology):
+    topology.cluster.wait_variable("failover", "^(?!ready)")
+    holds_for(lambda: topology.change_number() == topology.number, 8)
+
+
+@flavours(full=BOTH)
+def test_nodes_that_find_a_backlog_and_no_guard_do_not_rely_on_the_barrier(world):
+    network = world.network()
+    topology = proven(world, network=network)
+    cluster, source = topology.cluster, topology.source
+    for node in cluster:
+        node.kill()
+        network.narrow(node.place, 4)
+    source.keep_guard_down()
+    override_and_write_a_backlog(world, topology)
+    cluster.start()
+    wait_barrier(cluster, "lifted")
+    assert has_backlog(topology) and not cluster.json("status")["protected"]
+    source.database().signal(signal.SIGKILL)
+    check_no_failover(topology)
+
+
+@flavours(full=BOTH)
+def test_the_nodes_that_an_override_reaches_tell_the_next_majority(world):
+    topology = proven(world)
+    for node in topology.cluster.followers():
+        node.kill()
+    world.run(*topology.source.gate_command("override", *OVERRIDE))
+    start_commit(world, topology.source).result(limit(5))
+    topology.switch_off(topology.source)
+    topology.cluster.start()
+    check_no_failover(topology)
+
+
+@flavours(full=BOTH)
+def test_commits_continue_while_the_nodes_catch_up_with_an_overridden_source_that_has_restarted(world):
+    network = world.network()
+    topology = proven(world, network=network)
+    cluster, source = topology.cluster, topology.source
+    for node in cluster:
+        node.kill()
+        network.narrow(node.place, 4)
+    override_and_write_a_backlog(world, topology)
+    source.restart()
+    topology.load(source)
+    assert longest_pause_after(world, lambda: (cluster.start(), time.sleep(8))) < limit(5)
+    assert has_backlog(topology)
+    for node in cluster:
+        network.widen(node.place)
     wait_barrier(cluster)
 
 
