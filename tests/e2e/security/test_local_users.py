@@ -14,6 +14,7 @@ import pytest
 
 from harness import BOTH, MARIADB, MYSQL, NEWEST, SOURCES, flavours, need_program, wait_for, wait_until
 from harness.machine import Machine
+from harness.process import children_of
 from harness.programs import built
 from gate.test_gate_token import Site
 from gate.test_rewind import ROW, hang, lose_source
@@ -190,8 +191,10 @@ def test_the_guard_replaces_no_file_of_root(world, victim):
     site.source.gate_file = site.credentials()
     home = site.credentials().parent
     as_nobody(world, home, "mkdir own; cp nodes.pem own/victim; ln -s own link; sed -i s,nodes.pem,link/victim, gate.cnf")
-    world.start(*site.source.gate_command("guard"), log="guard.log")
+    guard = world.start(*site.source.gate_command("guard"), log="guard.log")
     wait_for(lambda: site.cluster.any().rows("SHOW SERVERS")[0]["Gate"], "yes")
+    guard.pause()  # otherwise it would replace the feeder, which also reads that path
+    next(child for name, child in children_of(guard) if name == "holdfast-feeder").pause()
     # The pipe holds the guard between its read and its write of that path.
     as_nobody(world, home, "rm own/victim; mkfifo own/victim; "
                            f"{{ ln -sfn {victim.parent} link; head -n 1 nodes.pem; echo chosen; }} >own/victim")

@@ -177,7 +177,8 @@ def test_a_source_without_a_barrier(world, outputs):
     candidate = world.replica(cluster[1], "candidate", gate=cluster)
     candidate.catch_up(source)
     ops(cluster, "manage", candidate.address)
-    obey(cluster, outputs.expect("no_barrier", source.address, "holdfast switchover"))
+    words = outputs.expect("no_barrier", source.address, "holdfast switchover")["command"].split()[1:]
+    world.run("env", "-u", "HOLDFAST_DB_PASSWORD", *cluster.any().command(*words))
     outputs.expect_end("no_barrier")
     cluster.wait_variable("barrier", "^proven$")
 

@@ -12,8 +12,8 @@ pytestmark = pytest.mark.background
 LONG_ADDRESS = "db-orders-01.prod.eu-west-1.example.com:3306"
 
 
-def managed(world):
-    topology = Topology(world, gates=True)
+def managed(world, barrier=True):
+    topology = Topology(world, gates=True, barrier=barrier)
     topology.enable_failover()
     return topology
 
@@ -52,7 +52,7 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
 def expect_one_problem(cluster, kind, advice, status=1):
     """Waits until this is the only problem apart from stored alarms, and says that it prevents a failover."""
     def is_alone():
-        problems = [p for p in cluster.json("status")["problems"] if not p["alarm"]]
+        problems = [p for p in cluster.json("status")["problems"] if not p["alarm"] and p["kind"] != "no_barrier"]
         assert [p["kind"] for p in problems] == [kind], problems
         assert "a failover is not possible" in problems[0]["text"], problems
         assert advice in f"{problems[0]['action']}: {problems[0]['command']}", problems
@@ -68,8 +68,8 @@ def expect_one_problem(cluster, kind, advice, status=1):
     assert [line for line in below_verdict if len(line) > 80 and "holdfast " not in line] == []
 
 
-def managed_pair(world):
-    topology = managed(world)
+def managed_pair(world, barrier=True):
+    topology = managed(world, barrier)
     topology.third.stop()
     topology.cluster.holdfast("replica", "remove", topology.third.address)
     return topology
@@ -100,7 +100,7 @@ def test_each_fault_of_the_only_candidate_is_one_problem(world):
 
 @flavours(full=MARIADB)
 def test_each_fault_of_the_source_is_one_problem(world):
-    topology = managed_pair(world)
+    topology = managed_pair(world, barrier=False)  # with it, the first two faults would not prevent a failover
     cluster, source = topology.cluster, topology.source
 
     other = world.replica(source, "other", options=["--rpl-semi-sync-slave-enabled"])
