@@ -372,7 +372,7 @@ def test_a_new_binlog_file_is_not_taken_for_a_released_commit(world):
 @pytest.mark.parametrize("when", ["before_the_change", "in_the_change", "in_a_new_file"])
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
-    topology = Unattended(world, cables=True)
+    topology = Unattended(world, cables=True, barrier=False)
     old, cable = topology.source, topology.cables[topology.source]
     topology.set("probe=off")
     topology.set("failover_stall=12")

@@ -190,6 +190,7 @@ def test_a_server_that_ignores_its_persisted_variables_is_reported(protected):
     assert "[persisted_globals_load]" in protected.ops("set", "--candidate", protected.heir).err
 
 
+@pytest.mark.without_barrier
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_lowered_timeout_is_noticed_within_seconds(topology):
     topology.enable_failover()

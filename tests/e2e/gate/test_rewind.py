@@ -106,7 +106,8 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     guard.signal(signal.SIGSTOP)  # or it would kill the replaced server
     topology.promote(topology.heir)
     topology.rewind_refused("server_running", old)
-    topology.refused("commits_wait", "rejoin", old)
+    # MySQL may call the barrier first, and then semi-sync does not count the commit.
+    topology.refused("commits_wait" if old.semi_sync()["wait_sessions"] else "lock_timeout", "rejoin", old)
 
     waiting = world.background(topology.rewind, old, "--dry-run")  # it waits for a server that is about to end
     time.sleep(1)
