@@ -93,13 +93,14 @@ def test_a_managed_cluster_takes_no_candidate_that_runs_mysql_5_7(world):
 
 
 @flavours(full=MARIADB)
-def test_a_waiver_admits_a_candidate_with_another_domain_only_in_protected_mode(protected):
+def test_a_waiver_admits_a_candidate_with_another_domain_only_in_protected_mode(world, protected):
     protected.heir.sql("SET GLOBAL gtid_domain_id = 2")
     protected.set("waive=gtid_domain")
     protected.ops("set", "--candidate", protected.heir)
     protected.refused("gtid_domain", "manage")
     protected.set("mode=managed")
-    wait_until(lambda: "gtid_domain" in protected.conditions(protected.heir))
+    with world.allow_checks():
+        wait_until(lambda: "gtid_domain" in protected.conditions(protected.heir))
     assert protected.cluster.json("status")["waivers"] == []
 
 
