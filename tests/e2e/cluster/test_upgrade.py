@@ -132,6 +132,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
         topology.wait_whole()
         topology.wait_writes()
     assert not any(map(previous.runs, (*cluster, *topology.servers)))
+    topology.set("probe=auto")
     cluster.wait_variable("barrier", "^proven$")
     fail_over()
     assert [alarm["kind"] for alarm in cluster.json("alarm", "list")].count("failover") == 2
