@@ -292,6 +292,16 @@ def override_and_write_a_backlog(world, topology):
                "CREATE TABLE hf_load.after_backlog (id INT PRIMARY KEY)")
 
 
+def lose_the_nodes_behind_slow_lines(world):
+    """When the nodes return, they need about a minute for the backlog."""
+    network = world.network()
+    topology = proven(world, network=network)
+    for node in topology.cluster:
+        node.kill()
+        network.narrow(node.place, 4)
+    return network, topology
+
+
 def has_backlog(topology):
     return not topology.heir.sql("SELECT 1 FROM information_schema.TABLES WHERE TABLE_NAME = 'after_backlog'")
 
@@ -303,12 +313,8 @@ def check_no_failover(topology):
 
 @flavours(full=BOTH)
 def test_nodes_that_find_a_backlog_and_no_guard_do_not_rely_on_the_barrier(world):
-    network = world.network()
-    topology = proven(world, network=network)
+    _, topology = lose_the_nodes_behind_slow_lines(world)
     cluster, source = topology.cluster, topology.source
-    for node in cluster:
-        node.kill()
-        network.narrow(node.place, 4)
     source.keep_guard_down()
     override_and_write_a_backlog(world, topology)
     cluster.start()
@@ -332,17 +338,17 @@ def test_the_nodes_that_an_override_reaches_tell_the_next_majority(world):
 
 @flavours(full=BOTH)
 def test_commits_continue_while_the_nodes_catch_up_with_an_overridden_source_that_has_restarted(world):
-    network = world.network()
-    topology = proven(world, network=network)
+    network, topology = lose_the_nodes_behind_slow_lines(world)
     cluster, source = topology.cluster, topology.source
-    for node in cluster:
-        node.kill()
-        network.narrow(node.place, 4)
     override_and_write_a_backlog(world, topology)
     source.restart()
     topology.load(source)
-    assert longest_pause_after(world, lambda: (cluster.start(), time.sleep(8))) < limit(5)
-    assert has_backlog(topology)
+    began = now()
+    cluster.start()
+    wait_barrier(cluster, "lifted")
+    holds_for(lambda: has_backlog(topology) and source.semi_sync()["status"] == "OFF", 8)
+    world.ledger.wait_commits(20)
+    assert world.ledger.longest_outage(began) < limit(5)
     for node in cluster:
         network.widen(node.place)
     wait_barrier(cluster)
