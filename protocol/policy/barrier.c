@@ -98,7 +98,8 @@ static struct barrier decide_arming(struct barrier b, const struct barrier_facts
 struct barrier decide_barrier(struct barrier b, const struct barrier_facts *f)
 {
     const struct guard_report *g = &f->guard;
-    /* An override needs no guard. A probe would reveal it, but only behind the backlog. */
+    /* If the guard is down, `holdfast gate override` can go unreported. A probe would reveal the
+     * override, but only after the cluster has read all that the source has written since. */
     bool seems_lifted = barrier_is_proven(b) && f->seems_overridden;
     bool was_lifted = b.state == BARRIER_LIFTED || f->wish == WISH_RELEASE || seems_lifted ||
                       (g->is_lifted && (guard_has_obeyed(b, g) || !record_is_current(b, g)));

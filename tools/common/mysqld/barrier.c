@@ -104,7 +104,8 @@ bool barrier_disarm(struct run *r, struct server *s)
     if (answer.is_settled) {
         return run_ok(r);
     }
-    /* A server starts disarmed, so no guard is needed if it has restarted since its last check. */
+    /* A barrier is disarmed when its server starts. So if the server has restarted since the
+     * cluster last checked it, no guard has to confirm that. */
     if (!answer.has_guard && known_servers_read(r) &&
         server_start_time(r, s) != known_server_find(r, s->server_id).checked_start) {
         return run_ok(r);

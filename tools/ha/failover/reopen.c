@@ -28,6 +28,7 @@
     "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel"
 /* clang-format on */
 
+/* A longer wait for the cluster fails the run. The leader logs that, and repeats the run. */
 enum { CATCH_UP_S = 10 };
 
 static bool reopen_is_read_only(struct run *r, struct server *s)
@@ -114,8 +115,9 @@ static void reopen_await_current_file(struct run *r, struct server *s)
     }
 }
 
-/* An overridden source is writable already, and may be far ahead. With semi-sync, its commits would
- * wait until the cluster has caught up. */
+/* After `holdfast gate override --writable`, a source starts writable, and the cluster may lack
+ * much of its binlog. Enabling semi-sync at once would stop its commits until the cluster has
+ * caught up. */
 static void reopen_await_backlog(struct run *r, struct server *s)
 {
     struct waiting w = run_begin_wait(r, CATCH_UP_S);

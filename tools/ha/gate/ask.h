@@ -66,8 +66,8 @@ bool ask_tell_start(struct asker *a, const char *verb, const struct local_server
  * NULL, has both values already. */
 bool ask_tell_durability(struct asker *a, const struct standing *known, enum sync_state state,
                          const char *note);
-/* Says that commits are about to return without the cluster. Without a majority, each node that
- * answers remembers that for the next leader. */
+/* Tells the nodes that an operator is overriding this server's gate, so that they do not fail over
+ * automatically. Without a majority, each node that answers stores that for the next leader. */
 void ask_report_override(struct asker *a, bool has_majority);
 /* Renews the list of nodes (node_list.h), if the gate has one. Call it only after a majority has
  * answered: a node that is cut off may not know the present members. */

@@ -191,7 +191,8 @@ static void *feeder_serve_node(void *arg)
                         (unsigned)t->node.port, em.text);
         }
         clock_sleep(pause_ms);
-        /* A refusal may be brief: a new member has no accounts yet. */
+        /* Even a refused login is retried soon at first, because a node that has just joined
+         * refuses all logins until it has received the cluster's accounts. */
         unsigned max_ms = refused ? DENIED_MS : RETRY_MAX_MS;
         pause_ms = 2 * pause_ms < max_ms ? 2 * pause_ms : max_ms;
     } while (feeder_keeps_thread(t));

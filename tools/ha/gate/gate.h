@@ -38,7 +38,8 @@ void guard_watch(struct run *r, const struct local_server *s, const struct local
 void gate_leave(struct run *r, const struct local_server *s);
 /* Runs as root. `s` is the server if its unit has just stopped, and NULL if it is starting. */
 void gate_set_options(struct run *r, struct local_server *s, const char *unit);
-/* After an upgrade, root rewrites the files of each installed gate, and restarts its guard. */
+/* Rewrites the files of each gate on this machine, and restarts its guard. The package calls this
+ * as root after an upgrade. */
 void gate_renew_all(struct run *r);
 void gate_override(struct run *r, const struct local_server *s, bool writable);
 

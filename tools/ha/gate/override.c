@@ -40,7 +40,7 @@ static bool override_confirm_writable(struct run *r, const struct local_server *
             s->server_id)) {
         return false;
     }
-    /* The guard may be dead, and the cluster must stop relying on the barrier. */
+    /* The guard would also report the override to the nodes, but it may be dead. */
     ask_report_override(&a, has_majority);
     return true;
 }
