@@ -39,6 +39,21 @@ struct feed_order {
     uint64_t process;
 };
 
+/* What the guard's own test writes have shown about a volume. Guards send these numbers. */
+enum volume_health {
+    VOLUME_UNTESTED, /* by an older guard, or not yet */
+    VOLUME_HEALTHY,
+    VOLUME_OVERLOADED, /* the test is slow, but the volume completes substantial I/O */
+    /* The rest are faults, and the last is the worst. */
+    VOLUME_SLOW, /* each sync takes seconds */
+    VOLUME_FULL,
+    VOLUME_FAILS,
+    VOLUME_HANGS,
+    VOLUME_HEALTHS
+};
+
+enum volume_use { VOLUME_BINLOG, VOLUME_REDO, VOLUME_DATA, VOLUME_USES };
+
 struct guard_report {
     bool is_known;    /* this is not sent; false: no guard is connected, and the rest is 0 */
     uint64_t process; /* 0: the server runs without the library */
@@ -47,6 +62,10 @@ struct guard_report {
     bool has_waited;  /* a group has had to wait since the server started */
     bool is_holding;  /* a group is waiting now */
     uint64_t held_ms; /* for how long no waiting group has passed */
+    /* Older guards do not send the rest, which is then 0. */
+    enum volume_health health; /* of the worst volume */
+    enum volume_use volume;    /* which one that is */
+    uint64_t binlog_quiet_ms;  /* for how long the binlog has not grown on the server's disk */
 };
 
 struct feed_message {
