@@ -265,6 +265,7 @@ static void monitor_ticked(struct env_timer *timer)
     monitor_end_stale_window(m);
     monitor_note_unlogged_commits(m);
     monitor_tend_probe(m);
+    monitor_tend_sessions(m);
     monitor_tend_barriers(m);
     monitor_next_step(m);
     if (!m->client || !monitor_link_streams(m)) {
@@ -300,6 +301,7 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
         report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
     }
     report->proof = monitor_get_proof(m);
+    report->sessions = monitor_get_sessions(m);
     report->disk_hangs_s = monitor_redo_hangs(m) ? m->redo_wait_s : 0;
     report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
     snprintf(report->error, sizeof report->error, "%s", m->error);
@@ -429,6 +431,7 @@ void monitor_stop(struct monitor *m)
     env_timer_close(&m->tick);
     client_end(&m->client);
     client_end(&m->probe.client);
+    client_end(&m->sessions.client);
     monitor_forget_proof(m);
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, "the node is shutting down");
     monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_ANY, "the node is shutting down");

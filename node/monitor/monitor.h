@@ -27,6 +27,19 @@ struct proof_report {
     const char *obstacle; /* why the newest probe has proved nothing */
     bool lacks_account;
     bool cannot_write; /* the obstacle is an I/O error on the source */
+    /* How long the last probe took, or the present one if that is longer. 0: the last one failed.
+     */
+    uint64_t latency_ms;
+    uint64_t commit_ms; /* for how long the COMMIT of the present probe has been under way */
+};
+
+/* What the connection that watches the source's sessions has shown. */
+struct sessions_report {
+    uint64_t unanswered_s; /* for how long a cheap statement or a login has had no answer */
+    bool is_known;         /* the rest comes from a recent list of all sessions */
+    bool awaits_ack;       /* a session waits for a semi-sync ACK */
+    /* The age of a probe's COMMIT, which an earlier leader may have sent. 0: there is none. */
+    uint64_t probe_commit_s;
 };
 
 struct barrier_report {
@@ -53,6 +66,7 @@ struct monitor_report {
     uint64_t waiting_s;    /* seconds for which commits have been seen to wait, without any ACK */
     uint64_t disk_hangs_s; /* seconds for which the source's redo log has hung; 0: it does not */
     struct proof_report proof;
+    struct sessions_report sessions;
     char error[512];     /* why the monitor is not connected to the source; "": no error */
     uint16_t error_code; /* MySQL's number of that error */
 };

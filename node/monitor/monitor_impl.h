@@ -33,6 +33,7 @@ struct monitor_probe {
     uint64_t link_since; /* since_wall of the link when the connection was opened */
     enum probe_step step;
     uint64_t sent_at, next_at, round_trip;
+    uint64_t began_at, took; /* of the present probe, and of the last one that has committed */
     uint64_t wanted_since, proved_at, proved_wall;
     struct gtid_set *proved_held; /* what we held at proved_at, or else before the first probe */
     unsigned good_in_a_row;
@@ -41,6 +42,16 @@ struct monitor_probe {
     char obstacle[300];
     bool lacks_account;
     bool cannot_write; /* the source has answered the last probe with an I/O error */
+};
+
+struct monitor_sessions {
+    struct client *client;
+    struct env_addr address;
+    uint64_t next_at; /* of the next login, or of the statement that keeps the connection alive */
+    uint64_t waits_since; /* for the login, or for an answer; 0: it does not */
+    uint64_t hung_since;  /* see source_note_hung; 0: the source is not hung */
+    uint64_t seen_at;
+    struct sessions_report seen;
 };
 
 enum { WISHES_MAX = REJOINS_MAX + 4 }; /* at one time; a further one displaces the oldest */
@@ -95,6 +106,7 @@ struct monitor {
 
     struct monitor_probe probe;
     struct monitor_barrier barrier;
+    struct monitor_sessions sessions;
 
     struct source_counters counters;
     uint64_t answered_at; /* when the last sample or check was answered, ns */
@@ -187,6 +199,11 @@ void monitor_tend_probe(struct monitor *m); /* each second */
 void monitor_cancel_probe(struct monitor *m, unsigned pause_s, const char *why);
 void monitor_forget_proof(struct monitor *m);
 bool monitor_returns_early(const struct monitor *m);
+
+/* ---- monitor_sessions.c */
+
+void monitor_tend_sessions(struct monitor *m); /* each second, on every node */
+struct sessions_report monitor_get_sessions(const struct monitor *m);
 
 /* ---- monitor_barrier.c */
 

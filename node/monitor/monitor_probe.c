@@ -11,7 +11,7 @@
  *   request acknowledges the probe. n1 then sees an early return, but can no longer store it.
  * - A statement fails, the link reconnects, or the probe is not logged. That proves nothing.
  * - A statement does not return. It may keep its connection on the source, so the time limit
- * doubles each time. The watchdog finds it among the sessions (node/failover/sessions.c).
+ *   doubles each time. monitor_sessions.c finds it among the sessions.
  * - The leader disappears within the transaction. The source rolls it back after wait_timeout. All
  *   probes lock the same row, so the next leader's probe cannot overlap with it. */
 #include "node/monitor/monitor_impl.h"
@@ -68,6 +68,7 @@ static void probe_finish(struct monitor *m, unsigned pause_s, const char *obstac
     struct monitor_probe *p = &m->probe;
     snprintf(p->obstacle, sizeof p->obstacle, "%s", obstacle);
     source_forget_probe(m->source);
+    p->took = p->step == STEP_COMMIT && !obstacle[0] ? env_now(m->loop) - p->began_at : 0;
     p->step = STEP_IDLE;
     p->next_at = env_now(m->loop) + pause_s * ENV_S;
     p->lacks_account = p->cannot_write = false;
@@ -190,6 +191,7 @@ static void probe_send(struct monitor *m, enum probe_step step)
         break;
     case STEP_BEGIN:
         p->round_trip = UINT64_MAX;
+        p->began_at = env_now(m->loop);
         buf_str(&sql, "START TRANSACTION");
         break;
     case STEP_INSERT:
@@ -359,15 +361,18 @@ struct proof_report monitor_get_proof(const struct monitor *m)
     const struct monitor_probe *p = &m->probe;
     uint64_t now = env_now(m->loop);
     uint64_t tried_since = p->proved_at > p->wanted_since ? p->proved_at : p->wanted_since;
-    return (struct proof_report){.is_enabled = probe_is_enabled(m),
-                                 .returns_early = monitor_returns_early(m),
-                                 .cannot_write = p->cannot_write,
-                                 .has_proof = p->proved_at != 0,
-                                 .age_s = (now - p->proved_at) / ENV_S,
-                                 .unproved_s = p->wanted_since ? (now - tried_since) / ENV_S : 0,
-                                 .obstacle = p->obstacle[0] ? p->obstacle
-                                             : p->step == STEP_RETURNED
-                                                 ? "the probe has not arrived in the binlog"
-                                                 : "the probe has not returned",
-                                 .lacks_account = p->lacks_account};
+    uint64_t age = p->step >= STEP_BEGIN && p->step <= STEP_COMMIT ? now - p->began_at : 0;
+    return (struct proof_report){
+        .latency_ms = (age > p->took ? age : p->took) / ENV_MS,
+        .commit_ms = p->step == STEP_COMMIT ? (now - p->sent_at) / ENV_MS : 0,
+        .is_enabled = probe_is_enabled(m),
+        .returns_early = monitor_returns_early(m),
+        .cannot_write = p->cannot_write,
+        .has_proof = p->proved_at != 0,
+        .age_s = (now - p->proved_at) / ENV_S,
+        .unproved_s = p->wanted_since ? (now - tried_since) / ENV_S : 0,
+        .obstacle = p->obstacle[0]             ? p->obstacle
+                    : p->step == STEP_RETURNED ? "the probe has not arrived in the binlog"
+                                               : "the probe has not returned",
+        .lacks_account = p->lacks_account};
 }
