@@ -397,7 +397,7 @@ static const struct sql_row rows[] = {
     {"SHOW SOURCE", "", SQL_MONITOR, ON_LOOP, sql_show_source,
      "name the server on which clients should write; needs a majority", "SHOW SOURCE"},
     {"ALTER SOURCE CHANGE",
-     "n RUNNER n {BEGIN kind 'host:port' server_id [FORCE] | STEP step | TAKE | ABANDON}",
+     "n RUNNER n {BEGIN kind 'host:port' server_id [FORCE] | STEP step | TAKE | CATCHING UP | ABANDON}",
      SQL_ADMIN, ON_LEADER, sql_alter_source_change,
      "record a step of a source change; only for holdfast switchover, failover and source resume",
      "ALTER SOURCE CHANGE 7 RUNNER 4711 STEP closed"},

@@ -1,9 +1,8 @@
 /* failover.c: decides whether a replica may be promoted automatically, and says why not; see
  * failover.h.
  *
- * Happy path: the source is unreachable from the leader and a majority of the voters, or the
- * watchdog finds that its commits wait. It cannot commit without the cluster. The procedure then
- * looks at the candidates as they are at that moment.
+ * Happy path: the watchdog finds one of its five causes, and the source cannot commit without the
+ * cluster. The procedure then looks at the candidates as they are at that moment.
  *
  * Failure mode: the source comes back meanwhile. The procedure's first log entry is refused then,
  * because failover_is_due is asked again for it. */
@@ -11,7 +10,6 @@
 
 #include "node/admin/handler.h"
 #include "node/monitor/quorum.h"
-#include "node/source/client.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -33,6 +31,25 @@ bool failover_is_automatic(const struct failover *f)
 {
     return !strcmp(setting_text(failover_state(f), SETTING_ID_failover), "auto") &&
            !setting_number(failover_state(f), SETTING_ID_paused_until);
+}
+
+size_t failover_count_recent(const struct failover *f, const char *cause)
+{
+    const struct state *state = failover_state(f);
+    uint64_t pause = setting_number(state, SETTING_ID_failover_pause) * 1000000;
+    size_t recent = 0;
+    for (size_t i = 0; i < state->n_source_changes; i++) {
+        const struct source_change *h = &state->source_changes[i];
+        recent += h->kind == SOURCE_CHANGE_AUTO && source_change_is_final(h) &&
+                  env_wall(f->loop) < h->since + pause && (!cause || !strcmp(h->cause, cause));
+    }
+    return recent;
+}
+
+/* As far as this node can tell without the other members. */
+static bool source_is_lost(const struct failover *f)
+{
+    return failover_is_silent(f) || decision_is_failover(watchdog_decide(f));
 }
 
 struct server_status failover_source_status(const struct failover *f)
@@ -121,7 +138,7 @@ static struct failover_obstacle failover_obstacle(struct failover *f)
         &(struct failover_facts){.mode = failover_mode(f),
                                  .source = failover_source_status(f).state,
                                  .fence = failover_fence(f, &fence_fault),
-                                 .is_lost = failover_is_silent(f) || failover_is_stalled(f),
+                                 .is_lost = source_is_lost(f),
                                  .is_outside_profile = is_outside_profile,
                                  .has_candidates = failover_has_candidates(f),
                                  .has_unfinished_change = source_change_unfinished(state),
@@ -202,37 +219,35 @@ struct failover_obstacle failover_unready(struct failover *f)
 /* ---- the decision ---- */
 
 /* A new wait, or a new leader, begins with a fresh record. */
-static struct recovery *failover_recovery(struct failover *f)
+static struct recovery failover_recovery(const struct failover *f)
 {
     uint64_t until = failover_source(f).recovery_until, term = cluster_term(f->cluster);
-    if (f->recovery.until != until || f->recovery.term != term) {
-        f->recovery = (struct recovery){until, term, failover_source(f).starts, env_now(f->loop)};
-    }
-    return &f->recovery;
+    return f->recovery.until == until && f->recovery.term == term
+               ? f->recovery
+               : (struct recovery){until, term, failover_source(f).starts, env_now(f->loop)};
 }
 
 void failover_hear_guard(struct failover *f)
 {
-    failover_recovery(f)->heard_at = env_now(f->loop);
+    f->recovery = failover_recovery(f);
+    f->recovery.heard_at = env_now(f->loop);
 }
 
-bool failover_awaits_recovery(struct failover *f)
+bool failover_awaits_recovery(const struct failover *f)
 {
     enum {
         GUARD_SILENT_S = 15, /* the guard asks twice a second once the server has opened its data */
         RESTARTS_MAX = 1     /* within one wait; more are a crash loop */
     };
-    const struct recovery *r = failover_recovery(f);
-    return env_wall(f->loop) < r->until && !servers_source_is_unrecovered(failover_state(f)) &&
-           env_now(f->loop) - r->heard_at < GUARD_SILENT_S * ENV_S &&
-           failover_source(f).starts - r->starts <= RESTARTS_MAX;
+    struct recovery r = failover_recovery(f);
+    return env_wall(f->loop) < r.until && !servers_source_is_unrecovered(failover_state(f)) &&
+           env_now(f->loop) - r.heard_at < GUARD_SILENT_S * ENV_S &&
+           failover_source(f).starts - r.starts <= RESTARTS_MAX;
 }
 
-/* As far as this node can tell without the other members. */
 static bool failover_is_necessary(struct failover *f)
 {
-    bool necessary = cluster_leading(f->cluster) &&
-                     (failover_is_silent(f) || failover_is_stalled(f)) &&
+    bool necessary = cluster_leading(f->cluster) && source_is_lost(f) &&
                      !failover_awaits_recovery(f) && !failover_obstacle(f).text;
     f->due_since = !necessary ? 0 : f->due_since ? f->due_since : env_now(f->loop);
     return necessary;
@@ -240,7 +255,7 @@ static bool failover_is_necessary(struct failover *f)
 
 bool failover_is_due(struct failover *f)
 {
-    return failover_is_necessary(f) && (failover_is_stalled(f) || silence_has_majority(f));
+    return failover_is_necessary(f) && decision_is_failover(watchdog_decide(f));
 }
 
 bool failover_is_imminent(struct failover *f)
@@ -250,19 +265,6 @@ bool failover_is_imminent(struct failover *f)
 }
 
 /* ---- the report ---- */
-
-static struct outage failover_outage(struct failover *f)
-{
-    bool is_changing = source_change_owns_source(failover_state(f));
-    struct outage outage = {.seconds = watchdog_down_ms(f) / 1000,
-                            .stall = is_changing ? STALL_CHANGE : f->watchdog.stall,
-                            .next = watchdog_next_remedy(f)};
-    if (outage.stall == STALL_SILENT && failover_is_automatic(f)) {
-        outage.next = (struct next_remedy){
-            REMEDY_FAILOVER, failover_is_silent(f) ? 0 : silence_remaining(f) / ENV_MS + 1};
-    }
-    return outage;
-}
 
 static void report_state(struct failover_report *report, enum failover_state state,
                          const char *reason)
@@ -282,17 +284,15 @@ static void report_obstacle(struct failover_report *report, struct failover_obst
 static void report_on_change(const struct failover *f, struct failover_report *report)
 {
     bool is_planned = source_change_newest(failover_state(f))->kind == SOURCE_CHANGE_SWITCHOVER;
-    report_state(report, is_planned ? FAILOVER_WAITING : FAILOVER_PROMOTING,
-                 STALL_REASONS[STALL_CHANGE]);
+    report_state(report, is_planned ? FAILOVER_WAITING : FAILOVER_PROMOTING, REASON_CHANGE);
 }
 
 static void report_on_lost_source(struct failover *f, struct failover_report *report)
 {
     struct failover_obstacle obstacle = failover_obstacle(f);
-    bool is_stalled = failover_is_stalled(f);
     if (obstacle.text) {
         report_obstacle(report, obstacle);
-    } else if (!is_stalled && !silence_has_majority(f)) {
+    } else if (!decision_is_failover(watchdog_decide(f)) && !silence_has_majority(f)) {
         report_state(report, FAILOVER_WAITING,
                      "the source does not answer the leader, but may answer other members");
     } else if (f->refusal[0]) {
@@ -303,8 +303,7 @@ static void report_on_lost_source(struct failover *f, struct failover_report *re
                             "holdfast failover HOST --db-user USER"});
     } else {
         report_state(report, FAILOVER_PROMOTING,
-                     is_stalled ? STALL_REASONS[f->watchdog.stall]
-                                : "the source does not answer a majority");
+                     report->outage.reason ? report->outage.reason : "");
     }
 }
 
@@ -312,18 +311,16 @@ static void report_on_living_source(struct failover *f, struct failover_report *
 {
     struct best_candidate best;
     struct failover_obstacle obstacle = failover_unproved(f, &best);
-    enum stall stall = report->outage.seconds ? report->outage.stall : STALL_NONE;
+    struct decision d = watchdog_decide(f);
     if (obstacle.text) {
         report_obstacle(report, obstacle);
-    } else if (stall_is_fault(stall) && watchdog_obstacle(f)) {
-        report_obstacle(
-            report, (struct failover_obstacle){watchdog_obstacle(f),
-                                               "If another server would do better, promote it",
-                                               "holdfast failover HOST --force --db-user USER"});
-    } else if (stall != STALL_NONE) {
-        report_state(report, FAILOVER_WAITING, STALL_REASONS[stall]);
-        report->is_flapping = report->outage.next.remedy == REMEDY_FAILOVER &&
-                              silence_flap_factor(f) > 1;
+    } else if (report->outage.seconds && d.remedy == REMEDY_NONE && d.explanation) {
+        report_obstacle(report, (struct failover_obstacle){
+                                    d.explanation, "If another server would do better, promote it",
+                                    "holdfast failover HOST --force --db-user USER"});
+    } else if (report->outage.seconds) {
+        report_state(report, FAILOVER_WAITING, d.reason);
+        report->is_flapping = d.remedy == REMEDY_FAILOVER && silence_flap_factor(f) > 1;
     } else if (watchdog_doubt(f)) {
         report_state(report, FAILOVER_WAITING, watchdog_doubt(f));
     } else if (best.proof == PROOF_STUCK) {
@@ -355,10 +352,12 @@ static void report_on_pause(const struct failover *f, uint64_t until,
 
 void failover_get_report(struct failover *f, struct failover_report *report)
 {
-    *report = (struct failover_report){.outage = failover_outage(f),
-                                       .drill = f->drill_state,
-                                       .drill_result = f->drill_result,
-                                       .hold = switchovers_hold_state(f)};
+    struct decision d = watchdog_decide(f);
+    *report = (struct failover_report){
+        .outage = {watchdog_down_ms(f) / 1000, d.cause, d.reason, d.remedy, d.in_ms},
+        .drill = f->drill_state,
+        .drill_result = f->drill_result,
+        .hold = switchovers_hold_state(f)};
     uint64_t paused_until = setting_number(failover_state(f), SETTING_ID_paused_until);
     if (paused_until && !strcmp(setting_text(failover_state(f), SETTING_ID_failover), "auto")) {
         report_on_pause(f, paused_until, report);
@@ -372,16 +371,14 @@ void failover_get_report(struct failover *f, struct failover_report *report)
     } else if (source_change_unfinished(failover_state(f)) && !failover_runner_is_gone(f) &&
                failover_obstacle(f).text == OBSTACLES[BLOCKER_CHANGE].text) {
         report_on_change(f, report);
-    } else if (failover_is_stalled(f) || failover_is_silent(f)) {
+    } else if (source_is_lost(f)) {
         report_on_lost_source(f, report);
     } else {
         report_on_living_source(f, report);
     }
-    if (report->outage.next.remedy == REMEDY_FAILOVER &&
-        (report->outage.stall == STALL_CHANGE ||
-         (report->state == FAILOVER_NOT_POSSIBLE && failover_obstacle(f).text &&
-          !source_change_unfinished(failover_state(f))))) {
-        report->outage.next.remedy = REMEDY_NONE;
+    if (d.remedy == REMEDY_FAILOVER && failover_obstacle(f).text &&
+        !source_change_unfinished(failover_state(f))) {
+        report->outage.remedy = REMEDY_NONE;
     }
 }
 
@@ -439,6 +436,7 @@ static void failover_ticked(struct env_timer *timer)
     struct failover *f = CONTAINER_OF(timer, struct failover, tick);
     bool hurry = silence_is_watched(f) && silence_ping(f);
     struct voters voters;
+    f->recovery = failover_recovery(f);
     failover_get_voters(f, &voters);
     reach_tend(f, &voters);
     watchdog_tend(f, &voters);
@@ -454,7 +452,7 @@ static void failover_ticked(struct env_timer *timer)
     if (failover_is_silent(f)) { /* do not wait for the members' next regular reports */
         cluster_poll(f->cluster, failover_log_decision, f);
     } else {
-        if (!failover_is_stalled(f)) {
+        if (!decision_is_failover(watchdog_decide(f))) {
             f->refusal[0] = 0;
         }
         failover_log_decision(f);
@@ -473,7 +471,6 @@ void failover_settings_changed(struct failover *f)
         env_timer_start(&f->tick, 0);
     } else if (!wanted) {
         env_timer_stop(&f->tick);
-        sessions_tend(f, false);
         source_note_hung(f->source, false);
     }
     f->ticking = wanted;
@@ -515,7 +512,6 @@ void failover_stop(struct failover *f)
     source_set_fence(f->source, NULL, NULL);
     env_timer_close(&f->tick);
     silence_stop(f);
-    client_end(&f->sessions.client);
     gtid_set_free(f->watchdog.executed);
     f->watchdog.executed = NULL;
     gtid_set_free(f->fallback.suspected_at);

@@ -3,13 +3,13 @@
  * node/failover/jobs.c starts the procedure that does the work.
  *
  * - silence.c: is the source gone?
- * - watchdog.c, sessions.c: is a commit due, although none is acknowledged?
+ * - watchdog.c: is there a cause for replacing it, and would another leader do?
  * - reach.c: which voters reach which candidates?
  * - fence.c: could the source commit without our ACK? A dead source cannot be asked, so its last
  *   answers are replicated while it is running.
  * - released.c: was it released while the cluster had no majority?
  * - failover.c: may a replica be promoted?
- * - job_queue.c: which procedure has to run next?
+ * - job_queue.c: which procedure has to run next, and for how long may it run?
  * - switchovers.c: has anybody asked for a switchover?
  *
  * The folder also has the statements about database servers (sql_*.c), and what else the leader
@@ -92,7 +92,7 @@ bool failover_is_due(struct failover *f);
 /* Will a failover begin in a moment? Then the gate must not let the source start. */
 bool failover_is_imminent(struct failover *f);
 /* Has the gate let the source start, and is the cluster still waiting for it? */
-bool failover_awaits_recovery(struct failover *f);
+bool failover_awaits_recovery(const struct failover *f);
 /* The source's gate or guard has asked for its role, so the source is starting or running. */
 void failover_hear_guard(struct failover *f);
 
@@ -104,8 +104,10 @@ struct failover_report {
     const char *action, *command; /* if a failover is not possible: those of the obstacle */
     struct outage {
         uint64_t seconds; /* 0: writes are not down, and the rest is void */
-        enum stall stall;
-        struct next_remedy next;
+        enum cause cause;
+        const char *reason;
+        enum remedy remedy;
+        uint64_t remedy_in_ms;
     } outage;
     enum drill_state drill;
     const char *drill_result; /* the last message of the drill */

@@ -37,31 +37,19 @@ struct watchdog {
     struct gtid_set *executed; /* the cluster's, at the last tick */
     uint32_t source_id;
     uint64_t progress_at; /* of the last acknowledged commit, or else of the last source change */
-    uint64_t well_at;     /* the same, or when no commit was due */
-    uint64_t calm_at;     /* the same, or when commits waited for a reason that is no fault */
-    enum stall stall;     /* the leader's last finding, from `found_at` */
+    uint64_t well_at;     /* when writes were last up, or no commit was due */
+    uint64_t calm_at;     /* the same, or when commits waited for a reason that is no stall */
+    struct observation seen; /* at the last tick, on the leader */
+    enum cause cause;        /* the leader's last finding, from `found_at` */
+    bool is_large;           /* see struct decision */
     uint64_t found_at;
-    uint64_t up_at;    /* the last tick at which this leader had no sign that writes were down */
-    bool has_given_up; /* calm_at has moved only because there was no finding for long */
-    uint64_t confirmed_at; /* this leader first found a fault after calm_at; 0: it has not */
+    uint64_t up_at;        /* the last tick at which nothing said that writes were down */
+    uint64_t confirmed_at; /* since when this leader has found a stall; 0: it does not */
     uint64_t link_read;    /* source_status.read when the link last counted as busy */
-    uint64_t spent;        /* see struct cluster_watch */
+    uint64_t large_at,
+        large_until; /* a large transaction has arrived, and may commit for so long */
+    uint64_t spent;  /* see struct cluster_watch */
     uint64_t aside_at, transfer_at; /* of the last handover, and of the earliest next one */
-};
-
-struct sessions_seen {
-    enum sessions_state state;
-    uint64_t oldest_commit_s, oldest_writer_s, asked_at;
-};
-
-struct sessions {
-    struct client *client;
-    struct env_addr address;
-    uint64_t next_at; /* of the next login, or of the statement that keeps the connection alive */
-    struct sessions_seen looking, seen; /* the look that is under way, and the last complete one */
-    uint64_t answered_at;
-    uint64_t
-        waits_since; /* for the login, or for the answer to a cheap statement; 0: it does not */
 };
 
 struct reach {
@@ -98,7 +86,7 @@ struct failover {
     uint64_t closed_at;           /* when the source closed our connection; 0: it has not */
     bool refused;                 /* it has refused the last attempt to connect */
 
-    bool cannot_try;          /* this node could not even make that attempt */
+    uint64_t renewed_at;      /* see silence_renew */
     uint64_t leader_heard_at; /* when the source last answered the previous leader */
     struct committed_end {    /* MariaDB: the end of the last commit that it has confirmed */
         char file[FILE_NAME_SIZE];
@@ -111,7 +99,6 @@ struct failover {
     uint64_t decision_asked_at; /* when the runner first asked for the step "final"; 0: not yet */
 
     struct watchdog watchdog; /* watchdog.c */
-    struct sessions sessions; /* sessions.c */
     struct reach reach;       /* reach.c */
 
     /* fence.c */
@@ -148,18 +135,24 @@ struct failover {
         uint32_t server_id;         /* of the last JOB_REJOIN; 0 in the other lanes */
         uint64_t began_starts;      /* the starts of the job's server at began_at */
     } lanes[JOB_LANES];
+    struct job_lease { /* of the job in LANE_SOURCE */
+        uint64_t renewed_at;
+        uint64_t change; /* the newest source change at that time, and its step */
+        enum source_change_step step;
+        unsigned expiries;  /* in a row; each doubles the next lease */
+        const char *ending; /* why the job has been killed; NULL: it has not */
+    } lease;
     uint32_t last_rejoin_id; /* the server whose rejoin was started last, in any lane */
     uint64_t
         runner_at; /* when the source change's runner last gave a sign of life; 0: it gave up */
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
      * link has reconnected, so the source may have restarted. */
     uint64_t link_seen;
-    uint64_t reopen_failed_at; /* when a JOB_REOPEN last failed, or was seen to hang */
-    bool wants_handover;       /* a failover has failed, and the watchdog has not seen that yet */
-    bool failover_has_failed;  /* the last job was a JOB_FAILOVER that could not even begin a change
-                                */
-    uint64_t checked_change;   /* the newest source change when JOB_CHECK was last started */
-    uint64_t checked_at;       /* see failover_checked_at */
+    bool wants_handover;      /* a failover has failed, and the watchdog has not seen that yet */
+    bool failover_has_failed; /* the last job was a JOB_FAILOVER that could not even begin a change
+                               */
+    uint64_t checked_change;  /* the newest source change when JOB_CHECK was last started */
+    uint64_t checked_at;      /* see failover_checked_at */
     bool wants_check;
     uint64_t switch_at; /* no requested switchover starts before this time */
 
@@ -194,6 +187,8 @@ static inline enum mode failover_mode(const struct failover *f)
 }
 
 bool failover_is_automatic(const struct failover *f); /* the setting, unless it is paused */
+/* Counts the automatic failovers within failover_pause. `cause` NULL: whatever their cause. */
+size_t failover_count_recent(const struct failover *f, const char *cause);
 bool failover_has_candidates(const struct failover *f);
 struct server_status failover_source_status(const struct failover *f);
 struct record_server failover_source(const struct failover *f);
@@ -218,7 +213,7 @@ bool silence_process_has_ended(const struct failover *f);
 /* The time until failover_is_silent, if the source stays silent. */
 uint64_t silence_remaining(const struct failover *f);
 /* How many times as long as usual a failover has to wait, because of recent ones. */
-uint64_t silence_flap_factor(const struct failover *f);
+unsigned silence_flap_factor(const struct failover *f);
 void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader);
 void silence_leading(struct failover *f);
 bool silence_is_watched(const struct failover *f);
@@ -227,6 +222,9 @@ void silence_stop(struct failover *f);
 void silence_settings_changed(struct failover *f);
 /* Sends the next ping. True: the source may have just died, so call it again very soon. */
 bool silence_ping(struct failover *f);
+/* Call it when a failover is about to begin. True: a connection that was opened for this purpose
+ * has had its time, so a source that has come back would have answered. */
+bool silence_renew(struct failover *f);
 /* Call it when a failover is about to become final. True: the old source has not said since the
  * first such call whether it has released a waiting commit. */
 bool silence_awaits_committed_end(struct failover *f);
@@ -237,41 +235,26 @@ bool silence_has_majority(const struct failover *f);
 
 void watchdog_tend(struct failover *f, const struct voters *voters);
 void watchdog_leading(struct failover *f);
-bool watchdog_probes(const struct failover *f);
-struct next_remedy watchdog_next_remedy(const struct failover *f);
-/* Does the watchdog want to replace the source now? The other members need not confirm that. */
-bool failover_is_stalled(const struct failover *f);
-/* Why will it not, whatever the candidates do? NULL: there is no such reason. */
-const char *watchdog_obstacle(const struct failover *f);
+struct decision watchdog_decide(const struct failover *f); /* on the leader */
 /* Says what is missing if there is no recent commit, and no finding either. Otherwise NULL. */
 const char *watchdog_doubt(const struct failover *f);
 uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, or only just */
 /* A job would only hang on such a source, and leave its statement behind. */
 static inline bool watchdog_source_hangs(const struct failover *f)
 {
-    return stall_is_fault(f->watchdog.stall) && watchdog_down_ms(f);
+    return f->watchdog.cause >= CAUSE_VOLUME && watchdog_down_ms(f);
 }
 /* Fills in the cause of a source change that is beginning, and since when writes have been down. */
-void watchdog_describe_outage(const struct failover *f, struct source_change *change);
-/* Call it when a source change begins because of failover_is_stalled. */
-void watchdog_spend(struct failover *f, uint64_t change_number);
-
-enum handover { HANDOVER_FOR_SOURCE, HANDOVER_FOR_CANDIDATES, HANDOVER_FOR_JOB };
-/* Transfers the leadership, if another voter may do better. */
-void watchdog_hand_over(struct failover *f, enum handover why);
-
-/* ---- sessions.c ---- */
-
-/* Keeps the connection open. `looks`: it also asks for the sessions, once a second. */
-void sessions_tend(struct failover *f, bool looks);
-bool sessions_hang(
-    const struct failover *f); /* has a cheap statement been unanswered for seconds? */
-struct sessions_seen sessions_last_seen(const struct failover *f);
+void watchdog_begin_change(struct failover *f, const struct decision *d,
+                           struct source_change *change);
 
 /* ---- reach.c ---- */
 
 void reach_tend(struct failover *f, const struct voters *voters);
 bool reach_is_blind(const struct failover *f); /* does it reach no candidate, while others do? */
+/* Does it reach a candidate whose guard reports this health? VOLUME_HEALTHS: any. */
+bool reach_has_guard(const struct failover *f, enum volume_health health);
+bool reach_has_current_candidate(const struct failover *f); /* one that has applied everything */
 
 struct best_candidate {
     const struct record_server *server; /* NULL: there is no candidate */
@@ -324,5 +307,8 @@ enum drill_state switchovers_hold_state(const struct failover *f);
 /* ---- job_queue.c ---- */
 
 void job_queue_leading(struct failover *f);
+/* Has the job that opens a restarted source failed, or is it overdue? */
+bool job_queue_cannot_reopen(const struct failover *f);
+void job_queue_note_catching_up(struct failover *f); /* a failover says that its candidate is */
 
 #endif

@@ -3,10 +3,15 @@
  * Nothing is queued for long: each job follows from the replicated state and from the link. So the
  * next leader finds the same work. Only a requested switchover is lost with its leader.
  *
+ * A job that concerns the source holds a lease, which only progress renews. When the lease ends,
+ * the job is killed. The next one starts afresh, or takes up the source change that was left.
+ *
  * Failure modes: a job that fails is retried, after a pause (node/child/job_health.h). If writes
- * are down, another leader gets a try first. A job that is in the way of a failover is killed. */
+ * are down, another leader gets a try first. */
 #include "node/failover/failover_impl.h"
 #include "node/replicas/roster.h"
+#include "protocol/base/check.h"
+#include "protocol/base/mutation.h"
 #include "protocol/base/text.h"
 #include "protocol/dialect/dialect.h"
 
@@ -15,9 +20,8 @@
 
 enum {
     RUNNER_SILENT_S = 5, /* a runner that gives no sign of life for this long is gone */
-    TURN_S = 10,         /* for a job that has begun although a failover is due */
-    REOPEN_HANGS_S = 3,
-    CUT_OFF_S = 5,
+    LEASE_S = 10,
+    LEASE_DOUBLINGS = 6,
     CHECK_EVERY_S = 5,
     REJOIN_EVERY_S = 1, /* while the server is down */
     REJOIN_ALONE_S = 3  /* after this time, a rejoin no longer keeps the next one waiting */
@@ -213,6 +217,9 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     }
     lane->began_at = env_now(f->loop);
     lane->began_change = newest_change(f);
+    if (which == LANE_SOURCE && lane->running) {
+        f->lease = (struct job_lease){lane->began_at, .expiries = f->lease.expiries};
+    }
     if (kind_of(lane->running) != JOB_KINDS) {
         lane->began_starts = lane_server(f, lane).starts;
         job_began(f->control->job_health, kind_of(lane->running), lane->server_id);
@@ -226,65 +233,77 @@ static bool job_has_replaced_source(const struct failover *f)
            source_change_is_final(source_change_newest(failover_state(f)));
 }
 
-/* A JOB_FAILOVER is in the way only if a source that it has not replaced yet can be opened, or if
- * it has made a new source that needs a failover in turn. */
-static bool job_blocks_failover(struct failover *f)
+/* ---- the lease ---- */
+
+/* The job looks at the candidates only once. If one has caught up and is not being promoted, it was
+ * away then, and a new job would do better. */
+void job_queue_note_catching_up(struct failover *f)
 {
-    const struct lane *lane = &f->lanes[LANE_SOURCE];
-    bool has_had_turn = env_now(f->loop) - lane->began_at >= TURN_S * ENV_S;
-    if (!lane->running || !failover_is_due(f)) {
-        return false;
+    if (f->lanes[LANE_SOURCE].running == JOB_FAILOVER && !reach_has_current_candidate(f)) {
+        f->lease.renewed_at = env_now(f->loop);
     }
-    if (lane->running != JOB_FAILOVER) {
-        return lane->began_at < f->due_since || has_had_turn;
+}
+
+/* A recorded step is progress, and so is a large transaction on its way. A switchover has the
+ * deadlines that the operator has chosen, and a change that keeps no client waiting may take its
+ * time. But only the leader can tell that, and only while the runner gives signs of life. */
+static bool job_makes_progress(struct failover *f)
+{
+    const struct state *state = failover_state(f);
+    const struct source_change *change = source_change_newest(state);
+    if (change && (change->number != f->lease.change || change->step != f->lease.step)) {
+        f->lease.change = change->number;
+        f->lease.step = change->step;
+        return true;
     }
-    return newest_change(f) != lane->began_change
-               ? job_has_replaced_source(f)
-               : has_had_turn && f->watchdog.stall == STALL_CLOSED;
+    struct decision d = watchdog_decide(f);
+    if (!source_change_unfinished(state)) {
+        return d.is_large || (cluster_leading(f->cluster) && !d.reason &&
+                              kind_of(f->lanes[LANE_SOURCE].running) == JOB_KINDS);
+    }
+    return cluster_leading(f->cluster) && env_now(f->loop) - f->runner_at < 2 * ENV_S &&
+           (d.is_large || !d.reason || source_change_switchover(state));
 }
 
-/* A failover job cannot tell a slow candidate from one that only this node cannot reach, and would
- * continue to wait for it. The reports of the other voters show whether they reach it. */
-static bool job_is_cut_off(const struct failover *f)
+/* The lease was granted for a source that had not been lost. A failover is about that loss itself,
+ * until it has made a new source. */
+static bool lease_is_void(struct failover *f)
 {
     const struct lane *lane = &f->lanes[LANE_SOURCE];
-    return lane->running == JOB_FAILOVER && source_change_owns_source(failover_state(f)) &&
-           env_now(f->loop) - lane->began_at >= CUT_OFF_S * ENV_S && reach_is_blind(f);
-}
-
-/* Is a job still promoting a server that this node can no longer reach, although it is no longer
- * the leader? The job must end: while it runs, the next leader cannot make that server writable. */
-static bool job_has_lost_new_source(const struct failover *f)
-{
-    const struct source_change *change = source_change_unfinished(failover_state(f));
-    return f->lanes[LANE_SOURCE].running && !cluster_leading(f->cluster) && change &&
-           change->step == SOURCE_CHANGE_FINAL && silence_is_watched(f) &&
-           silence_length(f) >= CUT_OFF_S * ENV_S;
-}
-
-/* Has the job stopped in the middle of its source change? No other job can begin while it runs. */
-static bool job_is_frozen(const struct failover *f)
-{
-    const struct lane *lane = &f->lanes[LANE_SOURCE];
-    return lane->running && cluster_leading(f->cluster) &&
-           source_change_unfinished(failover_state(f)) && f->runner_at > lane->began_at &&
-           env_now(f->loop) - f->runner_at >= 2 * RUNNER_SILENT_S * ENV_S;
+    return failover_is_due(f) && lane->began_at < f->due_since &&
+           (lane->running != JOB_FAILOVER || job_has_replaced_source(f));
 }
 
 /* A node that does not lead any more must leave the servers to the new leader. */
 bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
 {
-    const struct lane *lane = &f->lanes[which];
+    struct job_lease *lease = &f->lease;
+    uint64_t now = env_now(f->loop);
+    CHECK(f->lanes[which].running);
     if (which != LANE_SOURCE) {
-        return lane->running && !cluster_leading(f->cluster);
+        return !cluster_leading(f->cluster);
     }
-    if (lane->running == JOB_REOPEN &&
-        env_now(f->loop) - lane->began_at >= REOPEN_HANGS_S * ENV_S) {
-        f->reopen_failed_at = env_now(f->loop);
+    lease->renewed_at = job_makes_progress(f) ? now : lease->renewed_at;
+    if (!lease->ending && lease_is_void(f)) {
+        lease->ending = "the source was lost meanwhile";
+    } else if (!lease->ending && now - lease->renewed_at >= LEASE_S * ENV_S << lease->expiries &&
+               !MUTATED(LEASE)) {
+        lease->ending = "the attempt has stopped making progress";
+        lease->expiries += lease->expiries < LEASE_DOUBLINGS;
+        env_log(f->loop, ENV_WARN, "failover: killing the job: %s", lease->ending);
     }
-    return (lane->running == JOB_REOPEN && failover_is_silent(f)) || job_blocks_failover(f) ||
-           job_is_cut_off(f) || job_has_lost_new_source(f) || job_is_frozen(f);
+    return lease->ending != NULL;
 }
+
+bool job_queue_cannot_reopen(const struct failover *f)
+{
+    const struct lane *lane = &f->lanes[LANE_SOURCE];
+    return job_has_failed(f->control->job_health, JOB_KIND_REOPEN, 0) ||
+           (lane->running == JOB_REOPEN &&
+            env_now(f->loop) - f->lease.renewed_at >= RUNNER_SILENT_S * ENV_S);
+}
+
+/* ---- the end of a job ---- */
 
 /* Would a job that has reported success be chosen again at once, for the same reason? */
 static bool job_made_no_progress(const struct failover *f, const struct lane *lane)
@@ -304,6 +323,11 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
     uint64_t now = env_now(f->loop);
     enum failover_job job = lane->running;
     bool is_futile = ok && job_made_no_progress(f, lane);
+    CHECK(job != JOB_NONE);
+    if (which == LANE_SOURCE && f->lease.ending && !ok) {
+        result = f->lease.ending;
+        failover_runner_gives_up(f);
+    }
     lane->running = JOB_NONE;
     lane->next_at = now + (job == JOB_CHECK    ? CHECK_EVERY_S
                            : job == JOB_REJOIN ? REJOIN_EVERY_S
@@ -324,12 +348,12 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
         text_shorten(f->refusal, sizeof f->refusal, job == JOB_FAILOVER ? result : "");
         lane->next_at = now + job_failed(health, kind_of(job), 0, result);
         f->link_seen = 0;
-        f->reopen_failed_at = job == JOB_REOPEN ? now : f->reopen_failed_at;
         f->failover_has_failed = job == JOB_FAILOVER && newest_change(f) == lane->began_change;
         f->wants_handover = job == JOB_FAILOVER && failover_is_due(f) &&
                             !job_has_replaced_source(f);
     }
     if (ok && which == LANE_SOURCE) { /* after this progress, the other jobs begin afresh */
+        f->lease.expiries = 0;
         for (enum job_kind kind = JOB_KIND_FAILOVER; kind <= JOB_KIND_REOPEN; kind++) {
             if (kind != kind_of(job)) {
                 job_forget_kind(health, kind);
@@ -360,7 +384,7 @@ bool failover_checks_fail(const struct failover *f)
 void job_queue_leading(struct failover *f)
 {
     f->runner_at = env_now(f->loop);
-    f->link_seen = 0;
+    f->link_seen = f->lease.expiries = 0;
     f->failover_has_failed = f->wants_handover = false;
     for (enum job_kind kind = 0; job_is_of_leader(kind); kind++) {
         job_forget_kind(f->control->job_health, kind);

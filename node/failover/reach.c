@@ -101,10 +101,29 @@ void reach_tend(struct failover *f, const struct voters *voters)
 {
     f->reach.reached = reach_measure(f);
     reach_note_blind(f, voters);
-    if (cluster_leading(f->cluster) && reach_is_blind(f) &&
-        !source_change_owns_source(failover_state(f))) {
-        watchdog_hand_over(f, HANDOVER_FOR_CANDIDATES);
+}
+
+bool reach_has_guard(const struct failover *f, enum volume_health health)
+{
+    for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
+        struct guard_report guard = monitor_get_barrier(f->monitor, c.server->server_id).guard;
+        if (f->reach.reached & c.bit && guard.is_known &&
+            (health == VOLUME_HEALTHS || guard.health == health)) {
+            return true;
+        }
     }
+    return false;
+}
+
+bool reach_has_current_candidate(const struct failover *f)
+{
+    for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
+        const struct sighting *seen = roster_sighting(f->control, c.server->server_id);
+        if (f->reach.reached & c.bit && seen->has_lag && !seen->lag) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool majority_reaches(const struct voters *voters, uint64_t bit)

@@ -20,6 +20,7 @@
 #include "node/failover/failover_impl.h"
 
 #include "node/source/client.h"
+#include "protocol/base/mutation.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,6 +32,7 @@ enum {
     DISK_ANSWER_S = 2,  /* a failover waits this long for that answer if the disk hangs */
     WAITING_S = 1,      /* no commit was acknowledged for this long before the query changes */
     HURRY_S = 2,        /* ping often for this long after the source has closed a connection */
+    RENEWAL_MS = 150,   /* for a source that has come back to answer a new connection */
     FLAP_FAILOVERS = 2, /* after this many within failover_pause, the next one waits longer */
     FLAP_FACTOR = 6
 };
@@ -74,17 +76,9 @@ bool silence_process_has_ended(const struct failover *f)
            (f->was_changing || link.phase != SOURCE_STREAMING);
 }
 
-uint64_t silence_flap_factor(const struct failover *f)
+unsigned silence_flap_factor(const struct failover *f)
 {
-    const struct state *state = failover_state(f);
-    uint64_t pause = setting_number(state, SETTING_ID_failover_pause) * 1000000;
-    size_t recent = 0;
-    for (size_t i = 0; i < state->n_source_changes; i++) {
-        const struct source_change *h = &state->source_changes[i];
-        recent += h->kind == SOURCE_CHANGE_AUTO && source_change_is_final(h) &&
-                  env_wall(f->loop) < h->since + pause;
-    }
-    return recent >= FLAP_FAILOVERS ? FLAP_FACTOR : 1;
+    return failover_count_recent(f, NULL) >= FLAP_FAILOVERS ? FLAP_FACTOR : 1;
 }
 
 uint64_t silence_length(const struct failover *f)
@@ -100,6 +94,13 @@ uint64_t silence_remaining(const struct failover *f)
     return limit > length ? limit - length : 0;
 }
 
+/* Such a source cannot come back unnoticed, because its gate announces each start. */
+static bool source_has_to_pass_gate(const struct failover *f)
+{
+    return servers_source_is_unrecovered(failover_state(f)) ||
+           (silence_process_has_ended(f) && failover_source_status(f).startup == STARTUP_GATE);
+}
+
 bool failover_is_silent(const struct failover *f)
 {
     /* For a moment after a source change, the ping still goes to the old source. */
@@ -107,11 +108,7 @@ bool failover_is_silent(const struct failover *f)
         (f->was_changing && source_change_is_final(source_change_newest(failover_state(f))))) {
         return false;
     }
-    if (servers_source_is_unrecovered(failover_state(f)) ||
-        (silence_process_has_ended(f) && failover_source_status(f).startup == STARTUP_GATE)) {
-        return true;
-    }
-    return !silence_remaining(f);
+    return source_has_to_pass_gate(f) || !silence_remaining(f);
 }
 
 void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader)
@@ -175,7 +172,7 @@ static void committed_end_answered(void *owner, int status, const struct result 
 bool silence_awaits_committed_end(struct failover *f)
 {
     /* A source that runs no statement cannot run a KILL either. */
-    if (!committed_end_matters(f) || failover_is_silent(f) || f->watchdog.stall == STALL_HUNG) {
+    if (!committed_end_matters(f) || failover_is_silent(f) || f->watchdog.seen.statements_hang) {
         return false;
     }
     if (!f->decision_asked_at) {
@@ -184,7 +181,7 @@ bool silence_awaits_committed_end(struct failover *f)
     }
     /* SHOW STATUS can hang with the disk. It would answer again before a commit could be written.
      */
-    if (f->watchdog.stall == STALL_DISK &&
+    if (f->watchdog.cause == CAUSE_VOLUME &&
         env_now(f->loop) - f->decision_asked_at >= DISK_ANSWER_S * ENV_S) {
         return false;
     }
@@ -217,7 +214,7 @@ static void ping_logged_in(void *owner)
     struct failover *f = p->failover;
     p->is_logged_in = true;
     f->closed_at = 0;
-    f->refused = f->cannot_try = false;
+    f->refused = false;
     ping_close(f, f->spare);
 }
 
@@ -238,8 +235,7 @@ static void ping_failed(void *owner, uint16_t code, const char *why)
         ping_close(f, p);
         return;
     }
-    f->cannot_try = !client_has_tried(p->client);
-    if (f->cannot_try) {
+    if (!client_has_tried(p->client)) {
         f->heard_at = env_now(f->loop);
     }
     ping_close(f, p);
@@ -252,9 +248,38 @@ static void ping_failed(void *owner, uint16_t code, const char *why)
     }
 }
 
-bool silence_ping(struct failover *f)
+static void ping_open(struct failover *f)
 {
     static const struct client_handler handler = {.ready = ping_logged_in, .failed = ping_failed};
+    f->opened_at = env_now(f->loop);
+    f->ping->client = client_open(f->loop, &failover_state(f)->source, f->cluster, &f->address,
+                                  &handler, f->ping);
+}
+
+static void ping_put_aside(struct failover *f)
+{
+    if (f->ping->is_logged_in && !f->spare->client) {
+        ping_swap(f);
+    } else {
+        ping_close(f, f->ping);
+    }
+}
+
+bool silence_renew(struct failover *f)
+{
+    if (!failover_is_silent(f) || source_has_to_pass_gate(f) || MUTATED(RENEWAL)) {
+        return true;
+    }
+    if (env_now(f->loop) - f->renewed_at >= ENV_S) {
+        f->renewed_at = env_now(f->loop);
+        ping_put_aside(f);
+        ping_open(f);
+    }
+    return env_now(f->loop) - f->renewed_at >= RENEWAL_MS * ENV_MS;
+}
+
+bool silence_ping(struct failover *f)
+{
     uint64_t now = env_now(f->loop), quiet_ns = failover_after_ns(f) / 3;
     bool quiet = now - silence_heard_at(f) >= quiet_ns, old = now - f->opened_at >= quiet_ns;
     struct source_status link;
@@ -263,13 +288,11 @@ bool silence_ping(struct failover *f)
         return false; /* the leader's link hears it, and each ping would stay there */
     }
     /* A single connection may hang although the source is alive. So try a new connection before
-     * failover_after is over. */
-    if (f->ping->client && quiet && old && !failover_is_silent(f)) {
-        if (f->ping->is_logged_in && !f->spare->client) {
-            ping_swap(f);
-        } else {
-            ping_close(f, f->ping);
-        }
+     * failover_after is over. Later, only an attempt that has not connected is repeated, because
+     * TCP would wait ever longer, whereas a stopped server would collect the connections. */
+    if (f->ping->client && quiet && old &&
+        !(failover_is_silent(f) && client_is_connected(f->ping->client))) {
+        ping_put_aside(f);
     }
     if (!f->ping->client && f->spare->client && client_idle(f->spare->client)) {
         ping_swap(f);
@@ -281,9 +304,7 @@ bool silence_ping(struct failover *f)
         client_query(p->client, asks_end ? COMMITTED_END_QUERY : "SELECT @@GLOBAL.server_id",
                      ANSWER_S * ENV_S, asks_end ? committed_end_answered : ping_answered);
     } else if (!p->client && (quiet || old || f->closed_at)) {
-        f->opened_at = now;
-        p->client = client_open(f->loop, &failover_state(f)->source, f->cluster, &f->address,
-                                &handler, p);
+        ping_open(f);
     }
     return f->closed_at && now - f->closed_at < HURRY_S * ENV_S;
 }
@@ -312,7 +333,7 @@ void silence_settings_changed(struct failover *f)
         f->address = address;
         f->heard_at = env_now(f->loop);
         f->closed_at = f->opened_at = 0;
-        f->refused = f->cannot_try = false;
+        f->refused = false;
         f->committed_end = (struct committed_end){.asked_at = 0};
         /* Connect at once: only an open connection shows the moment at which the source dies. */
         env_timer_start(&f->tick, 0);

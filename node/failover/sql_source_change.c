@@ -123,8 +123,15 @@ static bool build_source_change(struct control *control, const void *what, struc
         reply_ok(reply);
         return false;
     }
-    if (!obstacle && e.with.kind == SOURCE_CHANGE_AUTO && !failover_is_due(control->failover)) {
+    bool is_automatic = e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_AUTO;
+    struct decision decision = watchdog_decide(control->failover);
+    if (!obstacle && is_automatic &&
+        !(decision_is_failover(decision) && failover_is_due(control->failover))) {
         obstacle = "a failover is no longer due";
+    }
+    if (!obstacle && is_automatic && decision.needs_healthy_candidate &&
+        monitor_get_barrier(control->monitor, e.with.to_id).guard.health != VOLUME_HEALTHY) {
+        obstacle = "that server is not known to have healthy volumes";
     }
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.to_id == servers_source_id(state)) {
         obstacle = "that server is already the source";
@@ -149,16 +156,15 @@ static bool build_source_change(struct control *control, const void *what, struc
     }
     bool takes = e.verb == SOURCE_CHANGE_TAKE ||
                  (e.verb == SOURCE_CHANGE_BEGIN && source_change_unfinished(state));
-    bool is_automatic = e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_AUTO;
     if (takes && !is_automatic && !failover_runner_is_gone(control->failover)) {
         return reply_fail(reply, ERROR_busy, "another program is still working on a source change");
     }
-    if (is_automatic && !failover_is_silent(control->failover)) {
-        watchdog_spend(control->failover, e.with.number);
+    if (is_automatic && !silence_renew(control->failover)) {
+        return reply_fail(reply, ERROR_busy, "the leader is trying the source once more");
     }
     e.with.since = env_wall(control->loop);
     if (e.verb == SOURCE_CHANGE_BEGIN) {
-        watchdog_describe_outage(control->failover, &e.with);
+        watchdog_begin_change(control->failover, &decision, &e.with);
     }
     failover_judge_end(control->failover, &e.with.end);
     failover_runner_lives(control->failover);
@@ -223,6 +229,7 @@ void sql_alter_source_change(struct sql_call *call)
 {
     struct entry_source_change e = {0};
     struct source_change *with = &e.with;
+    bool is_catching_up = false;
     sql_read_number(call, &with->number);
     if (!sql_need_word(call, "RUNNER") || !sql_read_number(call, &with->runner)) {
         return;
@@ -236,7 +243,7 @@ void sql_alter_source_change(struct sql_call *call)
                                                           SOURCE_CHANGE_STEPS);
     } else if (sql_take_word(call, "TAKE")) {
         e.verb = SOURCE_CHANGE_TAKE;
-    } else {
+    } else if (!(is_catching_up = sql_match(call, "CATCHING UP"))) {
         sql_need_word(call, "ABANDON");
     }
     if (!sql_expect_end(call)) {
@@ -244,6 +251,9 @@ void sql_alter_source_change(struct sql_call *call)
     }
     if (e.verb) {
         sql_propose(call, build_source_change, &e, sizeof e);
+    } else if (is_catching_up) {
+        job_queue_note_catching_up(call->control->failover);
+        reply_ok(call->reply);
     } else {
         abandon_source_change(call, with);
     }

@@ -1,12 +1,12 @@
-/* watchdog.c: watches the outcome: are commits being acknowledged? If one is due and none is, the
- * leader tries another leader, and then replaces the source. The rules are in
- * protocol/policy/watchdog.h.
+/* watchdog.c: the leader's loop. At each tick it collects one observation, has
+ * protocol/policy/watchdog.h decide, and transfers the leadership if that is the remedy. The job
+ * queue starts a failover that is due.
  *
  * Happy path: the cluster's GTID set grows at least with every probe, and nothing else happens.
  *
- * The evidence is a single time, calm_at: when a commit was last acknowledged, or when there last
- * was a good reason why none was. The followers copy it from the leader's reports, so the next
- * leader goes on counting.
+ * The evidence of a stall is a single time, calm_at: when a commit last finished promptly, or when
+ * there last was a good reason why none did. The followers copy it from the leader's reports, so
+ * the next leader continues to count.
  *
  * Example: large packets from the source are lost. After 7 s n1 hands the leadership to n2, and
  * 5 s later n2 hands it to n3. Each says in its report that it has stepped aside, so n3 has nobody
@@ -15,317 +15,143 @@
  * Failure modes: a leader that has just started counts from zero. */
 #include "node/failover/failover_impl.h"
 
-#include "node/monitor/quorum.h"
-#include "protocol/base/mutation.h"
+#include "protocol/base/check.h"
 #include "protocol/policy/proof.h"
-#include "protocol/wire/packet.h"
+#include "node/monitor/quorum.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum {
-    QUIET_S = 4,       /* longer than the interval of the probe; then the sessions are watched */
-    LINK_SILENT_S = 2, /* the link has missed four heartbeats */
-    STEADY_LINK_S = 3,
-    ANSWER_MS = 3000,     /* a source that has sent anything within this time answers */
+    WAITS_S = 2,          /* a link or a commit that waits this long is not merely under way */
+    ANSWER_S = 3,         /* the same for a statement, for any bytes, and for a finding */
     BUSY_BYTES = 1 << 16, /* a link that has read this much is making progress */
-    EVIDENCE_S = 15,      /* the count starts again after this long without a finding */
-    DOUBT_S = 7,          /* after this long without a finding, a failover is not called ready */
+    /* The storage engine can need this long for each MiB of a commit, as with a FULLTEXT index. */
+    LARGE_S_PER_MIB = 10,
+    LARGE_MAX_S = 3600,
+    EVIDENCE_S = 15, /* the count starts again after this long without a finding */
+    DOUBT_S = 7,     /* after this long without a finding, a failover is not called ready */
     NOTICED_MS = 1500,
-    REPORTED_S = 3, /* shorter pauses are not reported */
-    REOPEN_S = 8,   /* for so long after a JOB_REOPEN has hung or failed, the source is closed */
     TRANSFER_RETRY_S = 5,
     ASIDE_S = 3600 /* for so long, the lead does not return for speed to a node that gave it up */
 };
 
-bool watchdog_probes(const struct failover *f)
+/* The members' reports have these numbers, which version 0.4 understands too. */
+enum { REPORTED_LARGE = 8, REPORTED_CLOSED = 11 };
+static const uint8_t REPORTED[CAUSES] = {[CAUSE_ENDED] = 6,
+                                         [CAUSE_SILENT] = 6,
+                                         [CAUSE_PATH] = 9,
+                                         [CAUSE_VOLUME] = 10,
+                                         [CAUSE_HUNG] = 12};
+
+/* The record of a source change stores this cause, and it is found again by the whole text. */
+#define WEAK_VOLUME "a volume of the source was slow or full"
+
+static uint64_t ms_since(const struct failover *f, uint64_t time)
+{
+    return (env_now(f->loop) - time) / ENV_MS;
+}
+
+static bool watchdog_probes(const struct failover *f)
 {
     return decide_probing(failover_mode(f), setting_text(failover_state(f), SETTING_ID_probe));
 }
 
-/* ---- the facts ---- */
-
-static bool cluster_can_ack(const struct voters *voters, const struct source_status *link)
-{
-    return voters->storing > voters->all / 2 && link->stalled < ENV_S && !link->waits_for_room;
-}
+/* ---- the observers ---- */
 
 static bool source_answers(const struct failover *f, const struct voters *voters)
 {
-    bool answers = silence_is_watched(f) && silence_length(f) < ANSWER_MS * ENV_MS;
+    bool answers = silence_is_watched(f) && silence_length(f) < ANSWER_S * ENV_S;
     for (size_t i = 0; i < voters->n; i++) {
-        answers |= voters->infos[i].speed.silent_ms < ANSWER_MS;
+        answers |= voters->infos[i].speed.silent_ms < ANSWER_S * 1000;
     }
     return answers && !servers_source_is_unrecovered(failover_state(f));
-}
-
-static bool source_awaits_opening(const struct failover *f)
-{
-    const struct source_change *change = source_change_unfinished(failover_state(f));
-    return change ? change->step == SOURCE_CHANGE_FINAL ||
-                        (change->step == SOURCE_CHANGE_UNDOING && change->stops_old)
-                  : failover_source_has_started(f);
 }
 
 /* An operator may have made the source writable manually. */
 static bool source_is_closed(const struct failover *f, const struct monitor_report *monitor)
 {
-    if (!source_awaits_opening(f) || (monitor->checks->n && !monitor->checks->read_only)) {
+    const struct source_change *change = source_change_unfinished(failover_state(f));
+    if (monitor->checks->n && !monitor->checks->read_only) {
         return false;
     }
-    return source_change_unfinished(failover_state(f)) ||
-           (f->reopen_failed_at && env_now(f->loop) - f->reopen_failed_at < REOPEN_S * ENV_S);
-}
-
-/* The server's own errors are about the login, except the one that ends a dump. A TLS error may be
- * the cluster's own mistake. */
-static bool error_denies_login(uint16_t code)
-{
-    enum { FIRST_OF_CLIENT = 2000, TLS_FAILED = 2026, LAST_OF_CLIENT = 2999 };
-    return code == TLS_FAILED ||
-           (code && code != ER_DUMP_FATAL && (code < FIRST_OF_CLIENT || code > LAST_OF_CLIENT));
+    return change ? change->step == SOURCE_CHANGE_FINAL ||
+                        (change->step == SOURCE_CHANGE_UNDOING && change->stops_old)
+                  : failover_source_has_started(f) && job_queue_cannot_reopen(f);
 }
 
 static enum link_state link_state(struct failover *f, const struct source_status *link)
 {
     struct watchdog *w = &f->watchdog;
     uint64_t phase_ns = (env_wall(f->loop) - link->since_wall) * 1000;
-    bool is_silent = env_now(f->loop) - link->heard_at >= LINK_SILENT_S * ENV_S &&
-                     phase_ns >= LINK_SILENT_S * ENV_S;
+    bool is_silent = env_now(f->loop) - link->heard_at >= WAITS_S * ENV_S &&
+                     phase_ns >= WAITS_S * ENV_S;
     w->link_read = link->read < w->link_read ? 0 : w->link_read;
     /* A link that fails again and again reads the same bytes each time. */
     if (link->read - w->link_read >= BUSY_BYTES &&
-        (!link->error[0] || phase_ns >= STEADY_LINK_S * ENV_S)) {
+        (!link->error[0] || phase_ns >= ANSWER_S * ENV_S)) {
         w->link_read = link->read;
         return LINK_BUSY;
     }
-    if (link->error[0]) {
-        return error_denies_login(link->error_code) || f->cannot_try ? LINK_DENIED : LINK_BROKEN;
-    }
-    return is_silent ? LINK_BROKEN : link->phase == SOURCE_STREAMING ? LINK_IDLE : LINK_OPENING;
+    return link->error[0] || is_silent       ? LINK_BROKEN
+           : link->phase == SOURCE_STREAMING ? LINK_IDLE
+                                             : LINK_OPENING;
 }
 
-static enum stall watchdog_find_stall(struct failover *f, const struct voters *voters)
+/* Once the cluster has a large transaction, the source still has to commit it in its engine. A
+ * later probe shows that it has. */
+static bool large_commit_may_last(struct failover *f, const struct source_status *link,
+                                  const struct proof_report *proof)
+{
+    struct watchdog *w = &f->watchdog;
+    uint64_t now = env_now(f->loop), seconds = (link->large_size >> 20) * LARGE_S_PER_MIB;
+    if (link->large_at > w->large_at) {
+        uint64_t until = now + (seconds < LARGE_MAX_S ? seconds : LARGE_MAX_S) * ENV_S;
+        w->large_at = link->large_at;
+        w->large_until = until > w->large_until ? until : w->large_until;
+    }
+    if (proof->has_proof && now - w->large_at > (proof->age_s + 1) * ENV_S) {
+        w->large_until = 0;
+    }
+    return now < w->large_until;
+}
+
+static void observe_source(struct failover *f, const struct voters *voters,
+                           const struct monitor_report *monitor, struct observation *o)
 {
     const struct state *state = failover_state(f);
-    struct sessions_seen sessions = sessions_last_seen(f);
+    const struct sessions_report *sessions = &monitor->sessions;
+    struct barrier_report barrier = monitor_get_barrier(f->monitor, servers_source_id(state));
     struct source_status link;
-    struct monitor_report monitor;
     source_get_status(f->source, &link);
-    monitor_get_report(f->monitor, &monitor);
-    if (failover_mode(f) == MODE_COPY ||
-        (monitor.checks->logs_nothing && source_answers(f, voters)) ||
-        !(state->source.running || source_change_owns_source(state))) {
-        return STALL_NONE;
-    }
-    bool awaits_cluster = monitor.waiting_s >= LINK_SILENT_S ||
-                          (sessions.state == SESSIONS_COMMIT &&
-                           monitor_get_barrier(f->monitor, servers_source_id(state)).holds_commits);
-    return decide_stall(
-        &(struct stall_facts){.quiet_s = (env_now(f->loop) - f->watchdog.progress_at) / ENV_S,
-                              .stalled_s = (env_now(f->loop) - f->watchdog.calm_at) / ENV_S,
-                              .is_changing = source_change_owns_source(state),
-                              .cluster_can_ack = cluster_can_ack(voters, &link),
-                              .awaits_recovery = failover_awaits_recovery(f),
-                              .source_answers = source_answers(f, voters),
-                              .is_closed = source_is_closed(f, &monitor),
-                              .link = link_state(f, &link),
-                              .probes = watchdog_probes(f),
-                              .sessions = awaits_cluster ? SESSIONS_AWAIT_ACK : sessions.state,
-                              .oldest_commit_s = sessions.oldest_commit_s,
-                              .oldest_writer_s = sessions.oldest_writer_s,
-                              .statements_hang = sessions_hang(f) && monitor.unseen_s >= QUIET_S,
-                              .redo_hangs = monitor.disk_hangs_s != 0,
-                              .commits_fail = monitor.proof.cannot_write});
+    /* The process list also shows the probe of an earlier leader, or that ours has been lost. */
+    uint64_t commit_s = sessions->is_known ? sessions->probe_commit_s
+                                           : monitor->proof.commit_ms / 1000;
+    o->can_store = o->has_new_commit || (voters->storing > voters->all / 2 &&
+                                         link.stalled < ENV_S && !link.waits_for_room);
+    o->answers = o->has_new_commit || source_answers(f, voters);
+    o->expects_commits = failover_mode(f) != MODE_COPY && state->source.running &&
+                         !(monitor->checks->logs_nothing && o->answers);
+    o->probe_ms = commit_s * 1000 > monitor->proof.latency_ms ? commit_s * 1000
+                                                              : monitor->proof.latency_ms;
+    o->guard = barrier.guard;
+    o->cannot_write = monitor->proof.cannot_write;
+    o->redo_hangs = watchdog_probes(f) && monitor->disk_hangs_s;
+    o->link = link_state(f, &link);
+    o->commits_wait = monitor->waiting_s >= WAITS_S || sessions->awaits_ack ||
+                      (barrier.holds_commits && (barrier.guard.is_known || commit_s >= WAITS_S));
+    o->lacks_all_guards = barrier.holds_commits && !barrier.guard.is_known &&
+                          !reach_has_guard(f, VOLUME_HEALTHS);
+    o->is_closed = source_is_closed(f, monitor);
+    /* A thread pool answers nothing either while a large commit holds up its threads. */
+    o->statements_hang = sessions->unanswered_s >= ANSWER_S && monitor->unseen_s > ANSWER_S &&
+                         !servers_source_has_thread_pool(state);
+    o->probe_hangs = commit_s >= ANSWER_S;
+    o->large_commit_may_last = large_commit_may_last(f, &link, &monitor->proof);
+    o->commit_blocks_dump = state->executed && gtid_set_flavour(state->executed) == FLAVOUR_MARIADB;
+    o->lacks_facts = watchdog_probes(f) && !sessions->is_known;
 }
-
-/* ---- the evidence ---- */
-
-static void watchdog_calm(struct failover *f, enum stall stall)
-{
-    struct watchdog *w = &f->watchdog;
-    w->stall = stall;
-    w->calm_at = w->found_at = env_now(f->loop);
-    w->well_at = stall == STALL_NONE ? w->calm_at : w->well_at;
-    w->confirmed_at = 0;
-    w->has_given_up = false;
-}
-
-/* New transactions are no progress if their ACKs or their positions do not reach the source. MySQL
- * continues to write its binlog while a group waits. */
-static bool watchdog_note_progress(struct failover *f)
-{
-    struct watchdog *w = &f->watchdog;
-    const struct state *state = failover_state(f);
-    struct source_status link;
-    struct monitor_report monitor;
-    source_get_status(f->source, &link);
-    monitor_get_report(f->monitor, &monitor);
-    if (servers_source_id(state) != w->source_id) {
-        w->source_id = servers_source_id(state);
-        w->progress_at = env_now(f->loop);
-        w->aside_at = 0;
-        watchdog_calm(f, STALL_NONE);
-    }
-    if (!state->executed || (w->executed && gtid_set_equal(w->executed, state->executed))) {
-        return false;
-    }
-    gtid_set_free(w->executed);
-    w->executed = gtid_set_copy(state->executed);
-    if (monitor.waiting_s >= LINK_SILENT_S || source_change_owns_source(state) ||
-        monitor_get_barrier(f->monitor, w->source_id).holds_commits) {
-        return false;
-    }
-    w->progress_at = env_now(f->loop);
-    w->spent = 0;
-    w->link_read = link.read;
-    watchdog_calm(f, STALL_NONE);
-    return true;
-}
-
-/* During a source change the evidence stays as it is, because the change may be undone. */
-static void watchdog_take_finding(struct failover *f, enum stall stall)
-{
-    struct watchdog *w = &f->watchdog;
-    uint64_t now = env_now(f->loop);
-    if (w->stall == STALL_CLOSED && stall != STALL_CHANGE && !source_awaits_opening(f)) {
-        w->stall = STALL_NONE; /* on an idle source, no commit would show that for seconds */
-        w->confirmed_at = 0;
-    }
-    if (stall == STALL_CONNECTING && stall_is_fault(w->stall)) {
-        stall = w->stall; /* the fault lasts until a link shows otherwise */
-    } else if (stall == STALL_UNKNOWN && (w->stall == STALL_PATH || w->stall == STALL_HUNG)) {
-        w->confirmed_at = 0;
-    }
-    if (stall == STALL_CHANGE) {
-        w->found_at = now;
-    } else if (stall_is_fault(stall)) {
-        w->stall = stall;
-        w->found_at = now;
-        w->confirmed_at = w->confirmed_at ? w->confirmed_at : now;
-    } else if (stall != STALL_UNKNOWN && stall != STALL_CONNECTING) {
-        watchdog_calm(f, stall);
-    } else if (now - w->found_at >= EVIDENCE_S * ENV_S) {
-        watchdog_calm(f, stall == STALL_UNKNOWN ? STALL_NONE : stall);
-        w->has_given_up = true;
-    } else if (!stall_is_fault(w->stall)) {
-        w->stall = stall == STALL_CONNECTING ? stall : STALL_NONE;
-    }
-}
-
-/* Converts an age in a report into a time. The leader may not have noticed a commit that this node
- * has only just seen. If its reports still ignore that commit later, this node has seen it late. */
-static uint64_t reported_time(const struct watchdog *w, const struct cluster_member_info *m,
-                              uint64_t age_ms)
-{
-    uint64_t earliest = m->at - w->progress_at < NOTICED_MS * ENV_MS ? w->progress_at : 0;
-    return age_ms < (m->at - earliest) / ENV_MS ? m->at - age_ms * ENV_MS : earliest;
-}
-
-static void watchdog_follow_leader(struct failover *f, const struct voters *voters)
-{
-    struct watchdog *w = &f->watchdog;
-    for (const struct cluster_member_info *m = voters->infos; m < voters->infos + voters->n; m++) {
-        if (m->leader && !m->self && m->at > w->progress_at && m->leader_id == m->id) {
-            w->calm_at = reported_time(w, m, m->watch.stalled_ms);
-            w->well_at = reported_time(w, m, m->watch.down_ms);
-            w->stall = m->watch.stall < STALLS ? (enum stall)m->watch.stall : STALL_NONE;
-            w->found_at = m->at;
-            w->spent = m->watch.spent;
-            silence_hear_leader(f, m);
-        }
-    }
-}
-
-void watchdog_leading(struct failover *f)
-{
-    struct watchdog *w = &f->watchdog;
-    w->confirmed_at = 0;
-    if (env_now(f->loop) - w->found_at >= EVIDENCE_S * ENV_S) {
-        watchdog_calm(f, STALL_NONE);
-    }
-}
-
-/* ---- another leader ---- */
-
-static struct next_remedy choose_remedy(const struct failover *f, bool has_other_leader,
-                                        bool has_candidate);
-
-static bool source_has_to_be_replaced(const struct failover *f)
-{
-    struct next_remedy next = choose_remedy(f, false, true);
-    return failover_is_silent(f) || (next.remedy == REMEDY_FAILOVER && !next.in_ms);
-}
-
-/* Has it given up the leadership since the last commit? */
-static bool voter_was_tried(const struct failover *f, const struct cluster_member_info *m)
-{
-    return m->watch.aside_ms &&
-           m->age + m->watch.aside_ms * ENV_MS < env_now(f->loop) - f->watchdog.progress_at;
-}
-
-static bool voter_can_help(const struct failover *f, const struct cluster_member_info *m,
-                           enum handover why)
-{
-    if (m->self || !m->watch.is_known || m->speed.stalled_ms || m->goal || quorum_lags(m)) {
-        return false;
-    }
-    if (why == HANDOVER_FOR_SOURCE) {
-        return m->reach == CLUSTER_REACH_YES && !voter_was_tried(f, m) &&
-               (m->watch.reached || !f->reach.reached);
-    }
-    /* A leader that reaches no candidate cannot fail over, so any other is worth another try. But
-     * one that does not reach the source must not lead unless that source has to be replaced. */
-    return m->watch.reached && (!f->reach.reached || !voter_was_tried(f, m)) &&
-           (m->speed.commit_us || source_has_to_be_replaced(f));
-}
-
-static unsigned voter_merit(const struct cluster_member_info *m)
-{
-    return 4u * (m->watch.reached != 0) + 2u * !m->watch.aside_ms + !m->drain;
-}
-
-/* Returns 0 if no other voter can help. */
-static uint64_t watchdog_find_successor(const struct failover *f, enum handover why)
-{
-    struct voters voters;
-    const struct cluster_member_info *best = NULL;
-    failover_get_voters(f, &voters);
-    for (const struct cluster_member_info *m = voters.infos; m < voters.infos + voters.n; m++) {
-        if (voter_can_help(f, m, why) && (!best || voter_merit(m) > voter_merit(best))) {
-            best = m;
-        }
-    }
-    return best ? best->id : 0;
-}
-
-static void reports_were_sent(void *failover)
-{
-    (void)failover;
-}
-
-void watchdog_hand_over(struct failover *f, enum handover why)
-{
-    static const char *const REASONS[] = {
-        [HANDOVER_FOR_SOURCE] = "commits wait, and it may have a better path to the source",
-        [HANDOVER_FOR_CANDIDATES] = "it reaches a candidate, and this node does not",
-        [HANDOVER_FOR_JOB] = "this node has failed to restore writes"};
-    struct watchdog *w = &f->watchdog;
-    uint64_t now = env_now(f->loop), to = watchdog_find_successor(f, why);
-    if (!to || now < w->transfer_at || f->lanes[LANE_SOURCE].running ||
-        cluster_transferring(f->cluster) || MUTATED(HAND_OVER)) {
-        return;
-    }
-    w->transfer_at = now + TRANSFER_RETRY_S * ENV_S;
-    if (!cluster_transfer(f->cluster, to)) {
-        env_log(f->loop, ENV_WARN, "failover: transferring leadership to node %" PRIu64 ": %s", to,
-                REASONS[why]);
-        w->aside_at = why != HANDOVER_FOR_CANDIDATES || watchdog_down_ms(f) ? now : w->aside_at;
-        cluster_poll(f->cluster, reports_were_sent, f);
-    }
-}
-
-/* ---- the decision ---- */
 
 static bool watchdog_is_spent(const struct failover *f)
 {
@@ -333,106 +159,202 @@ static bool watchdog_is_spent(const struct failover *f)
     return change && source_change_is_final(change);
 }
 
-void watchdog_spend(struct failover *f, uint64_t change_number)
+static void observe_prospects(const struct failover *f, struct observation *o)
 {
-    f->watchdog.spent = change_number;
-    cluster_poll(f->cluster, reports_were_sent, f);
+    o->stall_limit_ms = setting_number(failover_state(f), SETTING_ID_failover_stall) * 1000;
+    o->flap_factor = silence_flap_factor(f);
+    o->is_spent = watchdog_is_spent(f);
+    o->replaced_weak_source = failover_count_recent(f, WEAK_VOLUME);
+    o->has_candidate = f->reach.reached != 0;
+    o->has_healthy_candidate = reach_has_guard(f, VOLUME_HEALTHY);
+    o->is_blind = reach_is_blind(f);
 }
 
-static struct next_remedy choose_remedy(const struct failover *f, bool has_other_leader,
-                                        bool has_candidate)
+static unsigned voter_merit(const struct cluster_member_info *m)
+{
+    return 4u * (m->watch.reached != 0) + 2u * !m->watch.aside_ms + !m->drain;
+}
+
+/* The voters are taken by rising merit, so the best one remains. */
+static void observe_successors(const struct voters *voters, struct observation *o)
+{
+    enum { MERITS = 8 };
+    for (size_t i = 0; i < MERITS * voters->n; i++) {
+        const struct cluster_member_info *m = &voters->infos[i % voters->n];
+        bool was_tried = m->watch.aside_ms && m->age / ENV_MS + m->watch.aside_ms < o->quiet_ms;
+        if (voter_merit(m) != i / voters->n || m->self || !m->watch.is_known ||
+            m->speed.stalled_ms || m->goal || quorum_lags(m)) {
+            continue;
+        }
+        if (m->reach == CLUSTER_REACH_YES && !was_tried &&
+            (m->watch.reached || !o->has_candidate)) {
+            o->reaches_source = m->id;
+        }
+        /* A leader that reaches no candidate cannot fail over, so any other is worth another try.
+         */
+        if (m->watch.reached && (!was_tried || !o->has_candidate)) {
+            o->reaches_candidate = m->id;
+            o->reaches_both = m->speed.commit_us ? m->id : o->reaches_both;
+        }
+    }
+}
+
+/* Adds the facts that must not be as old as the last tick. */
+struct decision watchdog_decide(const struct failover *f)
 {
     const struct watchdog *w = &f->watchdog;
-    uint64_t now = env_now(f->loop);
-    if (!f->ticking || !cluster_leading(f->cluster) || !stall_is_fault(w->stall) ||
-        w->source_id != servers_source_id(failover_state(f))) {
-        return (struct next_remedy){REMEDY_NONE, 0};
+    struct observation o = w->seen;
+    if (!f->ticking || !cluster_leading(f->cluster)) {
+        return (struct decision){.cause = CAUSE_NONE};
     }
-    /* No client writes on a source that is closed, so its load cannot cause flapping. */
-    uint64_t factor = w->stall == STALL_CLOSED ? 1 : silence_flap_factor(f);
-    return decide_remedy(&(struct remedy_facts){
-        .stall = w->stall,
-        .stalled_ms = (now - w->calm_at) / ENV_MS,
-        .confirmed_ms = w->confirmed_at ? (now - w->confirmed_at) / ENV_MS : 0,
-        .has_other_leader = has_other_leader,
-        .limit_s = failover_is_automatic(f)
-                       ? factor * setting_number(failover_state(f), SETTING_ID_failover_stall)
-                       : 0,
-        .has_candidate = has_candidate,
-        .is_spent = watchdog_is_spent(f)});
+    if (w->source_id != servers_source_id(failover_state(f))) {
+        o = (struct observation){.flap_factor = 1}; /* it was about the last source */
+    }
+    o.is_changing = source_change_owns_source(failover_state(f));
+    o.awaits_recovery = failover_awaits_recovery(f);
+    o.is_automatic = failover_is_automatic(f);
+    o.is_gone = failover_is_silent(f) && silence_has_majority(f);
+    o.has_ended = silence_process_has_ended(f) || servers_source_is_unrecovered(failover_state(f));
+    o.silence_left_ms = silence_remaining(f) / ENV_MS;
+    o.last_cause = w->cause;
+    o.stalled_ms = ms_since(f, w->calm_at);
+    o.confirmed_ms = w->confirmed_at ? ms_since(f, w->confirmed_at) : 0;
+    o.job_has_failed = f->wants_handover;
+    if (f->lanes[LANE_SOURCE].running) {
+        o.reaches_source = o.reaches_candidate = o.reaches_both = 0;
+    }
+    return decide_remedy(&o);
 }
 
-struct next_remedy watchdog_next_remedy(const struct failover *f)
+/* ---- the evidence ---- */
+
+static void watchdog_calm(struct failover *f, bool writes_are_down)
 {
-    bool has_other_leader = f->watchdog.stall == STALL_PATH && !f->lanes[LANE_SOURCE].running &&
-                            watchdog_find_successor(f, HANDOVER_FOR_SOURCE);
-    return choose_remedy(f, has_other_leader, f->reach.reached != 0);
+    struct watchdog *w = &f->watchdog;
+    w->cause = CAUSE_NONE;
+    w->calm_at = env_now(f->loop);
+    w->well_at = writes_are_down ? w->well_at : w->calm_at;
+    w->confirmed_at = 0;
 }
 
-bool failover_is_stalled(const struct failover *f)
+/* New transactions are no progress if their ACKs or their positions do not reach the source. MySQL
+ * continues to write its binlog while a group waits. */
+static bool watchdog_note_commit(struct failover *f, const struct monitor_report *monitor)
 {
-    struct next_remedy next = watchdog_next_remedy(f);
-    return next.remedy == REMEDY_FAILOVER && !next.in_ms;
+    struct watchdog *w = &f->watchdog;
+    const struct state *state = failover_state(f);
+    struct source_status link;
+    if (servers_source_id(state) != w->source_id) {
+        w->source_id = servers_source_id(state);
+        w->progress_at = w->found_at = env_now(f->loop);
+        w->aside_at = w->large_until = 0;
+        watchdog_calm(f, false);
+    }
+    if (!state->executed || (w->executed && gtid_set_equal(w->executed, state->executed))) {
+        return false;
+    }
+    gtid_set_free(w->executed);
+    w->executed = gtid_set_copy(state->executed);
+    if (monitor->waiting_s >= WAITS_S || source_change_owns_source(state) ||
+        monitor_get_barrier(f->monitor, w->source_id).holds_commits) {
+        return false;
+    }
+    source_get_status(f->source, &link);
+    w->progress_at = env_now(f->loop);
+    w->spent = 0;
+    w->link_read = link.read;
+    return true;
 }
 
-static bool writes_seem_down(const struct failover *f)
+static void watchdog_remember(struct failover *f, const struct decision *d)
 {
-    return f->watchdog.stall != STALL_NONE || source_change_owns_source(failover_state(f));
+    struct watchdog *w = &f->watchdog;
+    uint64_t now = env_now(f->loop);
+    bool is_changing = source_change_owns_source(failover_state(f));
+    if (d->is_known && d->cause >= CAUSE_VOLUME) {
+        w->confirmed_at = w->confirmed_at ? w->confirmed_at : now;
+    } else if (!is_changing && (d->is_known || now - w->found_at >= EVIDENCE_S * ENV_S)) {
+        watchdog_calm(f, d->is_known && d->reason);
+    } else if (!is_changing) {
+        w->confirmed_at = 0;
+    }
+    w->cause = d->is_known ? d->cause : w->cause;
+    w->is_large = d->is_large;
+    w->found_at = d->is_known || is_changing ? now : w->found_at;
+    w->up_at = d->reason ? w->up_at : now;
+    CHECK(w->well_at <= w->calm_at);
 }
+
+/* Converts an age in a report into a time. The leader may not have noticed a commit that this node
+ * has only just seen. If its reports still ignore that commit later, it has found it too slow. */
+static uint64_t reported_time(const struct watchdog *w, const struct cluster_member_info *m,
+                              uint64_t age_ms)
+{
+    bool may_be_unnoticed = m->at - w->progress_at < NOTICED_MS * ENV_MS &&
+                            m->watch.stall != REPORTED[CAUSE_VOLUME];
+    uint64_t earliest = may_be_unnoticed ? w->progress_at : 0;
+    return age_ms < (m->at - earliest) / ENV_MS ? m->at - age_ms * ENV_MS : earliest;
+}
+
+static void watchdog_follow_leader(struct failover *f, const struct cluster_member_info *leader)
+{
+    struct watchdog *w = &f->watchdog;
+    uint64_t well_at = reported_time(w, leader, leader->watch.down_ms);
+    w->calm_at = reported_time(w, leader, leader->watch.stalled_ms);
+    w->well_at = well_at < w->calm_at ? well_at : w->calm_at;
+    w->cause = leader->watch.stall == REPORTED_CLOSED ? CAUSE_HUNG : CAUSE_NONE;
+    for (enum cause cause = CAUSE_SILENT; cause < CAUSES; cause++) {
+        w->cause = REPORTED[cause] == leader->watch.stall ? cause : w->cause;
+    }
+    if (leader->watch.stall == REPORTED_LARGE) { /* the report does not say how large */
+        w->large_at = leader->at;
+        w->large_until = leader->at + ms_since(f, w->well_at) * ENV_MS;
+    }
+    w->found_at = leader->at;
+    w->spent = leader->watch.spent;
+    silence_hear_leader(f, leader);
+}
+
+void watchdog_leading(struct failover *f)
+{
+    struct watchdog *w = &f->watchdog;
+    w->confirmed_at = 0;
+    w->seen = (struct observation){.flap_factor = 1};
+    if (env_now(f->loop) - w->found_at >= EVIDENCE_S * ENV_S) {
+        w->found_at = env_now(f->loop);
+        watchdog_calm(f, false);
+    }
+}
+
+void failover_get_watch(const struct failover *f, struct cluster_watch *watch)
+{
+    const struct watchdog *w = &f->watchdog;
+    bool is_aside = w->aside_at && ms_since(f, w->aside_at) < ASIDE_S * 1000;
+    *watch = (struct cluster_watch){.is_known = true};
+    if (f->ticking) {
+        watch->stalled_ms = ms_since(f, w->calm_at);
+        watch->down_ms = ms_since(f, w->well_at);
+        watch->stall = w->is_large ? REPORTED_LARGE : REPORTED[w->cause];
+        watch->spent = w->spent;
+        watch->aside_ms = is_aside ? ms_since(f, w->aside_at) + 1 : 0;
+        watch->reached = f->reach.reached;
+    }
+}
+
+/* ---- the outage ---- */
 
 /* On an idle source the last commit is seconds old anyway, so the finding itself has to last. */
 uint64_t watchdog_down_ms(const struct failover *f)
 {
     const struct watchdog *w = &f->watchdog;
-    uint64_t now = env_now(f->loop), ms = (now - w->well_at) / ENV_MS;
-    bool lasts = ms >= REPORTED_S * 1000 && now - w->up_at >= NOTICED_MS * ENV_MS;
-    return f->ticking && cluster_leading(f->cluster) && writes_seem_down(f) && lasts ? ms : 0;
-}
-
-static const char *outage_cause(const struct failover *f, enum source_change_kind kind)
-{
-    if (kind == SOURCE_CHANGE_SWITCHOVER && f->leave_state == LEAVE_RUNNING) {
-        return "the source's service was stopped";
-    }
-    if (kind != SOURCE_CHANGE_AUTO) {
-        return "an operator asked for it";
-    }
-    if (failover_is_silent(f)) {
-        return servers_source_is_unrecovered(failover_state(f)) ? "the source's host crashed"
-               : silence_process_has_ended(f)                   ? "the source's process ended"
-                                                                : "the source did not answer";
-    }
-    switch (f->watchdog.stall) {
-    case STALL_DISK: return "the source could not write to its disk";
-    case STALL_HUNG: return "the source answered no statement";
-    case STALL_CLOSED: return "the source could not be made writable";
-    default: return "the source's commits were not acknowledged";
-    }
-}
-
-/* The watchdog counts from the last commit, which on an idle source is seconds before the fault. So
- * the silence decides, unless writes had been down well before it began. */
-void watchdog_describe_outage(const struct failover *f, struct source_change *change)
-{
-    uint64_t down = watchdog_down_ms(f) * ENV_MS;
-    if (failover_is_silent(f)) {
-        uint64_t silent = silence_length(f);
-        if (silence_process_has_ended(f) && env_now(f->loop) - f->closed_at < silent) {
-            silent = env_now(f->loop) - f->closed_at;
-        }
-        down = down > silent + QUIET_S * ENV_S ? down : silent;
-    }
-    if (change->kind == SOURCE_CHANGE_SWITCHOVER) {
-        change->down_since = change->since;
-    } else if (down) {
-        change->down_since = change->since - down / 1000;
-    }
-    snprintf(change->cause, sizeof change->cause, "%s", outage_cause(f, change->kind));
+    uint64_t ms = ms_since(f, w->well_at);
+    bool lasts = ms >= ANSWER_S * 1000 && ms_since(f, w->up_at) >= NOTICED_MS;
+    return lasts && watchdog_decide(f).reason ? ms : 0;
 }
 
 const char *watchdog_doubt(const struct failover *f)
 {
-    if (env_now(f->loop) - f->watchdog.found_at >= DOUBT_S * ENV_S || f->watchdog.has_given_up) {
+    if (ms_since(f, f->watchdog.found_at) >= DOUBT_S * 1000) {
         return "no commit has been acknowledged recently, and the leader cannot see the source's sessions";
     }
     return watchdog_probes(f) && watchdog_is_spent(f)
@@ -440,48 +362,107 @@ const char *watchdog_doubt(const struct failover *f)
                : NULL;
 }
 
-const char *watchdog_obstacle(const struct failover *f)
+static void reports_were_sent(void *failover)
 {
-    return !setting_number(failover_state(f), SETTING_ID_failover_stall) ? "failover_stall is 0"
-           : watchdog_is_spent(f)
-               ? "the last source was replaced because its commits waited, and no commit has succeeded since"
-               : NULL;
+    (void)failover;
 }
 
-void failover_get_watch(const struct failover *f, struct cluster_watch *watch)
+static const char *past_cause(const struct failover *f, enum source_change_kind kind,
+                              const struct decision *d)
 {
-    const struct watchdog *w = &f->watchdog;
+    static const char *const TEXTS[CAUSES] = {
+        [CAUSE_ENDED] = "the source's process ended",
+        [CAUSE_SILENT] = "the source did not answer",
+        [CAUSE_VOLUME] = "the source could not write to its disk",
+        [CAUSE_PATH] = "the source's commits were not acknowledged",
+        [CAUSE_HUNG] = "the source hung, or could not be made writable"};
+    if (kind != SOURCE_CHANGE_AUTO) {
+        return kind == SOURCE_CHANGE_SWITCHOVER && f->leave_state == LEAVE_RUNNING
+                   ? "the source's service was stopped"
+                   : "an operator asked for it";
+    }
+    CHECK(decision_is_failover(*d));
+    return servers_source_is_unrecovered(failover_state(f)) ? "the source's host crashed"
+           : d->needs_healthy_candidate                     ? WEAK_VOLUME
+                                                            : TEXTS[d->cause];
+}
+
+/* The watchdog counts from the last commit, which on an idle source is seconds before the fault. So
+ * the silence decides, unless writes had been down well before it began. */
+void watchdog_begin_change(struct failover *f, const struct decision *d,
+                           struct source_change *change)
+{
+    uint64_t down = watchdog_down_ms(f) * ENV_MS;
+    if (change->kind == SOURCE_CHANGE_AUTO && d->cause >= CAUSE_VOLUME) {
+        f->watchdog.spent = change->number;
+        cluster_poll(f->cluster, reports_were_sent, f);
+    }
+    if (failover_is_silent(f)) {
+        uint64_t silent = silence_length(f);
+        if (silence_process_has_ended(f) && env_now(f->loop) - f->closed_at < silent) {
+            silent = env_now(f->loop) - f->closed_at;
+        }
+        down = down > silent + (ANSWER_S + 1) * ENV_S ? down : silent;
+    }
+    if (change->kind == SOURCE_CHANGE_SWITCHOVER) {
+        change->down_since = change->since;
+    } else if (down) {
+        change->down_since = change->since - down / 1000;
+    }
+    snprintf(change->cause, sizeof change->cause, "%s", past_cause(f, change->kind, d));
+}
+
+/* ---- the loop ---- */
+
+static void watchdog_hand_over(struct failover *f, const struct decision *d)
+{
+    struct watchdog *w = &f->watchdog;
     uint64_t now = env_now(f->loop);
-    bool is_aside = w->aside_at && now - w->aside_at < ASIDE_S * ENV_S;
-    *watch = (struct cluster_watch){.is_known = true};
-    if (f->ticking) {
-        watch->stalled_ms = (now - w->calm_at) / ENV_MS;
-        watch->down_ms = (now - w->well_at) / ENV_MS;
-        watch->stall = (uint8_t)w->stall;
-        watch->spent = w->spent;
-        watch->aside_ms = is_aside ? (now - w->aside_at) / ENV_MS + 1 : 0;
-        watch->reached = f->reach.reached;
+    CHECK(d->successor != cluster_id(f->cluster) && !f->lanes[LANE_SOURCE].running);
+    if (now < w->transfer_at || cluster_transferring(f->cluster)) {
+        return;
+    }
+    w->transfer_at = now + TRANSFER_RETRY_S * ENV_S;
+    if (!cluster_transfer(f->cluster, d->successor)) {
+        env_log(f->loop, ENV_WARN, "failover: transferring leadership to node %" PRIu64 ": %s",
+                d->successor, d->explanation);
+        w->aside_at = d->reason ? now : w->aside_at;
+        cluster_poll(f->cluster, reports_were_sent, f);
     }
 }
 
 void watchdog_tend(struct failover *f, const struct voters *voters)
 {
     struct watchdog *w = &f->watchdog;
-    bool has_progress = watchdog_note_progress(f), leads = cluster_leading(f->cluster);
-    sessions_tend(f, leads && env_now(f->loop) - w->progress_at >= QUIET_S * ENV_S);
-    if (!leads) {
-        watchdog_follow_leader(f, voters);
-    } else if (!has_progress) {
-        watchdog_take_finding(f, watchdog_find_stall(f, voters));
-    }
-    struct next_remedy next = watchdog_next_remedy(f);
-    if (next.remedy == REMEDY_LEADER && !next.in_ms) {
-        watchdog_hand_over(f, HANDOVER_FOR_SOURCE);
-    } else if (f->wants_handover) {
-        watchdog_hand_over(f, HANDOVER_FOR_JOB);
+    struct monitor_report monitor;
+    monitor_get_report(f->monitor, &monitor);
+    bool has_new_commit = watchdog_note_commit(f, &monitor);
+    if (!cluster_leading(f->cluster)) {
+        if (has_new_commit && w->cause != CAUSE_VOLUME) {
+            w->found_at = env_now(f->loop);
+            watchdog_calm(f, false);
+        }
+        for (const struct cluster_member_info *m = voters->infos; m < voters->infos + voters->n;
+             m++) {
+            if (m->leader && !m->self && m->at > w->progress_at && m->leader_id == m->id) {
+                watchdog_follow_leader(f, m);
+            }
+        }
+        w->up_at = w->cause ? w->up_at : env_now(f->loop);
+    } else {
+        w->seen = (struct observation){.has_new_commit = has_new_commit,
+                                       .quiet_ms = ms_since(f, w->progress_at)};
+        observe_source(f, voters, &monitor, &w->seen);
+        observe_prospects(f, &w->seen);
+        observe_successors(voters, &w->seen);
+        struct decision d = watchdog_decide(f);
+        watchdog_remember(f, &d);
+        if (d.remedy == REMEDY_LEADER && !d.in_ms) {
+            watchdog_hand_over(f, &d);
+        }
     }
     f->wants_handover = false;
-    source_note_hung(f->source,
-                     w->stall == STALL_HUNG && env_now(f->loop) - w->found_at < QUIET_S * ENV_S);
-    w->up_at = writes_seem_down(f) ? w->up_at : env_now(f->loop);
+    source_note_hung(f->source, w->cause >= CAUSE_VOLUME &&
+                                    ms_since(f, w->found_at) < DOUBT_S * 1000 &&
+                                    monitor.sessions.unanswered_s >= ANSWER_S);
 }

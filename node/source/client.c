@@ -446,6 +446,11 @@ uint64_t client_heard_at(const struct client *c)
     return c->heard_at;
 }
 
+bool client_is_connected(const struct client *c)
+{
+    return c->connected;
+}
+
 bool client_has_tried(const struct client *c)
 {
     return c->tried;

@@ -64,6 +64,8 @@ uint64_t client_heard_at(const struct client *client);
  * does not resolve. */
 bool client_has_tried(const struct client *client);
 
+bool client_is_connected(const struct client *client); /* even if the server has sent nothing */
+
 /* After failed() during the login: does the server count that against max_connect_errors? It
  * counts logins that broke off, but not those that it has refused. In doubt the answer is yes. */
 bool client_login_broke_off(const struct client *client);

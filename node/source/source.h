@@ -71,6 +71,8 @@ struct source_status {
     uint64_t heard_at;   /* when the last bytes came from a source, ns */
     uint64_t read;       /* bytes that have come on the present connection */
     uint64_t data_end;   /* while streaming: `file` has only probes after this offset */
+    /* The last transaction of at least 1 MiB: its bytes, and when its end arrived, ns. */
+    uint64_t large_size, large_at;
 };
 
 struct source *source_new(struct env *loop, struct cluster *cluster);

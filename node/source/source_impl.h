@@ -192,7 +192,8 @@ struct source {
     struct client *client;    /* connects and logs in; NULL before and after that */
     struct client_link link;
     struct result result;
-    uint64_t read_at; /* when the last bytes arrived */
+    uint64_t bytes_at_boundary; /* status.bytes at the end of the last transaction */
+    uint64_t read_at;           /* when the last bytes arrived */
     struct latency latency[STAGES];
     /* unprotected: see source_maybe_unprotected. found_off: the source said itself that its
      * semi-sync was off. */

@@ -383,7 +383,12 @@ static void add_event(struct source *s, const struct event_header *h, const uint
     if (!source_probe_take_event(s, event, n, place == TXN_END) && place != TXN_INSIDE) {
         s->status.data_end = end;
     }
+    if (place == TXN_END && s->status.bytes - s->bytes_at_boundary >= 1 << 20) {
+        s->status.large_size = s->status.bytes - s->bytes_at_boundary;
+        s->status.large_at = s->read_at;
+    }
     if (place != TXN_INSIDE) {
+        s->bytes_at_boundary = s->status.bytes;
         s->batch.boundary = end;
         s->batch.complete = true;
     }

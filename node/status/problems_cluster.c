@@ -306,24 +306,24 @@ static void find_stalled_commits(const struct control *control, const struct sou
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
     const struct outage *outage = &failover.outage;
-    uint64_t hangs_s = outage->stall == STALL_DISK && outage->seconds ? outage->seconds
-                                                                      : report.disk_hangs_s;
-    seconds = outage->stall == STALL_PATH && outage->seconds > seconds ? outage->seconds : seconds;
-    if (((outage->stall == STALL_CLOSED || outage->stall == STALL_HUNG) && outage->seconds) ||
-        (outage->stall == STALL_CHANGE && outage->seconds >= SLOW_CHANGE_S)) {
+    bool is_changing = source_change_owns_source(cluster_state(control->cluster));
+    enum cause cause = outage->seconds && !is_changing ? outage->cause : CAUSE_NONE;
+    uint64_t hangs_s = cause == CAUSE_VOLUME ? outage->seconds : report.disk_hangs_s;
+    seconds = cause == CAUSE_PATH && outage->seconds > seconds ? outage->seconds : seconds;
+    if (cause == CAUSE_HUNG || (is_changing && outage->seconds >= SLOW_CHANGE_S)) {
         problem_advise(
             problem_add(list, PROBLEM_commits_stalled, link->address,
                         "writes have been down for %" PRIu64 " s: %s", outage->seconds,
-                        STALL_REASONS[outage->stall]),
+                        outage->reason),
             "Check whether the disk of the source is hung or full. To see the last source change",
             "holdfast history");
         return;
     }
     if (hangs_s) {
         problem_add(list, PROBLEM_source_disk_hangs, link->address,
-                    "the disk of the source %s has not answered for %" PRIu64
-                    " s, so its commits wait",
-                    link->address, hangs_s)
+                    "commits on %s have been waiting for its disk for %" PRIu64 " s%s%s",
+                    link->address, hangs_s, cause == CAUSE_VOLUME ? ": " : "",
+                    cause == CAUSE_VOLUME ? outage->reason : "")
             ->action = MSG_CHECK_HUNG_STORAGE;
     }
     if (link->waits_for_room && link->phase == SOURCE_STREAMING) {

@@ -259,12 +259,12 @@ static void put_outage(const struct outage *outage, struct table *t)
 {
     static const char *const actions[] = {
         [REMEDY_NONE] = "", [REMEDY_LEADER] = "leader change", [REMEDY_FAILOVER] = "failover"};
-    enum remedy remedy = outage->seconds ? outage->next.remedy : REMEDY_NONE;
+    enum remedy remedy = outage->seconds ? outage->remedy : REMEDY_NONE;
     TABLE_ROW(t, NAME(writes_down_seconds), outage->seconds);
-    TABLE_ROW(t, NAME(writes_down_reason), outage->seconds ? STALL_REASONS[outage->stall] : "");
+    TABLE_ROW(t, NAME(writes_down_reason), outage->seconds ? outage->reason : "");
     TABLE_ROW(t, NAME(next_action), actions[remedy]);
     put_number_if(t, NAME(next_action_seconds), remedy != REMEDY_NONE,
-                  (outage->next.in_ms + 999) / 1000);
+                  (outage->remedy_in_ms + 999) / 1000);
 }
 
 static void put_source_changes(const struct status_facts *f, struct table *t)
@@ -302,7 +302,7 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(failover_reason));
     if (failover.is_flapping) {
         table_printf(t, "%s; failover in %llu s, " FAILOVER_FLAP_DELAY, failover.reason,
-                     (unsigned long long)(failover.outage.next.in_ms + 999) / 1000);
+                     (unsigned long long)(failover.outage.remedy_in_ms + 999) / 1000);
     } else {
         table_text(t, failover.reason);
     }

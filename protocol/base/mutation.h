@@ -26,6 +26,8 @@
     X(WATCHDOG, "the watchdog never acts") \
     X(HAND_OVER, "a leader that cannot restore writes keeps the leadership") \
     X(DEADLINE, "a source change waits for a candidate that makes no progress") \
+    X(LEASE, "the lease of a job never expires") \
+    X(RENEWAL, "a failover begins on old evidence") \
     X(RESERVE, "any client may take the connections that the cluster needs") \
     X(VOTE_NO_SYNC, "term and vote are written without being synced") \
     X(VOTE_FIRST, "messages leave before term and vote are stored") \

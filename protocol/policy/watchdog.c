@@ -1,101 +1,218 @@
-/* watchdog.c: the rules for telling a fault from a busy source, and for choosing a remedy. */
+/* watchdog.c: finds one of the five causes in an observation, and chooses the remedy. */
 #include "protocol/policy/watchdog.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mutation.h"
 
 enum {
-    /* A commit may take 10x as long to write to the binlog as its transaction took to run. */
-    COMMIT_TIME_FACTOR = 10,
-    LARGE_COMMIT_MAX_S = 300,
-    ROUNDING_S = 2,
-    FIRST_COMMIT_S = 5,     /* on an idle source, the next probe begins within this time */
+    PROMPT_MS = 2000,       /* a small commit that takes longer is not prompt */
+    RECENT_MS = 4000,       /* longer than the interval of the probe */
     OTHER_LEADER_MS = 7000, /* by then the link has tried a new connection */
     CONFIRMED_MS = 3000     /* a leader acts only on what it has seen itself for this long */
 };
 
-const char *const STALL_REASONS[STALLS] = {
-    [STALL_NONE] = "",
-    [STALL_UNKNOWN] = "",
-    [STALL_CONNECTING] = "the leader is connecting to the source",
-    [STALL_CHANGE] = "a source change is in progress",
-    [STALL_CLUSTER] = "the cluster cannot store the binlog",
-    [STALL_START] = "the source is starting",
-    [STALL_SILENT] = "the source does not answer",
-    [STALL_LOGIN] = "the leader cannot log in to the source",
-    [STALL_LARGE] = "a large transaction seems to be committing",
-    [STALL_PATH] = "the source's commits are not acknowledged",
-    [STALL_DISK] = "the source cannot write to its disk",
-    [STALL_HUNG] = "the source answers no statement",
-    [STALL_CLOSED] = "the source cannot be made writable"};
+const char *const CAUSE_NAMES[CAUSES] = {"", "ended", "silent", "volume", "path", "hung"};
 
-/* Both times are rounded, so a small difference means nothing. */
-static bool commit_may_be_large(const struct stall_facts *f)
+static const char *const REASONS[CAUSES] = {
+    [CAUSE_ENDED] = "the source's process has ended",
+    [CAUSE_SILENT] = "the source does not answer",
+    [CAUSE_VOLUME] = "the source cannot write to its disk",
+    [CAUSE_PATH] = "the source's commits do not reach the cluster",
+    [CAUSE_HUNG] = "the source hangs"};
+
+/* ---- the cause ---- */
+
+static struct decision found(enum cause cause, const char *reason)
 {
-    uint64_t since_s = f->quiet_s + ROUNDING_S;
-    uint64_t ran_s = f->oldest_writer_s > since_s ? f->oldest_writer_s - since_s : 0;
-    return f->quiet_s / COMMIT_TIME_FACTOR < ran_s && f->quiet_s < LARGE_COMMIT_MAX_S;
+    return (struct decision){
+        .cause = cause, .is_known = true, .reason = reason ? reason : REASONS[cause]};
 }
 
-/* Readers commit too, so each look at a busy source finds some commit. Only one that has lasted
- * throughout is evidence. */
-static bool commit_is_stuck(const struct stall_facts *f)
+static struct decision found_large_commit(void)
 {
-    return f->sessions == SESSIONS_COMMIT && f->oldest_commit_s >= ROUNDING_S &&
-           f->oldest_commit_s + FIRST_COMMIT_S >= f->stalled_s;
+    struct decision d = found(CAUSE_NONE, "a large transaction is committing");
+    d.is_large = true;
+    return d;
 }
 
-enum stall decide_stall(const struct stall_facts *f)
+/* Only a guard that tests its volumes can tell a hung server from a busy one. */
+static bool guard_measures(const struct observation *o)
 {
-    if (f->is_changing || !f->cluster_can_ack || f->awaits_recovery) {
-        return f->is_changing ? STALL_CHANGE : f->awaits_recovery ? STALL_START : STALL_CLUSTER;
-    }
-    if (f->link == LINK_BUSY || !f->source_answers) {
-        return f->link == LINK_BUSY ? STALL_LARGE : STALL_SILENT;
-    }
-    if (f->is_closed) {
-        return STALL_CLOSED;
-    }
-    if (f->statements_hang) {
-        return STALL_HUNG;
-    }
-    if (f->probes && (f->redo_hangs || f->commits_fail)) {
-        return STALL_DISK;
-    }
-    if (commit_is_stuck(f)) {
-        return commit_may_be_large(f) ? STALL_LARGE : STALL_DISK;
-    }
-    switch (f->link) {
-    case LINK_DENIED: return STALL_LOGIN;
-    case LINK_BROKEN: return STALL_PATH;
-    case LINK_OPENING: return STALL_CONNECTING;
-    default:
-        return f->sessions == SESSIONS_AWAIT_ACK               ? STALL_PATH
-               : f->sessions != SESSIONS_UNKNOWN || !f->probes ? STALL_NONE
-                                                               : STALL_UNKNOWN;
-    }
+    return o->guard.health != VOLUME_UNTESTED;
 }
 
-static uint64_t time_until(const struct remedy_facts *f, uint64_t stalled_ms)
+/* A slow volume still lets a group of commits through every few seconds, long after their clients
+ * have given up. So the probe has to be prompt, too. */
+static struct decision find_volume_fault(const struct observation *o)
 {
-    uint64_t to_limit = stalled_ms > f->stalled_ms ? stalled_ms - f->stalled_ms : 0;
-    uint64_t to_confirm = CONFIRMED_MS > f->confirmed_ms ? CONFIRMED_MS - f->confirmed_ms : 0;
+    enum volume_health health = o->guard.health;
+    if (o->quiet_ms < RECENT_MS && o->probe_ms < PROMPT_MS) {
+        return found(CAUSE_NONE, NULL);
+    }
+    if (health == VOLUME_SLOW || health == VOLUME_FULL) {
+        struct decision d = found(CAUSE_VOLUME,
+                                  health == VOLUME_SLOW
+                                      ? "a volume of the source needs seconds for each sync"
+                                      : "a volume of the source is full");
+        d.needs_healthy_candidate = true;
+        return d;
+    }
+    bool fails = health > VOLUME_FULL || o->cannot_write ||
+                 (o->redo_hangs && !guard_measures(o) && !o->large_commit_may_last);
+    return found(fails ? CAUSE_VOLUME : CAUSE_NONE, NULL);
+}
+
+static struct decision find_stall(const struct observation *o)
+{
+    struct decision volume = find_volume_fault(o);
+    if (volume.cause || o->has_new_commit) {
+        return volume;
+    }
+    if (o->is_closed) {
+        return found(CAUSE_HUNG, "the source cannot be made writable");
+    }
+    bool is_overloaded = o->guard.health == VOLUME_OVERLOADED;
+    bool is_working = o->large_commit_may_last ||
+                      (guard_measures(o) && o->guard.binlog_quiet_ms < CONFIRMED_MS);
+    bool path_fails = o->commits_wait || o->link == LINK_BROKEN;
+    if (is_overloaded) {
+        return found(CAUSE_NONE, NULL);
+    }
+    if (o->statements_hang) {
+        return found(CAUSE_HUNG, "the source answers no statement");
+    }
+    if (path_fails) {
+        return is_working && o->commit_blocks_dump ? found_large_commit() : found(CAUSE_PATH, NULL);
+    }
+    if (o->probe_hangs && guard_measures(o)) {
+        return o->large_commit_may_last ? found_large_commit()
+               : is_working             ? found(CAUSE_NONE, NULL)
+                                        : found(CAUSE_HUNG, "commits hang inside the source");
+    }
+    if (o->link == LINK_OPENING && o->last_cause == CAUSE_PATH) {
+        return found(CAUSE_PATH, NULL); /* the fault lasts until a link shows otherwise */
+    }
+    if (o->link == LINK_OPENING || o->lacks_facts) {
+        enum cause last = o->last_cause >= CAUSE_VOLUME ? o->last_cause : CAUSE_NONE;
+        return (struct decision){.cause = last, .reason = REASONS[last]};
+    }
+    return found(CAUSE_NONE, NULL);
+}
+
+static struct decision find_cause(const struct observation *o)
+{
+    if (o->is_changing) { /* the change may be undone, so the evidence stays as it is */
+        return (struct decision){.cause = o->last_cause, .reason = REASON_CHANGE};
+    }
+    if (o->awaits_recovery) {
+        return found(CAUSE_NONE, "the source is starting");
+    }
+    if (o->is_gone) {
+        return found(o->has_ended ? CAUSE_ENDED : CAUSE_SILENT, NULL);
+    }
+    if (!o->expects_commits) {
+        return found(CAUSE_NONE, NULL);
+    }
+    if (!o->can_store) {
+        return found(CAUSE_NONE, "the cluster cannot store the binlog");
+    }
+    if (o->link == LINK_BUSY && !o->has_new_commit) {
+        return found_large_commit();
+    }
+    return o->answers ? find_stall(o) : found(CAUSE_SILENT, NULL);
+}
+
+/* ---- the remedy ---- */
+
+static uint64_t time_until(const struct observation *o, uint64_t stalled_ms)
+{
+    uint64_t to_limit = stalled_ms > o->stalled_ms ? stalled_ms - o->stalled_ms : 0;
+    uint64_t to_confirm = CONFIRMED_MS > o->confirmed_ms ? CONFIRMED_MS - o->confirmed_ms : 0;
     return to_limit > to_confirm ? to_limit : to_confirm;
 }
 
-/* Another leader is the cheaper remedy, so it comes first, even if the limit has passed. But a
- * transfer can fail again and again, and must not postpone the failover for ever. */
-struct next_remedy decide_remedy(const struct remedy_facts *f)
+/* Returns why another source would not help against this stall; NULL: it may. */
+static const char *find_stall_obstacle(const struct observation *o, const struct decision *d)
 {
-    if (!stall_is_fault(f->stall) || MUTATED(WATCHDOG)) {
-        return (struct next_remedy){REMEDY_NONE, 0};
+    if (!o->stall_limit_ms) {
+        return "failover_stall is 0";
     }
-    bool may_replace = f->limit_s && f->has_candidate && !f->is_spent;
-    uint64_t replace_ms = time_until(f, f->limit_s * 1000);
-    bool has_tried = may_replace && !replace_ms &&
-                     f->confirmed_ms >= OTHER_LEADER_MS + CONFIRMED_MS;
-    if (f->stall == STALL_PATH && f->has_other_leader && !has_tried) {
-        return (struct next_remedy){REMEDY_LEADER, time_until(f, OTHER_LEADER_MS)};
+    if (o->is_spent) {
+        return "the last source was replaced because its commits waited, and no commit has succeeded since";
     }
-    return may_replace ? (struct next_remedy){REMEDY_FAILOVER, replace_ms}
-                       : (struct next_remedy){REMEDY_NONE, 0};
+    if (d->needs_healthy_candidate && o->replaced_weak_source) {
+        return "another source with a slow or full volume was replaced within failover_pause";
+    }
+    if (d->needs_healthy_candidate && !o->has_healthy_candidate) {
+        return "no candidate is known to have healthy volumes";
+    }
+    if (d->cause == CAUSE_PATH && o->link != LINK_BROKEN && o->lacks_all_guards) {
+        return "no guard reaches the cluster, so the fault is not that of the source";
+    }
+    return NULL;
+}
+
+static void choose_failover(const struct observation *o, struct decision *d)
+{
+    if (!d->cause || !o->is_automatic || o->is_changing) {
+        return;
+    }
+    if (d->cause < CAUSE_VOLUME) {
+        d->remedy = REMEDY_FAILOVER;
+        d->in_ms = o->is_gone ? 0 : o->silence_left_ms + 1;
+        return;
+    }
+    d->explanation = find_stall_obstacle(o, d);
+    if (!d->explanation && o->has_candidate && !MUTATED(WATCHDOG)) {
+        /* No client writes on a source that is closed, so its load cannot cause flapping. */
+        uint64_t ms = time_until(o, o->stall_limit_ms * (o->is_closed ? 1 : o->flap_factor));
+        d->remedy = REMEDY_FAILOVER;
+        d->in_ms = ms || d->is_known ? ms : CONFIRMED_MS;
+    }
+}
+
+static void hand_over(struct decision *d, uint64_t successor, uint64_t in_ms, const char *why)
+{
+    if (successor && !MUTATED(HAND_OVER)) {
+        d->remedy = REMEDY_LEADER;
+        d->successor = successor;
+        d->in_ms = in_ms;
+        d->explanation = why;
+    }
+}
+
+/* Another leader is the cheaper remedy, so it comes first, even if the limit has passed. But a
+ * transfer can fail again and again, and must not postpone the failover for ever. A voter that does
+ * not reach the source must not lead unless that source has to be replaced. */
+static void choose_leader(const struct observation *o, struct decision *d)
+{
+    bool is_due = decision_is_failover(*d);
+    bool is_overdue = d->cause >= CAUSE_VOLUME && o->is_automatic && !d->explanation &&
+                      !time_until(o, o->stall_limit_ms * o->flap_factor);
+    uint64_t promoter = is_due || is_overdue || o->is_changing ? o->reaches_candidate
+                                                               : o->reaches_both;
+    if (o->is_blind && promoter) {
+        hand_over(d, promoter, 0, "it reaches a candidate, and this node does not");
+    } else if (o->job_has_failed && is_due) {
+        hand_over(d, promoter, 0, "this node has failed to restore writes");
+    } else if (d->cause == CAUSE_PATH && !o->is_changing &&
+               !(is_due && o->confirmed_ms >= OTHER_LEADER_MS + CONFIRMED_MS)) {
+        hand_over(d, o->reaches_source, time_until(o, OTHER_LEADER_MS),
+                  "commits wait, and it may have a better path to the source");
+    }
+}
+
+struct decision decide_remedy(const struct observation *o)
+{
+    struct decision d = find_cause(o);
+    choose_failover(o, &d);
+    choose_leader(o, &d);
+    CHECK(!d.cause || d.reason);
+    CHECK((d.remedy == REMEDY_LEADER) == (d.successor != 0));
+    if (decision_is_failover(d)) {
+        CHECK(d.cause && d.is_known && o->is_automatic && !o->is_changing && !o->awaits_recovery);
+        CHECK(o->is_gone || (o->can_store && o->stalled_ms >= o->stall_limit_ms && !o->is_spent));
+        CHECK(!d.needs_healthy_candidate || o->has_healthy_candidate);
+    }
+    return d;
 }

@@ -1,98 +1,106 @@
-/* watchdog.h: the rules of the watchdog, as pure functions: whether a commit is due although none
- * is acknowledged, and what the leader does about that. node/failover/watchdog.c collects the
- * facts. */
+/* watchdog.h: the closed list of causes for which a source is replaced, as one pure function from
+ * what the leader observes to what it does next. node/failover/watchdog.c fills in the observation.
+ *
+ * Whatever is not on the list belongs to the application, and never causes a failover: locks,
+ * overload, max_connections, a large transaction. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_WATCHDOG_H
 #define HOLDFAST_PROTOCOL_POLICY_WATCHDOG_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "protocol/admin/feed.h"
 
-/* ---- why is no commit acknowledged? ---- */
-
-/* The members send each other these numbers. */
-enum stall {
-    STALL_NONE, /* no commit is due */
-    /* The facts do not say, so the last fault stands. */
-    STALL_UNKNOWN,
-    STALL_CONNECTING,
-    /* Commits wait, but another source would not help, or another rule is in charge. */
-    STALL_CHANGE,
-    STALL_CLUSTER,
-    STALL_START,
-    STALL_SILENT,
-    STALL_LOGIN,
-    STALL_LARGE,
-    /* The rest are faults, and count towards failover_stall. */
-    STALL_PATH,
-    STALL_DISK,
-    STALL_CLOSED,
-    STALL_HUNG,
-    STALLS
+enum cause {
+    CAUSE_NONE,
+    CAUSE_ENDED,
+    CAUSE_SILENT,
+    /* The rest are stalls, which have to last for failover_stall. */
+    CAUSE_VOLUME,
+    CAUSE_PATH,
+    CAUSE_HUNG,
+    CAUSES
 };
-
-/* Each completes the sentence "writes are down, because". */
-extern const char *const STALL_REASONS[STALLS];
-
-static inline bool stall_is_fault(enum stall stall)
-{
-    return stall >= STALL_PATH;
-}
-
-/* What the source's sessions were doing at the last look. */
-enum sessions_state {
-    SESSIONS_UNKNOWN,
-    SESSIONS_IDLE, /* none is committing; they may wait for locks */
-    SESSIONS_COMMIT,
-    SESSIONS_AWAIT_ACK
-};
+extern const char *const CAUSE_NAMES[CAUSES];
 
 enum link_state {
     LINK_OPENING, /* it has not failed yet */
     LINK_IDLE,    /* it streams, and gets heartbeats */
     LINK_BUSY,    /* it is receiving a large transaction */
-    LINK_DENIED,  /* the source has refused the login, or this node could not even try */
-    LINK_BROKEN
+    LINK_BROKEN   /* whatever the reason, also a refused login */
 };
 
-struct stall_facts {
-    uint64_t quiet_s;   /* since the last acknowledged commit */
-    uint64_t stalled_s; /* for how long that has had no good reason */
-    bool is_changing;   /* a source change has not been decided yet */
-    bool cluster_can_ack, awaits_recovery;
-    bool source_answers; /* any voter, with any bytes */
-    bool is_closed;      /* the cluster has to make the source writable, and has not managed to */
-    enum link_state link;
-    bool probes; /* so a commit is due every few seconds, and the sessions are watched */
-    enum sessions_state sessions;
-    uint64_t oldest_commit_s; /* the age of the oldest statement that is committing */
-    uint64_t oldest_writer_s; /* the age of the oldest transaction that may be committing */
+struct observation {
+    /* the cluster */
+    bool is_changing;     /* a source change has not been decided yet */
+    bool awaits_recovery; /* the gate has let the source start */
+    bool can_store;       /* a majority can */
+
+    /* Is the source there? */
+    bool is_gone;             /* for this node, and for a majority, while no voter reaches it */
+    bool has_ended;           /* its process has */
+    bool answers;             /* any voter, with any bytes */
+    uint64_t silence_left_ms; /* until this node takes it to be gone */
+
+    /* Does it commit? */
+    bool expects_commits; /* they wait for the cluster, and go to a binlog */
+    bool has_new_commit;  /* one was acknowledged since the last observation */
+    uint64_t quiet_ms;    /* since the last such commit */
+    uint64_t probe_ms;    /* see struct proof_report */
+
+    /* If not, why? */
+    struct guard_report guard;
+    bool cannot_write; /* a commit has failed with an I/O error */
     bool redo_hangs;
-    bool commits_fail;    /* with an I/O error */
-    bool statements_hang; /* on two connections, although the source greets new ones */
+    enum link_state link;
+    bool commits_wait;     /* at the barrier, or for an ACK */
+    bool lacks_all_guards; /* they wait for a guard, and no other server's guard is heard either */
+    bool is_closed;        /* the cluster has to make the source writable, and has not managed to */
+    bool statements_hang;  /* on two established connections */
+    bool probe_hangs;      /* its COMMIT has neither returned nor reported a lock timeout */
+    bool large_commit_may_last; /* a large transaction has arrived, and no probe has followed it */
+    bool commit_blocks_dump;    /* on this flavour, the link gets nothing during a large commit */
+    bool lacks_facts;           /* a probe is due, and the source's sessions cannot be seen */
+
+    /* what earlier observations have shown, under any leader */
+    enum cause last_cause;
+    uint64_t stalled_ms;   /* since a prompt commit, or a good reason why there was none */
+    uint64_t confirmed_ms; /* for how long this leader has seen a stall without a break */
+
+    /* Would a failover help? */
+    bool is_automatic;
+    uint64_t stall_limit_ms;   /* failover_stall; 0: never */
+    unsigned flap_factor;      /* how many times as long a failover waits, after recent ones */
+    bool is_spent;             /* a stalled source was replaced, and no commit has followed */
+    bool replaced_weak_source; /* one with a slow or full volume, within failover_pause */
+    bool has_candidate, has_healthy_candidate; /* that this node reaches */
+
+    /* Would another leader? Each id is that of a voter which has not been tried, or 0. */
+    bool is_blind;       /* this node reaches no candidate, while others do */
+    bool job_has_failed; /* its last attempt at a failover */
+    uint64_t reaches_source, reaches_candidate, reaches_both;
 };
-
-enum stall decide_stall(const struct stall_facts *facts);
-
-/* ---- what does the leader do? ---- */
 
 enum remedy { REMEDY_NONE, REMEDY_LEADER, REMEDY_FAILOVER };
 
-struct remedy_facts {
-    enum stall stall;
-    uint64_t stalled_ms;   /* for how long the fault has lasted, under any leader */
-    uint64_t confirmed_ms; /* for how long this leader has seen it */
-    bool has_other_leader; /* a voter reaches the source, and has not been tried yet */
-    uint64_t limit_s;      /* after which the source is replaced; 0: never */
-    bool has_candidate;
-    bool is_spent; /* the watchdog has replaced a source, and no commit has followed */
+struct decision {
+    enum cause cause;
+    bool is_known;      /* false: the facts do not say, so the last cause stands */
+    bool is_large;      /* only a large commit keeps this from being a stall */
+    const char *reason; /* completes "writes are down, because"; NULL: nothing says that they are */
+
+    enum remedy remedy; /* decide_failover still applies to REMEDY_FAILOVER */
+    uint64_t in_ms;     /* 0: it is due */
+    uint64_t successor; /* for REMEDY_LEADER */
+    bool needs_healthy_candidate;
+    /* Why the leadership is transferred, or why a stalled source is not replaced. May be NULL. */
+    const char *explanation;
 };
 
-struct next_remedy {
-    enum remedy remedy;
-    uint64_t in_ms; /* 0: it is due */
-};
+struct decision decide_remedy(const struct observation *o);
 
-/* decide_failover still applies to REMEDY_FAILOVER. */
-struct next_remedy decide_remedy(const struct remedy_facts *facts);
+static inline bool decision_is_failover(struct decision d)
+{
+    return d.remedy == REMEDY_FAILOVER && !d.in_ms;
+}
+
+#define REASON_CHANGE "a source change is in progress"
 
 #endif

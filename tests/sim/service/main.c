@@ -258,8 +258,7 @@ static bool is_outside_promise(void)
     const struct state *state = cluster_state(leaders_control()->cluster);
     const struct source_change *change = source_change_find(state, watch.spent);
     return failover_awaits_recovery(leaders_control()->failover) ||
-           (change && source_change_is_final(change) &&
-            leaders_report().outage.stall != STALL_CHANGE &&
+           (change && source_change_is_final(change) && !source_change_owns_source(state) &&
             server_is_harmed((int)servers_source_id(state) - 1));
 }
 

@@ -2,7 +2,6 @@
  * it prints, and how it ends. See also cli_program.h. */
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/base/mem.h"
-#include "protocol/policy/watchdog.h"
 #include "protocol/base/buf.h"
 #include "tests/unit/tools/cli_program.h"
 #include "tests/unit/unit.h"
@@ -248,14 +247,12 @@ static void every_state_has_a_short_first_line(void)
             UNIT_STR(PROBLEM_KIND_ROWS[kind].name, "a kind with a row in headline.c");
         }
     }
-    for (enum stall stall = STALL_CONNECTING; stall < STALLS; stall++) {
-        LOCAL_STR(variables) = mem_printf(
-            "Holdfast_protected\tno\nHoldfast_writes_down_seconds\t86400\nHoldfast_next_action\tleader change\n"
-            "Holdfast_next_action_seconds\t120\nHoldfast_writes_down_reason\t%s",
-            STALL_REASONS[stall]);
-        LOCAL_STR(line) = first_line(variables, "");
-        UNIT_TRUE(strstr(line, "; leader change in 120 s") != NULL);
-    }
+    LOCAL_STR(line) = first_line(
+        "Holdfast_protected\tno\nHoldfast_writes_down_seconds\t86400\nHoldfast_next_action\tleader change\n"
+        "Holdfast_next_action_seconds\t120\n"
+        "Holdfast_writes_down_reason\ta volume of the source needs seconds for each sync",
+        "");
+    UNIT_TRUE(strstr(line, "; leader change in 120 s") != NULL);
 }
 
 static void the_first_line_names_the_gravest_problem(void)

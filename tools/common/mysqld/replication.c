@@ -79,7 +79,7 @@ struct gtid_set *replica_purged_on_nodes(struct run *r)
     return purged;
 }
 
-static bool replica_has_unapplied(const struct server *s)
+bool replica_has_unapplied(const struct server *s)
 {
     LOCAL_GTIDS(unapplied) = replica_unapplied(s);
     return !gtid_set_is_empty(unapplied);

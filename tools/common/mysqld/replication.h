@@ -74,6 +74,7 @@ struct catch_up {
     double received_at;     /* when that last changed */
 };
 bool replica_has_caught_up(struct run *r, struct server *s, struct catch_up *c);
+bool replica_has_unapplied(const struct server *s);
 /* Returns what the server has received and not applied; the caller frees it. */
 struct gtid_set *replica_unapplied(const struct server *s);
 /* Returns the transactions that come before the nodes' oldest file; the caller frees them. */

@@ -28,10 +28,8 @@ enum {
     PATIENCE_S = 1,
     PREFERRED_PATIENCE_S = 5, /* one with a higher priority */
     PLANNED_PATIENCE_S = 10,  /* in a switchover, while clients still write */
-    RECONSIDER_S = 3,
     FINISH_S = 2 /* for a side run that may have stopped its server's replication for a moment */
 };
-enum { DROPOUTS_MAX = 3 }; /* after more, a candidate is not reconsidered */
 
 /* ---- one server ---- */
 
@@ -203,7 +201,6 @@ static void candidate_work(struct run *r, void *arg)
         }
         c->inspection_s = clock_seconds() - began_at;
         c->state = CANDIDATE_FIT;
-        c->left_out_at = 0;
         if (list->prepare) {
             list->prepare(r, c, list->arg);
         }
@@ -215,11 +212,9 @@ static void candidate_work(struct run *r, void *arg)
         server_close(&c->server);
     }
     if (!run_ok(r) && !list->is_over &&
-        (was_fit ? candidates_are_left(list) : list->options->best && c->left_out_at <= 0)) {
+        (was_fit ? candidates_are_left(list) : list->options->best)) {
         report_warn("%s: %s", was_fit ? "skipping a candidate" : "left out", r->failure.text);
     }
-    c->dropouts += was_fit && !run_ok(r);
-    c->left_out_at = run_ok(r) || c->dropouts > DROPOUTS_MAX ? 0 : clock_seconds();
 }
 
 static void candidate_start(struct run *r, const char *address, void *arg)
@@ -318,35 +313,6 @@ void candidate_take(struct candidate *c, struct server *to)
     *to = c->server;
     c->server = (struct server){.conn = NULL};
     c->state = CANDIDATE_OUT;
-    c->taken++;
-}
-
-static void candidate_restart(struct run *r, struct candidate *c)
-{
-    CHECK(c->state == CANDIDATE_OUT);
-    side_run_free(c->side_run);
-    c->side_run = side_run_start(r, candidate_work, c);
-    c->state = c->side_run ? CANDIDATE_INSPECTED : CANDIDATE_OUT;
-}
-
-void candidates_recall(struct run *r, struct candidates *list)
-{
-    for (struct candidate *c = list->all; c < list->all + list->n; c++) {
-        if (c->is_put_aside) {
-            c->is_put_aside = false;
-            candidate_restart(r, c);
-        }
-    }
-}
-
-void candidates_reconsider(struct run *r, struct candidates *list)
-{
-    for (struct candidate *c = list->all; list->options->best && c < list->all + list->n; c++) {
-        if (c->state == CANDIDATE_OUT && c->left_out_at > 0 &&
-            clock_seconds() - c->left_out_at >= RECONSIDER_S) {
-            candidate_restart(r, c);
-        }
-    }
 }
 
 void candidates_free(struct candidates *list)

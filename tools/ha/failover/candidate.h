@@ -22,10 +22,7 @@ struct candidate {
     struct server server;
     struct failure failure;
     double inspection_s;        /* how long its inspection took */
-    unsigned taken;             /* how often it has been taken */
-    bool is_put_aside;          /* it is out until candidates_recall */
-    double left_out_at;         /* when it has last failed; 0: it is not to be reconsidered */
-    unsigned dropouts;          /* how often it has failed while it was catching up */
+    double worked_at;           /* when it last received or applied, if only one long transaction */
     struct finding_text caveat; /* why applications may not work there; "": no reason is known */
     /* The facts that decide its rank, the most important first. */
     bool may_differ;  /* from the source, which the operator has accepted */
@@ -62,10 +59,6 @@ struct candidate *candidates_best(const struct candidates *list, enum candidate_
 bool candidates_are_left(const struct candidates *list); /* is any of them not out? */
 /* Moves the connection of a ready candidate to *to. */
 void candidate_take(struct candidate *c, struct server *to);
-/* Inspects and prepares again the candidates that were put aside. */
-void candidates_recall(struct run *r, struct candidates *list);
-/* Inspects again those that were left out a while ago, for example because they were restarting. */
-void candidates_reconsider(struct run *r, struct candidates *list);
 /* Do two candidates differ only in what they lack? Then the one that catches up first is better. */
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b);
 

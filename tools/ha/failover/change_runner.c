@@ -456,8 +456,8 @@ void change_runner_undo(struct change_runner *c)
         change_restore_new(c);
     }
     run_clear_deadline(r);
-    c->is_restored = !run_recover(
-        r, attempt, "the chosen server is not replicating; holdfast replica rejoin fixes that");
+    run_recover(r, attempt,
+                "the chosen server is not replicating; holdfast replica rejoin fixes that");
     if (!writable) {
         run_fail(r, ERROR_server_unreachable, "if %s is lost: holdfast failover %s", c->from,
                  c->to);

@@ -23,7 +23,6 @@ struct change_runner {
     bool accepts_loss; /* the operator has accepted that the old source may have further commits */
     bool is_overdue;   /* the change has failed because of its deadline */
     bool taken_back;   /* the change has failed, and the cluster follows the old source again */
-    bool is_restored;  /* after that, the chosen server has become a replica again */
 };
 
 void change_runner_free(struct change_runner *c);

@@ -5,12 +5,12 @@
  * one of them has everything. Until then the old source keeps its role, so it can still come back.
  *
  * Failure modes: if a candidate fails, before or during the change, the next one is tried
- * immediately. A candidate that hangs in the change is abandoned if another one is ready. The
- * network may have been at fault, so one that answers afterwards gets a second try, after all
- * others. */
+ * immediately. A candidate that hangs in the change is abandoned if another one is ready. Each has
+ * one try; the leader's next job starts afresh with all of them. */
 #include "tools/ha/failover/procedures.h"
 
 #include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 #include "tools/backup/copy/copy.h"
 #include "tools/common/mysqld/backup_sessions.h"
 #include "tools/common/mysqld/read_only.h"
@@ -35,7 +35,6 @@ enum {
     DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
     STALLED_S = 2,    /* how long the best candidate may wait for a lock of its clients */
     PREFERRED_S = 1,  /* a candidate that has caught up waits this long for a better one */
-    TRIES_MAX = 2,    /* of one candidate; slow ones must not take turns for ever */
     /* The others are left alone unless the best one needs longer to catch up, or for its change. */
     OTHERS_MS = 200,
     OTHERS_IN_CHANGE_MS = 2000,
@@ -50,6 +49,7 @@ struct failover_run {
     bool fenced; /* the cluster has every commit that has returned */
     /* When the best candidate may begin to catch up, and when the others; 0: not yet. */
     double began_at, others_at;
+    double reported_at; /* see failover_report_progress */
     /* the source change that is under way */
     const struct candidate *chosen;
     double chosen_at;
@@ -126,8 +126,13 @@ static bool failover_check_source_is_gone(struct failover_run *p)
 static bool catch_up_is_done(struct run *r, const struct failover_run *p, struct candidate *c,
                              struct catch_up *progress)
 {
+    uint64_t read_before = c->server.read_position;
     bool has_all = replica_has_caught_up(r, &c->server, progress);
     c->lacks = progress->lacks;
+    if (c->server.read_position != read_before ||
+        (c->server.applies && replica_has_unapplied(&c->server))) {
+        c->worked_at = clock_seconds();
+    }
     if (!has_all) {
         return false;
     }
@@ -202,6 +207,23 @@ static void failover_fail_without_candidate(struct failover_run *p, const struct
     p->r->failure = last->failure;
 }
 
+/* Renews the lease of this job (node/failover/job_queue.c). An older leader refuses the statement.
+ */
+static void failover_report_progress(struct failover_run *p)
+{
+    LOCAL_STR(sql) = mem_printf("ALTER SOURCE CHANGE %" PRIu64 " RUNNER 0 CATCHING UP",
+                                p->r->change.number);
+    bool is_working = false;
+    for (const struct candidate *c = p->candidates.all; c < p->candidates.all + p->candidates.n;
+         c++) {
+        is_working |= c->state == CANDIDATE_FIT && c->worked_at > p->reported_at;
+    }
+    if (is_working && p->r->options.unattended && clock_seconds() >= p->reported_at + 1) {
+        p->reported_at = clock_seconds();
+        (void)run_try(p->r, sql);
+    }
+}
+
 /* Waits until a candidate has caught up. NULL: the run has failed. */
 static struct candidate *failover_await_candidate(struct failover_run *p)
 {
@@ -222,7 +244,7 @@ static struct candidate *failover_await_candidate(struct failover_run *p)
         }
         best = candidates_best(&p->candidates, CANDIDATE_FIT);
         if (best) {
-            candidates_reconsider(r, &p->candidates);
+            failover_report_progress(p);
             run_wait(r, &w, "%s is missing %" PRIu64 " transactions%s%s", best->address,
                      best->lacks, best->server.io_error[0] ? "; " : "", best->server.io_error);
         } else {
@@ -263,16 +285,10 @@ static void failover_promote(struct failover_run *p, struct change_runner *c)
         p->others_at = p->chosen_at + OTHERS_IN_CHANGE_MS / 1000.0;
         r->tick = failover_watch_chosen;
         r->tick_arg = p;
-        if (!candidates_best(&p->candidates, CANDIDATE_READY)) {
-            candidates_recall(r, &p->candidates);
-        }
     }
     change_runner_run(c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_FAILOVER,
                       p->options->force);
     r->tick = NULL;
-    if (chosen) {
-        chosen->is_put_aside = c->is_overdue && c->is_restored && chosen->taken < TRIES_MAX;
-    }
     p->chosen = run_ok(r) ? p->chosen : NULL;
 }
 
@@ -322,7 +338,7 @@ void failover_run(struct run *r, const struct failover_options *options)
     }
     failover_confirm_unfenced(&p);
     if (run_ok(r)) {
-        p.began_at = clock_seconds();
+        p.began_at = p.reported_at = clock_seconds();
         p.others_at = p.began_at + OTHERS_MS / 1000.0;
     } else {
         run_explain(r, "No server was changed.");
