@@ -139,6 +139,10 @@ static void put_server(struct table *table, const struct control *control,
     TABLE_4(table, SYNC_STATE_NAMES[durability.state], durability.note,
             yes_no(durability_may_relax(control, s->server_id)), servers_rank(state, s));
     table_text(table, BARRIER_STATE_NAMES[servers_barrier(state, s->server_id).state]);
+    struct guard_report guard = monitor_get_barrier(control->monitor, s->server_id).guard;
+    TABLE_4(table, yes_no(guard.is_known), VOLUME_HEALTH_NAMES[guard.health],
+            guard.health > VOLUME_HEALTHY ? VOLUME_USE_NAMES[guard.volume] : "",
+            guard.binlog_quiet_ms);
 }
 
 void sql_show_servers(struct sql_call *call)

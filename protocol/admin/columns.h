@@ -204,7 +204,9 @@
     C(a, Strict_gtids, TEXT) C(a, Hook_pending, TEXT) C(a, Stays_offline, TEXT) \
     C(a, Guarded, TEXT) MATCH_COLUMNS(C, a) C(a, Differences, TEXT) C(a, Harmless, TEXT) \
     C(a, Has_conclusive_pass, TEXT) C(a, Rebuild, TEXT) C(a, Doubt, TEXT) C(a, Durability, TEXT) \
-    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER) O(a, Barrier, TEXT)
+    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER) O(a, Barrier, TEXT) \
+    O(a, Guard_connected, TEXT) O(a, Volume_health, TEXT) O(a, Volume, TEXT) \
+    O(a, Binlog_quiet_ms, NUMBER)
 #define COLUMNS_OF_SOURCE(C, O, a) \
     C(a, Address, TEXT) C(a, Host, TEXT) C(a, Port, NUMBER) C(a, Draining, TEXT)
 #define COLUMNS_OF_SOURCE_CHECK(C, O, a) \

@@ -5,6 +5,10 @@
 
 #include <stddef.h>
 
+const char *const VOLUME_HEALTH_NAMES[VOLUME_HEALTHS] = {
+    "untested", "healthy", "overloaded", "slow", "full", "failing", "hung"};
+const char *const VOLUME_USE_NAMES[VOLUME_USES] = {"binlog", "redo", "data"};
+
 /* clang-format off */
 #define F(type, name) FIELD(type, struct feed_message, name)
 static const struct field position_fields[] = {
@@ -14,6 +18,9 @@ static const struct field order_fields[] = {
 static const struct field report_fields[] = {
     F(u64, report.process), F(u32, report.order), F(flag, report.is_armed), F(flag, report.is_lifted),
     F(flag, report.has_waited), F(flag, report.is_holding), F(u64, report.held_ms)};
+static const struct field volume_fields[] = {
+    F(u8, report.health), F(u8, report.volume), F(u64, report.binlog_quiet_ms),
+    F(u32, report.full_in_s), F(u8, report.filling)};
 #undef F
 /* clang-format on */
 
@@ -29,7 +36,25 @@ int feed_put(struct wire *w, const struct feed_message *m)
     struct buf *b = wire_begin(w);
     buf_u8(b, (uint8_t)m->kind);
     fields_put(b, m, LAYOUTS[m->kind].fields, LAYOUTS[m->kind].n);
+    if (m->kind == FEED_REPORT) {
+        fields_put(b, m, FIELDS(volume_fields));
+    }
     return wire_end(w);
+}
+
+/* A later version may know other states and volumes, which must not pass for faults here. */
+static void feed_read_volumes(struct cur *c, struct feed_message *m)
+{
+    struct guard_report *g = &m->report;
+    fields_get(c, m, FIELDS(volume_fields));
+    if (g->health >= VOLUME_HEALTHS || g->volume >= VOLUME_USES) {
+        g->health = VOLUME_UNTESTED;
+        g->volume = VOLUME_BINLOG;
+    }
+    if (g->filling >= VOLUME_USES) {
+        g->full_in_s = 0;
+        g->filling = VOLUME_BINLOG;
+    }
 }
 
 bool feed_read(const struct packet *p, struct feed_message *m)
@@ -39,6 +64,9 @@ bool feed_read(const struct packet *p, struct feed_message *m)
     *m = (struct feed_message){.kind = cur_u8(&c)};
     if (m->kind < sizeof LAYOUTS / sizeof *LAYOUTS) {
         fields_get(&c, m, LAYOUTS[m->kind].fields, LAYOUTS[m->kind].n);
+    }
+    if (m->kind == FEED_REPORT && cur_left(&c)) {
+        feed_read_volumes(&c, m);
     }
     return cur_ok(&c) && (unsigned)m->kind != ERROR_PACKET;
 }

@@ -54,6 +54,14 @@ enum volume_health {
 
 enum volume_use { VOLUME_BINLOG, VOLUME_REDO, VOLUME_DATA, VOLUME_USES };
 
+extern const char *const VOLUME_HEALTH_NAMES[VOLUME_HEALTHS];
+extern const char *const VOLUME_USE_NAMES[VOLUME_USES];
+
+static inline bool volume_is_faulty(enum volume_health health)
+{
+    return health >= VOLUME_SLOW;
+}
+
 struct guard_report {
     bool is_known;    /* this is not sent; false: no guard is connected, and the rest is 0 */
     uint64_t process; /* 0: the server runs without the library */
@@ -66,6 +74,8 @@ struct guard_report {
     enum volume_health health; /* of the worst volume */
     enum volume_use volume;    /* which one that is */
     uint64_t binlog_quiet_ms;  /* for how long the binlog has not grown on the server's disk */
+    uint32_t full_in_s;        /* 0: no volume is about to fill up */
+    enum volume_use filling;   /* which one is */
 };
 
 struct feed_message {

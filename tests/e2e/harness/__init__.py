@@ -20,6 +20,7 @@ from .timing import check_times, holds_for, limit, now, wait_for, wait_until
 from .topology import Topology
 from .unattended import Unattended
 from .uploads import Uploads
+from .volumes import Volumes
 from .world import World
 
 __all__ = [
@@ -27,7 +28,7 @@ __all__ = [
     "MYSQL", "MYSQL_5_7", "MYSQL_8_0", "MYSQL_8_4", "MYSQL_9_7", "NEWEST", "OLDER", "PASSWORD", "Pair", "Reader",
     "MANAGEABLE", "SOURCES",
     "DEFAULT_RECOVERY", "Power", "SickDisk", "SmallDisk", "SqlError", "TIERS", "Topology", "Unattended", "Uploads", "World",
-    "Attended", "Pool", "Requests", "check_refusal", "check_times", "flavours", "holds_for",
+    "Attended", "Volumes", "Pool", "Requests", "check_refusal", "check_times", "flavours", "holds_for",
     "limit", "need", "need_program", "now", "printed", "printed_file", "printed_line", "rounds", "substitute",
     "wait_for", "wait_until",
 ]

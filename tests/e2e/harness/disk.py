@@ -12,15 +12,17 @@ class SickDisk:
     """A preloaded library delays the writes of a node or a server, from its next start on.
 
     Without `node`, it applies to every process that the world starts from now on. So SickDisk(world).slow(0.001)
-    simulates cloud disks.
+    simulates cloud disks. With `with_guard`, it also applies to the gate and the guard of a server.
     """
 
-    def __init__(self, world, node=None):
+    def __init__(self, world, node=None, with_guard=False):
         self.world, self.node = world, node or "every process"
         self.control = world.file(f"{node or 'every'}-disk", "\0" * 8)
         env = {"LD_PRELOAD": str(built("tests/e2e/sick_disk.so")), "SICK_DISK": str(self.control),
                "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
-        if node:
+        if with_guard:
+            node.gate_wrapper = ["env", *(f"{name}={value}" for name, value in env.items())]
+        elif node:
             node.wrapper = ["env", *(f"{name}={value}" for name, value in env.items() if name != "LD_PRELOAD"),
                             "sh", "-c", 'LD_PRELOAD="$LD_PRELOAD $0" exec "$@"', env["LD_PRELOAD"]]  # keeps a barrier
         else:

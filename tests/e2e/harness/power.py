@@ -33,12 +33,18 @@ MKFS_OPTIONS = {"ext4": ["-E", "lazy_journal_init=1"], "xfs": []}
 MOUNT_OPTIONS = {"ext4": "loop,noinit_itable", "xfs": "loop"}
 
 
+def use_private_mounts(world):
+    """In a private namespace the mounts end with pytest, and no parallel test can keep a copy of them."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) or world.run("mount", "--make-rslave", "/", check=False).status:
+        pytest.skip("mount namespaces cannot be made here")
+
+
 class LoopDisk:
-    def __init__(self, world, directory, kind):
+    def __init__(self, world, directory, kind, size=DISK_BYTES):
         self.world, self.dir, self.kind = world, directory, kind
         self.image, self.canary = directory.with_suffix(".img"), directory / "canary"
         with open(self.image, "x") as image:
-            image.truncate(DISK_BYTES)
+            image.truncate(size)
         world.run(f"mkfs.{kind}", "-q", *MKFS_OPTIONS[kind], self.image, quiet=True)
         mounted = self.mount(check=False)
         if mounted.status:
@@ -74,9 +80,7 @@ class Power:
         self.disks, self.cuts = {}, 0
         self.supervised = set()  # the servers without power that restart automatically otherwise
         need_program(f"mkfs.{file_system}")
-        # In a private namespace the mounts end with pytest, and no parallel test can keep a copy of them.
-        if ctypes.CDLL(None).unshare(CLONE_NEWNS) or world.run("mount", "--make-rslave", "/", check=False).status:
-            pytest.skip("mount namespaces cannot be made here")
+        use_private_mounts(world)
         world.power = self
 
     def add_disk(self, directory, log):

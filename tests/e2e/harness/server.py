@@ -51,6 +51,8 @@ class Server(SqlEndpoint):
             world.run("cp", "-r", "--sparse=always", world.data_template, self.dir / "data", timeout=1800, quiet=True)
             for part in ("binlog", "relay", "tmp"):
                 (self.dir / part).mkdir()
+        self.gate_wrapper = []  # a command that starts the gate, and so the server and its guard
+        self.volumes = world.volumes and world.volumes.add(self)
         self.use_version(flavour)
         self.options = [f"--bind-address={self.host}", *options]
         self.wrapper = []  # a command that starts the server, such as env
@@ -147,7 +149,7 @@ class Server(SqlEndpoint):
 
     def gate_command(self, verb, *words):
         """The command line of `holdfast gate VERB` on this server's machine."""
-        return [*self.place.enter, built("holdfast"), "--defaults-file", self.gate_file, "gate", verb,
+        return [*self.place.enter, *self.gate_wrapper, built("holdfast"), "--defaults-file", self.gate_file, "gate", verb,
                 "--server-config", self.config, *words]
 
     def guard(self):

@@ -46,6 +46,7 @@ struct feeder {
     const struct local_server *s;
     const struct local_process *server;
     const struct node *account;
+    const struct volume_memory *volumes;
     pthread_mutex_t lock; /* for the rest; it is never held during I/O */
     struct page *page;    /* NULL: the server has no barrier, or not yet */
     char *certificates;
@@ -107,6 +108,7 @@ static int feeder_take_message(struct feeder *f, struct conn *conn, const struct
     struct feed_message answer = {.kind = FEED_REPORT};
     if (reports) {
         answer.report = barrier_read(f->page);
+        volumes_report(f->volumes, &answer.report);
     }
     pthread_mutex_unlock(&f->lock);
     if (must_kill) {
@@ -312,6 +314,7 @@ void feeder_run(struct run *r, const struct local_server *s, const struct local_
     f.s = s;
     f.server = server;
     f.account = r->node;
+    f.volumes = &memory->volumes;
     do {
         /* A server has its page before it listens. Until then, "no barrier" would be a guess. */
         bool listens = !has_started && local_server_is_listening(s);

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_HA_GATE_FEEDER_H
 #define HOLDFAST_TOOLS_HA_GATE_FEEDER_H
 
+#include "tools/ha/gate/volumes.h"
 #include "tools/server/host/local_server.h"
 #include "tools/server/host/node_list.h"
 
@@ -13,6 +14,7 @@ struct guard_memory {
      * is odd while the list changes. */
     _Atomic unsigned version;
     char nodes[NODE_LIST_MAX + 1];
+    struct volume_memory volumes;
 };
 
 void feeder_offer_nodes(struct guard_memory *memory, const char *list);

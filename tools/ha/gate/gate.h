@@ -6,8 +6,9 @@
  *     relax.c      switches the source's syncs off and on, for durability=cluster
  *     recovery*.c  recover such a source after a crash of its machine
  *     start.c      turns the gate's decision into the server's options and its init file
- *     supervisor.c while it runs: the guard, which keeps the next two running
+ *     supervisor.c while it runs: the guard, which keeps the next three running
  *     feeder.c     tells the barrier (local_barrier.h) how much the cluster holds
+ *     volumes.c    tests the server's volumes
  *     guard.c      ends a replaced source, and closes a replica that takes a write
  *     leave.c      before an orderly stop
  *     stopped.c    while its unit is stopped: restricts starts outside the unit

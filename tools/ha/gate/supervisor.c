@@ -1,7 +1,8 @@
-/* supervisor.c: `holdfast gate guard` runs alongside a database server, as three processes:
+/* supervisor.c: `holdfast gate guard` runs alongside a database server, as several processes:
  *
- *     the supervisor   waits for a server, and keeps the other two running while it lives
+ *     the supervisor   waits for a server, and keeps the others running while it lives
  *     the feeder       passes the cluster's positions on to the barrier (feeder.c)
+ *     the testers      find out whether the server's volumes work (volumes.c)
  *     the watcher      does everything else, some of which may take seconds (guard.c)
  *
  * Commits wait while there is no feeder. So it shares nothing with the watcher, and the supervisor
@@ -37,7 +38,8 @@ struct supervisor {
     struct local_server server; /* each start has a new password */
     struct local_process process;
     struct guard_memory *memory;
-    struct child feeder, watcher;
+    struct child feeder, watcher, testers[VOLUME_TESTERS];
+    struct volume_history volumes[VOLUME_USES];
 };
 
 static bool child_runs(struct child *c)
@@ -83,6 +85,25 @@ static void supervisor_start_children(struct supervisor *v)
         guard_watch(v->r, &v->server, &v->process, v->memory);
         _exit(0);
     }
+    for (size_t i = 0; i < VOLUME_TESTERS; i++) {
+        if (child_restart(&v->testers[i])) {
+            prctl(PR_SET_NAME, "holdfast-volume");
+            /* If it hangs, it must not keep the reader of the guard's output waiting. */
+            close(STDOUT_FILENO);
+            close(STDERR_FILENO);
+            volumes_run_tester(&v->memory->volumes, &v->server, i);
+        }
+    }
+}
+
+/* Their pids are kept, so that one that hangs gets no successor until it has ended. */
+static void supervisor_kill_testers(struct supervisor *v)
+{
+    for (struct child *c = v->testers; c < v->testers + VOLUME_TESTERS; c++) {
+        if (child_runs(c)) {
+            kill(c->pid, SIGKILL);
+        }
+    }
 }
 
 static void supervisor_tell_service_manager(void)
@@ -107,9 +128,11 @@ static void supervisor_attend_server(struct supervisor *v)
             report_warn("restarting the guard's feeder, because it hangs");
         }
         supervisor_start_children(v);
+        volumes_judge(&v->memory->volumes, v->volumes, v->process.pid);
         supervisor_tell_service_manager();
     } while (!local_process_has_ended(&v->process, LOOK_MS));
     child_kill(&v->feeder);
+    supervisor_kill_testers(v);
     /* The watcher still has to sync the files of a server that did not sync its commits. */
     while (child_runs(&v->watcher) && local_server_locker(&v->server) <= 0) {
         supervisor_tell_service_manager();

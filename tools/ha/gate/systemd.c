@@ -438,12 +438,14 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
     LOCAL_STR(guard_path) = mem_printf(SYSTEMD_DIR "/%s", guard);
     LOCAL_STR(drop_in_path) = systemd_drop_in_path(in);
     LOCAL_BUF(text, TEXT_MAX);
-    /* Commits wait for the guard, so it stops after the server, and is restarted at once. */
+    /* Commits wait for the guard, so it stops after the server, and is restarted at once. Its
+     * children end with it, and systemd must not wait for one that a hung volume holds. */
     buf_printf(&text,
                HEADING "[Unit]\nDescription=Holdfast's guard of %s\nDocumentation=man:holdfast(1)\n"
                        "PartOf=%s\nBefore=%s\nStartLimitIntervalSec=0\n\n"
                        "[Service]\nUser=%u\nGroup=%u\nRestart=always\nRestartSec=100ms\n"
-                       "WatchdogSec=5\nKillSignal=SIGKILL\nSuccessExitStatus=SIGKILL\n",
+                       "WatchdogSec=5\nKillSignal=SIGKILL\nSuccessExitStatus=SIGKILL\n"
+                       "KillMode=process\n",
                in->unit, in->unit, in->unit, (unsigned)s->user.uid, (unsigned)s->user.gid);
     systemd_put_command(r, in, "ExecStart=", "guard", &text);
     systemd_put_restrictions(in, GUARD_RESTRICTIONS, &text);

@@ -13,6 +13,7 @@
  *     holdfast-gate.crash  names the binlog file with which the last crash recovery began
  *     holdfast-gate.left   `gate leave` has proved that no commit waits, or can begin to
  *     holdfast-gate.lock   is locked while the syncs are being switched off or on
+ *     holdfast-gate.test   exists for a moment if the guard cannot create a file without a name
  *     holdfast-gate.unsynced exists while the disk may lack commits (unsynced.h)
  *
  * Errors are recorded in the run. The caller owns the struct, which needs no freeing. */
@@ -37,6 +38,7 @@
 #define GATE_STRICT_FILE GATE_NAME ".strict"
 #define GATE_ARMED_FILE GATE_NAME ".armed"
 #define GATE_HOSTS_FILE GATE_NAME ".hosts"
+#define GATE_TEST_FILE GATE_NAME ".test"
 
 /* NULL: not given. */
 struct local_options {
