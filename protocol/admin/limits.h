@@ -56,7 +56,7 @@ enum limit_unit {
     L(RUN_TEXT_MAX, 1 << 20, BYTES, "a statement that a command builds, apart from those with rows", "the command fails without sending it") \
     L(JUDGED_GTIDS_MAX, 512 << 10, BYTES, "the errant transactions of a replica, as a GTID set that a follower sends to the leader", "the replica is served, but not judged; `holdfast check` still lists them") \
     L(SERVER_GTIDS_SIZE, 256, TEXT, "the errant GTIDs that are accepted for one MariaDB server", "the command that accepts them fails; rebuild the server") /* FORMAT */ \
-    L(LOCK_WAITERS_MAX, 1000, COUNT, "running statements on a MariaDB or MySQL 5.7 source, up to which Holdfast reads `INNODB_TRX`; that can freeze a server with more lock waiters", "a stuck commit counts as a large one, for up to five minutes; a switchover does not wait for idle sessions") \
+    L(LOCK_WAITERS_MAX, 1000, COUNT, "running statements on a MariaDB or MySQL 5.7 source, up to which Holdfast reads `INNODB_TRX`; that can freeze a server with more lock waiters", "a switchover does not wait for idle sessions") \
     L(FILL_INTERVALS_MAX, 100, COUNT, "intervals in the source's GTID set, up to which the cluster fills in the first harmless errant transactions of a MySQL server", "the check `harmless_errant` warns; run `holdfast replica fill` once for that server") \
     L(ERRANT_READ_S, 120, SECONDS, "reading the errant transactions of a server from its binlog", "they count as unknown, so the server is not promoted; `--wait` allows more") \
     L(RESULT_MAX, 64 << 20, BYTES, "a database server's answer to one statement of a command", "the command fails and names the limit; rows and definitions are read in smaller parts") \

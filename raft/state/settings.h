@@ -93,9 +93,9 @@ enum setting_kind {
     X(failover_after, SETTING_SECONDS, 2, 86400, NULL, "4", \
       "seconds for which a majority of the nodes must get no answer from the source before a failover") \
     X(failover_stall, SETTING_SECONDS, 0, 86400, NULL, "20", \
-      "seconds for which a commit must be due, and none be acknowledged, before a source that still answers is replaced; 0: never") \
+      "seconds without a prompt commit before a source is replaced whose volume, path to the nodes or process is faulty; 0: never") \
     X(failover_pause, SETTING_SECONDS, 0, 31536000, NULL, "3600", \
-      "after two automatic failovers within this many seconds, the next one waits six times as long for the source") \
+      "after two automatic failovers within this many seconds, the next one waits six times as long for the source; a slow or full volume causes at most one") \
     X(verify_rate, SETTING_NUMBER, 0, 100, NULL, "5", \
       "percentage of the time in which the leader queries the source to verify the replicas, in managed mode; 0: off") \
     X(verify_interval, SETTING_SECONDS, 1, 31536000, NULL, "600", \
