@@ -1,0 +1,138 @@
+"""The three kinds of stall in docs/modes.md#how-long-writes-can-be-down, and a source that comes back in time.
+
+test_availability.py has the other two causes, and combinations of faults.
+"""
+import random
+import time
+
+import pytest
+
+from harness import BOTH, MARIADB, SickDisk, Unattended, Volumes, flavours, holds_for, limit, now, rounds, wait_until
+from harness.volumes import wait_volume
+
+from .test_availability import check_nothing_is_lost, check_writes_resume, networked, under_load
+
+pytestmark = pytest.mark.background
+
+
+def with_volumes(world, separate=(), **options):
+    Volumes(world, separate)
+    return under_load(Unattended(world, **options))
+
+
+def check_source_is_replaced(topology, old, began):
+    __tracebackhide__ = True
+    wait_until(topology.change_number, limit(30) + 10)
+    check_writes_resume(topology, began)
+    assert topology.ledger.commits()[-1].target is not old
+    assert now() - began < limit(30) + 5, "a slow source lets a commit through now and then"
+
+
+# ---- volumes
+
+@flavours(full=BOTH)
+def test_a_source_with_slow_syncs_is_replaced_but_not_its_successor(world):
+    topology = with_volumes(world)
+    old, began = topology.source, now()
+    old.volumes.slow(4)
+    check_source_is_replaced(topology, old, began)
+    print(f"replaced after {now() - began:.1f} s")
+    old.volumes.heal()
+    topology.wait_whole()
+
+    topology.set("failover_stall=5")
+    topology.source.volumes.slow(4)
+    topology.cluster.wait_variable("failover", "not possible", limit(30))
+    holds_for(lambda: topology.change_number() == 1, 15)
+    topology.source.volumes.heal()
+    check_nothing_is_lost(topology)
+
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_a_slow_source_waits_for_a_candidate_with_healthy_volumes(world):
+    topology = with_volumes(world)
+    topology.set("failover_stall=5")
+    for server in topology.heir, topology.third, topology.source:
+        server.volumes.slow(3)
+        wait_volume(topology.cluster, server, "slow")
+    holds_for(lambda: not topology.change_number(), 15)
+    healthy = topology.third
+    healthy.volumes.heal()
+    wait_until(lambda: not healthy.read_only, limit(60))
+    for server in topology.servers:
+        server.volumes.heal()
+    check_nothing_is_lost(topology)
+
+
+@pytest.mark.parametrize("fault", ["fill", "fail"])
+@flavours(full=BOTH)
+def test_a_source_whose_volume_is_full_or_fails_is_replaced(world, fault):
+    topology = with_volumes(world)
+    old, began = topology.source, now()
+    old.restarts_itself = False
+    getattr(old.volumes, fault)()
+    check_source_is_replaced(topology, old, began)
+    topology.ledger.check(topology.ledger.commits()[-1].target)
+
+
+@flavours(full=BOTH)
+def test_a_source_whose_redo_volume_hangs_is_replaced(world):
+    topology = with_volumes(world, separate=["redo"])
+    old, began = topology.source, now()
+    with old.volumes.freeze("redo"):
+        check_source_is_replaced(topology, old, began)
+    check_nothing_is_lost(topology)
+
+
+# ---- the path, and the server itself
+
+@flavours(full=BOTH)
+def test_a_source_that_refuses_the_login_of_the_nodes_is_replaced(world):
+    topology = under_load(Unattended(world))
+    old, began = topology.source, now()
+    accounts = old.sql("SELECT user, host FROM mysql.user WHERE user LIKE 'holdfast_repl%'")
+    old.sql("SET sql_log_bin = 0;" + ";".join(f"ALTER USER '{user}'@'{host}' ACCOUNT LOCK" for user, host in accounts))
+    old.kill_sessions("USER LIKE 'holdfast_repl%'")
+    check_source_is_replaced(topology, old, began)
+    topology.ledger.check(topology.ledger.commits()[-1].target)
+
+
+@pytest.mark.parametrize("leader", ["stays", "changes"])
+@flavours(full=BOTH)
+def test_a_source_whose_commits_hang_on_a_healthy_volume_is_replaced(world, leader):
+    """The probe of the first leader keeps its row locked, so that of the second one gets a lock timeout."""
+    topology = Unattended(world)
+    old = topology.source
+    topology.set("failover=off")
+    topology.switch_off(old)
+    syncs = SickDisk(world, old)
+    topology.switch_on(old)
+    topology.enable_failover()
+    topology.wait_whole()
+    under_load(topology)
+    began = now()
+    syncs.hang()
+    if leader == "changes":
+        time.sleep(6)
+        topology.cluster.holdfast("member", "lead")
+    check_source_is_replaced(topology, old, began)
+    syncs.heal()
+    check_nothing_is_lost(topology)
+
+
+# ---- no cause
+
+@pytest.mark.timeout(1800)
+@flavours(full=MARIADB, soak=BOTH)
+def test_a_cut_between_all_nodes_and_all_servers_causes_no_failover(world):
+    topology, network = networked(world)
+    for _ in rounds(4):
+        network.add_rules(*(f"from {one.host} to {other.host} blackhole" for node in topology.cluster
+                            for server in topology.servers for one, other in [(node, server), (server, node)]))
+        time.sleep(random.uniform(5, 11))
+        assert topology.cluster.holdfast("status", "--check", check=False).status == 2
+        network.heal()
+        topology.wait_writes()
+        topology.wait_failover_ready()
+        assert not topology.change_number()
+    check_nothing_is_lost(topology)
