@@ -252,14 +252,19 @@ void sql_report_replica(struct sql_call *call)
         return;
     }
     s.server_id = (uint32_t)id;
-    if (id != s.server_id ||
-        !servers_get(cluster_state(call->control->cluster), s.server_id).address[0]) {
+    struct record_server server = servers_get(cluster_state(call->control->cluster), s.server_id);
+    if (id != s.server_id || !server.address[0]) {
         sql_fail(call, ERROR_unknown_server, "unknown server %llu; see holdfast server list",
                  (unsigned long long)id);
         return;
     }
     size_t i = roster_sighting_at(roster, s.server_id);
-    s.starts = servers_get(cluster_state(call->control->cluster), s.server_id).starts;
+    s.starts = server.starts;
+    /* If this server becomes the source, the link must find it without a name server. */
+    struct env_addr name;
+    if (s.ip[0] && !env_addr_parse(server.address, 0, &name, NULL)) {
+        env_note_host(call->control->loop, &name, s.ip);
+    }
     s.advanced_at = s.at;
     s.advanced_lag = s.lag;
     if (i == roster->n_sightings) {

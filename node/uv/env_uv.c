@@ -159,6 +159,7 @@ static const struct env_ops env_uv_ops = {
     .timer_stop = timer_stop,
     .timer_close = timer_close,
     .connect = stream_connect,
+    .note_host = known_host_set,
     .listen = listener_open,
     .listener_close = listener_close,
     .listener_addr = listener_addr,

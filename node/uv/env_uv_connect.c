@@ -20,7 +20,7 @@
 #include <sys/un.h>
 
 /* CONNECT_MS: time limit for each address */
-enum { CONNECT_MS = 10000, PATIENCE_MS = 500, ADDR_TEXT_BYTES = 300 };
+enum { CONNECT_MS = 10000, PATIENCE_MS = 100, ADDR_TEXT_BYTES = 300 };
 enum { KNOWN_HOSTS_MAX = 1024 }; /* more than all members and database servers */
 
 struct known_host {
@@ -82,8 +82,9 @@ static struct known_host *known_host_find(const struct loop *l, const struct env
     return NULL;
 }
 
-static void known_host_note(struct loop *l, const struct env_addr *name, const struct addrinfo *at)
+void known_host_set(struct env *env, const struct env_addr *name, const char *ip)
 {
+    struct loop *l = CONTAINER_OF(env, struct loop, env);
     struct known_host *known = known_host_find(l, name);
     if (!known && l->n_hosts < KNOWN_HOSTS_MAX) {
         l->hosts = mem_grow(l->hosts, ++l->n_hosts, sizeof *l->hosts);
@@ -91,8 +92,15 @@ static void known_host_note(struct loop *l, const struct env_addr *name, const s
         *known = (struct known_host){.name = *name};
     }
     if (known) {
-        (void)getnameinfo(at->ai_addr, at->ai_addrlen, known->ip, sizeof known->ip, NULL, 0,
-                          NI_NUMERICHOST);
+        snprintf(known->ip, sizeof known->ip, "%s", ip);
+    }
+}
+
+static void known_host_note(struct loop *l, const struct env_addr *name, const struct addrinfo *at)
+{
+    char ip[sizeof l->hosts->ip];
+    if (!getnameinfo(at->ai_addr, at->ai_addrlen, ip, sizeof ip, NULL, 0, NI_NUMERICHOST)) {
+        known_host_set(&l->env, name, ip);
     }
 }
 

@@ -125,6 +125,7 @@ void timer_stop(struct env_timer *timer);
 void timer_close(struct env_timer *timer);
 
 /* env_uv_stream.c, env_uv_connect.c */
+void known_host_set(struct env *env, const struct env_addr *name, const char *ip);
 int stream_connect(struct env *env, const struct env_addr *addr,
                    const struct env_stream_handler *handler, void *owner,
                    struct env_stream **stream);

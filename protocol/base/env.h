@@ -157,6 +157,8 @@ struct env_ops {
     int (*connect)(struct env *env, const struct env_addr *addr,
                    const struct env_stream_handler *handler, void *owner,
                    struct env_stream **stream);
+    /* connect uses this IP address if the name cannot be resolved in time; may be NULL */
+    void (*note_host)(struct env *env, const struct env_addr *name, const char *ip);
     /* calls accepted() for each new connection, which the owner must attach or close */
     int (*listen)(struct env *env, const struct env_addr *addr,
                   void (*accepted)(void *owner, struct env_socket *socket), void *owner,
@@ -317,6 +319,13 @@ static inline void env_timer_close(struct env_timer *timer)
 struct env_stream_head {
     struct env *env;
 };
+
+static inline void env_note_host(struct env *env, const struct env_addr *name, const char *ip)
+{
+    if (env->ops->note_host) {
+        env->ops->note_host(env, name, ip);
+    }
+}
 
 static inline int env_connect(struct env *env, const struct env_addr *addr,
                               const struct env_stream_handler *handler, void *owner,

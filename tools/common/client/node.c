@@ -47,6 +47,7 @@ static int node_connect_first(struct node *node, const char *ca)
             .password = node->password,
             .tls_mode = tls_choice_mode(&node->tls),
             .ssl_ca = ca,
+            .ignores_dates = node->ignores_dates,
             .connect_ms = node_limit_ms(node, ms_each < 1000 ? 1000 : ms_each),
         };
         int code = conn_open(&opts, &node->conn, &refused, &em);

@@ -33,8 +33,9 @@ struct node {
     const char *user; /* NULL: root */
     char password[PASSWORD_SIZE];
     struct tls_choice tls;
-    bool public_key;  /* for database servers; see struct conn_opts */
-    unsigned timeout; /* seconds, for connecting and for each answer */
+    bool ignores_dates; /* see struct conn_opts */
+    bool public_key;    /* for database servers; see struct conn_opts */
+    unsigned timeout;   /* seconds, for connecting and for each answer */
     /* Seconds that are added to the timeout of each answer, for statements in which the node itself
      * has to wait, for example for a slow disk. */
     unsigned extra_time;

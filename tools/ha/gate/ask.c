@@ -2,8 +2,10 @@
 #include "tools/ha/gate/ask.h"
 
 #include "protocol/admin/errors.h"
+#include "protocol/admin/known_hosts.h"
 #include "protocol/base/mem.h"
 #include "protocol/policy/barrier.h"
+#include "tools/common/client/input.h"
 #include "tools/ha/gate/start.h"
 #include "tools/server/host/node_list.h"
 
@@ -14,9 +16,18 @@
 
 enum { ATTEMPT_S = 2 }; /* timeout of a connect, and of an answer */
 
-/* The timeout of a connect does not cover the lookup of a host name. By default that takes ten
- * seconds for each silent name server. */
-#define QUICK_LOOKUP "timeout:1 attempts:1"
+/* A node is tried where the feeder has last reached it, so that no name server is needed. Its name
+ * may have moved, so the attempts to connect to it alternate between the two. */
+static void ask_choose_hosts(const struct asker *a)
+{
+    LOCAL_BUF(hosts, NODE_LIST_MAX);
+    LOCAL_STR(path) = a->dir ? server_config_path(a->dir, GATE_HOSTS_FILE, "") : NULL;
+    if (path && !a->uses_name[a->at] && !input_read_path(path, &hosts)) {
+        setenv(KNOWN_HOSTS_VARIABLE, buf_cstr(&hosts), 1);
+    } else if (path) {
+        unsetenv(KNOWN_HOSTS_VARIABLE);
+    }
+}
 
 /* Takes the addresses of a list of nodes. False: it has none. */
 static bool ask_use_list(struct asker *a, const char *list)
@@ -42,7 +53,15 @@ struct asker ask_begin(struct run *r, uint32_t server_id)
     node_close(node);
     node->naddrs = 1;
     node->timeout = ATTEMPT_S;
+    node->ignores_dates = true; /* as in the feeder, and also after ask_end */
     setenv("RES_OPTIONS", QUICK_LOOKUP, 0);
+    return a;
+}
+
+struct asker ask_begin_for(struct run *r, const struct local_server *s)
+{
+    struct asker a = ask_begin(r, s->server_id);
+    a.dir = s->dir;
     return a;
 }
 
@@ -82,7 +101,13 @@ static bool ask_send(struct asker *a, const char *sql, struct result *answer)
     if (!a->n) {
         return ask_failed(a, true, "the addresses and the account for the nodes cannot be read");
     }
+    if (!node->conn) {
+        ask_choose_hosts(a);
+    }
     int rv = node_try(node, sql, answer);
+    if (node->connect_error) {
+        a->uses_name[a->at] = !a->uses_name[a->at];
+    }
     a->denied = false;
     return !rv || ask_failed(a, rv != OUTCOME_UNREACHABLE && !error_passes(node->error_number),
                              node->error);

@@ -41,16 +41,18 @@ struct asker {
     struct run *r;
     uint32_t server_id;
     struct env_addr addrs[NODE_ADDRS_MAX];
-    size_t n, at;     /* n is 0 if the credentials could not be read */
-    unsigned timeout; /* that of r->node before ask_begin */
-    char error[400];  /* one line */
-    bool denied;      /* the last attempt failed for a reason that does not pass by itself */
+    size_t n, at;    /* n is 0 if the credentials could not be read */
+    const char *dir; /* the data directory, which has the nodes' IP addresses; may be NULL */
+    bool uses_name[NODE_ADDRS_MAX]; /* the next attempt with that node ignores its IP address */
+    unsigned timeout;               /* that of r->node before ask_begin */
+    char error[400];                /* one line */
+    bool denied; /* the last attempt failed for a reason that does not pass by itself */
 };
 
-#define LOCAL_ASKER(name, r, server_id) \
-    __attribute__((cleanup(ask_end))) struct asker name = ask_begin(r, server_id)
+#define LOCAL_ASKER(name) __attribute__((cleanup(ask_end))) struct asker name
 
 struct asker ask_begin(struct run *r, uint32_t server_id);
+struct asker ask_begin_for(struct run *r, const struct local_server *s); /* needs no name server */
 void ask_end(struct asker *a); /* also closes the connection */
 
 /* Sends "ALTER SERVER n " and the given words. */

@@ -21,6 +21,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/syscall.h>
 
 enum {
@@ -29,8 +30,9 @@ enum {
     CONNECT_MS = 2000, /* for a connect and its login */
     RETRY_FIRST_MS = 20,
     RETRY_MAX_MS = 500,
-    DENIED_MS = 5000, /* the longest pause after a refused login, which the node logs */
-    KILL_MS = 2000    /* a server that is not the source may hold a group for this long */
+    LOOKUP_PAUSES = 10, /* failing lookups take at most a tenth of the time */
+    DENIED_MS = 5000,   /* the longest pause after a refused login, which the node logs */
+    KILL_MS = 2000      /* a server that is not the source may hold a group for this long */
 };
 
 struct feeder;
@@ -40,6 +42,7 @@ struct feed_thread {
     bool runs, is_listed;
     struct env_addr node;
     char ip[CONN_IP_SIZE]; /* at which the node was last reached; "": nowhere yet */
+    double lookup_at;      /* before this time, only `ip` is tried */
 };
 
 struct feeder {
@@ -138,9 +141,12 @@ static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refus
                              .connect_ms = CONNECT_MS,
                              .answer_ms = FEED_SILENCE_MS};
     int rv = conn_open(&opts, conn, refused, em);
-    if (rv && opts.ip) { /* the name may have moved */
+    double began = clock_seconds();
+    if (rv && opts.ip && began >= t->lookup_at) { /* the name may have moved */
         opts.ip = NULL;
         rv = conn_open(&opts, conn, refused, em);
+        /* While this thread waits for a silent name server, it misses the return of its node. */
+        t->lookup_at = rv == E_NOTFOUND ? began + LOOKUP_PAUSES * (clock_seconds() - began) : 0;
     }
     if (!rv && !opts.ip && !t->node.is_path && strcmp(t->node.host, conn_peer_ip(*conn)) != 0) {
         pthread_mutex_lock(&f->lock);
@@ -311,6 +317,7 @@ void feeder_run(struct run *r, const struct local_server *s, const struct local_
     bool has_started = false;
     double list_at = 0;
     unsigned version = 0;
+    setenv("RES_OPTIONS", QUICK_LOOKUP, 0);
     f.s = s;
     f.server = server;
     f.account = r->node;

@@ -7,6 +7,10 @@
 #include "tools/server/host/local_server.h"
 #include "tools/server/host/node_list.h"
 
+/* For RES_OPTIONS. The timeout of a connect does not cover the lookup of a host name. By default
+ * that takes ten seconds for each silent name server. */
+#define QUICK_LOOKUP "timeout:1 attempts:1"
+
 /* The processes of the guard share this memory. */
 struct guard_memory {
     _Atomic unsigned pulse; /* the feeder raises it several times a second */

@@ -420,7 +420,7 @@ void gate_pass(struct run *r, struct local_server *s)
         [START_REPLICA] = "read-only",
         [START_WRITABLE] = "writable and unprotected, as requested by holdfast gate override",
         [START_CONFIGURED] = "as its configuration says"};
-    LOCAL_ASKER(asker, r, s->server_id);
+    LOCAL_ASKER(asker) = ask_begin_for(r, s);
     struct gate g = {.r = r, .s = s, .asker = &asker};
     if (!gate_await_no_server(&g) || !swap_resume(r, s)) {
         return;

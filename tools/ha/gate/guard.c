@@ -181,7 +181,7 @@ static bool guard_arm_after_start(struct run *r, const struct local_server *s,
 void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p,
                  struct guard_memory *memory)
 {
-    LOCAL_ASKER(asker, r, s->server_id);
+    LOCAL_ASKER(asker) = ask_begin_for(r, s);
     struct asker *a = &asker;
     bool has_armed = false;
     size_t failures = 0; /* in a row */

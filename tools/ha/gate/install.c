@@ -297,7 +297,7 @@ static void uninstall_tell_cluster(struct run *r, const struct installation *in)
     struct owner owner;
     (void)owner_find(in->credentials, &owner, NULL);
     AS_OWNER(owner);
-    LOCAL_ASKER(a, r, (uint32_t)strtoul(in->server_id, NULL, 10));
+    LOCAL_ASKER(a) = ask_begin(r, (uint32_t)strtoul(in->server_id, NULL, 10));
     struct standing state;
     run_show(r, NULL, "ALTER SERVER %s GATE OFF", in->server_id);
     if (run_ok(r) && !r->options.dry_run &&

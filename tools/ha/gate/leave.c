@@ -40,7 +40,7 @@ static bool leave_is_copy(struct asker *a, const struct local_server *s)
 /* Returns false if the server's role is unknown. */
 static bool leave_tell_cluster(struct run *r, const struct local_server *s, struct standing *state)
 {
-    LOCAL_ASKER(a, r, s->server_id);
+    LOCAL_ASKER(a) = ask_begin_for(r, s);
     double began = clock_seconds(), heard_at = began;
     bool told = false, known = false, was_running = false, has_said = false;
     if (leave_is_copy(&a, s)) {

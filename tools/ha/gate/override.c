@@ -21,7 +21,7 @@
 
 static bool override_confirm_writable(struct run *r, const struct local_server *s)
 {
-    LOCAL_ASKER(a, r, s->server_id);
+    LOCAL_ASKER(a) = ask_begin_for(r, s);
     struct standing state;
     bool has_majority = ask_state_of_any(&a, &state);
     if (!has_majority) {
