@@ -205,6 +205,9 @@ static void feed_take_report(struct feed *f, struct guard_report now)
         old->has_waited != now.has_waited || (!now.is_armed && old->is_holding != now.is_holding)) {
         feeds_notify_later(f->feeds);
     }
+    if (volume_is_faulty(old->health) && volume_is_faulty(now.health)) {
+        now.faulty_ms = old->faulty_ms + (env_now(f->feeds->loop) - f->heard_at) / ENV_MS;
+    }
     f->report = now;
     f->report.is_known = true;
     f->heard_at = env_now(f->feeds->loop);

@@ -9,6 +9,7 @@
  *     problems_replicas.c      stopped and stranded replicas        on the leader
  *     problems_archive.c       an archive that falls behind         on the leader
  *     problems_backups.c       overdue, failed and damaged backups  on the leader
+ *     problems_volumes.c       volumes of database servers          on the leader
  *     proxies.c                proxies with an outdated file        on the leader
  *     problems_node.c          this node's disk, files, logins      on every node
  *
@@ -52,6 +53,7 @@ void problems_find_of_archive(const struct control *control, struct problem_list
 /* problems_backups.c: the same for base backups. */
 void problems_find_of_backups(const struct control *control, struct problem_list *list);
 void problems_find_of_durability(const struct control *control, struct problem_list *list);
+void problems_find_of_volumes(const struct control *control, struct problem_list *list);
 /* problems_node.c: adds the problems with SCOPE_NODE. */
 void problems_find_of_node(const struct control *control, struct problem_list *list);
 

@@ -807,6 +807,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_server_problems(control, list);
     find_account_problems(control, list);
     problems_find_of_durability(control, list);
+    problems_find_of_volumes(control, list);
     find_read_only_source(control, &link, list);
     problems_find_of_replicas(control, list);
     verifier_find_problems(control, list);

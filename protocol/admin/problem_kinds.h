@@ -96,6 +96,7 @@ enum problem_scope {
     K(server_refused, OTHER, CLUSTER, 0, "a server was not started or has not rejoined: its rewind was refused, it differs from the source, or it is being rebuilt") \
     K(job_fails, OTHER, NODE, 15, "a background job of a node keeps failing or makes no progress: for example a check, a rejoin, a verification, a hook, or the upload to the archive") \
     K(server_condition, OTHER, CLUSTER, 90, "a database server fails a check for a safe failover") \
+    K(server_volume, OTHER, CLUSTER, 15, "a volume of a database server will be full within hours, or a volume of a candidate is full, failing, hung or slow") \
     K(replica_differs, OTHER, CLUSTER, 0, "a replica's data differs from the source's, so it is not promoted automatically") \
     K(verification_stalled, OTHER, CLUSTER, 15, "the background verification of a running replica hardly advances, or has to omit a table") \
     K(replica_stopped, OTHER, CLUSTER, 90, "a known replica is unreachable, has a stopped applier or receiver, or cannot connect") \

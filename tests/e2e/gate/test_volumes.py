@@ -1,8 +1,7 @@
-"""The guard tests its server's volumes. Its report ranks the candidates, and needs neither names nor a clock."""
+"""The guard tests its server's volumes. Its report ranks the candidates."""
 import os
 import signal
 import threading
-from pathlib import Path
 
 import pytest
 
@@ -100,3 +99,67 @@ def test_a_hung_tester_is_not_replaced_and_delays_no_restart_of_the_guard(world)
         wait_until(lambda: replica.guard().feeder.pid != old.feeder.pid)
         wait_volume(cluster, replica, "hung")
     wait_volume(cluster, replica, "healthy")
+
+
+# ---- the ranking
+
+
+def with_preferred_heir(world):
+    topology = Unattended(world)
+    topology.ops("set", topology.heir, "--priority", "10")
+    for server in topology.servers:
+        wait_volume(topology.cluster, server, "healthy")
+    topology.load()
+    topology.wait_writes()
+    return topology
+
+
+def lose_guard(topology, server):
+    server.keep_guard_down()
+    wait_for(lambda: guard_report(topology.cluster, server)["Guard_connected"], "no")
+
+
+def fail_over(topology):
+    topology.switch_off(topology.source)
+    topology.wait_failover()
+    return topology.source
+
+
+@flavours(full=BOTH)
+def test_a_candidate_with_a_guard_is_promoted_before_a_preferred_one_without(world):
+    topology = with_preferred_heir(world)
+    preferred, other = topology.heir, topology.third
+    lose_guard(topology, preferred)
+    assert fail_over(topology) is other
+    preferred.process.resume()
+
+
+@flavours(full=BOTH)
+def test_a_candidate_without_a_guard_is_promoted_unarmed_before_one_with_a_full_volume(world):
+    """The servers can still write to their redo logs, which have a fixed size."""
+    Volumes(world, separate=["redo"])
+    topology = with_preferred_heir(world)
+    preferred, other = topology.heir, topology.third
+    preferred.volumes.fill("redo")
+    wait_volume(topology.cluster, preferred, "full")
+    listed = {row["address"]: row for row in topology.cluster.json("server", "list")}[preferred.address]
+    assert (listed["guard_connected"], listed["volume_health"], listed["volume"]) == (True, "full", "redo")
+    lose_guard(topology, other)
+    assert fail_over(topology) is other
+    wait_barrier(topology.cluster, "off")
+    assert other.semi_sync()["yes_tx"] and not other.semi_sync()["no_tx"]
+    other.process.resume()
+    wait_barrier(topology.cluster)
+    topology.wait_writes()
+
+
+@flavours(full=BOTH)
+def test_a_failover_needs_no_guard_at_all(world):
+    topology = with_preferred_heir(world)
+    preferred, other = topology.heir, topology.third
+    for server in preferred, other:
+        lose_guard(topology, server)
+    assert fail_over(topology) is preferred
+    for server in preferred, other:
+        server.process.resume()
+    topology.wait_writes()

@@ -143,7 +143,7 @@ class Server(SqlEndpoint):
     def omit_barrier(self):
         """From its next start on, the server has no barrier, like one that was last started by version 0.4."""
         if self.is_mariadb:
-            self.wrapper = ["env", "-u", "LD_PRELOAD"]
+            self.wrapper = ["env", "-u", "LD_PRELOAD", *(w for w in self.gate_wrapper if w.startswith("LD_PRELOAD="))]
         else:
             self.options.append("--loose-holdfast-barrier=OFF")
 

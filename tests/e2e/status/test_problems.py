@@ -11,8 +11,8 @@ import pytest
 
 from durability.test_setting import frozen_guard
 from failover.test_applications import give_up_login
-from harness import (ALL, BOTH, Browser, MARIADB, MYSQL, PASSWORD, SOURCES, SickDisk, SmallDisk, Uploads, flavours,
-                     holds_for, wait_for, wait_until)
+from harness import (ALL, BOTH, Browser, MARIADB, MYSQL, PASSWORD, SOURCES, SickDisk, SmallDisk, Uploads, Volumes,
+                     flavours, holds_for, wait_for, wait_until)
 from harness.backups import backup_words, create_backup
 from harness.damage import damage_end_of_log, flip
 from harness.probe import probed_source, stray_ack
@@ -181,6 +181,18 @@ def test_a_source_without_a_barrier(world, outputs):
     world.run("env", "-u", "HOLDFAST_DB_PASSWORD", *cluster.any().command(*words))
     outputs.expect_end("no_barrier")
     cluster.wait_variable("barrier", "^proven$")
+
+
+@flavours(full=MARIADB)
+@raises("server_volume")
+def test_a_candidate_whose_volume_is_full(world, outputs):
+    cluster = outputs.new_cluster()
+    Volumes(world, separate=["redo"])
+    candidate = manage(world, cluster)
+    candidate.volumes.fill("redo")
+    outputs.expect("server_volume", candidate.address)
+    candidate.volumes.heal()
+    outputs.expect_end("server_volume")
 
 
 @flavours(full=MYSQL)

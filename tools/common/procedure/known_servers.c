@@ -60,6 +60,11 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     snprintf(k->differences, sizeof k->differences, "%s", row_text(&in, SERVER_Differences));
     k->differs_harmlessly = row_is_yes(&in, SERVER_Harmless);
     k->has_conclusive_pass = row_is_yes(&in, SERVER_Has_conclusive_pass);
+    const char *connected = rows_optional(&r->rows, row, SERVER_Guard_connected);
+    int health = state_name_find(VOLUME_HEALTH_NAMES, VOLUME_HEALTHS,
+                                 rows_optional(&r->rows, row, SERVER_Volume_health));
+    k->lacks_guard = known_server_has_gate(k) && connected && !value_is_yes(connected);
+    k->volumes = health < 0 ? VOLUME_UNTESTED : (enum volume_health)health;
     if (row_text(&in, SERVER_Durability)[0]) {
         k->durability = (enum sync_state)row_state(&in, SERVER_Durability, SYNC_STATE_NAMES,
                                                    SYNC_STATES);

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_TOOLS_COMMON_PROCEDURE_KNOWN_SERVERS_H
 #define HOLDFAST_TOOLS_COMMON_PROCEDURE_KNOWN_SERVERS_H
 
+#include "protocol/admin/feed.h"
 #include "protocol/admin/limits.h"
 #include "protocol/policy/durability.h"
 #include "tools/common/procedure/server.h"
@@ -26,6 +27,8 @@ struct known_server {
     char differences[256];    /* the names of a few objects */
     bool differs_harmlessly;  /* such as by an account that only it has */
     bool has_conclusive_pass; /* see verification_has_conclusive_pass */
+    bool lacks_guard; /* it has a gate, and its guard does not reach the node that has answered */
+    enum volume_health volumes;
 };
 
 static inline bool known_server_has_gate(const struct known_server *k)

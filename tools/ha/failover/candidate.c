@@ -26,7 +26,7 @@ enum {
     LOOK_MS = 2,
     /* Once a candidate is fit, the others get at least this long after the start: */
     PATIENCE_S = 1,
-    PREFERRED_PATIENCE_S = 5, /* one with a higher priority */
+    PREFERRED_PATIENCE_S = 5, /* one with a higher priority, or a better host */
     PLANNED_PATIENCE_S = 10,  /* in a switchover, while clients still write */
     RECONSIDER_S = 3,
     FINISH_S = 2 /* for a side run that may have stopped its server's replication for a moment */
@@ -34,6 +34,17 @@ enum {
 enum { DROPOUTS_MAX = 3 }; /* after more, a candidate is not reconsidered */
 
 /* ---- one server ---- */
+
+static enum host_rank host_rank_of(struct known_server k)
+{
+    if (k.lacks_guard) {
+        return HOST_UNGUARDED;
+    }
+    if (volume_is_faulty(k.volumes)) {
+        return k.volumes == VOLUME_SLOW ? HOST_SLOW : HOST_BROKEN;
+    }
+    return k.volumes == VOLUME_HEALTHY ? HOST_HEALTHY : HOST_UNPROVEN;
+}
 
 static void candidate_measure(struct run *r, const struct inspection *in, struct candidate *c)
 {
@@ -48,6 +59,7 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
                     (in->allow_errant && !gtid_set_is_empty(own));
     c->extra = gtid_lacking_count(received, r->held);
     c->rank = promotion_rank(promotion_of(r, s, in), known_server_find(r, s->server_id).priority);
+    c->host = host_rank_of(known_server_find(r, s->server_id));
     c->lacks = d.n_lacking;
     const char *unrouted = status_value(&r->status, STATUS_unrouted_servers);
     c->is_unrouted = unrouted &&
@@ -134,7 +146,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
 
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b)
 {
-    return a->may_differ == b->may_differ && a->extra == b->extra &&
+    return a->may_differ == b->may_differ && a->extra == b->extra && a->host == b->host &&
            a->is_unrouted == b->is_unrouted && a->rank == b->rank;
 }
 
@@ -145,6 +157,9 @@ static bool candidate_is_better(const struct candidate *a, const struct candidat
     }
     if (a->extra != b->extra) {
         return a->extra > b->extra;
+    }
+    if (a->host != b->host) {
+        return a->host > b->host;
     }
     if (a->is_unrouted != b->is_unrouted) {
         return b->is_unrouted;
@@ -250,8 +265,11 @@ static double candidate_patience(struct run *r, const struct candidate *c,
         if (k->status.replaced_by) {
             return 0;
         }
-        if (!c->list->planned &&
-            k->priority > known_server_find(r, best->server.server_id).priority) {
+        bool is_preferred = host_rank_of(*k) != best->host
+                                ? host_rank_of(*k) > best->host
+                                : k->priority >
+                                      known_server_find(r, best->server.server_id).priority;
+        if (!c->list->planned && is_preferred) {
             least = PREFERRED_PATIENCE_S;
         }
     }

@@ -14,6 +14,15 @@ enum candidate_state {
     CANDIDATE_OUT    /* it has failed, or has been taken */
 };
 
+/* What its guard's report says about a candidate. The last is the best. */
+enum host_rank {
+    HOST_BROKEN, /* a volume is full, failing or hung */
+    HOST_UNGUARDED,
+    HOST_SLOW,
+    HOST_UNPROVEN, /* a volume is untested or overloaded */
+    HOST_HEALTHY
+};
+
 struct candidate {
     struct candidates *list;
     char address[SERVER_NAME_SIZE];
@@ -28,8 +37,9 @@ struct candidate {
     unsigned dropouts;          /* how often it has failed while it was catching up */
     struct finding_text caveat; /* why applications may not work there; "": no reason is known */
     /* The facts that decide its rank, the most important first. */
-    bool may_differ;  /* from the source, which the operator has accepted */
-    uint64_t extra;   /* transactions that it has received from the source, and the cluster lacks */
+    bool may_differ; /* from the source, which the operator has accepted */
+    uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
+    enum host_rank host;
     bool is_unrouted; /* a proxy could not send its clients there */
     uint64_t rank;    /* promotion_rank */
     uint64_t lacks;   /* transactions */
