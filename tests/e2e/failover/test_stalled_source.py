@@ -1,4 +1,5 @@
 """A source that answers but cannot commit is replaced, unless it is only busy."""
+import collections
 import contextlib
 import os
 import random
@@ -7,9 +8,10 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Power, SickDisk, SqlError, Topology, flavours, holds_for, now,
-                     wait_until)
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Power, SickDisk, SqlError, Topology, Volumes, flavours, holds_for,
+                     now, wait_until)
 from harness.bench import Sysbench, room_for_load
+from harness.ledger import OK
 from harness.probe import kinds, wait_proofs
 
 pytestmark = pytest.mark.background
@@ -174,14 +176,34 @@ def test_an_unacknowledged_probe_is_rewound(world):
     topology.check_all_equal()
 
 
+class StatusWitness:
+    """Compares what status says about writes with what the clients of the ledger have seen."""
+    WITHIN = 12  # the promised ten seconds, and two for the test itself
+
+    def __init__(self, topology):
+        self.topology, self.seen = topology, collections.Counter()
+
+    def check(self):
+        ledger, since = self.topology.ledger, now() - self.WITHIN
+        writes = self.topology.cluster.json("status")["writes"]
+        self.seen[writes["state"], writes["cause"]] += 1
+        tries = [each for each in ledger.tries[-2000:] if each.ended > since]
+        ends = sorted(each.ended for each in tries if each.outcome == OK)
+        assert ends or writes["state"] != "yes", writes
+        longest_pause = max(b - a for a, b in zip([since, *ends], [*ends, now()]))
+        assert longest_pause > 1 or writes["state"] != "down" or writes["cause"] == "connections", writes
+
+
 @pytest.mark.soak
-@pytest.mark.alone
+@pytest.mark.on_disk
 @pytest.mark.timeout(MINUTES * 60 + 1200)
 @pytest.mark.parametrize("flavour, more", [
     pytest.param(MYSQL, [], id=MYSQL), pytest.param(MARIADB, [], id=MARIADB),
     pytest.param(MARIADB, ["--thread-handling=pool-of-threads"], id=f"{MARIADB}-pool")])
-def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover(world, more):
+def test_overload_locks_and_huge_transactions_cause_no_failover(world, more):
+    """The source's volume is throttled, and a neighbour saturates it."""
     network = world.network()
+    Volumes(world, size=16 << 30)
     topology = Topology(world, gates=True, network=network, options=[*room_for_load(world.flavour), *more])
     managed(topology, stall="DEFAULT")
     source, cluster = topology.source, topology.cluster
@@ -190,12 +212,23 @@ def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover
     source.sql("CREATE TABLE bench.big (id INT PRIMARY KEY, n INT, filler LONGBLOB);" + ";".join(
         f"INSERT INTO bench.big VALUES ({n}, 0, REPEAT('x', 1 << 20))" for n in range(16)))
 
+    source.volumes.throttle(megabytes=30)
+    topology.load(source, clients=1, pause=0.1)
+    witness, lock_seconds = StatusWitness(topology), [min(300, MINUTES * 10)]
+
+    def neighbour():
+        with open(source.dir / "neighbour", "wb", buffering=0) as file:
+            for _ in range(3):
+                for offset in range(0, 256 << 20, 128 << 20):
+                    os.pwrite(file.fileno(), bytes(128 << 20), offset)
+                    os.fsync(file.fileno())
+
     def huge_transaction():  # each UPDATE logs 32 MB
         source.sql("BEGIN;" + "UPDATE bench.big SET n = n + 1;" * 32 + "COMMIT", timeout=900)
 
     def backup():
         with backup_lock(source):
-            time.sleep(25)
+            time.sleep(lock_seconds.pop() if lock_seconds else 25)
 
     def network_stalls():
         for _ in range(5):
@@ -221,13 +254,15 @@ def test_overload_backups_and_huge_transactions_cause_no_verdict_and_no_failover
     end = now() + MINUTES * 60
     while now() < end:
         for trouble in (huge_transaction, backup, network_stalls, all_connections):
-            work = [world.background(sysbench.run, 128, 30), world.background(trouble)]
+            work = [world.background(each) for each in (trouble, neighbour, lambda: sysbench.run(128, 30, 900))]
             while not all(each.done() for each in work):
                 assert is_calm(topology)
+                witness.check()
                 time.sleep(1)
             for each in work:
                 each.result()
         purge()
+    print("status has said:", dict(witness.seen))
     wait_proofs(cluster)
     assert is_calm(topology) and not cluster.json("alarm", "list")
     assert "failover: promoting" not in cluster.log_text()

@@ -52,10 +52,10 @@ class Sysbench:
         server.sql("CREATE DATABASE IF NOT EXISTS bench")
         world.run(*self.command, "prepare", quiet=True)
 
-    def run(self, clients, seconds=SECONDS):
+    def run(self, clients, seconds=SECONDS, patience=120):
         """Returns the commits per second, and the 99th percentile of their time in milliseconds."""
         out = self.world.run(*self.command, f"--threads={clients}", f"--time={seconds}", "--percentile=99", "run",
-                             quiet=True, timeout=seconds + 120).out
+                             quiet=True, timeout=seconds + patience).out
         return (float(re.search(r"transactions: +\d+ +\(([\d.]+)", out)[1]),
                 float(re.search(r"99th percentile: +([\d.]+)", out)[1]))
 

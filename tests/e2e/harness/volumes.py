@@ -10,6 +10,9 @@ On the machine's own disk, the I/O of other tests would make a slow volume count
 import contextlib
 import os
 import shutil
+from pathlib import Path
+
+import pytest
 
 from .disk import SickDisk
 from .power import LoopDisk, use_private_mounts
@@ -20,21 +23,21 @@ VOLUME_BYTES = 2 << 30  # the image is sparse
 
 
 class Volumes:
-    def __init__(self, world, separate=()):
+    def __init__(self, world, separate=(), size=VOLUME_BYTES):
         """`separate` names the directories that get a further volume: "data", "binlog" or "redo"."""
-        self.world, self.separate = world, separate
+        self.world, self.separate, self.size = world, separate, size
         use_private_mounts(world)
         world.volumes = self
 
     def add(self, server):
-        return ServerVolumes(self.world, server, self.separate)
+        return ServerVolumes(self.world, server, self.separate, self.size)
 
 
 class ServerVolumes:
     """`part` names one of the separate volumes. The default is the volume with everything else."""
 
-    def __init__(self, world, server, separate):
-        self.world, self.server, self.disks = world, server, {}
+    def __init__(self, world, server, separate, size):
+        self.world, self.server, self.size, self.disks = world, server, size, {}
         self.syncs = SickDisk(world, server, with_guard=True)
         self.mount("", server.dir)
         server.log.unlink(missing_ok=True)
@@ -52,7 +55,7 @@ class ServerVolumes:
     def mount(self, part, directory):
         before = directory.rename(directory.with_suffix(".before"))
         directory.mkdir()
-        self.disks[part] = LoopDisk(self.world, directory, "ext4", VOLUME_BYTES)
+        self.disks[part] = LoopDisk(self.world, directory, "ext4", self.size)
         (directory / "lost+found").rmdir()
         self.world.run("cp", "-a", "--sparse=always", f"{before}/.", directory, quiet=True)
         shutil.rmtree(before)
@@ -61,10 +64,19 @@ class ServerVolumes:
         """Each sync of the server and its guard takes this long, on all volumes."""
         self.syncs.slow(seconds)
 
+    def throttle(self, megabytes):
+        """Limits the rate at which the main volume writes, as a cloud provider does."""
+        device = self.disks[""].dir.stat().st_dev
+        rule, limits = f"{os.major(device)}:{os.minor(device)}", Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
+        if not os.access(limits, os.W_OK):
+            pytest.skip("a volume cannot be throttled without the blkio controller")
+        limits.write_text(f"{rule} {megabytes << 20}")
+        self.world.cleanup.callback(limits.write_text, f"{rule} 0")
+
     def fill(self, part=""):
         self.world.note(f"the volume {part} of {self.server} is full")
         with open(self.disks[part].dir / "ballast", "ab") as file:
-            size = VOLUME_BYTES
+            size = self.size
             while size >= 4096:
                 try:
                     os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
