@@ -104,7 +104,21 @@ static void send_ready_query(void *owner)
     client_query(c->client, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ready_query_answered);
 }
 
-static const struct client_handler ready_client_handler = {.ready = send_ready_query,
+static void ready_session_set(void *owner, int status, const struct result *result)
+{
+    (void)status, (void)result;
+    send_ready_query(owner);
+}
+
+/* A session that is abandoned during a network cut must not count against max_connections for
+ * hours. The timeout does not apply to a dump. */
+static void set_ready_session(void *owner)
+{
+    struct ready_connection *c = owner;
+    client_query(c->client, "SET SESSION wait_timeout = 60", ANSWER_S * ENV_S, ready_session_set);
+}
+
+static const struct client_handler ready_client_handler = {.ready = set_ready_session,
                                                            .failed = ready_connection_failed};
 
 static void open_ready_connection(struct source_ready *r, struct ready_connection *c)

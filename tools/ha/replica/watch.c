@@ -99,7 +99,8 @@ static bool watched_open(struct watched *w)
                  "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s->server_id, w->known->server_id);
     }
-    return run_ok(w->r);
+    /* A session that is abandoned during a network cut must not stay for a day. */
+    return server_ask(w->r, s, "SET SESSION wait_timeout = 60");
 }
 
 /* The leader stops the threads for a moment when it moves a replica. Readers must not be sent away
