@@ -124,10 +124,13 @@ static void monitor_logged_in(void *owner)
 {
     struct monitor *m = owner;
     const char *uuid = state_uuid(cluster_state(m->cluster));
-    char sql[160];
+    char sql[200];
     m->error[0] = 0;
-    /* Without autocommit the session would keep its locks, and block CREATE USER and GRANT. */
-    snprintf(sql, sizeof sql, "SET @replica_uuid= '%.36s', @slave_uuid= '%.36s', autocommit = 1",
+    /* Without autocommit the session would keep its locks, and block CREATE USER and GRANT. A
+     * session that is abandoned during a network cut must not count against max_connections for
+     * hours. */
+    snprintf(sql, sizeof sql,
+             "SET @replica_uuid= '%.36s', @slave_uuid= '%.36s', autocommit = 1, wait_timeout = 60",
              uuid, uuid);
     monitor_query(m, sql, monitor_uuid_set);
 }
@@ -138,6 +141,9 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     bool answering = m->answering;
     snprintf(m->error, sizeof m->error, "%.500s", why);
     m->error_code = code;
+    if (code || client_stream_error(m->client)) {
+        m->load.asked_at = 0; /* the cause is not the time limit */
+    }
     env_log(m->loop, ENV_INFO, "source: second connection: %s code=%u", why, (unsigned)code);
     monitor_drop_client(m);
     /* Only this statement of the check counts as unanswered. Continue with the next one. */
@@ -264,6 +270,7 @@ static void monitor_ticked(struct env_timer *timer)
     monitor_verdict(m, reason, sizeof reason, &since);
     monitor_end_stale_window(m);
     monitor_note_unlogged_commits(m);
+    monitor_measure_activity(m);
     monitor_tend_probe(m);
     monitor_tend_sessions(m);
     monitor_tend_barriers(m);
@@ -308,6 +315,11 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
     report->error_code = m->error_code;
 }
 
+struct source_activity monitor_get_activity(const struct monitor *m)
+{
+    return m->activity;
+}
+
 /* The facts for a verdict, with the values that they point to. */
 struct gathered_facts {
     struct verdict_facts facts;
@@ -326,6 +338,7 @@ static void monitor_gather_facts(struct monitor *m, struct gathered_facts *g)
                                       .self = cluster_id(m->cluster),
                                       .leader = cluster_leader(m->cluster),
                                       .quorum = g->quorum,
+                                      .is_released = quorum_knows_release(m->cluster),
                                       .formed = cluster_formed(m->cluster),
                                       .joining = joining ? g->address : NULL,
                                       .needs_replacement = cluster_needs_replacement(m->cluster),
@@ -374,6 +387,9 @@ static void monitor_begin_anew(struct monitor *m)
     m->error[0] = 0;
     m->old_dumps = m->others_for = m->alone_for = 0;
     m->off_seen = m->moving_in = false;
+    m->load = (struct monitor_load){0};
+    m->activity = (struct source_activity){0};
+    monitor_forget_lock(m);
     monitor_forget_proof(m);
     monitor_forget_window_target(m);
     m->loss = (struct loss){0};
@@ -409,7 +425,7 @@ void monitor_settings_changed(struct monitor *m)
 void monitor_credential_changed(struct monitor *m)
 {
     m->has_new_grants = m->client != NULL;
-    m->retry_at = m->check_at = 0;
+    m->retry_at = m->check_at = m->lock.open_at = 0;
     monitor_next_step(m);
 }
 
@@ -432,6 +448,7 @@ void monitor_stop(struct monitor *m)
     client_end(&m->client);
     client_end(&m->probe.client);
     client_end(&m->sessions.client);
+    client_end(&m->lock.client);
     monitor_forget_proof(m);
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, "the node is shutting down");
     monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_ANY, "the node is shutting down");

@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_NODE_MONITOR_MONITOR_H
 #define HOLDFAST_NODE_MONITOR_MONITOR_H
 
+#include "node/monitor/writes.h"
 #include "node/source/source.h"
 #include "protocol/policy/barrier.h"
 #include "protocol/policy/setting_checks.h"
@@ -87,6 +88,7 @@ void monitor_credential_changed(struct monitor *monitor);
 
 void monitor_get_report(const struct monitor *monitor, struct monitor_report *report);
 struct proof_report monitor_get_proof(const struct monitor *monitor);
+struct source_activity monitor_get_activity(const struct monitor *monitor); /* of the last second */
 struct barrier_report monitor_get_barrier(const struct monitor *monitor, uint32_t server_id);
 /* Repeat this until the report says that the wish is settled. */
 struct barrier_report monitor_wish_for_barrier(struct monitor *monitor, uint32_t server_id,

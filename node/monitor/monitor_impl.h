@@ -48,10 +48,33 @@ struct monitor_sessions {
     struct client *client;
     struct env_addr address;
     uint64_t next_at; /* of the next login, or of the statement that keeps the connection alive */
-    uint64_t waits_since; /* for the login, or for an answer; 0: it does not */
-    uint64_t hung_since;  /* see source_note_hung; 0: the source is not hung */
-    uint64_t seen_at;
-    struct sessions_report seen;
+    uint64_t waits_since;       /* for the login, or for an answer; 0: it does not */
+    uint64_t hung_since;        /* see source_note_hung; 0: the source is not hung */
+    bool is_privileged;         /* the connection has the failover account */
+    uint64_t asked_at, seen_at; /* of the last process list */
+    bool was_unproved;          /* it was asked for because a proof was overdue */
+    uint64_t holder_id;         /* see struct process_context */
+    struct process_summary seen;
+};
+
+/* The statement of the lock test that was sent last, in their order. */
+enum lock_step { LOCK_SESSION, LOCK_START, LOCK_END, LOCK_ROLLBACK };
+
+struct monitor_lock {
+    struct client *client;
+    enum lock_step step;
+    uint64_t open_at; /* when the connection may be opened */
+    uint64_t sent_at, passed_at, locked_since;
+};
+
+/* The source's counters and variables that describe its clients, as of the last sample. */
+struct monitor_load {
+    uint64_t asked_at; /* of the first query for the counters that has had no answer */
+    uint64_t sampled_at, committed_at;
+    uint64_t commits, refusals, running, fewest_running, connected, max_connections;
+    bool has_refused; /* a login since the sample before, because of max_connections */
+    bool is_read_only, is_node;
+    uint64_t link_transactions, link_read; /* at the last tick */
 };
 
 enum { WISHES_MAX = REJOINS_MAX + 4 }; /* at one time; a further one displaces the oldest */
@@ -107,6 +130,9 @@ struct monitor {
     struct monitor_probe probe;
     struct monitor_barrier barrier;
     struct monitor_sessions sessions;
+    struct monitor_lock lock;
+    struct monitor_load load;
+    struct source_activity activity;
 
     struct source_counters counters;
     uint64_t answered_at; /* when the last sample or check was answered, ns */
@@ -204,6 +230,20 @@ bool monitor_returns_early(const struct monitor *m);
 
 void monitor_tend_sessions(struct monitor *m); /* each second, on every node */
 struct sessions_report monitor_get_sessions(const struct monitor *m);
+struct process_summary monitor_get_summary(const struct monitor *m); /* zeroed if it is old */
+
+/* ---- monitor_activity.c */
+
+void monitor_measure_activity(struct monitor *m); /* each second */
+/* These take the answers to the two queries of a sample. */
+void monitor_note_counters(struct monitor *m, const struct result *r);
+void monitor_note_variables(struct monitor *m, const struct result *r);
+
+/* ---- monitor_lock.c */
+
+/* Call it each second. It completes `activity` with the result of the last test. */
+void monitor_tend_lock(struct monitor *m, struct source_activity *activity);
+void monitor_forget_lock(struct monitor *m);
 
 /* ---- monitor_barrier.c */
 

@@ -19,6 +19,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* clang-format off */
+#define LOAD_COUNTERS \
+    " OR Variable_name IN ('Threads_running', 'Threads_connected', 'Connection_errors_max_connections', 'Binlog_commits', 'Binlog_cache_use', 'Binlog_stmt_cache_use')"
+/* clang-format on */
+
 enum {
     /* seconds; if commits wait at the source for so long and none gets its ACK, the link
      * reconnects */
@@ -60,6 +65,7 @@ static void variables_answered(void *owner, int status, const struct result *r)
         m->check_at = 0;
     }
     if (!status) {
+        monitor_note_variables(m, r);
         monitor_store_variables(m, r);
     }
     monitor_next_step(m);
@@ -172,9 +178,11 @@ static void counters_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     const struct gtid_set *held;
+    m->load.asked_at = 0;
     if (status) {
         m->counters = (struct source_counters){0};
     } else {
+        monitor_note_counters(m, r);
         counters_read(&m->counters, r);
         /* Semi-sync does not count the commits that the barrier holds. */
         uint32_t source_id = servers_source_id(cluster_state(m->cluster));
@@ -206,5 +214,6 @@ static void counters_answered(void *owner, int status, const struct result *r)
 
 void monitor_begin_sample(struct monitor *m)
 {
-    monitor_query(m, COUNTERS_QUERY, counters_answered);
+    m->load.asked_at = m->load.asked_at ? m->load.asked_at : env_now(m->loop);
+    monitor_query(m, COUNTERS_QUERY LOAD_COUNTERS, counters_answered);
 }

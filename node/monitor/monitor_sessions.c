@@ -1,7 +1,9 @@
 /* monitor_sessions.c: watches the source's sessions, over a connection of its own.
  *
- * That requires the failover account, which sees all sessions. Every voter that may have to ask
- * opens its connection in advance, because blocked clients soon use up max_connections.
+ * The failover account sees all sessions. Without it the leader uses the cluster's own account,
+ * which sees them only if an operator has granted it PROCESS. Every voter that may have to decide
+ * on a failover opens its connection in advance, because blocked clients soon use up
+ * max_connections.
  *
  * Failure modes: after an error or without an answer, the state of the sessions is unknown. A
  * source that logs every statement answers none once its disk hangs, and that is evidence too. */
@@ -11,23 +13,57 @@
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
-#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum {
-    ANSWER_S = 10, /* time limit of a statement */
-    VALID_S = 3,   /* the age at which an answer is void */
-    PROVED_S = 4,  /* longer than the interval of the probe; without a proof, the leader looks */
-    IDLE_S = 10    /* between two logins, and between statements that keep the connection alive */
+    ANSWER_S = 10,  /* time limit of a statement */
+    VALID_S = 3,    /* the age at which an answer is void */
+    PROVED_S = 4,   /* longer than the interval of the probe; without a proof, the leader looks */
+    IDLE_S = 10,    /* between two logins, and between statements that keep the connection alive */
+    REFUSED_S = 60, /* between two logins of the cluster's own account */
+    BLIND_S = 5,    /* between two lists that show no other account */
+    SESSIONS_PER_S = 500 /* a long list is expensive, so it is read less often */
 };
+
+static bool sessions_are_probed(const struct monitor *m)
+{
+    const struct state *state = cluster_state(m->cluster);
+    return decide_probing(state_mode(state), setting_text(state, SETTING_ID_probe));
+}
+
+static bool proof_is_overdue(const struct monitor *m)
+{
+    return m->leading && sessions_are_probed(m) && m->sessions.is_privileged &&
+           env_now(m->loop) - m->probe.proved_at >= PROVED_S * ENV_S;
+}
+
+static uint64_t sessions_interval(const struct monitor *m)
+{
+    bool is_blind = m->sessions.seen_at && !m->sessions.seen.sees_others;
+    return (m->load.connected / SESSIONS_PER_S + (is_blind ? BLIND_S : 0)) * ENV_S;
+}
+
+struct process_summary monitor_get_summary(const struct monitor *m)
+{
+    const struct monitor_sessions *s = &m->sessions;
+    bool is_valid = env_now(m->loop) - s->seen_at < sessions_interval(m) + VALID_S * ENV_S;
+    return is_valid && s->seen.sees_others ? s->seen : (struct process_summary){0};
+}
 
 struct sessions_report monitor_get_sessions(const struct monitor *m)
 {
     const struct monitor_sessions *s = &m->sessions;
     uint64_t now = env_now(m->loop);
-    bool is_valid = s->seen_at > m->probe.proved_at && now - s->seen_at < VALID_S * ENV_S;
-    struct sessions_report report = is_valid ? s->seen : (struct sessions_report){0};
+    struct sessions_report report = {0};
+    if (!s->is_privileged || !sessions_are_probed(m)) {
+        return report;
+    }
+    if (s->was_unproved && s->seen_at > m->probe.proved_at && now - s->seen_at < VALID_S * ENV_S) {
+        report = (struct sessions_report){.is_known = true,
+                                          .awaits_ack = s->seen.awaits_ack,
+                                          .probe_commit_s = s->seen.probe_commit_s};
+    }
     if (s->client && client_heard_at(s->client) && s->waits_since) {
         report.unanswered_s = (now - s->waits_since) / ENV_S;
     }
@@ -49,38 +85,34 @@ static void sessions_query(struct monitor *m, const char *sql, client_answer *an
 
 /* ---- the process list ---- */
 
-enum list_column { ID, USER, HOST, DATABASE, COMMAND, SECONDS, STATE, STATEMENT };
-
-static const char *cell(const struct result *r, size_t row, enum list_column column)
+static void holder_answered(void *owner, int status, const struct result *r)
 {
-    const char *text = result_value(r, row, column, NULL);
-    return text ? text : "";
-}
-
-static bool cell_matches(const struct result *r, size_t row, enum list_column column,
-                         const char *pattern)
-{
-    return !fnmatch(pattern, cell(r, row, column), FNM_CASEFOLD);
+    struct monitor *m = owner;
+    const char *id = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
+    m->sessions.waits_since = 0;
+    m->sessions.holder_id = id ? strtoull(id, NULL, 10) : 0;
 }
 
 static void sessions_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
-    struct sessions_report seen = {.is_known = true};
-    m->sessions.waits_since = 0;
-    if (status || r->ncols <= STATEMENT) {
+    struct monitor_sessions *s = &m->sessions;
+    uint64_t now = env_now(m->loop), locked_since = m->lock.locked_since;
+    struct process_context context = {.elapsed_s = (now - s->seen_at + ENV_S / 2) / ENV_S,
+                                      .locked_s = locked_since ? 1 + (now - locked_since) / ENV_S
+                                                               : 0,
+                                      .holder_id = s->holder_id,
+                                      .is_full = m->activity.is_full};
+    s->waits_since = s->holder_id = 0;
+    if (status || !process_list_summarize(&s->seen, r, &context)) {
         return;
     }
-    for (size_t i = 0; i < r->nrows; i++) {
-        uint64_t seconds = strtoull(cell(r, i, SECONDS), NULL, 10);
-        seen.awaits_ack |= seconds && cell_matches(r, i, STATE, "*semi-sync ACK*");
-        if (cell_matches(r, i, USER, PROBE_ACCOUNT "*") &&
-            cell_matches(r, i, STATEMENT, "COMMIT") && seconds > seen.probe_commit_s) {
-            seen.probe_commit_s = seconds;
-        }
+    s->seen_at = now;
+    s->was_unproved = proof_is_overdue(m);
+    /* Only if the lock test gets answers, because this query may need the source's disk. */
+    if (locked_since && s->seen.sees_others) {
+        sessions_query(m, client_dialect(s->client).select_lock_holder, holder_answered);
     }
-    m->sessions.seen = seen;
-    m->sessions.seen_at = env_now(m->loop);
 }
 
 /* ---- the connection ---- */
@@ -107,6 +139,9 @@ static void connection_failed(void *owner, uint16_t code, const char *why)
     struct monitor *m = owner;
     env_log(m->loop, ENV_DEBUG, "source: cannot watch its sessions code=%u: %s", code, why);
     client_free(&m->sessions.client);
+    if (!m->sessions.is_privileged) { /* the monitor's connection has the same error */
+        m->sessions.next_at = env_now(m->loop) + REFUSED_S * ENV_S;
+    }
 }
 
 static void sessions_connect(struct monitor *m)
@@ -114,7 +149,9 @@ static void sessions_connect(struct monitor *m)
     static const struct client_handler handler = {.ready = prepare_session,
                                                   .failed = connection_failed};
     const struct state *state = cluster_state(m->cluster);
-    struct source_settings login = servers_login(state, servers_account(state));
+    struct source_settings login = m->sessions.is_privileged
+                                       ? servers_login(state, servers_account(state))
+                                       : state->source;
     m->sessions.client = client_open(m->loop, &login, m->cluster, &m->sessions.address, &handler,
                                      m);
     m->sessions.waits_since = env_now(m->loop);
@@ -127,9 +164,11 @@ static struct env_addr sessions_address(const struct monitor *m, const struct so
 {
     const struct state *state = cluster_state(m->cluster);
     struct env_addr address = {0};
-    if (!decide_probing(state_mode(state), setting_text(state, SETTING_ID_probe)) ||
-        !servers_account(state) || !state->source.running) {
+    if (!state->source.running || m->load.is_node) {
         return address;
+    }
+    if (!sessions_are_probed(m) || !servers_account(state)) { /* only status needs the list */
+        return link->phase == SOURCE_STREAMING ? link->addr : address;
     }
     if (link->phase != SOURCE_OFF) {
         return link->addr;
@@ -146,16 +185,21 @@ void monitor_tend_sessions(struct monitor *m)
     struct source_status link = monitor_link(m);
     struct env_addr address = sessions_address(m, &link);
     uint64_t now = env_now(m->loop);
-    bool looks = m->leading && now - m->probe.proved_at >= PROVED_S * ENV_S;
-    if (address.port != s->address.port || strcmp(address.host, s->address.host) != 0) {
+    const struct state *state = cluster_state(m->cluster);
+    bool is_privileged = servers_account(state) && state_mode(state) != MODE_COPY;
+    if (address.port != s->address.port || strcmp(address.host, s->address.host) != 0 ||
+        is_privileged != s->is_privileged) {
         client_free(&s->client);
-        *s = (struct monitor_sessions){.address = address};
+        *s = (struct monitor_sessions){.address = address, .is_privileged = is_privileged};
     }
+    bool looks = proof_is_overdue(m);
     s->hung_since = !link.is_hung ? 0 : s->hung_since ? s->hung_since : now;
     if (!address.port || (s->client && !client_idle(s->client))) {
         return;
     }
-    if (s->client && looks) {
+    bool is_due = m->leading && now - s->asked_at >= sessions_interval(m);
+    if (s->client && (looks || is_due)) {
+        s->asked_at = now;
         /* information_schema.PROCESSLIST needs a temporary table on the disk in question. */
         sessions_query(m, "SHOW PROCESSLIST", sessions_answered);
     } else if (now >= s->next_at) {

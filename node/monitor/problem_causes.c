@@ -40,6 +40,7 @@ enum inheritance {
 #define STOPPED(why) {.kind = PROBLEM_replica_stopped, .detail = DETAIL_##why}
 #define RISKS(name, danger) {.kind = PROBLEM_##name, .dangers = DANGER_##danger}
 #define JOB(name) {.kind = PROBLEM_job_fails, .subject = name}
+#define NO_CONNECTIONS {.kind = PROBLEM_writes_down, .detail = DETAIL_NO_CONNECTIONS}
 #define NO_FAILOVER KIND(failover_not_possible)
 
 static const struct rule {
@@ -63,6 +64,24 @@ static const struct rule {
     {KIND(job_fails),           KIND(source_unreachable),  MENTIONS_CAUSE,     TEXT},
     {NO_FAILOVER,               KIND(source_unreachable),  ANY_SUBJECT,        TEXT},
     {NO_FAILOVER,               KIND(source_stopped),      ANY_SUBJECT,        TEXT},
+
+    /* clients cannot write */
+    {KIND(writes_down),         KIND(commits_stalled),      ANY_SUBJECT,        NOTHING},
+    {KIND(writes_slow),         KIND(commits_stalled),      ANY_SUBJECT,        NOTHING},
+    {KIND(writes_down),         KIND(commits_waiting),      ANY_SUBJECT,        NOTHING},
+    {KIND(writes_slow),         KIND(commits_waiting),      ANY_SUBJECT,        NOTHING},
+    {KIND(writes_down),         KIND(source_disk_hangs),    ANY_SUBJECT,        NOTHING},
+    {KIND(writes_slow),         KIND(source_disk_hangs),    ANY_SUBJECT,        NOTHING},
+    {KIND(writes_down),         KIND(out_of_room),          ANY_SUBJECT,        NOTHING},
+    {KIND(writes_slow),         KIND(out_of_room),          ANY_SUBJECT,        NOTHING},
+    {KIND(writes_down),         KIND(majority_cannot_write), ANY_SUBJECT,        NOTHING},
+    {KIND(writes_slow),         KIND(majority_cannot_write), ANY_SUBJECT,        NOTHING},
+    {KIND(no_proof),            KIND(writes_down),         SAME_SERVER,        NOTHING},
+    {KIND(no_proof),            KIND(writes_slow),         SAME_SERVER,        NOTHING},
+    {KIND(no_proof),            KIND(source_read_only),    SAME_SERVER,        NOTHING},
+    {FAILED(reachable),         NO_CONNECTIONS,            SAME_SERVER,        NOTHING},
+    {KIND(member_cannot_reach_source), NO_CONNECTIONS,     ANY_SUBJECT,        NOTHING},
+    {KIND(job_fails),           NO_CONNECTIONS,            MENTIONS_CAUSE,     NOTHING},
 
     /* the source does not wait for the cluster */
     {UNSAFE(semi_sync),         KIND(semi_sync_off),       SAME_SERVER,        TEXT},

@@ -15,8 +15,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Distinguishes the cases of replica_stopped, which have different causes and consequences. */
-enum problem_detail { DETAIL_NONE, DETAIL_UNREACHABLE, DETAIL_DISCONNECTED, DETAIL_APPLIER_ERROR };
+/* Distinguishes the cases of replica_stopped and of writes_down, which have different causes and
+ * consequences. */
+enum problem_detail {
+    DETAIL_NONE,
+    DETAIL_UNREACHABLE,
+    DETAIL_DISCONNECTED,
+    DETAIL_APPLIER_ERROR,
+    DETAIL_NO_CONNECTIONS
+};
 
 struct problem {
     struct problem *next;

@@ -128,3 +128,14 @@ bool quorum_is_shut_out(const struct cluster_member_info *infos, size_t n, size_
     return another && infos[which].role == CLUSTER_VOTER && infos[which].up &&
            !quorum_disk_hangs(&infos[which]) && infos[which].reach >= CLUSTER_REACH_NO;
 }
+
+bool quorum_knows_release(struct cluster *cluster)
+{
+    struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
+    size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX);
+    bool is_released = false;
+    for (size_t i = 0; i < n; i++) {
+        is_released |= infos[i].up && infos[i].released;
+    }
+    return is_released;
+}

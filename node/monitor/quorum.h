@@ -42,4 +42,7 @@ bool quorum_lacks_entries(const struct cluster_member_info *m);
 /* Are the reachable voters a majority only with such members? */
 bool quorum_is_blocked(const struct cluster_member_info *infos, size_t n);
 
+/* Does a node that this one reaches remember a `source release` without a majority? */
+bool quorum_knows_release(struct cluster *cluster);
+
 #endif

@@ -9,10 +9,11 @@
 
 #define NAME_IN_LIST(name) ", '" #name "'"
 /* The query also asks for the settings that protect commits, so that the monitor notices a change
- * of them within a second, and for the interval at which the redo log is synced. */
+ * of them within a second, for max_connections, and for the interval at which the redo log is
+ * synced. */
 const char SOURCE_VARIABLES_QUERY[] =
     "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name IN ("
-    "'read_only', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'binlog_error_action', 'innodb_flush_log_at_timeout'" SOURCE_VARIABLES(
+    "'read_only', 'max_connections', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'binlog_error_action', 'innodb_flush_log_at_timeout'" SOURCE_VARIABLES(
         NAME_IN_LIST) ")";
 
 static const char *const variable_names[] = {

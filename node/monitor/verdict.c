@@ -18,6 +18,8 @@
     "The password of the cluster's account has expired. If you created that account, run on the source: SET sql_log_bin = 0; ALTER USER ... PASSWORD EXPIRE NEVER. For Holdfast's own account"
 #define MSG_AWAIT_CHECKS \
     "Wait: the leader repeats the checks automatically. If this persists, see whether the source is overloaded or has reached max_connections"
+#define MSG_START_NODES_OR_RELEASE \
+    "Start the nodes that are down, or ask one that this node cannot reach. Only if commits cannot wait, and no replica has become the source, let them continue without protection"
 /* clang-format on */
 
 enum {
@@ -285,14 +287,20 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
         }
         return;
     }
-    if (facts->state->has_source && facts->state->source.running) {
+    if (facts->is_released) {
+        p = problem_add(list, PROBLEM_no_leader, "cluster",
+                        "%s. The source %s was released, so its commits are not protected", why,
+                        facts->source->address);
+        verdict_advise_protect(
+            p, "Start the nodes that are down. When they have a leader, protect the source again",
+            facts->source->address);
+    } else if (facts->state->has_source && facts->state->source.running &&
+               state_mode(facts->state) != MODE_COPY) {
         p = problem_add(list, PROBLEM_no_leader, "cluster",
                         "%s. Unless other nodes have a leader, commits on %s wait", why,
                         facts->source->address);
-        problem_advise(
-            p,
-            "Start the nodes that are down, or ask one that this node cannot reach. Only if commits hang and cannot wait, let them continue without protection",
-            "holdfast source release --db-user USER");
+        problem_advise(p, MSG_START_NODES_OR_RELEASE,
+                       "holdfast source release --db-user USER --accept-data-loss");
     } else {
         p = problem_add(list, PROBLEM_no_leader, "cluster", "%s", why);
         p->action = facts->formed ? "Start the nodes that are down"

@@ -1,4 +1,4 @@
-/* verdict.h: is everything that the source commits safe? The answer is the first line of `status`.
+/* verdict.h: is everything that the source commits safe? The answer is the second line of `status`.
  * Commits are protected if the leader finds none of the problems here.
  *
  * Pure. Called on the loop. */
@@ -16,6 +16,7 @@ struct verdict_facts {
     uint64_t self, leader; /* ids of this node and of the leader; leader 0: none is known */
     /* why there is no leader, in words (quorum_text); NULL: unknown */
     const char *quorum;
+    bool is_released;          /* `source release` has run without a majority */
     bool formed;               /* the cluster exists: its first members have found each other */
     const char *joining;       /* this node's address while it waits to be added; otherwise NULL */
     bool needs_replacement;    /* it waits because it has lost its data directory */

@@ -13,6 +13,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "raft/state/servers.h"
 
 enum {
     LOOK_S = 5,    /* seconds between two looks while nobody asks */
@@ -24,6 +25,9 @@ struct problems {
     struct env_timer timer;
     struct problem_list known; /* kind, subject and time of the problems at the last look */
     struct outdated_proxy proxies[OUTDATED_PROXIES_MAX];
+    struct env_timer writes_timer;
+    struct writes_history writes;
+    uint32_t writes_server_id; /* the source that `writes` is about */
 };
 
 struct outdated_proxy *problems_proxies(struct problems *problems)
@@ -99,16 +103,38 @@ static void problems_timer_fired(struct env_timer *timer)
     replicas_forget_refused(problems->control);
 }
 
+static void writes_timer_fired(struct env_timer *timer)
+{
+    struct problems *problems = CONTAINER_OF(timer, struct problems, writes_timer);
+    struct writes_facts facts = problems_get_writes_facts(problems->control);
+    uint32_t server_id = servers_source_id(cluster_state(problems->control->cluster));
+    env_timer_start(timer, ENV_S);
+    if (server_id != problems->writes_server_id) {
+        problems->writes_server_id = server_id;
+        problems->writes = (struct writes_history){0};
+    }
+    writes_note(&problems->writes, &facts);
+}
+
+struct writes_verdict problems_judge_writes(const struct control *control)
+{
+    struct writes_facts facts = problems_get_writes_facts(control);
+    return writes_judge(&control->problems->writes, &facts);
+}
+
 struct problems *problems_new(struct control *control)
 {
     struct problems *problems = MEM_NEW(struct problems, .control = control);
     env_timer_open(control->loop, &problems->timer, problems_timer_fired);
     env_timer_start(&problems->timer, LOOK_S * ENV_S);
+    env_timer_open(control->loop, &problems->writes_timer, writes_timer_fired);
+    env_timer_start(&problems->writes_timer, ENV_S);
     return problems;
 }
 
 void problems_free(struct problems *problems)
 {
+    env_timer_close(&problems->writes_timer);
     env_timer_close(&problems->timer);
     problem_list_free(&problems->known);
     mem_free(problems);

@@ -6,6 +6,7 @@
  *
  *     node/monitor/verdict.c   why commits are not protected      } on the leader; on every node
  *     problems_cluster.c       members, failover, stored alarms   } while there is no leader
+ *     problems_writes.c        writes that are down or slow         on the leader
  *     problems_replicas.c      stopped and stranded replicas        on the leader
  *     problems_archive.c       an archive that falls behind         on the leader
  *     problems_backups.c       overdue, failed and damaged backups  on the leader
@@ -19,6 +20,7 @@
 
 #include "node/admin/control.h"
 #include "node/monitor/problem_list.h"
+#include "node/monitor/writes.h"
 
 struct problems *problems_new(struct control *control);
 void problems_free(struct problems *problems);
@@ -26,6 +28,9 @@ void problems_free(struct problems *problems);
 /* Adds the problems that this node is responsible for (enum problem_scope). Each has its `since`.
  * A problem with a `cause` is not shown to the operator, but keeps its metric. */
 void problems_find(struct control *control, struct problem_list *list);
+
+/* Can clients write? Only the leader knows more than whether there is a leader. */
+struct writes_verdict problems_judge_writes(const struct control *control);
 
 /* A proxy whose configuration is incomplete: see proxies.c. */
 enum { OUTDATED_PROXIES_MAX = 32, UNROUTED_MAX = 256 /* all servers of a cluster */ };
@@ -45,6 +50,10 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
 /* `replica rejoin` compares a server with the source, so nobody is told to run it without one. */
 bool problems_rejoin_must_wait(const struct control *control);
 #define PROBLEMS_AWAIT_SOURCE "It can rejoin only when the cluster has a source again"
+/* problems_writes.c */
+struct writes_facts problems_get_writes_facts(const struct control *control);
+void problems_find_of_writes(const struct control *control, const char *address,
+                             struct problem_list *list);
 /* problems_replicas.c: the part of those that is about replicas. Only for the leader. */
 void problems_find_of_replicas(const struct control *control, struct problem_list *list);
 /* problems_archive.c: the part that is about the archive. Only for the leader. */

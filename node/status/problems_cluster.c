@@ -407,10 +407,9 @@ static void find_missing_proof(const struct control *control, const char *addres
     if (proof.lacks_account) {
         problem_advise(p, "Create the probe account", "holdfast source account --db-user USER");
     } else {
-        problem_advise(
-            p,
-            "This is expected while a backup locks the source. Otherwise remove the cause, or disable the probe",
-            "holdfast setting set probe=off");
+        problem_advise(p,
+                       "Remove the cause. Only if the probe cannot work on this source, disable it",
+                       "holdfast setting set probe=off");
     }
 }
 
@@ -537,26 +536,6 @@ static void add_server_for_operator(const struct control *control, const struct 
     } else {
         problem_advise(p, MSG_REBUILD_ONLY_IF_SURE,
                        "holdfast replica add %s --replace --db-user USER", s->address);
-    }
-}
-
-/* A promoted replica often has read_only in its configuration file, which applies again after a
- * restart. */
-static void find_read_only_source(const struct control *control, const struct source_status *link,
-                                  struct problem_list *list)
-{
-    const struct state *state = cluster_state(control->cluster);
-    struct policy policy = state_policy(state);
-    enum server_startup startup = servers_status(state, servers_source_id(state)).startup;
-    struct monitor_report report;
-    monitor_get_report(control->monitor, &report);
-    if (link->phase == SOURCE_STREAMING && report.checks->read_only && policy.mode != MODE_COPY &&
-        !policy.waived.has[CHECK_read_only] && !source_change_unfinished(state) &&
-        decide_reopening(policy.mode, startup, servers_account(state), false) != REOPEN_WRITES) {
-        problem_advise(problem_add(list, PROBLEM_source_read_only, link->address,
-                                   "the source %s is read-only", link->address),
-                       "If that is intended, waive the check read_only. Otherwise make it writable",
-                       "holdfast source reopen --db-user USER");
     }
 }
 
@@ -807,7 +786,7 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_server_problems(control, list);
     find_account_problems(control, list);
     problems_find_of_durability(control, list);
-    find_read_only_source(control, &link, list);
+    problems_find_of_writes(control, link.address, list);
     problems_find_of_replicas(control, list);
     verifier_find_problems(control, list);
 }

@@ -101,6 +101,21 @@ static void put_protection(const struct status_facts *f, struct table *t)
     }
 }
 
+static void put_writes(const struct status_facts *f, struct table *t)
+{
+    struct writes_verdict v = problems_judge_writes(f->control);
+    TABLE_ROW(t, NAME(writes), WRITES_STATE_NAMES[v.state]);
+    TABLE_ROW(t, NAME(writes_cause), v.code);
+    TABLE_ROW(t, NAME(writes_reason), v.reason);
+    put_number_if(t, NAME(writes_session), v.blocker.id, v.blocker.id);
+    TABLE_ROW(t, NAME(writes_account), v.blocker.user);
+    TABLE_ROW(t, NAME(writes_guessed), !v.blocker.user[0] ? "" : v.blocker.is_guess ? "yes" : "no");
+    TABLE_ROW(t, NAME(writes_known), v.state == WRITES_UNKNOWN ? "no" : "yes");
+    TABLE_ROW(t, NAME(writes_slow_seconds), v.state == WRITES_SLOW ? v.seconds : 0);
+    TABLE_ROW(t, NAME(writes_down_seconds), v.state == WRITES_DOWN ? v.seconds : 0);
+    TABLE_ROW(t, NAME(writes_down_reason), v.state == WRITES_DOWN ? v.reason : "");
+}
+
 /* ---- the cluster ---- */
 
 static void put_survival(const struct cluster_member_info *infos, size_t n, struct table *t)
@@ -260,8 +275,6 @@ static void put_outage(const struct outage *outage, struct table *t)
     static const char *const actions[] = {
         [REMEDY_NONE] = "", [REMEDY_LEADER] = "leader change", [REMEDY_FAILOVER] = "failover"};
     enum remedy remedy = outage->seconds ? outage->next.remedy : REMEDY_NONE;
-    TABLE_ROW(t, NAME(writes_down_seconds), outage->seconds);
-    TABLE_ROW(t, NAME(writes_down_reason), outage->seconds ? STALL_REASONS[outage->stall] : "");
     TABLE_ROW(t, NAME(next_action), actions[remedy]);
     put_number_if(t, NAME(next_action_seconds), remedy != REMEDY_NONE,
                   (outage->next.in_ms + 999) / 1000);
@@ -455,6 +468,7 @@ struct table *sql_status_table(struct sql_call *call)
         source_get_status(control->source, &f.source);
         monitor_get_report(control->monitor, &f.report);
         put_protection(&f, table);
+        put_writes(&f, table);
         put_cluster(&f, table);
         put_limits(control, table);
         put_source(&f, table);

@@ -124,10 +124,21 @@ tests:
     interval: 15s
     input_series:
       - {series: 'holdfast_problem{instance="a",kind="no_leader",severity="critical",subject="cluster"}', values: '1x20'}
+      - {series: 'holdfast_writes_down_seconds{instance="a"}', values: '8+15x20'}
       - {series: 'holdfast_leader{instance="a"}', values: '0x20'}
       - {series: 'holdfast_leader{instance="b"}', values: '0x20'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="HoldfastCommitsWait",alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: the leader of one cluster reports that writes are down, and in another only a node that is cut off does
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_writes_down_seconds{cluster="east",instance="a"}', values: '5+15x20'}
+      - {series: 'holdfast_leader{cluster="east",instance="a"}', values: '1x20'}
+      - {series: 'holdfast_writes_down_seconds{cluster="west",instance="a"}', values: '8+15x20'}
+      - {series: 'holdfast_leader{cluster="west",instance="a"}', values: '0x20'}
+      - {series: 'holdfast_leader{cluster="west",instance="b"}', values: '1x20'}
+    promql_expr_test:
+      - {expr: 'count by (cluster) (ALERTS{alertname=~"HoldfastWritesDown|HoldfastCommitsWait",alertstate="firing"})', eval_time: 1m, exp_samples: [{labels: '{cluster="east"}', value: 1}]}
   - name: one archive is too slow, and the source of another is idle
     interval: 15s
     input_series:

@@ -59,11 +59,19 @@ groups:
       - alert: HoldfastCommitsWait
         expr: >-
           max by (cluster) (holdfast_source_waiting_seconds) >= 5
-          or (max by (cluster) (holdfast_leader) == 0 and on (cluster) holdfast_problem{kind="no_leader"})
+          or (max by (cluster) (holdfast_leader) == 0 and on (cluster) holdfast_writes_down_seconds > 0)
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Commits on the source are waiting for the nodes."
+          action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
+      # A node that is cut off from the others reports that too, so only the leader counts.
+      - alert: HoldfastWritesDown
+        expr: max by (cluster) (holdfast_writes_down_seconds and holdfast_leader == 1) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}Clients cannot write to the source."
           action: "Run: holdfast {{ with $labels.cluster }}-C {{ . }} {{ end }}status"
       - alert: HoldfastDiskFullSoon
         expr: instance:holdfast_disk_full:seconds < 4 * 3600 or holdfast_disk_free_bytes < 0.05 * holdfast_disk_size_bytes

@@ -58,6 +58,8 @@ enum problem_scope {
     K(commits_stalled, URGENT, CLUSTER, 0, "no commit has been acknowledged for three seconds or more, although one is due") \
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \
     K(out_of_room, URGENT, CLUSTER, 0, "the cluster exceeds its disk_budget on nearly full disks and cannot purge enough; its commits wait, so that other clusters can continue") \
+    K(writes_down, URGENT, CLUSTER, 0, "clients cannot write: the source has a global lock, has reached max_connections, or takes six seconds or more for a commit") \
+    K(source_read_only, URGENT, SOURCE, 10, "the source is read-only, and that check is not waived") \
     K(source_lost_writes, URGENT, CLUSTER, 10, "the host of a relaxed source crashed, and no other server has taken over yet") \
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and does not wait for ACKs, so clients can commit on two servers (split brain)") \
     K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; remains until acknowledged") \
@@ -86,10 +88,10 @@ enum problem_scope {
     K(voters_cut_off, WEAKENED, CLUSTER, 5, "the other voters can reach the leader but not each other, so commits stop if the leader fails") \
     K(member_cannot_reach_source, WEAKENED, CLUSTER, 10, "a voter cannot log in to the source, so commits stop if it becomes leader") \
     K(short_timeout, WEAKENED, SOURCE, 15, "the source's semi-sync timeout is below 10 seconds; an election can take longer") \
+    K(writes_slow, OTHER, CLUSTER, 15, "commits on the source take two seconds or more, or writes keep waiting for a lock on a table") \
     K(failover_not_possible, OTHER, CLUSTER, 90, "automatic failover is on, but the cluster could not promote a replica now") \
     K(member_cannot_reach_candidate, OTHER, CLUSTER, 5, "a voter cannot log in to a candidate that other voters reach, so it could not promote that server") \
     K(proxy_outdated, OTHER, CLUSTER, 60, "an HAProxy has a configuration that is missing a database server, its new IP address, a node, or the nodes' certificates; it could not follow a source change to that server") \
-    K(source_read_only, OTHER, SOURCE, 15, "the protected source is read-only, and the cluster will not make it writable") \
     K(source_stays_relaxed, OTHER, SOURCE, 0, "the source has been required to sync its commits for ten seconds, but its guard has not confirmed that it does") \
     K(server_lost_writes, OTHER, CLUSTER, 60, "a former source has lost unsynced writes, and has not been recovered or rebuilt yet") \
     K(server_detached, OTHER, CLUSTER, 0, "a source change has left a server behind, and an operator has to make it a replica") \

@@ -46,6 +46,8 @@ const char *const LOG_STATE_NAMES[LOG_STATES] = {"written", "sealed", "archived"
 const char *const FILE_STATUS_NAMES[FILE_STATUSES] = {"sound", "damaged", "index damaged",
                                                       "index rebuilt", "unreadable"};
 
+const char *const WRITES_STATE_NAMES[WRITES_STATES] = {"unknown", "yes", "slow", "down"};
+
 int state_name_find(const char *const *names, size_t n, const char *name)
 {
     for (size_t i = 0; name && i < n; i++) {

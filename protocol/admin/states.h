@@ -156,6 +156,10 @@ enum drain_state {
     DRAIN_STATES
 };
 
+/* Can clients write? The variable Holdfast_writes. */
+enum writes_state { WRITES_UNKNOWN, WRITES_YES, WRITES_SLOW, WRITES_DOWN, WRITES_STATES };
+
+extern const char *const WRITES_STATE_NAMES[WRITES_STATES];
 extern const char *const DRAIN_STATE_NAMES[DRAIN_STATES];
 extern const char *const SOURCE_CHANGE_KIND_NAMES[SOURCE_CHANGE_KINDS];
 extern const char *const SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_STEPS];

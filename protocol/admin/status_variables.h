@@ -82,7 +82,15 @@
     V(waivers, "", false, "the checks that are waived, separated by commas") \
     V(failover, "", true, "state of the automatic failover: off, ready, not possible, waiting or promoting; unknown on a node that does not lead") \
     V(failover_reason, "", true, "why a failover is not possible, what it waits for, or how long it would take") \
-    V(writes_down_seconds, "holdfast_writes_down_seconds", true, "for how long a commit has been due and none has been acknowledged; 0 below three seconds") \
+    V(writes, "", true, "can clients write? yes, slow, down or unknown") \
+    V(writes_cause, "", true, "why the answer is not yes, as a code") \
+    V(writes_reason, "", true, "the same in words") \
+    V(writes_session, "", true, "the session and the account on the source that are responsible, and whether that is only a guess; empty: unknown") \
+    V(writes_account, "", true, "") \
+    V(writes_guessed, "", true, "") \
+    V(writes_known, "holdfast_writes_known", true, "does the cluster know whether clients can write?") \
+    V(writes_slow_seconds, "holdfast_writes_slow_seconds", true, "for how long writes have been slow; 0: they are not") \
+    V(writes_down_seconds, "holdfast_writes_down_seconds", true, "for how long clients have been unable to write; 0 for a pause of a few seconds") \
     V(writes_down_reason, "", true, "why writes are down") \
     V(next_action, "", true, "what the cluster will do about that: leader change or failover; empty: nothing") \
     V(next_action_seconds, "", true, "the time until then") \

@@ -253,7 +253,7 @@ def test_the_last_node_of_three_goes_on_as_a_new_cluster(world, site):
         node.kill()
     # A restart or an attack looks the same at first, so the verdict does not lead to `recover` yet.
     wait_until(lambda: "quorum lost" in (last.status()["protected_reason"] or ""), 30)
-    assert "recover" not in last.holdfast("status").out.splitlines()[0]
+    assert "recover" not in last.holdfast("status").out.splitlines()[1]
     check_recover_fails(last, "is in use by another holdfastd", "--yes")
     last.stop()
     assert f"Everything that nodes {lost[0].id} and {lost[1].id} had and this node is missing" in check_recover_fails(

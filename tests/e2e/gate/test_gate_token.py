@@ -73,7 +73,7 @@ def test_status_works_on_a_database_host(world):
 
     site.cluster.wait_protected()
     text = status().out
-    assert text.startswith("protected: yes\n") and "unknown" not in text.partition("Problems:")[2], text
+    assert "\nprotected: yes\n" in text and "unknown" not in text.partition("Problems:")[2], text
     assert all(node.address in text for node in site.cluster)
     document = json.loads(status("--format", "json").out)
     assert (document["problems"], document["replicas"], len(document["members"])) == ([], [], 3)
@@ -81,7 +81,7 @@ def test_status_works_on_a_database_host(world):
     # With systemd the file is here. It names only the node of the token, but the list beside it has all.
     credentials = site.credentials().rename(site.dir / "gate-mariadb.cnf")
     site.cluster[1].kill()
-    wait_until(lambda: status().out.startswith("protected: yes, but node 1 "))
+    wait_until(lambda: "\nprotected: yes, but node 1 " in status().out)
     if os.geteuid() == 0:
         world.dir.chmod(0o755)
         check_refusal(status("--format", "json", user="nobody"), "needs_root")

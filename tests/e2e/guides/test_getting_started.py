@@ -211,9 +211,9 @@ def test_from_the_package_to_automatic_failover_without_an_editor(world):
     person, node1, node2 = Person(world, machines), machines["node1"], machines["node2"]
 
     screen = person.follow(setup_steps())
-    assert screen.startswith("protected: yes")
+    assert re.match("writes: .*\nprotected: yes", screen)
     # Both servers have just been restarted. The followers need a second to log in again, and to report that.
-    person.wait_status("^protected: yes\n(.*\n)*failover: ready")
+    person.wait_status("^writes: yes\nprotected: yes\n(.*\n)*failover: ready")
     for name in NODES:
         check_services(machines[name])
     assert [machines[name].property(unit, "NRestarts") for name, unit in

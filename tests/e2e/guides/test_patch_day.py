@@ -240,7 +240,7 @@ def upgrade_without_the_gate(shop):
         shop.machines[name].write("/etc/mysql/conf.d/upgrade.cnf", printed_file("server-maintenance.md", "[mysqld_upgrade]"))
         shop.person.follow(commands[:1], values={"db1": name})
         shop.upgrade(name, upgrade.line)
-    shop.person.wait_status("^protected: yes")
+    shop.person.wait_status("^writes: yes\nprotected: yes")
     shop.check_whole()
 
 
@@ -253,7 +253,7 @@ def test_a_server_that_is_started_outside_its_unit_does_no_harm(world):
     shop.person.follow(printed("server-maintenance.md", "holdfast pause 30m"))
     shop.upgrade("db1")  # it stays the source
     check_direct_start_takes_no_writes(shop, "db1")
-    shop.person.wait_status("^protected: yes")
+    shop.person.wait_status("^writes: yes\nprotected: yes")
     shop.person.follow(printed("server-maintenance.md", "holdfast pause off"))
     shop.wait_ready()
     assert shop.holdfast("history") == []

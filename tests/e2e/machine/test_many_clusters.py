@@ -110,7 +110,7 @@ def test_one_view_shows_all_clusters_and_the_worst_first(world):
              [("blog", False), ("shop", True)])
     shop = checked("status --all", second, "--timeout", 10, "status", "--all")["shop"]
     assert (shop["source"], shop["leader_id"], shop["node_id"], shop["replicas"]) == (source.address, 1, 2, 0)
-    assert re.search(rf"\nblog +critical +no .* no_source.*\nshop +\w+ +yes +{source.address} +1 \(here\)",
+    assert re.search(rf"\nblog +critical +\? +no .* no_source.*\nshop +\w+ +\S+ +yes +{source.address} +1 \(here\)",
                      first.holdfast("--timeout", 10, "status", "--all").out)
     assert second.holdfast("--timeout", 10, "status", "--all", "--check", check=False).status == 2
     second.refused("usage", "-C", "shop", "status", "--all")

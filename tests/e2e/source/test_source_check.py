@@ -191,5 +191,4 @@ def test_each_commit_without_an_ack_is_named_by_an_alarm_until_that_is_acknowled
     pair.wait_registered()
     check_newest_window(3)
     assert len(node.json("alarm", "list")) == 3
-    assert re.match("protected: no, because the cluster has only one voter\n",
-                    node.holdfast("status").out)
+    assert re.search("\nprotected: no, because the cluster has only one voter\n", node.holdfast("status").out)

@@ -72,7 +72,7 @@ def test_dead_nodes_and_a_dead_source_raise_alerts_and_a_new_leader_does_not(wor
             prometheus.expect(seconds=0)
 
     source.kill()
-    prometheus.expect("source_unreachable", "HoldfastNotProtected")
+    prometheus.expect("source_unreachable", "HoldfastNotProtected", "HoldfastWritesDown")
 
 
 @flavours(full=MARIADB)

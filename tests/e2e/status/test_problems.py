@@ -66,7 +66,7 @@ class Outputs:
             assert advice in calls[-1][6:], calls[-1]
 
             screen = node.holdfast("status", quiet=True)
-            assert re.fullmatch(r"(protected|writes): [^()]{1,88}", screen.out.splitlines()[0]), screen.out
+            assert re.match(r"writes: [^()\n]{1,110}\nprotected: [^()\n]{1,88}\n", screen.out), screen.out
             assert not [line for line in screen.out.splitlines()  # commands and paths stay whole, for pasting
                         if len(line) > 100 and not line.startswith(" " * 6) and len(line.split()) > 1]
             status = screen.unwrapped
@@ -614,6 +614,24 @@ def test_automatic_failover_outside_managed_mode(world, outputs):
     obey(cluster, outputs.expect("failover_ended", "cluster", "holdfast source manage"))
     outputs.expect_end("failover_ended")
     cluster.wait_variable("failover", "^ready$")
+
+
+@flavours(full=MARIADB, soak=MYSQL)
+@raises("writes_down", "writes_slow")
+def test_locks_keep_clients_from_writing(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    source.locally("GRANT PROCESS ON *.* TO follower")
+    cluster.holdfast("member", "lead")  # the privilege applies to new sessions
+    with world.load(source, clients=1), source.connect() as backup:
+        backup.sql("FLUSH TABLES WITH READ LOCK")
+        outputs.expect("writes_down", source.address, "SHOW PROCESSLIST")
+        assert "|Writes are down|" in outputs.browser.text(cluster.any())
+        backup.sql("UNLOCK TABLES; LOCK TABLES hf_load.commits READ")
+        outputs.expect_end("writes_down")
+        outputs.expect("writes_slow", source.address, "SHOW PROCESSLIST")
+        backup.sql("UNLOCK TABLES")
+        outputs.expect_end("writes_slow")
 
 
 @flavours(full=MARIADB, soak=MYSQL)

@@ -60,16 +60,16 @@ def test_missing_nodes_are_in_the_verdict_and_in_the_exit_status(world):
     cluster = world.cluster()
     world.protected_source(cluster)
     leader, (lost, last) = cluster.leader(), cluster.followers()
-    wait_check(leader, 0, "HOLDFAST OK - protected: yes")
+    wait_check(leader, 0, "HOLDFAST OK - writes: yes; protected: yes")
 
     lost.kill()
     assert leader.holdfast("status", "--check", check=False).status == 1  # its problems are unknown at once
-    wait_check(leader, 1, f"HOLDFAST WARNING - protected: yes, but node {lost.id} is unreachable\n")
+    wait_check(leader, 1, f"HOLDFAST WARNING - writes: yes; protected: yes, but node {lost.id} is unreachable\n")
 
     before = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     leader.kill()
-    wait_check(last, 1, "protected: unknown, because commits wait")  # an election would look the same
-    wait_check(last, 2, "protected: no, because commits wait")
+    wait_check(last, 1, "protected: unknown, because this node sees no leader")  # an election would look the same
+    wait_check(last, 2, "commits wait, unless other nodes have a leader; protected: no, because this node sees no leader")
     assert "quorum lost: 1 of 3 voters answers" in last.status()["protected_reason"]
     assert last.status()["protected_since"] >= before
 

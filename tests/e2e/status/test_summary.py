@@ -30,7 +30,7 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
 
     def healthy_screen(node):
         text = node.holdfast("status", quiet=True).out
-        assert text.startswith("protected: yes\n") and "\nfailover: ready\n" in text, text
+        assert text.startswith("writes: yes\nprotected: yes\n") and "\nfailover: ready\n" in text, text
         assert "Problems:\n  none\n" in text and "\narchive: restores from " in text, text
         for replica in (topology.source, topology.third):
             assert re.search(rf"^candidate +{replica.address} +replicating +0 s +(no|\d+ s ago)$", text, re.M), text
@@ -40,8 +40,8 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
         text = wait_until(lambda: healthy_screen(node), 60)
         print(text)
         assert "\nsource change: switchover at " in text and "\nlast backup: " in text and "term:" not in text
-        # With long host names, the source change takes one more line and the table becomes wider.
-        assert len(text.splitlines()) + 1 <= 24 and max(map(len, text.splitlines())) <= 80
+        # With long host names, the table becomes wider.
+        assert len(text.splitlines()) <= 24 and max(map(len, text.splitlines())) <= 80
         table = text.split("\n\n")[-1].splitlines()[1:]
         assert sorted(re.split("  +", row)[1] for row in table) == sorted(
             each.address for each in (*topology.servers, *cluster))

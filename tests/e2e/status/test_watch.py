@@ -55,9 +55,9 @@ def test_health_the_leader_and_the_verdict_have_a_path_each(world):
     cluster = world.cluster(http=True)
     leader, (other, third) = cluster.leader(), cluster.followers()
     wait_answer(other, "/livez", 200, "ok: ")
-    wait_answer(other, "/protected", 503, "HOLDFAST CRITICAL - protected: no")
+    wait_answer(other, "/protected", 503, "; protected: no")
     world.protected_source(cluster)
-    wait_answer(other, "/protected", 200, "HOLDFAST OK - protected: yes")
+    wait_answer(other, "/protected", 200, "HOLDFAST OK - writes: yes; protected: yes")
     wait_answer(leader, "/leader", 200, f"the leader is node {leader.id}")
     wait_answer(other, "/leader", 503, f"the leader is node {leader.id}")
     wait_answer(leader, "/nothing", 404, "/metrics")
@@ -210,8 +210,8 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
               rf"\|{third.id} unreachable")
 
     leader.kill()
-    scene(browser, "no-majority", other, r"\|This node sees no leader\|.*Commits are waiting",
-          r"Problems\|Quorum lost[^|]*\|Start the nodes.*Only if commits hang.*holdfast source release",
+    scene(browser, "no-majority", other, r"\|Commits are waiting\|.*This node sees no leader",
+          r"Problems\|Quorum lost[^|]*\|Start the nodes.*Only if commits cannot wait.*holdfast source release",
           rf"\|{leader.id} unreachable", rf"\|{third.id} unreachable", absent="member replace")
 
     cluster.start()

@@ -523,6 +523,7 @@ static const struct statement {
     {"SELECT COUNT(?) = 0 FROM mysql.user *", .answer = "-\n0"},
     {"SELECT * FROM mysql.user *", .answer = NO_ROWS},
     {"SELECT UPPER(@@GLOBAL.init_connect) *", .answer = "-\n0"},
+    {"XA * 'holdfast-lock-test-*", .answer = ""},
     {"*XA RECOVER", .answer = NO_ROWS},
     {"SELECT IP FROM performance_schema.host_cache *", .answer = NO_ROWS},
     {"SELECT 1 FROM performance_schema.*", .answer = NO_ROWS},

@@ -108,7 +108,8 @@ static void status_for_people(void)
           {"SHOW CLUSTER MEMBERS", MEMBER_ROWS},
           {"SHOW CLUSTER REPLICAS", "Server_Id#\tHost\tPort#"});
     struct ran r = cli_run("", "-S", node.socket, "status", "--verbose", NULL);
-    const char *first = "protected: no, because the cluster has only one voter\n";
+    const char *first = "writes: unknown: the node runs an older version\n"
+                        "protected: no, because the cluster has only one voter\n";
     UNIT_TRUE(strncmp(buf_cstr(&r.out), first, strlen(first)) == 0);
     UNIT_TRUE(cli_has(&r.out, "\nleader:        1\n"));
     UNIT_TRUE(cli_has(
@@ -201,7 +202,8 @@ static void expect_check(const char *problems, int status, const char *line)
 
 static void the_check_is_as_bad_as_the_worst_problem(void)
 {
-    expect_check(PROBLEM_COLUMNS, 0, "HOLDFAST OK - protected: yes\n");
+    expect_check(PROBLEM_COLUMNS, 0,
+                 "HOLDFAST OK - writes: unknown: the node runs an older version; protected: yes\n");
     expect_check(PROBLEM_COLUMNS "\nk\twarning\ts\tT\tt\tA\tc\t1\t1", 1, "HOLDFAST WARNING");
     expect_check(PROBLEM_ROWS, 2, "HOLDFAST CRITICAL");
     expect_check(PROBLEM_COLUMNS "\nk\tunheard of\ts\tT\tt\tA\tc\t1\t1", 2, "HOLDFAST CRITICAL");
@@ -209,8 +211,34 @@ static void the_check_is_as_bad_as_the_worst_problem(void)
     expect_check("ERR 1064 syntax", 3, "HOLDFAST UNKNOWN");
 }
 
-/* Returns the first line of `holdfast status`, which has to be short and without parentheses. */
-static char *first_line(const char *variables, const char *problems)
+static void the_check_follows_the_verdict_on_writes(void)
+{
+    static const struct {
+        const char *variables, *line;
+        int status;
+    } cases[] = {{"writes\tyes", "OK - writes: yes; protected: yes\n", 0},
+                 {"writes\tslow\nHoldfast_writes_slow_seconds\t7",
+                  "WARNING - writes: slow for 7 s: why;", 1},
+                 {"writes\tdown\nHoldfast_writes_down_seconds\t7",
+                  "CRITICAL - writes: down for 7 s: why;", 2}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        LOCAL_STR(status) = mem_printf(
+            "Variable_name\tValue\nHoldfast_protected\tyes\nHoldfast_node_id\t1\nHoldfast_leader_id\t1\n"
+            "Holdfast_writes_reason\twhy\nHoldfast_%s",
+            cases[i].variables);
+        const struct fake_answer answers[] = {{"SHOW STATUS", status},
+                                              {"SHOW PROBLEMS", PROBLEM_COLUMNS}};
+        struct fake_node node;
+        fake_node_start(&node, answers, 2, false, NULL);
+        struct ran r = cli_run("", "-S", node.socket, "status", "--check", NULL);
+        EXPECT(r, cases[i].status, cases[i].line, "");
+        fake_node_stop(&node);
+    }
+}
+
+/* Returns the line of `holdfast status` with this title. It has to be short and without
+ * parentheses. */
+static char *verdict_line(const char *title, const char *variables, const char *problems)
 {
     LOCAL_STR(status) = mem_printf(
         "Variable_name\tValue\nHoldfast_node_id\t1\nHoldfast_leader_id\t1\n%s", variables);
@@ -219,7 +247,8 @@ static char *first_line(const char *variables, const char *problems)
     struct fake_node node;
     fake_node_start(&node, answers, 2, false, NULL);
     struct ran r = cli_run("", "-S", node.socket, "status", NULL);
-    const char *out = buf_cstr(&r.out);
+    const char *out = strstr(buf_cstr(&r.out), title);
+    UNIT_REQUIRE(out);
     size_t n = strcspn(out, "\n");
     char *line = mem_printf("%.*s", (int)n, out);
     UNIT_TRUE(n && n <= 100 && !strchr(line, '('));
@@ -238,8 +267,8 @@ static void every_state_has_a_short_first_line(void)
         enum problem_effect effect = PROBLEM_KIND_ROWS[kind].effect;
         LOCAL_STR(row) = mem_printf(PROBLEM("%s", "%s"), PROBLEM_KIND_ROWS[kind].name,
                                     problem_severity(kind));
-        LOCAL_STR(line) =
-            first_line(effect == EFFECT_UNPROTECTED ? PROTECTED("no") : PROTECTED("yes"), row);
+        LOCAL_STR(line) = verdict_line(
+            "protected: ", effect == EFFECT_UNPROTECTED ? PROTECTED("no") : PROTECTED("yes"), row);
         const char *start = effect == EFFECT_UNPROTECTED ? "protected: no, because "
                                                          : "protected: yes, but ";
         if (effect == EFFECT_OTHER) {
@@ -253,7 +282,7 @@ static void every_state_has_a_short_first_line(void)
             "Holdfast_protected\tno\nHoldfast_writes_down_seconds\t86400\nHoldfast_next_action\tleader change\n"
             "Holdfast_next_action_seconds\t120\nHoldfast_writes_down_reason\t%s",
             STALL_REASONS[stall]);
-        LOCAL_STR(line) = first_line(variables, "");
+        LOCAL_STR(line) = verdict_line("writes: ", variables, "");
         UNIT_TRUE(strstr(line, "; leader change in 120 s") != NULL);
     }
 }
@@ -276,7 +305,7 @@ static void the_first_line_names_the_gravest_problem(void)
         {PROTECTED("yes"), PROBLEM("from_the_future", "critical"),
          "protected: yes, but there is a critical problem"}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        LOCAL_STR(line) = first_line(cases[i][0], cases[i][1]);
+        LOCAL_STR(line) = verdict_line("protected: ", cases[i][0], cases[i][1]);
         UNIT_STR(line, cases[i][2]);
     }
 }
@@ -814,6 +843,7 @@ UNIT_MAIN("cli", UNIT_TEST(wrong_use_is_2), UNIT_TEST(help_comes_from_the_table)
           UNIT_TEST(no_node_is_3), UNIT_TEST(status_for_people),
           UNIT_TEST(status_summarizes_by_host_name), UNIT_TEST(status_for_programs),
           UNIT_TEST(the_check_is_as_bad_as_the_worst_problem),
+          UNIT_TEST(the_check_follows_the_verdict_on_writes),
           UNIT_TEST(every_state_has_a_short_first_line),
           UNIT_TEST(the_first_line_names_the_gravest_problem),
           UNIT_TEST(another_server_is_recognized), UNIT_TEST(source_set_quotes),

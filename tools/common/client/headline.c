@@ -16,7 +16,7 @@ static const struct headline {
     const char *clause;
 } HEADLINES[] = {
     {PROBLEM_second_source, "an old source accepts writes too"},
-    {PROBLEM_no_leader, "commits wait for a leader, and this node sees none"},
+    {PROBLEM_no_leader, "this node sees no leader"},
     {PROBLEM_election_blocked, "the damaged Raft log of $ blocks the election"},
     {PROBLEM_not_a_member, "this node is not a member yet"},
     {PROBLEM_majority_cannot_write, "commits wait: too few nodes can write"},
@@ -40,6 +40,8 @@ static const struct headline {
     {PROBLEM_unsafe_setting, "a setting of the source is unsafe"},
     {PROBLEM_single_voter, "the cluster has only one voter"},
     {PROBLEM_settings_unchecked, "the source's settings have not been checked"},
+    {PROBLEM_writes_down, "clients cannot write"},
+    {PROBLEM_source_read_only, "the source is read-only"},
     {PROBLEM_source_unrouted, "a proxy does not know the source"},
     {PROBLEM_host_blocked, "the source blocks a host of its clients"},
     {PROBLEM_failover_hook_failed, "clients may still use the old source"},
@@ -128,5 +130,51 @@ void headline_put(struct buf *b, const struct result *status, const struct resul
                    : is_reason    ? "no, because"
                                   : "no, and");
         headline_put_clause(b, rank, rows_text(problems, gravest, PROBLEM_Subject));
+    }
+}
+
+/* A node of version 0.4 reports only the outages that it has to end itself. */
+enum writes_state headline_writes_state(const struct result *status)
+{
+    int state = state_name_find(WRITES_STATE_NAMES, WRITES_STATES,
+                                status_shown(status, STATUS_writes));
+    return state >= 0                                           ? (enum writes_state)state
+           : status_shown(status, STATUS_writes_down_reason)[0] ? WRITES_DOWN
+                                                                : WRITES_UNKNOWN;
+}
+
+const char *headline_writes_reason(const struct result *status)
+{
+    const char *reason = status_value(status, STATUS_writes_reason),
+               *down_reason = status_shown(status, STATUS_writes_down_reason);
+    return reason ? reason : down_reason[0] ? down_reason : "the node runs an older version";
+}
+
+const char *headline_writes_seconds(const struct result *status)
+{
+    switch (headline_writes_state(status)) {
+    case WRITES_DOWN: return status_shown(status, STATUS_writes_down_seconds);
+    case WRITES_SLOW: return status_shown(status, STATUS_writes_slow_seconds);
+    default: return "";
+    }
+}
+
+void headline_put_writes(struct buf *b, const struct result *status)
+{
+    enum writes_state state = headline_writes_state(status);
+    const char *action = status_shown(status, STATUS_next_action),
+               *in = status_shown(status, STATUS_next_action_seconds);
+    buf_printf(b, "writes: %s", WRITES_STATE_NAMES[state]);
+    if (headline_writes_seconds(status)[0]) {
+        out_text(b, " for ", headline_writes_seconds(status), " s");
+    }
+    if (state != WRITES_YES) {
+        out_text(b, ": ", headline_writes_reason(status), "");
+    }
+    if (state == WRITES_DOWN && action[0] && strcmp(in, "0") != 0) {
+        out_text(b, "; ", action, "");
+        out_text(b, " in ", in, " s");
+    } else if (state == WRITES_DOWN && action[0]) {
+        out_text(b, "; a ", action, " is due now");
     }
 }

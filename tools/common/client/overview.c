@@ -8,6 +8,7 @@
 #include "tools/common/client/overview.h"
 
 #include "protocol/base/mem.h"
+#include "tools/common/client/headline.h"
 #include "tools/common/client/topology.h"
 
 #include <inttypes.h>
@@ -15,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { CELL_SIZE = 400, COLUMNS = 8 };
+enum { CELL_SIZE = 400, COLUMNS = 9 };
 
 struct summary {
     const char *name;
@@ -169,29 +170,32 @@ static void summary_cells(const struct summary *s, char cells[COLUMNS][CELL_SIZE
                *archive_lag = status_shown(&s->leader, STATUS_archive_lag_seconds);
     snprintf(cells[0], CELL_SIZE, "%s", s->name);
     snprintf(cells[1], CELL_SIZE, "%s", STATE_NAMES[s->state]);
+    enum writes_state writes = headline_writes_state(&s->leader);
     snprintf(cells[2], CELL_SIZE, "%s",
+             writes == WRITES_UNKNOWN ? "?" : WRITES_STATE_NAMES[writes]);
+    snprintf(cells[3], CELL_SIZE, "%s",
              summary_is_protected(s)                            ? "yes"
              : !s->leader.nrows || s->state == CHECK_IS_WARNING ? "?"
                                                                 : "no");
-    snprintf(cells[3], CELL_SIZE, "%s", source[0] ? source : s->own.nrows ? "-" : "?");
-    snprintf(cells[4], CELL_SIZE, "%s%s",
+    snprintf(cells[4], CELL_SIZE, "%s", source[0] ? source : s->own.nrows ? "-" : "?");
+    snprintf(cells[5], CELL_SIZE, "%s%s",
              !leader[0]             ? "?"
              : !strcmp(leader, "0") ? "none"
                                     : leader,
              value_is_yes(status_value(&s->own, STATUS_leads)) ? " (here)" : "");
-    summary_lag_cell(s, cells[5]);
+    summary_lag_cell(s, cells[6]);
     if (s->leader.nrows && !summary_value(s, STATUS_archive)[0]) {
-        snprintf(cells[6], CELL_SIZE, "-");
+        snprintf(cells[7], CELL_SIZE, "-");
     } else {
-        snprintf(cells[6], CELL_SIZE, "%s%s", archive_lag, archive_lag[0] ? " s behind" : "?");
+        snprintf(cells[7], CELL_SIZE, "%s%s", archive_lag, archive_lag[0] ? " s behind" : "?");
     }
-    summary_problem_cell(s, cells[7]);
+    summary_problem_cell(s, cells[8]);
 }
 
 static void overview_put_table(const struct summary *all, size_t n, struct buf *out)
 {
-    static const char titles[COLUMNS][CELL_SIZE] = {"CLUSTER", "STATE", "PROTECTED", "SOURCE",
-                                                    "LEADER",  "LAG",   "ARCHIVE",   "PROBLEM"};
+    static const char titles[COLUMNS][CELL_SIZE] = {
+        "CLUSTER", "STATE", "WRITES", "PROTECTED", "SOURCE", "LEADER", "LAG", "ARCHIVE", "PROBLEM"};
     char(*lines)[COLUMNS][CELL_SIZE] = mem_array(n + 1, sizeof *lines);
     size_t width[COLUMNS] = {0};
     memcpy(lines[0], titles, sizeof titles);
@@ -256,6 +260,7 @@ static void summary_put_json(const struct summary *s, struct json *j)
     json_str(j, "unknown_reason", s->unknown[0] ? s->unknown : NULL);
     status_json_bool(j, "protected", &s->leader, STATUS_protected);
     status_json_str(j, "protected_reason", &s->leader, STATUS_protected_reason);
+    status_json_writes(j, &s->leader);
     json_str(j, "source", source[0] ? source : NULL);
     json_number(j, "node_id", status_value(&s->own, STATUS_node_id));
     json_number(j, "leader_id", summary_value(s, STATUS_leader_id));

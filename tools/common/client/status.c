@@ -1,6 +1,6 @@
-/* status.c: `holdfast status`: prints the verdict on whether commits are protected, and then
- * everything that explains it. It judges nothing itself: the verdict and the problems are the
- * nodes'.
+/* status.c: `holdfast status`: prints whether clients can write and whether commits are protected,
+ * and then everything that explains it. It judges nothing itself: the verdict and the problems are
+ * the nodes'.
  *
  * Happy path: combine the answers to SHOW STATUS LIKE 'Holdfast_%' (of this node and of the
  * leader), SHOW PROBLEMS, SHOW TOPOLOGY, and the lists of members, servers and replicas.
@@ -117,6 +117,20 @@ static void status_json_servers(struct json *j, const struct result *servers)
     json_close(j, ']');
 }
 
+void status_json_writes(struct json *j, const struct result *status)
+{
+    const char *reason = status->nrows ? headline_writes_reason(status) : "";
+    json_open(j, "writes", '{');
+    json_str(j, "state", WRITES_STATE_NAMES[headline_writes_state(status)]);
+    status_json_str(j, "cause", status, STATUS_writes_cause);
+    json_str(j, "reason", reason[0] ? reason : NULL);
+    json_number(j, "seconds", headline_writes_seconds(status));
+    json_number(j, "session", status_shown(status, STATUS_writes_session));
+    status_json_str(j, "account", status, STATUS_writes_account);
+    status_json_bool(j, "guessed", status, STATUS_writes_guessed);
+    json_close(j, '}');
+}
+
 static void status_print_json(struct buf *b, const struct report *r)
 {
     const struct result *own = &r->own, *status = r->status;
@@ -125,6 +139,7 @@ static void status_print_json(struct buf *b, const struct report *r)
     status_json_str(&j, "protected_since", status, STATUS_protected_since);
     status_json_str(&j, "protected_reason", status, STATUS_protected_reason);
     status_json_str(&j, "protected_but", status, STATUS_protected_but);
+    status_json_writes(&j, status);
     json_bool(&j, "probe", value_is_yes(status_shown(status, STATUS_probe)));
     json_number(&j, "proof_age_seconds", status_shown(status, STATUS_proof_age_seconds));
     json_str(&j, "barrier", rows_find(status, "Holdfast_", "barrier"));
@@ -157,6 +172,11 @@ static void status_print_json(struct buf *b, const struct report *r)
 
 enum status_check status_judge(const struct result *status, const struct result *problems)
 {
+    /* Version 0.4 has no such variable, and also calls the pause of a switchover an outage. */
+    const char *writes = status_shown(status, STATUS_writes);
+    if (!strcmp(writes, WRITES_STATE_NAMES[WRITES_DOWN])) {
+        return CHECK_IS_CRITICAL;
+    }
     if (!problems) {
         return status_is_protected(status) ? CHECK_IS_UNKNOWN : CHECK_IS_CRITICAL;
     }
@@ -167,8 +187,9 @@ enum status_check status_judge(const struct result *status, const struct result 
     }
     /* The statement has a warning for each member whose problems are missing. Without a critical
      * problem, the verdict is missing only for the moment of an election or a switchover. */
-    return problems->nrows || problems->warnings || !status_is_protected(status) ? CHECK_IS_WARNING
-                                                                                 : CHECK_IS_OK;
+    bool warns = problems->nrows || problems->warnings || !status_is_protected(status) ||
+                 !strcmp(writes, WRITES_STATE_NAMES[WRITES_SLOW]);
+    return warns ? CHECK_IS_WARNING : CHECK_IS_OK;
 }
 
 void status_begin_check(struct buf *out, enum status_check state)
@@ -182,6 +203,8 @@ static enum status_check status_print_check(struct buf *out, const struct report
     enum status_check state = status_judge(r->status,
                                            r->problems.em.text[0] ? NULL : &r->problems.rows);
     status_begin_check(out, state);
+    headline_put_writes(out, r->status);
+    buf_str(out, "; ");
     headline_put(out, r->status, r->problems.em.text[0] ? NULL : &r->problems.rows);
     if (r->problems.em.text[0]) {
         out_text(out, "  the problems are unknown: ", r->problems.em.text, "\n");

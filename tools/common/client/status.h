@@ -39,6 +39,8 @@ void status_source_json(struct json *j, const struct result *status, const struc
 
 enum { STATUS_TITLE_WIDTH = 15 /* characters before the value in a line "title: value" */ };
 
+void status_json_writes(struct json *j, const struct result *status); /* the object "writes" */
+
 /* Like status_value, for display only: "" if the variable is missing. */
 const char *status_shown(const struct result *status, enum status_variable variable);
 /* Writes a variable as a string; null if it is empty or missing. */

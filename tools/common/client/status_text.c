@@ -1,7 +1,7 @@
 /* status_text.c: the text of `holdfast status`: a summary, and the details that --verbose adds.
  *
- * The summary of a healthy cluster with two replicas fits 24 lines of 80 columns. The verdict and
- * commands are never wrapped: scripts read the first line, and operators paste the commands. */
+ * The summary of a healthy cluster with two replicas fits 24 lines of 80 columns. The verdicts and
+ * commands are never wrapped: scripts read the first lines, and operators paste the commands. */
 #include "tools/common/client/status_impl.h"
 
 #include "protocol/admin/states.h"
@@ -289,24 +289,10 @@ static void put_topology(struct buf *b, const struct report *r)
     mem_free(lines);
 }
 
-static void put_outage(struct buf *b, const struct result *status)
-{
-    const char *action = VALUE(next_action), *seconds = VALUE(next_action_seconds);
-    char next[80] = "";
-    if (action[0] && strcmp(seconds, "0") != 0) {
-        snprintf(next, sizeof next, "; %.20s in %.20s s", action, seconds);
-    } else if (action[0]) {
-        snprintf(next, sizeof next, "; a %.20s is due now", action);
-    }
-    if (VALUE(writes_down_reason)[0]) {
-        put_wrapped(b, SIZE_MAX, 0, 0, "writes: down for %s s: %s%s", VALUE(writes_down_seconds),
-                    VALUE(writes_down_reason), next);
-    }
-}
-
 void status_print_summary(struct buf *b, const struct report *r)
 {
-    put_outage(b, r->status);
+    headline_put_writes(b, r->status);
+    buf_str(b, "\n");
     headline_put(b, r->status, r->problems.em.text[0] ? NULL : &r->problems.rows);
     put_mode_and_failover(b, r->status);
     put_recent_change(b, r->status);

@@ -1,0 +1,112 @@
+/* monitor_activity.c: collects once a second what the monitor's connections and the link have shown
+ * of the source's clients, for the verdict on writes (writes.h).
+ *
+ * Commits are counted by the source, because the link may lag. */
+#include "node/monitor/monitor_impl.h"
+
+#include "node/monitor/source_variables.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    SAMPLED_S = 3, /* the age at which the counters are void */
+    SILENT_S = 2,  /* the link has missed four heartbeats */
+    LARGE_BYTES = 1 << 20,
+    ER_TOO_MANY_CONNECTIONS = 1040,
+    CANNOT_CONNECT = 2003,
+    CONNECTION_LOST = 2013
+};
+
+static uint64_t number_named(const struct result *r, const char *name)
+{
+    const char *value = source_variables_answered(r, name);
+    return value ? strtoull(value, NULL, 10) : 0;
+}
+
+void monitor_note_counters(struct monitor *m, const struct result *r)
+{
+    struct monitor_load *l = &m->load;
+    /* MariaDB's Binlog_cache_use also counts a transaction whose commit has timed out. */
+    uint64_t commits = source_variables_answered(r, "Binlog_commits")
+                           ? number_named(r, "Binlog_commits")
+                           : number_named(r, "Binlog_cache_use") +
+                                 number_named(r, "Binlog_stmt_cache_use");
+    l->is_node = strstr(client_server(m->client)->version, "-holdfast") != NULL;
+    uint64_t refusals = number_named(r, "Connection_errors_max_connections");
+    l->running = number_named(r, "Threads_running");
+    l->connected = number_named(r, "Threads_connected");
+    l->has_refused = l->sampled_at && refusals > l->refusals;
+    if (!l->sampled_at || l->running < l->fewest_running) {
+        l->fewest_running = l->running;
+    }
+    if (l->sampled_at && commits > l->commits) {
+        l->committed_at = env_now(m->loop);
+    }
+    l->commits = commits;
+    l->refusals = refusals;
+    l->sampled_at = env_now(m->loop);
+}
+
+void monitor_note_variables(struct monitor *m, const struct result *r)
+{
+    m->load.max_connections = number_named(r, "max_connections");
+    m->load.is_read_only = dialect_is_read_only(source_variables_answered(r, "read_only"));
+}
+
+static void measure_load(const struct monitor *m, const struct source_status *link,
+                         struct source_activity *a)
+{
+    const struct monitor_load *l = &m->load;
+    uint64_t now = env_now(m->loop);
+    bool streams = link->phase == SOURCE_STREAMING;
+    bool is_unheard = streams ? now - link->heard_at >= SILENT_S * ENV_S
+                              : link->error[0] && (link->error_code == CANNOT_CONNECT ||
+                                                   link->error_code == CONNECTION_LOST);
+    a->is_silent = is_unheard && now - m->answered_at >= SILENT_S * ENV_S;
+    a->is_sampled = streams && l->sampled_at && now - l->sampled_at < SAMPLED_S * ENV_S;
+    a->quiet_s = l->committed_at ? (l->sampled_at - l->committed_at) / ENV_S : UINT64_MAX;
+    a->running = l->running - l->fewest_running;
+    a->answer_s = streams && !is_unheard && l->asked_at ? (now - l->asked_at) / ENV_S : 0;
+    a->is_read_only = streams && l->is_read_only;
+    if (a->is_sampled) {
+        a->is_full = l->has_refused || (l->max_connections && l->connected >= l->max_connections);
+    } else {
+        a->is_full = streams ? m->error[0] && m->error_code == ER_TOO_MANY_CONNECTIONS
+                             : link->error[0] && link->error_code == ER_TOO_MANY_CONNECTIONS;
+    }
+}
+
+static void measure_waits(const struct monitor *m, const struct source_status *link,
+                          struct source_activity *a)
+{
+    const struct monitor_probe *p = &m->probe;
+    struct monitor_report report;
+    uint64_t now = env_now(m->loop), stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
+    monitor_get_report(m, &report);
+    a->probes = report.proof.has_proof && !report.proof.lacks_account;
+    a->has_slow_probe = p->took >= ENV_S;
+    a->probe_s = p->step >= STEP_BEGIN && p->step <= STEP_COMMIT ? (now - p->began_at) / ENV_S : 0;
+    a->ack_s = report.hanging_s > report.waiting_s ? report.hanging_s : report.waiting_s;
+    a->ack_s = stalled_s > a->ack_s ? stalled_s : a->ack_s;
+    /* Changes that nobody commits are synced only once in each interval. */
+    a->redo_s = a->is_sampled && m->redo_wait_s > m->redo_interval_s
+                    ? m->redo_wait_s - m->redo_interval_s + 1
+                    : 0;
+    a->sends_large = !link->catching_up && link->transactions == m->load.link_transactions &&
+                     link->read >= m->load.link_read + LARGE_BYTES;
+}
+
+void monitor_measure_activity(struct monitor *m)
+{
+    struct source_status link = monitor_link(m);
+    m->activity = (struct source_activity){.sessions = monitor_get_summary(m)};
+    /* If the source is a node of another cluster, clients write elsewhere. */
+    if (m->leading && !m->load.is_node) {
+        measure_load(m, &link, &m->activity);
+        measure_waits(m, &link, &m->activity);
+        monitor_tend_lock(m, &m->activity);
+    }
+    m->load.link_transactions = link.transactions;
+    m->load.link_read = link.read;
+}

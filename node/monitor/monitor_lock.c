@@ -1,0 +1,108 @@
+/* monitor_lock.c: tests whether a global lock keeps commits out, while the source is quiet.
+ *
+ * The cluster's account may neither write nor see other sessions. But XA ROLLBACK needs no
+ * privilege, and waits for the same lock as a commit: that of FLUSH TABLES WITH READ LOCK, and of
+ * BACKUP STAGE BLOCK_COMMIT. The transaction is empty and never prepared, so nothing is logged.
+ *
+ * Happy path: XA START, XA END and XA ROLLBACK succeed.
+ *
+ * Failure modes:
+ * - XA ROLLBACK times out, and is repeated until it succeeds. The session can do little else
+ *   meanwhile, so the test has a connection of its own.
+ * - Any other error proves nothing. The connection is closed, and opened again much later, because
+ *   the source may log each attempt. */
+#include "node/monitor/monitor_impl.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    ANSWER_S = 60, /* time limit of a statement; one that is given up may keep its connection */
+    RETRY_S = 5,   /* after a lost connection */
+    REFUSED_S = 60,
+    ALIVE_S = 20, /* a busy source is tested this often, within the session's wait_timeout */
+    QUIET_S = 2,
+    VALID_S = 5, /* the age at which a passed test is void */
+    ER_LOCK_TIMEOUT = 1205
+};
+
+static void lock_test_answered(void *owner, int status, const struct result *r);
+
+static void lock_test_send(struct monitor *m, enum lock_step step)
+{
+    static const char *const verbs[] = {
+        [LOCK_START] = "START", [LOCK_END] = "END", [LOCK_ROLLBACK] = "ROLLBACK"};
+    struct monitor_lock *t = &m->lock;
+    char sql[80] = "SET autocommit = 1, lock_wait_timeout = 1, wait_timeout = 60";
+    if (step != LOCK_SESSION) {
+        snprintf(sql, sizeof sql, "XA %s 'holdfast-lock-test-%" PRIu32 "'", verbs[step],
+                 client_server(t->client)->thread_id);
+    }
+    t->step = step;
+    t->sent_at = env_now(m->loop);
+    client_query(t->client, sql, ANSWER_S * ENV_S, lock_test_answered);
+}
+
+static void lock_test_give_up(struct monitor *m, unsigned pause_s)
+{
+    monitor_forget_lock(m);
+    m->lock.open_at = env_now(m->loop) + pause_s * ENV_S;
+}
+
+static void lock_test_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    struct monitor_lock *t = &m->lock;
+    if (status && t->step == LOCK_ROLLBACK && r->code == ER_LOCK_TIMEOUT) {
+        t->locked_since = t->locked_since ? t->locked_since : t->sent_at;
+    } else if (status) {
+        lock_test_give_up(m, REFUSED_S);
+    } else if (t->step == LOCK_ROLLBACK) {
+        t->locked_since = 0;
+        t->passed_at = env_now(m->loop);
+    } else {
+        lock_test_send(m, t->step + 1);
+    }
+}
+
+static void lock_test_logged_in(void *owner)
+{
+    lock_test_send(owner, LOCK_SESSION);
+}
+
+static void lock_test_failed(void *owner, uint16_t code, const char *why)
+{
+    struct monitor *m = owner;
+    env_log(m->loop, ENV_DEBUG, "source: cannot test for a global lock code=%u: %s", code, why);
+    lock_test_give_up(m, code == ER_ACCESS_DENIED ? REFUSED_S : RETRY_S);
+}
+
+void monitor_forget_lock(struct monitor *m)
+{
+    client_free(&m->lock.client);
+    m->lock = (struct monitor_lock){0};
+}
+
+void monitor_tend_lock(struct monitor *m, struct source_activity *activity)
+{
+    static const struct client_handler handler = {.ready = lock_test_logged_in,
+                                                  .failed = lock_test_failed};
+    struct monitor_lock *t = &m->lock;
+    struct source_status link = monitor_link(m);
+    uint64_t now = env_now(m->loop);
+    if (link.phase != SOURCE_STREAMING) {
+        monitor_forget_lock(m);
+    } else if (!t->client) {
+        /* The monitor's own connection shows that the source accepts logins and statements. */
+        if (now >= t->open_at && activity->is_sampled && !link.is_hung) {
+            t->client = client_open(m->loop, &cluster_state(m->cluster)->source, m->cluster,
+                                    &link.addr, &handler, m);
+        }
+    } else if (client_idle(t->client) && (t->locked_since || activity->quiet_s >= QUIET_S ||
+                                          now - t->sent_at >= ALIVE_S * ENV_S)) {
+        lock_test_send(m, t->locked_since ? LOCK_ROLLBACK : LOCK_START);
+    }
+    activity->is_locked = t->locked_since != 0;
+    activity->is_unlocked = !t->locked_since && t->passed_at &&
+                            now - t->passed_at < VALID_S * ENV_S;
+}

@@ -1,0 +1,193 @@
+/* process_list.c: summarizes the sessions of the source; see process_list.h. A list may have 50,000
+ * rows and is read on the loop, so a sleeping session costs only a few comparisons. */
+#include "node/monitor/process_list.h"
+
+#include "protocol/base/mem.h"
+#include "protocol/binlog/probe.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+enum {
+    LOCK_NOTICED_S = 4 /* a global lock may be this much older than the first sign of it */
+};
+
+enum list_column { ID, USER, HOST, DATABASE, COMMAND, SECONDS, STATE, STATEMENT };
+
+enum activity {
+    IS_INTERNAL, /* a dump, or a thread of the server */
+    IS_OTHER,    /* it sleeps, or runs a statement */
+    IS_COMMITTING,
+    TAKES_GLOBAL_LOCK, /* it already keeps writes out, but waits for older statements */
+    AWAITS_GLOBAL_LOCK,
+    AWAITS_TABLE_LOCK
+};
+
+static const char *cell(const struct result *list, size_t row, enum list_column column)
+{
+    const char *text = result_value(list, row, column, NULL);
+    return text ? text : "";
+}
+
+static uint64_t cell_number(const struct result *list, size_t row, enum list_column column)
+{
+    return strtoull(cell(list, row, column), NULL, 10);
+}
+
+static bool begins_with(const char *text, const char *start)
+{
+    return !strncasecmp(text, start, strlen(start));
+}
+
+/* DDL does not count, because backups hold it up on purpose. */
+static bool statement_writes(const char *sql)
+{
+    const char *comment_end = begins_with(sql, "/*") ? strstr(sql, "*/") : NULL;
+    sql = comment_end ? comment_end + 2 : sql;
+    sql += strspn(sql, " \t\r\n");
+    return begins_with(sql, "INSERT") || begins_with(sql, "UPDATE") || begins_with(sql, "DELETE") ||
+           begins_with(sql, "REPLACE") || begins_with(sql, "COMMIT");
+}
+
+static enum activity session_activity(const struct result *list, size_t row)
+{
+    const char *command = cell(list, row, COMMAND);
+    if (!strcmp(command, "Sleep") || !strcmp(command, "Killed")) {
+        return IS_OTHER;
+    }
+    if (!strcmp(command, "Daemon") || begins_with(command, "Binlog Dump") ||
+        !strcmp(cell(list, row, USER), "system user")) {
+        return IS_INTERNAL;
+    }
+    const char *state = cell(list, row, STATE), *sql = cell(list, row, STATEMENT);
+    if (begins_with(state, "Waiting for") && begins_with(sql, "FLUSH") &&
+        strcasestr(sql, "READ LOCK")) {
+        return TAKES_GLOBAL_LOCK;
+    }
+    if (strstr(state, "global read lock") || strstr(state, "commit lock") ||
+        strstr(state, "backup lock")) {
+        return AWAITS_GLOBAL_LOCK;
+    }
+    if (strstr(state, "metadata lock") || strstr(state, "table flush") ||
+        (strstr(state, "table level lock") && cell_number(list, row, SECONDS) > 1)) {
+        return AWAITS_TABLE_LOCK;
+    }
+    bool commits = strcasestr(state, "commit") || !strcasecmp(state, "query end") ||
+                   strcasestr(state, "semi-sync ACK") || !strcasecmp(sql, "COMMIT");
+    return commits && !strcasestr(state, "alter") ? IS_COMMITTING : IS_OTHER;
+}
+
+static struct blocker session_as_blocker(const struct result *list, size_t row, bool is_guess)
+{
+    struct blocker blocker = {.id = cell_number(list, row, ID), .is_guess = is_guess};
+    snprintf(blocker.user, sizeof blocker.user, "%s", cell(list, row, USER));
+    return blocker;
+}
+
+/* The list does not show who has a lock. But the holder has usually been idle since it took the
+ * lock, so the guess is the session whose age is nearest to the lock's. An earlier guess stays. */
+static struct blocker find_lock_holder(const struct result *list, uint64_t holder_id,
+                                       uint64_t guessed_id, uint64_t lock_s)
+{
+    struct blocker guess = {0};
+    uint64_t nearest = UINT64_MAX;
+    for (size_t row = 0; row < list->nrows; row++) {
+        uint64_t id = cell_number(list, row, ID), seconds = cell_number(list, row, SECONDS);
+        enum activity activity = session_activity(list, row);
+        if (holder_id ? id == holder_id : activity == TAKES_GLOBAL_LOCK) {
+            return session_as_blocker(list, row, false);
+        }
+        uint64_t distance = id == guessed_id   ? 0
+                            : seconds > lock_s ? 1 + seconds - lock_s
+                                               : 1 + lock_s - seconds;
+        if (activity == IS_OTHER && distance < nearest &&
+            (id == guessed_id || seconds <= lock_s + LOCK_NOTICED_S) &&
+            !begins_with(cell(list, row, USER), "holdfast_")) {
+            nearest = distance;
+            guess = session_as_blocker(list, row, true);
+        }
+    }
+    return guess;
+}
+
+static int compare_users(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static void find_busiest_account(struct process_summary *summary, const struct result *list)
+{
+    const char **users = mem_array(list->nrows + 1, sizeof *users);
+    for (size_t row = 0; row < list->nrows; row++) {
+        users[row] = cell(list, row, USER);
+    }
+    qsort(users, list->nrows, sizeof *users, compare_users);
+    for (size_t i = 0, n = 0; i < list->nrows; i++) {
+        n = i && !strcmp(users[i], users[i - 1]) ? n + 1 : 1;
+        if (n > summary->busiest_sessions) {
+            summary->busiest_sessions = n;
+            summary->busiest = (struct blocker){0};
+            strncat(summary->busiest.user, users[i], PROCESS_USER_SIZE - 1);
+        }
+    }
+    mem_free(users);
+}
+
+/* Prefers the session that was followed before, and otherwise the oldest one. */
+static void note_committer(struct process_summary *summary, const struct process_summary *before,
+                           const struct result *list, size_t row, uint64_t elapsed_s)
+{
+    uint64_t seconds = cell_number(list, row, SECONDS);
+    uint64_t commit_s = (before->commit_s ? before->commit_s : 1) + elapsed_s;
+    bool is_same = cell_number(list, row, ID) == before->committer.id && seconds > 1 &&
+                   seconds >= before->statement_s;
+    summary->old_committers += seconds > 1;
+    summary->awaits_ack |= seconds && strcasestr(cell(list, row, STATE), "semi-sync ACK");
+    if (is_same || (!summary->commit_s && seconds >= summary->statement_s)) {
+        summary->committer = session_as_blocker(list, row, false);
+        summary->statement_s = seconds;
+        summary->commit_s = !is_same ? 0 : commit_s < seconds ? commit_s : seconds;
+    }
+}
+
+bool process_list_summarize(struct process_summary *summary, const struct result *list,
+                            const struct process_context *context)
+{
+    if (list->ncols <= STATEMENT) {
+        return false;
+    }
+    const struct process_summary before = *summary;
+    uint64_t lock_s = context->locked_s;
+    *summary = (struct process_summary){0};
+    for (size_t row = 0; row < list->nrows; row++) {
+        enum activity activity = session_activity(list, row);
+        summary->sees_others = summary->sees_others ||
+                               strcmp(cell(list, row, USER), cell(list, 0, USER)) != 0;
+        if (activity == IS_INTERNAL || activity == IS_OTHER) {
+            continue;
+        }
+        const char *sql = cell(list, row, STATEMENT);
+        uint64_t seconds = cell_number(list, row, SECONDS);
+        if (begins_with(cell(list, row, USER), PROBE_ACCOUNT) && !strcasecmp(sql, "COMMIT") &&
+            seconds > summary->probe_commit_s) {
+            summary->probe_commit_s = seconds;
+        }
+        if (activity == IS_COMMITTING) {
+            note_committer(summary, &before, list, row, context->elapsed_s);
+        } else if (activity == AWAITS_TABLE_LOCK) {
+            summary->table_waiters += statement_writes(sql);
+        } else if (activity == TAKES_GLOBAL_LOCK || statement_writes(sql)) {
+            summary->global_waiters++;
+            lock_s = seconds > lock_s ? seconds : lock_s;
+        }
+    }
+    if (context->locked_s || summary->global_waiters) {
+        summary->holder = find_lock_holder(list, context->holder_id, before.holder.id, lock_s);
+    }
+    if (context->is_full) {
+        find_busiest_account(summary, list);
+    }
+    return true;
+}
