@@ -42,6 +42,7 @@ struct watchdog {
     struct observation seen; /* at the last tick, on the leader */
     enum cause cause;        /* the leader's last finding, from `found_at` */
     bool is_large;           /* see struct decision */
+    bool is_hung;            /* see source_note_hung */
     uint64_t found_at;
     uint64_t up_at;        /* the last tick at which nothing said that writes were down */
     uint64_t confirmed_at; /* since when this leader has found a stall; 0: it does not */

@@ -462,7 +462,9 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
         }
     }
     f->wants_handover = false;
-    source_note_hung(f->source, w->cause >= CAUSE_VOLUME &&
-                                    ms_since(f, w->found_at) < DOUBT_S * 1000 &&
-                                    monitor.sessions.unanswered_s >= ANSWER_S);
+    /* A statement that has timed out is no answer either. */
+    w->is_hung = w->cause >= CAUSE_VOLUME && ms_since(f, w->found_at) < EVIDENCE_S * 1000 &&
+                 (monitor.sessions.unanswered_s >= ANSWER_S ||
+                  (w->is_hung && !monitor.sessions.is_known));
+    source_note_hung(f->source, w->is_hung);
 }
