@@ -242,6 +242,16 @@ void sim_cut(struct sim *sim, struct sim_host *a, struct sim_host *b);
 void sim_narrow(struct sim *sim, struct sim_host *a, struct sim_host *b);
 void sim_heal(struct sim *sim, struct sim_host *a, struct sim_host *b);
 void sim_heal_all(struct sim *sim);
+/* From now on a stream whose bytes are lost tries again after 0.2 s, and doubles that pause each
+ * time, instead of continuing at once when its path is healed. And the first bytes that wait are
+ * not pending, because they are in the kernel's buffer. */
+void sim_imitate_tcp(struct sim *sim);
+/* Each stream of this host sends at most so many bytes in a second. 0: there is no limit. */
+void sim_throttle(struct sim_host *host, size_t bytes_per_s);
+/* Each connection to a name begins `ns` later. One to an address of sim_find_ip does not. */
+void sim_delay_lookups(struct sim *sim, uint64_t ns);
+/* Returns the IPv4 address of a name or of an address in text form. 0: there is no such host. */
+uint32_t sim_find_ip(struct sim *sim, const char *name);
 void sim_hide_name(struct sim_host *host, bool hidden); /* nobody can resolve its name */
 void sim_reset(struct sim *sim, struct sim_host *a, struct sim_host *b);
 /* Connections of this host may have ended without its knowledge, because the message is on its way.

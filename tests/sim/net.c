@@ -13,9 +13,12 @@
 #include "protocol/base/mem.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define US 1000ull
+#define IP_PREFIX "10.99.0."
+#define IP_NETWORK (10u << 24 | 99u << 16)
 
 enum { TRIES = 6 }; /* new attempts to connect: after 1, 3, 7, 15, 31 and 63 seconds */
 
@@ -27,18 +30,32 @@ static bool net_is_local_name(const char *name)
            strcmp(name, "::1") == 0;
 }
 
-struct sim_host *net_find_host(struct sim_host *from, const struct env_addr *addr)
+static bool net_is_ip(const char *name)
 {
-    struct sim *sim = from->sim;
-    if (addr->is_path || net_is_local_name(addr->host)) {
-        return from->machine;
-    }
+    return strncmp(name, IP_PREFIX, strlen(IP_PREFIX)) == 0;
+}
+
+static struct sim_host *net_host_named(struct sim *sim, const char *name)
+{
     for (size_t i = 0; i < sim->n_hosts; i++) {
-        if (strcmp(sim->hosts[i]->name, addr->host) == 0) {
+        if (net_is_ip(name) ? strtoul(name + strlen(IP_PREFIX), NULL, 10) == sim->hosts[i]->id + 1
+                            : strcmp(sim->hosts[i]->name, name) == 0) {
             return sim->hosts[i];
         }
     }
     return NULL;
+}
+
+struct sim_host *net_find_host(struct sim_host *from, const struct env_addr *addr)
+{
+    return addr->is_path || net_is_local_name(addr->host) ? from->machine
+                                                          : net_host_named(from->sim, addr->host);
+}
+
+uint32_t sim_find_ip(struct sim *sim, const char *name)
+{
+    const struct sim_host *host = net_host_named(sim, name);
+    return host ? IP_NETWORK + host->id + 1 : 0;
 }
 
 static struct env_listener *net_find_listener(struct sim_process *process,
@@ -212,8 +229,9 @@ int sim_connect(struct env *env, const struct env_addr *addr,
     net_attach(s, env, handler, owner);
     s->to = *addr;
     env_addr_format(addr, s->who.text, sizeof s->who.text);
-    s->setup = events_add(&p->sim->events, sim_time(p->sim) + net_stream_latency(s), EV_CONNECT,
-                          NULL, net_try_connect, s);
+    uint64_t lookup = addr->is_path || net_is_ip(addr->host) ? 0 : p->sim->lookup_delay;
+    s->setup = events_add(&p->sim->events, sim_time(p->sim) + lookup + net_stream_latency(s),
+                          EV_CONNECT, NULL, net_try_connect, s);
     *stream = s;
     return 0;
 }
@@ -396,6 +414,21 @@ void sim_latency(struct sim *sim, uint64_t least, uint64_t most)
 void sim_host_distance(struct sim_host *host, uint64_t ns)
 {
     host->distance = ns;
+}
+
+void sim_imitate_tcp(struct sim *sim)
+{
+    sim->imitates_tcp = true;
+}
+
+void sim_throttle(struct sim_host *host, size_t bytes_per_s)
+{
+    host->bytes_per_s = bytes_per_s;
+}
+
+void sim_delay_lookups(struct sim *sim, uint64_t ns)
+{
+    sim->lookup_delay = ns;
 }
 
 void sim_hide_name(struct sim_host *host, bool hidden)

@@ -110,6 +110,7 @@ struct sim_host {
     uint16_t next_port;
     uint64_t cut_to;    /* bit i: nothing gets from this host to the one with id i */
     uint64_t narrow_to; /* the same for large packets */
+    size_t bytes_per_s; /* see sim_throttle */
 };
 
 struct sim_env {
@@ -162,6 +163,8 @@ struct sim {
     jmp_buf *unwind;
     void **base; /* where the stack of the running callback begins */
     uint64_t latency_least, latency_most;
+    uint64_t lookup_delay; /* see sim_delay_lookups */
+    bool imitates_tcp;     /* see sim_imitate_tcp */
     char *log;
     size_t log_next, log_count;
     sim_write_seen *write_seen;
@@ -260,7 +263,8 @@ struct env_stream {
     struct env_addr to;            /* the target, if this end connects */
     struct env_listener *listener; /* not NULL: accepted() has not been called yet */
     unsigned tries;
-    struct buf out; /* written, and not sent yet */
+    unsigned losses; /* in a row; see sim_imitate_tcp */
+    struct buf out;  /* written, and not sent yet */
     struct segment *in, **in_tail;
     size_t in_bytes;
     uint8_t *chunk;    /* the bytes that readable() is looking at */

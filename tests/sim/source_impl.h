@@ -67,8 +67,8 @@ struct source_run {
     uint32_t next_thread;
 };
 
-/* Turns the source into a part of a larger model (tests/sim/service/mysqld.h). Any user may then
- * log in, and the model itself judges whether a commit was lost. */
+/* Turns the source into a part of a larger model (tests/sim/service/mysqld.h). The model then
+ * decides who may log in, and judges whether a commit was lost. */
 struct source_model {
     void (*started)(void *arg, struct env *env);
     void (*stopping)(void *arg);
@@ -76,6 +76,7 @@ struct source_model {
     void (*query)(void *arg, struct session *s, const char *text, size_t n);
     void (*session_ended)(void *arg, struct session *s);
     void (*acked)(void *arg);
+    bool (*admits)(void *arg, const char *user);
 };
 
 struct source_sim {

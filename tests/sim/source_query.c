@@ -455,7 +455,8 @@ static const struct env_stream_handler sim_session_handler = {.readable = sim_se
 static int sim_session_find_account(void *arg, const char *user, struct account_secret *out)
 {
     struct source_sim *source = arg;
-    if (!source->model && strcmp(user, SOURCE_SIM_USER) != 0) {
+    if (source->model ? !source->model->admits(source->model_arg, user)
+                      : strcmp(user, SOURCE_SIM_USER) != 0) {
         return E_NOTFOUND;
     }
     *out = source->secret;

@@ -25,6 +25,9 @@ enum {
     CHUNK_MOST = 64 << 10 /* most bytes that a reader gets in one call */
 };
 
+enum { RETRANSMIT_MS = 200, DOUBLINGS_MAX = 9, SEND_BUFFER = 16 << 10 }; /* see sim_imitate_tcp */
+enum { SLICE_MS = 100 }; /* between two segments of a throttled stream */
+
 /* ---- life ---- */
 
 struct env_stream *net_stream_new(struct sim_process *process)
@@ -171,9 +174,18 @@ static void run_move(void *arg)
     struct env_stream *s = arg, *to = s->peer;
     struct sim *sim = s->process->sim;
     s->move = NULL;
-    if (!to || !s->connected || net_stream_blocked(s)) {
+    if (!to || !s->connected) {
         return;
     }
+    if (net_stream_blocked(s)) {
+        if (sim->imitates_tcp) {
+            uint64_t pause = RETRANSMIT_MS * ENV_MS << s->losses;
+            s->losses += s->losses < DOUBLINGS_MAX;
+            s->move = events_add(&sim->events, sim_time(sim) + pause, EV_MOVE, NULL, run_move, s);
+        }
+        return;
+    }
+    s->losses = 0;
     /* `to` was closed by its owner, who reads nothing any more: drop the bytes */
     if (to->released) {
         buf_reset(&s->out);
@@ -186,6 +198,13 @@ static void run_move(void *arg)
            n = s->out.len < room ? s->out.len : room;
     if (n > 1 && rng_chance(&sim->net_rng, 10)) {
         n = (size_t)rng_between(&sim->net_rng, 1, n);
+    }
+    size_t slice = s->process->host->bytes_per_s * SLICE_MS / 1000;
+    if (slice && n > slice) {
+        stream_send_segment(s, slice);
+        s->move = events_add(&sim->events, sim_time(sim) + SLICE_MS * ENV_MS, EV_MOVE, NULL,
+                             run_move, s);
+        return;
     }
     if (n > 0) {
         stream_send_segment(s, n);
@@ -235,7 +254,8 @@ void sim_stream_write(struct env_stream *s, struct buf *data)
 
 size_t sim_stream_pending(struct env_stream *s)
 {
-    return s->out.len;
+    size_t buffered = s->process->sim->imitates_tcp ? SEND_BUFFER : 0;
+    return s->out.len > buffered ? s->out.len - buffered : 0;
 }
 
 /* ---- receiving ---- */

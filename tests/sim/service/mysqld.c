@@ -4,6 +4,7 @@
  * at each tick. */
 #include "tests/sim/service/mysqld.h"
 
+#include "protocol/admin/own_accounts.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tests/peer.h"
@@ -76,32 +77,86 @@ struct gtid_set *mysqld_executed(struct mysqld *m)
     struct gtid_set *executed = gtid_set_copy(m->history->executed);
     LOCAL_GTIDS(waiting) = gtid_set_new(FLAVOUR_MYSQL);
     for (const struct thread *t = m->threads; t; t = t->next) {
-        CHECK(t->wait != WAITS_FOR_ACK || !gtid_set_add(waiting, &m->history->txns[t->txn].gtid));
+        CHECK(t->wait < WAITS_FOR_ACK || !gtid_set_add(waiting, &m->history->txns[t->txn].gtid));
     }
     CHECK(!gtid_set_subtract(executed, waiting));
     return executed;
 }
 
+bool mysqld_is_open(struct mysqld *m)
+{
+    return m->env && !mysqld_is_on(m, "read_only") && !mysqld_is_on(m, "offline_mode");
+}
+
+/* MySQL waits for room if the binlog's volume is full. */
+bool mysqld_commits_are_stuck(const struct mysqld *m)
+{
+    return m->ails.volume == VOLUME_HANGS || m->ails.volume == VOLUME_FULL ||
+           m->ails.hangs_commits || m->ails.writes_large;
+}
+
+static uint64_t txn_position(const struct mysqld *m, size_t txn)
+{
+    const struct history_txn *t = &m->history->txns[txn];
+    return page_position(m->history->files[t->file]->name, t->end);
+}
+
+/* This is barrier_pass. Disarming does not end a wait that has begun. */
+static bool commit_passes_barrier(struct mysqld *m, struct thread *t)
+{
+    struct page *page = &m->page;
+    bool is_held = page_cluster_holds(page, txn_position(m, t->txn));
+    uint64_t now_ms = sim_now(m->source->sim) / ENV_MS;
+    if (t->wait != WAITS_AT_BARRIER) {
+        if (is_held || page_mode(page->state) != PAGE_ARMED) {
+            return true;
+        }
+        page->blocked_at = page->waiting++ ? page->blocked_at : now_ms;
+        page->waits++;
+        t->wait = WAITS_AT_BARRIER;
+        t->lifts = page->lifts;
+    }
+    if (!is_held && t->lifts == page->lifts) {
+        return false;
+    }
+    page->waiting--;
+    page->blocked_at = now_ms;
+    return true;
+}
+
+static size_t commit_choose_size(struct mysqld *m, const struct thread *t)
+{
+    size_t bytes = m->next_bytes;
+    if (t != m->application) {
+        return 16;
+    }
+    m->next_bytes = 0;
+    return bytes ? bytes : (size_t)rng_between(&m->source->rng, 1, 2000);
+}
+
 bool mysqld_commit(struct mysqld *m, struct thread *t)
 {
     bool waits = mysqld_is_on(m, "rpl_semi_sync_source_enabled");
-    if (t->wait != WAITS_FOR_ACK && m->disk_hangs) {
+    if (t->wait < WAITS_FOR_ACK &&
+        (mysqld_commits_are_stuck(m) || env_now(m->env) < t->since + 2 * m->ails.sync_delay)) {
         t->wait = WAITS_FOR_DISK;
         return false;
     }
-    if (t->wait != WAITS_FOR_ACK) {
-        size_t bytes = t == m->application ? (size_t)rng_between(&m->source->rng, 1, 2000) : 16;
+    if (t->wait < WAITS_FOR_ACK) {
+        size_t bytes = commit_choose_size(m, t);
         t->is_complete = gtid_set_subset(m->returned, m->history->executed);
         m->history->savepoint = t->savepoint[0] ? t->savepoint : NULL;
         t->txn = history_txn(m->history, HISTORY_ROWS, bytes, env_wall(m->env), true);
         m->history->savepoint = NULL;
+        m->page.written = txn_position(m, t->txn);
+        m->grown_at = sim_now(m->source->sim);
         t->wait = WAITS_FOR_ACK;
         if (!waits) {
             m->source->run->first_txn = m->history->n_txns;
         }
         source_pump_dumps(m->source->run);
     }
-    if (waits && m->source->acked <= t->txn) {
+    if ((waits && m->source->acked <= t->txn) || !commit_passes_barrier(m, t)) {
         return false;
     }
     *(waits ? &m->acknowledged : &m->unacknowledged) += 1;
@@ -166,7 +221,8 @@ static void send_answer(struct session *s, const char *answer)
 static void thread_run(struct mysqld *m, struct thread *t)
 {
     LOCAL_BUF(answer, MYSQLD_TEXT_MAX);
-    if (t->wait == WAITS_FOR_TURN && env_now(m->env) < t->since + m->answer_delay) {
+    if (t->wait == WAITS_FOR_TURN &&
+        (m->ails.is_mute || env_now(m->env) < t->since + m->ails.answer_delay)) {
         return;
     }
     if (!mysqld_execute(m, t, &answer)) {
@@ -226,8 +282,17 @@ static void mysqld_ticked(struct env_timer *timer)
 {
     struct mysqld *m = CONTAINER_OF(timer, struct mysqld, tick);
     env_timer_start(timer, TICK_MS * ENV_MS);
-    if (m->has_load && !(m->disk_hangs && m->blocks_rows) && !m->application->sql &&
-        !mysqld_is_on(m, "read_only") && !mysqld_is_on(m, "offline_mode")) {
+    if (m->ails.writes_large) {
+        m->grown_at = sim_now(m->source->sim);
+    }
+    for (struct session *s = m->source->run->sessions, *next; s && m->ails.denies_link; s = next) {
+        next = s->next;
+        if (s->state == SESSION_DUMP) {
+            sim_session_free(s);
+        }
+    }
+    if (m->has_load && !m->ails.blocks_rows && !m->ails.is_mute && !m->application->sql &&
+        mysqld_is_open(m)) {
         m->application->sql = mem_str("COMMIT");
         m->application->since = env_now(m->env);
     }
@@ -273,6 +338,12 @@ static void mysqld_acked(void *arg)
     mysqld_wake(arg);
 }
 
+static bool mysqld_admits(void *arg, const char *user)
+{
+    const struct mysqld *m = arg;
+    return !m->ails.denies_link || strcmp(user, OWN_REPLICATION_USER) != 0;
+}
+
 static void mysqld_started(void *arg, struct env *env)
 {
     struct mysqld *m = arg;
@@ -284,6 +355,10 @@ static void mysqld_started(void *arg, struct env *env)
     env_timer_open(env, &m->soon, mysqld_woken);
     env_timer_start(&m->tick, 0);
     channel_open(m);
+    m->starts++;
+    m->grown_at = sim_now(m->source->sim);
+    m->page = (struct page){.process = m->has_library ? m->started_wall : 0};
+    m->on_start_or_end(m);
 }
 
 static void mysqld_stopping(void *arg)
@@ -299,6 +374,7 @@ static void mysqld_stopping(void *arg)
         mem_free(t);
     }
     m->env = NULL;
+    m->on_start_or_end(m);
 }
 
 void mysqld_start(struct mysqld *m, bool is_closed)
@@ -313,8 +389,8 @@ void mysqld_start(struct mysqld *m, bool is_closed)
 
 struct mysqld *mysqld_new(struct sim_host *host, uint32_t server_id)
 {
-    static const struct source_model model = {mysqld_started, mysqld_stopping, mysqld_query,
-                                              mysqld_session_ended, mysqld_acked};
+    static const struct source_model model = {mysqld_started,       mysqld_stopping, mysqld_query,
+                                              mysqld_session_ended, mysqld_acked,    mysqld_admits};
     struct mysqld *m = MEM_NEW(struct mysqld, .host = host,
                                .channel.retrieved = gtid_set_new(FLAVOUR_MYSQL));
     char text[UUID_TEXT_SIZE];

@@ -137,12 +137,32 @@ void channel_set_receiver(struct mysqld *m, bool runs)
     }
 }
 
-/* With semi-sync on, the applier would wait for an ACK like any other client. */
+bool channel_is_applying(const struct mysqld *m)
+{
+    return m->channel.applies && m->channel.applied < m->channel.n_relay_log;
+}
+
+/* With semi-sync on, or an armed barrier, the applier would wait like any other client. */
+static bool applier_may_commit(struct mysqld *m)
+{
+    return !mysqld_commits_are_stuck(m) && m->ails.volume != VOLUME_FAILS &&
+           !m->ails.applies_long && !mysqld_is_on(m, "rpl_semi_sync_source_enabled") &&
+           page_mode(m->page.state) != PAGE_ARMED;
+}
+
+/* Parallel appliers commit all that they have with the same two syncs. */
 void channel_apply(struct mysqld *m)
 {
     struct channel *c = &m->channel;
-    while (c->applies && c->applied < c->n_relay_log && !m->disk_hangs &&
-           !mysqld_is_on(m, "rpl_semi_sync_source_enabled")) {
+    uint64_t now = env_now(m->env);
+    bool has_synced = now >= c->busy_since + 2 * m->ails.sync_delay;
+    if (!channel_is_applying(m)) {
+        c->busy_since = now;
+    }
+    while (channel_is_applying(m) && has_synced && now >= c->busy_since + m->ails.apply_delay &&
+           applier_may_commit(m)) {
+        c->busy_since = now;
+        m->grown_at = sim_now(m->source->sim);
         const struct gtid *gtid = &c->relay_log[c->applied++];
         if (!gtid_set_contains(m->history->executed, gtid)) {
             history_replicate(m->history, gtid, SMALL_TXN, env_wall(m->env));
@@ -164,6 +184,7 @@ void channel_open(struct mysqld *m)
 {
     env_timer_open(m->env, &m->channel.retry, receiver_connect);
     channel_clear_relay_log(m);
+    m->channel.busy_since = env_now(m->env);
     m->channel.receives = false;
     m->channel.applies = m->channel.settings.host[0];
     channel_set_receiver(m, m->channel.applies);

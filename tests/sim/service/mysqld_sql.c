@@ -13,6 +13,7 @@
 #define LOCK_WAIT_TIMEOUT "!1205 Lock wait timeout exceeded; try restarting transaction"
 #define INTERRUPTED "!1317 Query execution was interrupted"
 #define READ_ONLY "!1290 The MySQL server is running with the --super-read-only option"
+#define WRITE_FAILED "!1026 Error writing file (errno: 5 - Input/output error)"
 #define NO_ROWS "-\t-"
 
 struct call {
@@ -49,7 +50,7 @@ static uint64_t sql_seconds(const struct call *c, const struct thread *t)
 static bool sql_wait_for_lock(struct call *c, uint64_t seconds, const char *at_timeout)
 {
     return c->t->is_interrupted ? sql_answer(c, INTERRUPTED)
-           : env_now(c->m->env) - c->t->since >= c->m->answer_delay + seconds * ENV_S
+           : env_now(c->m->env) - c->t->since >= c->m->ails.answer_delay + seconds * ENV_S
                ? sql_answer(c, at_timeout)
                : sql_wait(c, WAITS_FOR_LOCK);
 }
@@ -144,8 +145,12 @@ static bool sql_set(struct call *c)
 {
     LOCAL_STR(list) = mem_str(strchr(c->sql + strlen("SET "), ' '));
     if (strstr(c->sql, "read_only = ON") &&
-        (sql_commit_is_blocked(c->m) || mysqld_count_threads(c->m, WAITS_FOR_ACK))) {
+        (sql_commit_is_blocked(c->m) || mysqld_count_threads(c->m, WAITS_FOR_ACK) ||
+         c->m->page.waiting)) {
         return sql_wait_for_lock(c, 1, LOCK_WAIT_TIMEOUT);
+    }
+    if (c->m->ails.cannot_persist && !strncmp(c->sql, "SET PERSIST", 11)) {
+        return sql_answer(c, "!3549 Variables cannot be persisted. Please retry.");
     }
     for (char *rest = list, *item, name[80], value[40]; (item = strsep(&rest, ","));) {
         CHECK(sscanf(item, " %79s = %39s", name, value) == 2);
@@ -178,7 +183,9 @@ static bool sql_show_counters(struct call *c)
     if (strstr(c->sql, "Innodb")) {
         buf_printf(c->out,
                    "\nInnodb_redo_log_current_lsn\t%zu\nInnodb_redo_log_flushed_to_disk_lsn\t%zu",
-                   synced + sql_commit_is_blocked(m), synced);
+                   synced + (sql_commit_is_blocked(m) &&
+                             (m->ails.volume == VOLUME_HANGS || m->ails.sync_delay)),
+                   synced);
     }
     return true;
 }
@@ -300,24 +307,63 @@ static bool sql_kill(struct call *c)
     return sql_answer(c, "!1094 Unknown thread id");
 }
 
+static const char *sql_thread_state(const struct mysqld *m, const struct thread *t)
+{
+    bool commits = t->sql && !strcmp(t->sql, "COMMIT"),
+         inserts = t->sql && !strncmp(t->sql, "INS", 3);
+    if (t->wait == WAITS_FOR_LOCK && m->ails.is_locked && (commits || inserts)) {
+        return commits ? "Waiting for commit lock" : "Waiting for global read lock";
+    }
+    return !t->sql                    ? ""
+           : t->wait == WAITS_FOR_ACK ? "Waiting for semi-sync ACK from replica"
+           : commits                  ? "waiting for handler commit"
+           : inserts                  ? "update"
+                                      : "starting";
+}
+
+static const char *sql_applier_state(const struct mysqld *m)
+{
+    return !m->channel.applies       ? ""
+           : !channel_is_applying(m) ? "Replica has read all relay log; waiting for more updates"
+           : m->ails.applies_long || m->ails.apply_delay ? "Applying batch of row changes (update)"
+                                                         : "waiting for handler commit";
+}
+
+static uint64_t sql_applier_seconds(const struct mysqld *m)
+{
+    return channel_is_applying(m) ? (env_now(m->env) - m->channel.busy_since) / ENV_S : 0;
+}
+
+/* A session that holds the global read lock is idle. */
 static bool sql_show_processlist(struct call *c)
 {
     buf_str(c->out, "Id\tUser\tHost\tdb\tCommand\tTime\tState\tInfo");
+    if (c->m->ails.is_locked) {
+        buf_str(c->out, "\n2\tbackup\t\t\\N\tSleep\t1\t\t\\N");
+    }
+    if (c->m->channel.applies) {
+        buf_printf(c->out, "\n3\tsystem user\t\t\\N\tQuery\t%" PRIu64 "\t%s\t\\N",
+                   sql_applier_seconds(c->m), sql_applier_state(c->m));
+    }
     for (const struct thread *t = c->m->threads; t; t = t->next) {
         bool is_dump = t->session && t->session->state == SESSION_DUMP;
         buf_printf(c->out, "\n%u\t%s\t\t\\N\t%s\t%" PRIu64 "\t%s\t%.40s", (unsigned)t->id, t->user,
                    is_dump  ? "Binlog Dump"
                    : t->sql ? "Query"
                             : "Sleep",
-                   sql_seconds(c, t),
-                   !t->sql                      ? ""
-                   : t->wait == WAITS_FOR_ACK   ? "Waiting for semi-sync ACK from replica"
-                   : !strcmp(t->sql, "COMMIT")  ? "waiting for handler commit"
-                   : !strncmp(t->sql, "INS", 3) ? "update"
-                                                : "starting",
-                   t->sql ? t->sql : "\\N");
+                   sql_seconds(c, t), sql_thread_state(c->m, t), t->sql ? t->sql : "\\N");
     }
     return true;
+}
+
+static bool sql_oldest_writer(struct call *c)
+{
+    return sql_answer(c, c->m->ails.writes_large ? "-\n600" : "-\n\\N");
+}
+
+static bool sql_has_barrier(struct call *c)
+{
+    return sql_answer(c, c->m->has_library ? "-\n1" : NO_ROWS);
 }
 
 /* ---- the probe, and the application ---- */
@@ -327,12 +373,15 @@ static bool sql_insert(struct call *c)
     if (mysqld_is_on(c->m, "super_read_only")) {
         return sql_answer(c, READ_ONLY);
     }
+    if (c->m->ails.is_locked) {
+        return sql_wait_for_lock(c, 1, LOCK_WAIT_TIMEOUT);
+    }
     for (const struct thread *t = c->m->threads; t; t = t->next) {
         if (t->has_probe_row && t != c->t) {
             return sql_wait_for_lock(c, 1, LOCK_WAIT_TIMEOUT);
         }
     }
-    if (c->m->disk_hangs && c->m->blocks_rows) {
+    if (c->m->ails.blocks_rows) {
         return sql_wait(c, WAITS_FOR_DISK);
     }
     c->t->has_probe_row = true;
@@ -349,6 +398,14 @@ static bool sql_commit(struct call *c)
     if (c->t->wait < WAITS_FOR_DISK && mysqld_is_on(c->m, "super_read_only")) {
         c->t->has_probe_row = false;
         return sql_answer(c, READ_ONLY);
+    }
+    if (c->t->wait < WAITS_FOR_DISK && c->m->ails.is_locked) {
+        return c->t == c->m->application ? sql_wait(c, WAITS_FOR_LOCK)
+                                         : sql_wait_for_lock(c, 1, LOCK_WAIT_TIMEOUT);
+    }
+    if (c->t->wait < WAITS_FOR_ACK && c->m->ails.volume == VOLUME_FAILS) {
+        c->t->has_probe_row = false;
+        return sql_answer(c, WRITE_FAILED);
     }
     return mysqld_commit(c->m, c->t);
 }
@@ -384,7 +441,8 @@ static bool sql_show_replica_status(struct call *c)
 {
     const struct channel *ch = &c->m->channel;
     bool is_connected = ch->link.stream, has_error = ch->error[0];
-    if (c->m->disk_hangs && ch->n_relay_log) { /* the receiver holds the lock of the relay log */
+    if (c->m->ails.volume == VOLUME_HANGS &&
+        ch->n_relay_log) { /* the receiver holds the lock of the relay log */
         return sql_wait(c, WAITS_FOR_DISK);
     }
     buf_str(
@@ -393,7 +451,7 @@ static bool sql_show_replica_status(struct call *c)
         "Last_IO_Errno\tLast_IO_Error\tRead_Source_Log_Pos\tSource_Server_Id\tRetrieved_Gtid_Set\t"
         "Relay_Log_File\tLast_SQL_Errno\tLast_SQL_Error\tAuto_Position\tChannel_Name\tSQL_Delay\t"
         "Source_UUID\tSource_SSL_CA_File\tSource_SSL_CA_Path\tSource_Retry_Count\t"
-        "Until_Condition\tSeconds_Behind_Source\tReplicate_Ignore_Server_Ids");
+        "Until_Condition\tSeconds_Behind_Source\tReplicate_Ignore_Server_Ids\tReplica_SQL_Running_State");
     if (ch->settings.host[0]) {
         buf_printf(c->out, "\n%s\t%u\t%s\t%s\t%s\t%d\t%s\t%" PRIu64 "\t0\t", ch->settings.host,
                    ch->settings.port, ch->settings.user,
@@ -402,8 +460,10 @@ static bool sql_show_replica_status(struct call *c)
                                   : "No",
                    ch->applies ? "Yes" : "No", has_error ? 2003 : 0, ch->error, ch->position);
         sql_put_gtids(c->out, ch->retrieved);
-        buf_printf(c->out, "\trelay.000001\t0\t\t1\t\t0\t\t\t\t2\tNone\t%s\t",
-                   is_connected && ch->applies ? "0" : "\\N");
+        buf_str(c->out, "\trelay.000001\t0\t\t1\t\t0\t\t\t\t2\tNone\t");
+        buf_printf(c->out, is_connected && ch->applies ? "%" PRIu64 : "\\N",
+                   sql_applier_seconds(c->m));
+        buf_printf(c->out, "\t\t%s", sql_applier_state(c->m));
     }
     return true;
 }
@@ -463,7 +523,7 @@ static bool sql_reset_replica(struct call *c)
 static const struct statement {
     const char *pattern, *answer; /* a column named "-" has a name that nobody uses */
     bool (*run)(struct call *c);
-    bool writes; /* it waits while the disk hangs */
+    bool writes; /* it needs the volume */
 } STATEMENTS[] = {
     {"SELECT @@GLOBAL.gtid_domain_id", .answer = "!1193 Unknown system variable"},
     {"SELECT @@GLOBAL.init_file LIKE *", .answer = "-\n1"},
@@ -500,7 +560,8 @@ static const struct statement {
     {"SHOW PROCESSLIST", .run = sql_show_processlist},
     {"KILL *", .run = sql_kill},
     {"SELECT COUNT(?) + 20 > @@max_connections *", .answer = "-\n0"},
-    {"SELECT MAX(LEAST(trx_rows_modified*", .answer = "-\n\\N"},
+    {"SELECT MAX(LEAST(trx_rows_modified*", .run = sql_oldest_writer},
+    {"SELECT 1 FROM information_schema.PLUGINS *barrier*", .run = sql_has_barrier},
     {"SELECT * FROM information_schema.PROCESSLIST *", .answer = "ID"},
     {"*GET_LOCK(*", .run = sql_get_locks},
     {"DO RELEASE_LOCK(*", .run = sql_release_locks},
@@ -533,6 +594,19 @@ static const struct statement {
 };
 /* clang-format on */
 
+static bool sql_run(struct call *c, const struct statement *s)
+{
+    const struct ailments *ails = &c->m->ails;
+    if (s->writes &&
+        (ails->volume == VOLUME_HANGS || env_now(c->m->env) < c->t->since + ails->sync_delay)) {
+        return sql_wait(c, WAITS_FOR_DISK);
+    }
+    if (s->writes && (ails->volume == VOLUME_FULL || ails->volume == VOLUME_FAILS)) {
+        return sql_answer(c, WRITE_FAILED);
+    }
+    return s->run ? s->run(c) : sql_answer(c, s->answer);
+}
+
 bool mysqld_execute(struct mysqld *m, struct thread *t, struct buf *answer)
 {
     struct call c = {m, t, t->sql, answer};
@@ -540,9 +614,7 @@ bool mysqld_execute(struct mysqld *m, struct thread *t, struct buf *answer)
         const struct statement *s = &STATEMENTS[i];
         if (!strncmp(s->pattern, t->sql, strcspn(s->pattern, "*?[")) &&
             !fnmatch(s->pattern, t->sql, FNM_NOESCAPE)) {
-            return s->writes && m->disk_hangs ? sql_wait(&c, WAITS_FOR_DISK)
-                   : s->run                   ? s->run(&c)
-                                              : sql_answer(&c, s->answer);
+            return sql_run(&c, s);
         }
     }
     sim_fail(sim_host_sim(m->host), "the model does not know: %s", t->sql);

@@ -6,6 +6,7 @@
 #include "protocol/base/mem.h"
 #include "tools/common/client/task.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
@@ -19,7 +20,7 @@
 #include <ucontext.h>
 #include <unistd.h>
 
-enum { STACK_BYTES = 1 << 20, BYTES_MAX = 64 << 20 };
+enum { STACK_BYTES = 1 << 20, BYTES_MAX = 64 << 20, VARIABLES_MAX = 8 };
 enum { FIRST_FD = 1000000, SOCKETS_MAX = 4096 }; /* real descriptors are smaller */
 
 struct task {
@@ -31,13 +32,16 @@ struct task {
     struct env_timer wake;
     struct task *joiner;
     bool is_cancelled, has_ended;
+    bool is_due; /* it was woken while its program was frozen */
 };
 
 struct program {
     struct env *env;
     const char *name;
     struct task *main, *tasks;
-    bool has_ended;
+    char *variables[VARIABLES_MAX];
+    void (*on_send)(void *arg, uint32_t ip);
+    bool is_frozen, has_ended;
 };
 
 struct socket {
@@ -45,6 +49,7 @@ struct socket {
     struct env_stream *stream;
     struct task *waiter;
     struct buf input;
+    uint32_t ip;
     bool is_connected;
     int error; /* an errno; -1: the peer has closed the connection */
 };
@@ -52,6 +57,8 @@ struct socket {
 static struct task *current; /* NULL: the simulator itself is running */
 static ucontext_t simulator;
 static struct socket *sockets[SOCKETS_MAX];
+static struct sim *world;
+static enum name_servers name_servers;
 
 /* ---- tasks ---- */
 
@@ -74,6 +81,10 @@ static void task_continue(struct task *t)
 {
     CHECK(!current);
     env_timer_stop(&t->wake);
+    t->is_due = t->program->is_frozen;
+    if (t->is_due) {
+        return;
+    }
     current = t;
     swapcontext(&simulator, &t->context);
     current = NULL;
@@ -217,21 +228,42 @@ WRAP(int, task_poll, int fd, short events, int ms)
     return socket_has_event(s, events);
 }
 
+WRAP(char *, getenv, const char *name)
+{
+    size_t n = strlen(name);
+    for (char **at = current ? current->program->variables : NULL; at && *at; at++) {
+        if (!strncmp(*at, name, n) && (*at)[n] == '=') {
+            return *at + n + 1;
+        }
+    }
+    return __real_getenv(name);
+}
+
 struct host_address {
-    struct sockaddr head;
-    struct env_addr addr;
+    struct sockaddr_in in;
     struct addrinfo info;
 };
 
+/* There are two name servers, and the resolver asks each of them twice. */
 WRAP(int, getaddrinfo, const char *host, const char *port, const struct addrinfo *hints,
      struct addrinfo **list)
 {
-    struct host_address *a = MEM_NEW(struct host_address, .head.sa_family = AF_INET);
+    uint64_t timeout = __wrap_getenv("RES_OPTIONS") ? ENV_S : 5 * ENV_S;
+    enum name_servers state = inet_addr(host) == INADDR_NONE ? name_servers : NAMES_ANSWER;
+    uint32_t ip = sim_find_ip(world, host);
     (void)hints;
-    snprintf(a->addr.host, sizeof a->addr.host, "%s", host);
-    a->addr.port = (uint16_t)strtoul(port ? port : "0", NULL, 10);
-    a->info = (struct addrinfo){.ai_addr = &a->head,
-                                .ai_addrlen = offsetof(struct host_address, info)};
+    if (state != NAMES_ANSWER) {
+        task_pause(state == NAMES_ARE_SILENT ? 4 * timeout : timeout);
+    }
+    if (state == NAMES_ARE_SILENT || !ip) {
+        return ip ? EAI_AGAIN : EAI_NONAME;
+    }
+    struct host_address *a = mem_new(sizeof *a);
+    a->in = (struct sockaddr_in){.sin_family = AF_INET,
+                                 .sin_port = htons((uint16_t)strtoul(port ? port : "0", NULL, 10)),
+                                 .sin_addr.s_addr = htonl(ip)};
+    a->info = (struct addrinfo){
+        .ai_family = AF_INET, .ai_addr = (struct sockaddr *)&a->in, .ai_addrlen = sizeof a->in};
     *list = &a->info;
     return 0;
 }
@@ -266,7 +298,10 @@ WRAP(int, connect, int fd, const struct sockaddr *to, socklen_t n)
         snprintf(addr.host, sizeof addr.host, "%s",
                  ((const struct sockaddr_un *)(const void *)to)->sun_path);
     } else {
-        addr = ((const struct host_address *)(const void *)to)->addr;
+        const struct sockaddr_in *in = (const void *)to;
+        addr = (struct env_addr){.port = ntohs(in->sin_port)};
+        inet_ntop(AF_INET, &in->sin_addr, addr.host, sizeof addr.host);
+        s->ip = ntohl(in->sin_addr.s_addr);
     }
     CHECK(!env_connect(s->program->env, &addr, &handler, s, &s->stream));
     errno = EINPROGRESS;
@@ -291,6 +326,12 @@ WRAP(ssize_t, send, int fd, const void *data, size_t n, int flags)
     struct socket *s = socket_of(fd);
     LOCAL_BUF(bytes, BYTES_MAX);
     (void)flags;
+    if (s->program->on_send) {
+        s->program->on_send(s->program->main->arg, s->ip);
+    }
+    if (s->program->is_frozen) {
+        task_pause(0);
+    }
     if (s->error) {
         errno = EPIPE;
         return -1;
@@ -373,6 +414,36 @@ struct program *program_start(struct env *env, const char *name, void (*main)(vo
     p->main = task_new(p, main, arg);
     env_timer_start(&p->main->wake, LOAD_MS * ENV_MS);
     return p;
+}
+
+void program_use_names(struct sim *sim, enum name_servers state)
+{
+    world = sim;
+    name_servers = state;
+}
+
+void program_add_variable(struct program *p, const char *assignment)
+{
+    size_t i = 0;
+    while (p->variables[i]) {
+        CHECK(++i < VARIABLES_MAX - 1);
+    }
+    p->variables[i] = mem_str(assignment);
+}
+
+void program_watch(struct program *p, void (*on_send)(void *arg, uint32_t ip))
+{
+    p->on_send = on_send;
+}
+
+void program_freeze(struct program *p, bool freezes)
+{
+    p->is_frozen = freezes;
+    for (struct task *t = p->tasks; t && !freezes && !p->has_ended; t = t->next) {
+        if (t->is_due) {
+            env_timer_start(&t->wake, 0);
+        }
+    }
 }
 
 bool program_has_ended(const struct program *p)

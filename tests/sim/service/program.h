@@ -8,7 +8,7 @@
 #ifndef HOLDFAST_SIM_SERVICE_PROGRAM_H
 #define HOLDFAST_SIM_SERVICE_PROGRAM_H
 
-#include "protocol/base/env.h"
+#include "tests/sim/env_sim.h"
 
 /* Defines the replacement of a function. Makefile.in finds these lines. */
 #define WRAP(type, name, ...) \
@@ -18,9 +18,20 @@
 
 struct program;
 
+enum name_servers { NAMES_ANSWER, NAMES_FIRST_IS_SILENT, NAMES_ARE_SILENT };
+
+/* All programs look up the hosts of this world. */
+void program_use_names(struct sim *sim, enum name_servers state);
+
 /* `name` begins its lines in the log. NULL: its output is dropped. */
 struct program *program_start(struct env *env, const char *name, void (*main)(void *arg),
                               void *arg);
+/* Gives it a variable of its environment, as "NAME=value". */
+void program_add_variable(struct program *program, const char *assignment);
+/* on_send is called before the program sends anything. `ip` is 0 for a local socket. */
+void program_watch(struct program *program, void (*on_send)(void *arg, uint32_t ip));
+/* Acts like SIGSTOP, or like SIGCONT. A program can only be thawed from outside of any env. */
+void program_freeze(struct program *program, bool freezes);
 bool program_has_ended(const struct program *program);
 /* Closes its connections, and never continues it. Call it on its env, but not from the program. */
 void program_kill(struct program *program);

@@ -10,7 +10,6 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tests/sim/disk.h"
-#include "tests/sim/service/program.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/failover/procedures.h"
 #include "tools/ha/gate/ask.h"
@@ -64,13 +63,6 @@ static void caller_free(struct caller *c)
 }
 
 /* ---- the jobs of a node ---- */
-
-struct job {
-    struct program *program;
-    char words[100], user[100], *address;
-    bool is_source_job, has_succeeded;
-    char result[1024];
-};
 
 static struct job *jobs[CHILDREN_MAX]; /* by pid */
 static pid_t last_pid;
@@ -139,11 +131,22 @@ static void job_run(void *arg)
     caller_free(c);
 }
 
+static void job_sends(void *arg, uint32_t ip)
+{
+    int server = NOBODY;
+    for (int i = 0; ip && i < SERVERS; i++) {
+        server = ip == sim_find_ip(service.sim, sim_host_name(service.servers[i].mysqld->host))
+                     ? i
+                     : server;
+    }
+    promises_see_packet(arg, server);
+    faults_see_packet(arg, server);
+}
+
 WRAP(bool, child_start, struct child *child, const char *const *argv, char **environment)
 {
     struct job *job = mem_new(sizeof *job);
     LOCAL_BUF(words, sizeof job->words);
-    (void)environment; /* all accounts have one password, which is in our own environment */
     for (argv += 2; !strncmp(*argv, "--", 2); argv += 2) {
         if (!strcmp(*argv, "--db-user")) {
             snprintf(job->user, sizeof job->user, "%s", argv[1]);
@@ -153,10 +156,14 @@ WRAP(bool, child_start, struct child *child, const char *const *argv, char **env
         buf_printf(&words, "%s%s", words.len ? " " : "", *argv);
     }
     snprintf(job->words, sizeof job->words, "%s", buf_cstr(&words));
-    bool is_check = !strncmp(job->words, "check", 5);
-    job->is_source_job = !is_check && strncmp(job->words, "replica", 7) != 0;
+    job->is_check = !strncmp(job->words, "check", 5);
+    job->is_source_job = !job->is_check && strncmp(job->words, "replica", 7) != 0;
     service.source_jobs += job->is_source_job;
-    job->program = program_start(child->loop, is_check ? NULL : job->words, job_run, job);
+    job->program = program_start(child->loop, job->is_check ? NULL : job->words, job_run, job);
+    program_watch(job->program, job_sends);
+    for (; *environment; environment++) {
+        program_add_variable(job->program, *environment);
+    }
     CHECK(++last_pid < CHILDREN_MAX);
     jobs[last_pid] = job;
     child->pid = last_pid;
@@ -178,6 +185,7 @@ WRAP(bool, child_has_ended, struct child *child, bool *ok)
         return false;
     }
     job_end(job);
+    promises_see_job_end(job);
     child->pid = 0;
     *ok = job->has_succeeded;
     memcpy(child->result, job->result, sizeof child->result);
@@ -188,6 +196,7 @@ WRAP(void, child_signal, const struct child *child, int signal)
 {
     (void)signal;
     if (child->pid) {
+        service.killed_jobs += jobs[child->pid]->is_source_job;
         job_end(jobs[child->pid]);
     }
 }
@@ -252,6 +261,12 @@ int service_leader(void)
     return leader;
 }
 
+const struct state *service_state(void)
+{
+    int leader = service_leader();
+    return leader == NOBODY ? NULL : cluster_state(service_control(leader)->cluster);
+}
+
 /* ---- gates ---- */
 
 static bool gate_rewind(struct run *r, struct mysqld *m)
@@ -270,13 +285,14 @@ static bool gate_rewind(struct run *r, struct mysqld *m)
     return !run_recover(r, attempt, NULL);
 }
 
-/* The model has no clean shutdown, so each start follows a crash. */
-static bool gate_try_start(struct asker *a, struct mysqld *m)
+static bool gate_try_start(struct asker *a, struct service_server *s)
 {
     enum { RECOVERY_MS = 1500 };
+    struct mysqld *m = s->mysqld;
     const struct history *h = m->history;
     struct standing state;
-    if (!ask_alter(a, "STARTS AFTER CRASH") || !ask_state(a, &state)) {
+    if (!ask_alter(a, s->was_shut_down ? "STARTS" : "STARTS AFTER CRASH") ||
+        !ask_state(a, &state)) {
         return false;
     }
     struct start start = decide_start(&(struct start_facts){
@@ -284,7 +300,7 @@ static bool gate_try_start(struct asker *a, struct mysqld *m)
         .role = state.role,
         .had_crashed = state.crashed,
         .stays_offline = state.stays_offline,
-        .crashed = true,
+        .crashed = !s->was_shut_down,
         .ends_with_own = h->n_txns && !memcmp(h->txns[h->n_txns - 1].gtid.uuid, h->uuid, 16),
         .has_channel = m->channel.settings.host[0]});
     if (start.waits || (start.rewinds && !gate_rewind(a->r, m))) {
@@ -292,6 +308,8 @@ static bool gate_try_start(struct asker *a, struct mysqld *m)
     }
     run_say(a->r, "starts as %s", SERVER_ROLE_NAMES[state.role]);
     clock_sleep(RECOVERY_MS);
+    s->was_shut_down = false;
+    s->arms_barrier = state.keeps_barrier;
     mysqld_start(m, start.mode == START_CLOSED);
     return true;
 }
@@ -306,8 +324,8 @@ static void gate_run(void *arg)
     struct asker a = ask_begin(&c->run, m->history->server_id);
     for (struct standing state;; clock_sleep(500)) {
         struct sim_process *process = sim_host_process(m->host);
-        if (!process && !s->stays_down && !m->disk_hangs) {
-            gate_try_start(&a, m);
+        if (!process && !s->stays_down && m->ails.volume < VOLUME_FULL) {
+            gate_try_start(&a, s);
         } else if (process && ask_state(&a, &state) && state.must_end) {
             run_say(&c->run, "kills its server");
             sim_crash(m->host, SIM_KILL);
@@ -320,7 +338,7 @@ static void gate_started(struct sim_process *process, struct env *env, void *arg
     sim_process_set(process, program_start(env, "gate", gate_run, arg));
 }
 
-static void program_stopping(struct sim_process *process, void *arg)
+void service_stop_program(struct sim_process *process, void *arg)
 {
     (void)arg;
     program_kill(sim_process_get(process));
@@ -329,8 +347,9 @@ static void program_stopping(struct sim_process *process, void *arg)
 
 void service_start_gate(int i)
 {
-    static const struct sim_program program = {gate_started, program_stopping, NULL};
+    static const struct sim_program program = {gate_started, service_stop_program, NULL};
     sim_start(service.servers[i].gate, &program, &service.servers[i]);
+    guard_tend(&service.servers[i]);
 }
 
 /* ---- the operator, and a client that takes all connections ---- */
@@ -354,7 +373,7 @@ static void operator_started(struct sim_process *process, struct env *env, void 
 
 void service_operate(const char *const *statements)
 {
-    static const struct sim_program program = {operator_started, program_stopping, NULL};
+    static const struct sim_program program = {operator_started, service_stop_program, NULL};
     if (service_leader() != NOBODY && !sim_host_process(service.operator_host)) {
         sim_host_beside(service.operator_host, service.nodes[service_leader()].host);
         sim_start(service.operator_host, &program, (void *)(uintptr_t)statements);
@@ -400,7 +419,7 @@ static void flood_started(struct sim_process *process, struct env *env, void *ar
 
 void service_start_flood(void)
 {
-    static const struct sim_program program = {flood_started, program_stopping, NULL};
+    static const struct sim_program program = {flood_started, service_stop_program, NULL};
     if (!sim_host_process(service.stranger)) {
         sim_start(service.stranger, &program, NULL);
     }
@@ -440,8 +459,12 @@ void service_make(uint64_t seed)
         struct service_server *s = &service.servers[i];
         s->mysqld = mysqld_new(host_new("db", i), (uint32_t)i + 1);
         s->gate = host_new("gate", i);
+        s->guard = host_new("guard", i);
         sim_host_beside(s->gate, s->mysqld->host);
+        sim_host_beside(s->guard, s->mysqld->host);
     }
+    sim_imitate_tcp(service.sim);
+    program_use_names(service.sim, NAMES_ANSWER);
     service.operator_host = sim_host_new(service.sim, "operator");
     service.stranger = sim_host_new(service.sim, "stranger");
 }

@@ -1,0 +1,417 @@
+/* promises.c: checks what Holdfast promises. It judges by the faults that are really there, and
+ * never by what a node has concluded.
+ *
+ * - No commit that has returned is lost, and only a server that has them all confirms another.
+ * - Prompt commits resume in the promised time, counted from the last fault or the last excuse.
+ * - No failover is needless. One of the five causes has lasted for its time, and has still held
+ *   about a second before the source change began.
+ * - `failover: ready` is true, and a check does not judge a server by what it used to be.
+ * - Abandoned statements do not pile up on the source.
+ * - Once the faults have ended, all servers rejoin without an operator. */
+#include "tests/sim/service/service.h"
+
+#include "node/failover/failover.h"
+#include "protocol/base/check.h"
+#include "raft/state/servers.h"
+#include "raft/state/settings.h"
+
+#include <inttypes.h>
+
+enum {
+    LOOK_MS = 50,
+    PROMPT_MS = 1000,       /* a commit that takes longer is not prompt */
+    RENEWAL_MS = 1200,      /* a cause may have ended for so long when the source change begins */
+    PING_MS = 600,          /* a silence counts from the last answer, which precedes the fault */
+    PROBE_MS = 3500,        /* and a stall from the last probe */
+    UNRESPONSIVE_MS = 3000, /* for a statement */
+    OUTAGE_SEEN_S = 13,     /* `ready` may be true for so long after the last commit */
+    READY_LOOKS_MAX = 4,    /* the application needs a moment to notice a new source */
+    FLAP_FAILOVERS = 2,     /* after so many, flap protection delays the next one */
+    THREADS_MAX = 40,
+    STEADY_S = 6,       /* a run ends when commits have gone on for so long, */
+    EXCUSED_MAX_S = 35, /* or when they have been excused for so long after the last fault */
+    RUN_MAX_S = 200,
+    CHANGES_MAX = 1024
+};
+
+/* The causes for which a server may be replaced. The last three are stalls. */
+static struct causes {
+    uint64_t unreached_since, stalled_since; /* 0: it is not */
+    uint64_t lost_at, stalled_at; /* when a cause of that group last justified a failover */
+} causes[SERVERS];
+
+static struct verdict {
+    bool is_seen, is_counted, is_justified, is_for_stall;
+} verdicts[CHANGES_MAX]; /* by the number of the source change */
+
+static struct gtid_set *returned; /* the commits that have returned */
+static uint64_t committed_at;     /* the last prompt one of the application */
+static unsigned failovers;
+static bool is_spent; /* a stall has caused a failover, and no commit has followed */
+
+static struct mysqld *server(int i)
+{
+    return service.servers[i].mysqld;
+}
+
+static int present_source(void)
+{
+    static int last;
+    const struct state *state = service_state();
+    return last = state && servers_source_id(state) ? (int)servers_source_id(state) - 1 : last;
+}
+
+static struct failover_report leaders_report(void)
+{
+    struct failover_report report = {.state = FAILOVER_UNKNOWN};
+    if (service_state()) {
+        failover_get_report(service_control(service_leader())->failover, &report);
+    }
+    return report;
+}
+
+bool promises_is_ready(void)
+{
+    return leaders_report().state == FAILOVER_READY;
+}
+
+/* ---- commits ---- */
+
+static void see_commit(struct mysqld *m, const struct thread *t)
+{
+    if (!t->is_complete) {
+        sim_fail(service.sim, "%s has confirmed a commit, but lacks earlier ones",
+                 sim_host_name(m->host));
+    }
+    CHECK(!gtid_set_add(returned, &m->history->txns[t->txn].gtid));
+    if (t == m->application && env_now(m->env) < t->since + PROMPT_MS * ENV_MS) {
+        committed_at = sim_now(service.sim);
+        causes[m->history->server_id - 1].stalled_since = 0;
+        is_spent = false;
+    }
+}
+
+bool promises_has_committed(void)
+{
+    return committed_at;
+}
+
+/* ---- the five causes ---- */
+
+static bool node_is_sound(int node)
+{
+    return service_control(node) && !faults_are_active(FAULT_NODE_DISK, node) &&
+           !faults_are_active(FAULT_NODE_CUT, node) && !faults_are_active(FAULT_NODE_SILENT, node);
+}
+
+/* The others cannot know that a node reaches the server if they do not hear that node. */
+static bool server_is_unreached(int i)
+{
+    int cut = 0;
+    for (int node = 0; node < NODES; node++) {
+        if (faults_path(server(i)->host, service.nodes[node].host) == PATH_CUT) {
+            cut++;
+        } else if (node_is_sound(node)) {
+            return false;
+        }
+    }
+    return cut > NODES / 2;
+}
+
+static bool guard_reaches(int i, int node)
+{
+    struct sim_host *guard = service.servers[i].guard;
+    return sim_host_process(guard) && faults_path(guard, service.nodes[node].host) != PATH_CUT;
+}
+
+static bool guard_is_heard(int i)
+{
+    bool is_heard = false;
+    for (int node = 0; node < NODES; node++) {
+        is_heard |= node_is_sound(node) && guard_reaches(i, node);
+    }
+    return is_heard;
+}
+
+static bool any_guard_is_heard(void)
+{
+    return guard_is_heard(0) || guard_is_heard(1) || guard_is_heard(2);
+}
+
+static bool barrier_is_armed(int i)
+{
+    return page_mode(server(i)->page.state) == PAGE_ARMED;
+}
+
+/* Could its commits return under any leader? If no guard is heard, another server is no better. */
+static bool server_has_path(int i)
+{
+    bool needs_guard = barrier_is_armed(i) && any_guard_is_heard(), has_path = false;
+    for (int node = 0; node < NODES; node++) {
+        has_path |= node_is_sound(node) && (!needs_guard || guard_reaches(i, node)) &&
+                    faults_path(server(i)->host, service.nodes[node].host) == PATH_OPEN;
+    }
+    return has_path && !server(i)->ails.denies_link;
+}
+
+static bool server_is_stalled(int i)
+{
+    const struct ailments *a = &server(i)->ails;
+    return a->volume >= VOLUME_SLOW || !server_has_path(i) || a->is_mute || a->hangs_commits ||
+           a->answer_delay >= UNRESPONSIVE_MS * ENV_MS || !mysqld_is_open(server(i));
+}
+
+static bool application_stalls(int i)
+{
+    const struct ailments *a = &server(i)->ails;
+    return a->volume == VOLUME_OVERLOADED || a->is_locked || a->writes_large ||
+           faults_are_active(FAULT_LARGE_TRANSFER, i);
+}
+
+/* One stall may follow another. The time starts again only after a prompt commit, or when nothing
+ * but the application is in the way. */
+static void note_causes(int i, const struct state *state)
+{
+    struct causes *c = &causes[i];
+    uint64_t now = sim_now(service.sim);
+    uint64_t after = setting_number(state, SETTING_ID_failover_after) * ENV_S;
+    uint64_t stall = setting_number(state, SETTING_ID_failover_stall) * ENV_S;
+    bool is_unreached = !server(i)->env || server_is_unreached(i),
+         is_stalled = server_is_stalled(i);
+    bool has_answered = !is_unreached && now > c->lost_at + RENEWAL_MS * ENV_MS;
+    c->unreached_since = has_answered                          ? 0
+                         : !c->unreached_since && is_unreached ? now
+                                                               : c->unreached_since;
+    c->stalled_since = !is_stalled && application_stalls(i) ? 0
+                       : !c->stalled_since && is_stalled    ? now
+                                                            : c->stalled_since;
+    if (!server(i)->env ||
+        (is_unreached && now + (PING_MS + RENEWAL_MS) * ENV_MS >= c->unreached_since + after)) {
+        c->lost_at = now;
+    }
+    if (is_stalled && now + PROBE_MS * ENV_MS >= c->stalled_since + stall) {
+        c->stalled_at = now;
+    }
+}
+
+static void judge_change(const struct source_change *change, struct env *env)
+{
+    CHECK(change->number < CHANGES_MAX);
+    struct verdict *v = &verdicts[change->number];
+    const struct causes *c = &causes[change->from_id - 1];
+    uint64_t began_at = sim_now(service.sim) - (env_wall(env) - change->since) * 1000;
+    if (!v->is_seen) {
+        v->is_seen = true;
+        v->is_for_stall = c->lost_at + RENEWAL_MS * ENV_MS < began_at;
+        v->is_justified = !v->is_for_stall || c->stalled_at + RENEWAL_MS * ENV_MS >= began_at;
+    }
+    if (v->is_counted || !source_change_is_final(change)) {
+        return;
+    }
+    v->is_counted = true;
+    failovers++;
+    is_spent = v->is_for_stall;
+    if (!v->is_justified) {
+        sim_fail(service.sim, "a needless failover: db%u was replaced at %.1f s, because %s",
+                 (unsigned)change->from_id, (double)began_at / ENV_S, change->cause);
+    }
+}
+
+static void look_for_causes(void *unused)
+{
+    const struct state *state = NULL;
+    sim_after(service.sim, LOOK_MS * ENV_MS, look_for_causes, unused);
+    for (int node = 0; node < NODES; node++) {
+        state = service_control(node) ? cluster_state(service_control(node)->cluster) : state;
+    }
+    for (int i = 0; i < SERVERS && state; i++) {
+        note_causes(i, state);
+    }
+    state = service_state();
+    for (size_t i = 0; state && i < state->n_source_changes; i++) {
+        if (state->source_changes[i].kind == SOURCE_CHANGE_AUTO) {
+            judge_change(&state->source_changes[i], service_control(service_leader())->loop);
+        }
+    }
+}
+
+unsigned promises_count_failovers(void)
+{
+    return failovers;
+}
+
+void promises_begin(void)
+{
+    returned = gtid_set_new(FLAVOUR_MYSQL);
+    for (int i = 0; i < SERVERS; i++) {
+        server(i)->on_commit = see_commit;
+        server(i)->returned = returned;
+    }
+    look_for_causes(NULL);
+}
+
+/* ---- checks ---- */
+
+static bool server_is_trusted(int i)
+{
+    return service_state() && servers_status(service_state(), (uint32_t)i + 1).data != DATA_SUSPECT;
+}
+
+void promises_see_packet(struct job *job, int i)
+{
+    if (job->is_check && i != NOBODY && !job->has_reached[i]) {
+        job->has_reached[i] = true;
+        job->was_trusted[i] = server_is_trusted(i) &&
+                              !faults_are_active(FAULT_CANDIDATE_SUSPECT, i);
+    }
+}
+
+void promises_see_job_end(const struct job *job)
+{
+    struct failed_check failed;
+    for (size_t at = 0; job->is_check && job->has_succeeded && service_state() &&
+                        servers_next_failed(service_state(), &at, &failed);) {
+        int i = (int)failed.server.server_id - 1;
+        if (failed.row->id == CHECK_filtered && job->was_trusted[i] && server_is_trusted(i)) {
+            sim_fail(service.sim, "a check calls db%d suspect, which it no longer was", i + 1);
+        }
+    }
+}
+
+void promises_check_threads(void)
+{
+    size_t n = 0;
+    for (const struct thread *t = server(present_source())->threads; t; t = t->next) {
+        n += !t->session;
+    }
+    if (n > THREADS_MAX) {
+        sim_fail(service.sim, "the source has %zu abandoned statements", n);
+    }
+}
+
+/* ---- the pause ---- */
+
+/* Without a guard's test, only a redo log that does not advance shows a fault of the volume. */
+static bool stall_is_invisible(int i)
+{
+    const struct ailments *a = &server(i)->ails;
+    return !guard_is_heard(i) && (a->hangs_commits || a->blocks_rows ||
+                                  (a->volume >= VOLUME_SLOW && a->volume != VOLUME_HANGS));
+}
+
+/* Only a story harms all candidates. Slowness and fullness need one that is known to be better. */
+static bool has_candidate(int source)
+{
+    enum volume_health volume = server(source)->ails.volume;
+    for (int i = 0; i < SERVERS; i++) {
+        if (i != source && !server(i)->ails.applies_long &&
+            ((volume != VOLUME_SLOW && volume != VOLUME_FULL) ||
+             (guard_is_heard(i) && !server(i)->ails.volume))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool pause_is_excused(void)
+{
+    int i = present_source();
+    bool is_lost = !server(i)->env || server_is_unreached(i);
+    if (faults_are_active(FAULT_ROUTER, NOBODY) || !has_candidate(i) ||
+        (service_state() &&
+         failover_awaits_recovery(service_control(service_leader())->failover))) {
+        return true;
+    }
+    if (faults_harm_server(i) && (failovers >= FLAP_FAILOVERS || (is_spent && !is_lost))) {
+        return true;
+    }
+    return !is_lost && (application_stalls(i) || stall_is_invisible(i) ||
+                        (barrier_is_armed(i) && !any_guard_is_heard()));
+}
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* When will the last fault have begun, and the last one that passes have ended? */
+static uint64_t find_last_fault(void)
+{
+    uint64_t last = 0;
+    for (size_t i = 0; i < service.n_faults; i++) {
+        last = later(last, service.faults[i].delay + service.faults[i].duration);
+    }
+    return sim_now(service.sim) + last;
+}
+
+uint64_t promises_watch_commits(uint64_t limit)
+{
+    uint64_t steady_since = sim_now(service.sim), last_fault = find_last_fault();
+    uint64_t excused_at = 0, longest = 0;
+    unsigned ready_looks = 0;
+    faults_begin();
+    for (uint64_t now = 0; now < later(last_fault, steady_since + STEADY_S * ENV_S) &&
+                           now < last_fault + RUN_MAX_S * ENV_S;) {
+        sim_run(service.sim, LOOK_MS * ENV_MS);
+        now = sim_now(service.sim);
+        bool is_down = now > committed_at + ENV_S / 2;
+        excused_at = is_down && pause_is_excused() ? now : excused_at;
+        if (excused_at == now &&
+            now > later(last_fault, service.disturbed_at + EXCUSED_MAX_S * ENV_S)) {
+            break;
+        }
+        steady_since = is_down ? now : later(service.disturbed_at, steady_since);
+        uint64_t pause = now - later(committed_at, later(excused_at, service.disturbed_at));
+        longest = later(longest, pause);
+        if (pause > limit) {
+            struct failover_report report = leaders_report();
+            sim_fail(service.sim, "no prompt commit for %llu s; failover: %s: %.150s",
+                     limit / ENV_S, FAILOVER_STATE_NAMES[report.state], report.reason);
+        }
+        ready_looks = pause > OUTAGE_SEEN_S * ENV_S && promises_is_ready() ? ready_looks + 1 : 0;
+        if (ready_looks > READY_LOOKS_MAX) {
+            sim_fail(service.sim, "status says ready while commits wait");
+        }
+        promises_check_threads();
+    }
+    return longest;
+}
+
+/* ---- the end ---- */
+
+/* One server writes, the others keep up with it, and a failover is ready. */
+static bool cluster_is_whole(void)
+{
+    const struct state *state = service_state();
+    int sources = 0;
+    for (int i = 0; i < SERVERS && state; i++) {
+        struct mysqld *m = server(i);
+        bool is_source = servers_source_id(state) == m->history->server_id;
+        if (!m->env || !gtid_set_subset(returned, m->history->executed) ||
+            mysqld_is_on(m, "offline_mode") || is_source == mysqld_is_on(m, "read_only") ||
+            (!is_source && servers_fitness(state, m->history->server_id) != FIT_NOW) ||
+            (is_source && m->has_library && !servers_source_has_barrier(state))) {
+            return false;
+        }
+        sources += is_source;
+    }
+    return sources == 1 && sim_now(service.sim) < committed_at + ENV_S && promises_is_ready();
+}
+
+void promises_await_whole(unsigned seconds, const char *when)
+{
+    uint64_t began_at = sim_now(service.sim);
+    while (!cluster_is_whole()) {
+        uint64_t now = sim_now(service.sim);
+        bool is_down = service.is_healed &&
+                       now > later(began_at, committed_at) + PAUSE_MAX_S * ENV_S &&
+                       !pause_is_excused();
+        if (is_down || now > began_at + seconds * ENV_S) {
+            struct failover_report report = leaders_report();
+            sim_fail(service.sim, "%s %s; failover: %s: %.200s",
+                     is_down ? "commits do not resume" : "the cluster is not whole", when,
+                     FAILOVER_STATE_NAMES[report.state], report.reason);
+        }
+        sim_run(service.sim, LOOK_MS * ENV_MS + ENV_MS);
+    }
+}
