@@ -20,7 +20,8 @@
 
 enum {
     PROOF_S = 20, /* `ready` may be true for so long after it has lost its basis */
-    REJOIN_S = 240
+    REJOIN_S = 240,
+    SEEDS_OF_SETUP = 8 /* so many seeds continue from one setup, which is a third of a run */
 };
 
 #define ACCOUNT(name, privilege) \
@@ -55,6 +56,7 @@ static struct {
     bool is_verbose, records;
 } options = {.seed = 1, .count = 1};
 
+static uint64_t seed;
 static const char *story_name = "random";
 static uint64_t longest_pause;
 
@@ -132,7 +134,6 @@ static void set_up(void)
         operate(PREFER);
     }
     promises_await_whole(60, "after its setup");
-    sim_run(service.sim, rng_between(sim_rng(service.sim), ENV_S, 6 * ENV_S));
 }
 
 /* In some seeds the source's disk hangs, too, for longer than an operator may need to react. */
@@ -210,19 +211,16 @@ static void report_failure_and_exit(void *arg, const char *text)
     if (options.count == 1) {
         sim_dump(service.sim, options.is_verbose ? stdout : stderr);
     }
-    printf("FAILED seed=%" PRIu64 " story=%s faults:%s: %s\n", sim_seed(service.sim), story_name,
-           service.story, text);
+    printf("FAILED seed=%" PRIu64 " story=%s faults:%s: %s\n", seed, story_name, service.story,
+           text);
     fflush(stdout);
     _exit(1);
 }
 
-static void run_seed(uint64_t seed)
+static bool run_seed(void)
 {
-    service_make(seed);
-    sim_on_failure(service.sim, report_failure_and_exit, NULL);
-    sim_verbose(service.sim, options.is_verbose ? stdout : NULL);
-    sim_catch_abort(options.count == 1 ? service.sim : NULL);
-    set_up();
+    rng_init(sim_rng(service.sim), seed, 0);
+    sim_run(service.sim, rng_between(sim_rng(service.sim), 0, 5 * ENV_S));
     run_faults();
     if (!options.records) {
         faults_heal();
@@ -232,7 +230,7 @@ static void run_seed(uint64_t seed)
                seed, story_name, (double)longest_pause / ENV_S, promises_count_failovers(),
                sim_now(service.sim) / ENV_S, sim_hash(service.sim), service.story);
     }
-    fflush(stdout);
+    return !fflush(stdout);
 }
 
 static const struct story *find_story(const char *name)
@@ -284,23 +282,46 @@ static void read_options(int argc, char **argv)
     }
 }
 
+/* Programs that are killed free nothing, so each run has a process of its own. */
+static bool passes_in_child(bool (*run)(void))
+{
+    int status;
+    pid_t pid = fork();
+    if (!pid) {
+        _exit(!run());
+    }
+    CHECK(pid > 0 && waitpid(pid, &status, 0) == pid);
+    if (WIFSIGNALED(status)) {
+        printf("FAILED seed=%" PRIu64 " signal=%d\n", seed, WTERMSIG(status));
+        fflush(stdout);
+    }
+    return !status;
+}
+
+/* Runs the seeds from `seed` on that share its setup. */
+static bool run_group(void)
+{
+    uint64_t group = seed / SEEDS_OF_SETUP;
+    bool has_passed = true;
+    service_make(group);
+    sim_on_failure(service.sim, report_failure_and_exit, NULL);
+    sim_verbose(service.sim, options.is_verbose ? stdout : NULL);
+    sim_catch_abort(options.count == 1 ? service.sim : NULL);
+    set_up();
+    fflush(stdout);
+    for (; seed / SEEDS_OF_SETUP == group && seed < options.seed + options.count; seed++) {
+        has_passed &= passes_in_child(run_seed);
+    }
+    return has_passed;
+}
+
 int main(int argc, char **argv)
 {
-    uint64_t failed = 0;
+    bool has_passed = true;
     read_options(argc, argv);
-    for (uint64_t seed = options.seed; seed < options.seed + options.count; seed++) {
-        int status;
-        pid_t pid = fork();
-        if (!pid) {
-            run_seed(seed);
-            _exit(0);
-        }
-        CHECK(pid > 0 && waitpid(pid, &status, 0) == pid);
-        if (WIFSIGNALED(status)) {
-            printf("FAILED seed=%" PRIu64 " signal=%d\n", seed, WTERMSIG(status));
-            fflush(stdout);
-        }
-        failed += status != 0;
+    for (seed = options.seed; seed < options.seed + options.count;
+         seed += SEEDS_OF_SETUP - seed % SEEDS_OF_SETUP) {
+        has_passed &= passes_in_child(run_group);
     }
-    return failed != 0;
+    return !has_passed;
 }

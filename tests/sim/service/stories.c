@@ -27,7 +27,7 @@ const struct story STORIES[] = {
      .setting = "SET GLOBAL holdfast_recovery_wait = 10"},
 
     /* ---- no cause ---- */
-    {"router", .faults = {{.kind = FAULT_ROUTER}}},
+    {"router", {{.kind = FAULT_ROUTER}}, .keeps_source = true},
     {"overload", {{.kind = FAULT_OVERLOAD}}, .keeps_source = true},
     {"read_lock", {{.kind = FAULT_READ_LOCK}, {FAULT_NODE_DIES, .delay = SECONDS(2), .duration = SECONDS(1)}}, .keeps_source = true},
     {"large_commit", {{.kind = FAULT_LARGE_COMMIT}}, .keeps_source = true},
