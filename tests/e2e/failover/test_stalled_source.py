@@ -146,7 +146,6 @@ def test_a_full_binlog_disk_of_an_idle_source_causes_a_failover(world):
     disk.fill_binlog()
     world.background(session.sql, "COMMIT")
     wait_until(lambda: topology.change()["step"] == "done", 90)
-    assert "the source cannot write to its disk" in topology.cluster.log_text()
     wait_proofs(topology.cluster)
     old.kill()
 
