@@ -86,6 +86,10 @@ static void supervisor_start_children(struct supervisor *v)
         _exit(0);
     }
     for (size_t i = 0; i < VOLUME_TESTERS; i++) {
+        if (child_runs(&v->testers[i])) {
+            continue;
+        }
+        volumes_forget_tester(&v->memory->volumes, i);
         if (child_restart(&v->testers[i])) {
             prctl(PR_SET_NAME, "holdfast-volume");
             /* If it hangs, it must not keep the reader of the guard's output waiting. */

@@ -133,8 +133,6 @@ static _Noreturn void volume_keep_testing(struct volume_memory *m, const struct 
 {
     struct volume_test *t = &m->tests[use];
     char *dir = NULL; /* it is kept, because a failed volume no longer shows the binlog's index */
-    t->outcome = VOLUME_UNTESTED;
-    t->took_ms = 0;
     while (true) {
         uint64_t began_at = t->began_at = monotonic_ms();
         dir = dir ? dir : volume_find_directory(s, use);
@@ -172,6 +170,15 @@ void volumes_run_tester(struct volume_memory *m, const struct local_server *s, s
         volume_keep_testing(m, s, (enum volume_use)tester);
     }
     volume_watch_binlog(m, s);
+}
+
+void volumes_forget_tester(struct volume_memory *m, size_t tester)
+{
+    if (tester < VOLUME_USES) {
+        m->tests[tester].began_at = 0;
+        m->tests[tester].took_ms = 0;
+        m->tests[tester].outcome = VOLUME_UNTESTED;
+    }
 }
 
 /* ---- the verdict ---- */
