@@ -3,7 +3,7 @@ import time
 
 import pytest
 
-from failover.test_availability import check_nothing_is_lost, check_writes_resume, under_load
+from failover.test_availability import check_nothing_is_lost, check_writes_resume, lead, under_load
 from harness import BOTH, Unattended, flavours, now, wait_until
 from harness.names import NameServers
 from harness.probe import wait_barrier
@@ -56,15 +56,18 @@ def test_a_crashed_source_is_replaced_and_rejoins_on_hosts_with_wrong_clocks(wor
 def test_a_failover_and_the_gate_work_without_name_servers(world):
     topology, names = with_names_only(world)
     cluster = topology.cluster
-    node = cluster.followers()[0]  # after its restart it has never been connected to a candidate
+    node = cluster.followers()[0]  # after its restart it knows no candidate's address, since only a leader logs in there
     node.stop()
     node.start()
-    wait_until(lambda: node.holdfast("member", "lead", node.id, quiet=True))
     topology.wait_whole()
     old = under_load(topology).source
+    wait_until(lambda: [row["Replication"] for row in node.rows("SHOW TOPOLOGY")].count("replicating") == 2)
 
     names.silence(2)
-    time.sleep(6)  # what the nodes have seen of the candidates expires
+    lead(topology, node)
+    for server in topology.heir, topology.third:
+        server.kill_sessions("USER LIKE 'holdfast_failover%'")
+    time.sleep(11)  # what the nodes have seen of the candidates expires
     began = now()
     topology.switch_off(old)
     check_writes_resume(topology, began, 2)

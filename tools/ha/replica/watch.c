@@ -11,6 +11,7 @@
  * file again. */
 #include "tools/ha/replica/procedures.h"
 
+#include "protocol/admin/known_hosts.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
 #include "tools/common/client/parent.h"
@@ -22,6 +23,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 
@@ -98,6 +100,12 @@ static bool watched_open(struct watched *w)
         run_fail(w->r, ERROR_other_server,
                  "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
                  s->server_id, w->known->server_id);
+    }
+    /* This child then reconnects without a name server. If that fails, the next one uses the name.
+     */
+    if (run_ok(w->r) && conn_ip(s->conn)[0]) {
+        LOCAL_STR(host) = mem_printf(" %s=%s", s->addr.host, conn_ip(s->conn));
+        setenv(KNOWN_HOSTS_VARIABLE, host, 1);
     }
     return run_ok(w->r);
 }
