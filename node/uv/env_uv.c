@@ -160,6 +160,7 @@ static const struct env_ops env_uv_ops = {
     .timer_close = timer_close,
     .connect = stream_connect,
     .note_host = known_host_set,
+    .find_host = known_host_get,
     .listen = listener_open,
     .listener_close = listener_close,
     .listener_addr = listener_addr,

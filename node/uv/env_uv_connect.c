@@ -82,6 +82,12 @@ static struct known_host *known_host_find(const struct loop *l, const struct env
     return NULL;
 }
 
+const char *known_host_get(struct env *env, const struct env_addr *name)
+{
+    const struct known_host *known = known_host_find(CONTAINER_OF(env, struct loop, env), name);
+    return known ? known->ip : NULL;
+}
+
 void known_host_set(struct env *env, const struct env_addr *name, const char *ip)
 {
     struct loop *l = CONTAINER_OF(env, struct loop, env);

@@ -126,6 +126,7 @@ void timer_close(struct env_timer *timer);
 
 /* env_uv_stream.c, env_uv_connect.c */
 void known_host_set(struct env *env, const struct env_addr *name, const char *ip);
+const char *known_host_get(struct env *env, const struct env_addr *name);
 int stream_connect(struct env *env, const struct env_addr *addr,
                    const struct env_stream_handler *handler, void *owner,
                    struct env_stream **stream);

@@ -1,4 +1,4 @@
-/* known_hosts.h: how a node tells its jobs the addresses at which it has just reached the replicas,
+/* known_hosts.h: how a node tells its jobs the addresses at which it has just reached the servers,
  * so that a failover needs no name server. The gate keeps the nodes' addresses in the same way. */
 #ifndef HOLDFAST_PROTOCOL_ADMIN_KNOWN_HOSTS_H
 #define HOLDFAST_PROTOCOL_ADMIN_KNOWN_HOSTS_H

@@ -159,6 +159,8 @@ struct env_ops {
                    struct env_stream **stream);
     /* connect uses this IP address if the name cannot be resolved in time; may be NULL */
     void (*note_host)(struct env *env, const struct env_addr *name, const char *ip);
+    /* returns that address, or the last one that has answered; NULL: none; may be NULL */
+    const char *(*find_host)(struct env *env, const struct env_addr *name);
     /* calls accepted() for each new connection, which the owner must attach or close */
     int (*listen)(struct env *env, const struct env_addr *addr,
                   void (*accepted)(void *owner, struct env_socket *socket), void *owner,
@@ -325,6 +327,11 @@ static inline void env_note_host(struct env *env, const struct env_addr *name, c
     if (env->ops->note_host) {
         env->ops->note_host(env, name, ip);
     }
+}
+
+static inline const char *env_find_host(struct env *env, const struct env_addr *name)
+{
+    return env->ops->find_host ? env->ops->find_host(env, name) : NULL;
 }
 
 static inline int env_connect(struct env *env, const struct env_addr *addr,
