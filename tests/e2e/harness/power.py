@@ -42,7 +42,8 @@ def use_private_mounts(world):
 class LoopDisk:
     def __init__(self, world, directory, kind, size=DISK_BYTES):
         self.world, self.dir, self.kind = world, directory, kind
-        self.image, self.canary = directory.with_suffix(".img"), directory / "canary"
+        self.image = world.dir / f"{'-'.join(directory.relative_to(world.dir).parts)}.img"  # never on another LoopDisk
+        self.canary = directory / "canary"
         with open(self.image, "x") as image:
             image.truncate(size)
         world.run(f"mkfs.{kind}", "-q", *MKFS_OPTIONS[kind], self.image, quiet=True)
