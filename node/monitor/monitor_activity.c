@@ -90,7 +90,7 @@ static void measure_waits(const struct monitor *m, const struct source_status *l
     a->ack_s = report.hanging_s > report.waiting_s ? report.hanging_s : report.waiting_s;
     a->ack_s = stalled_s > a->ack_s ? stalled_s : a->ack_s;
     /* Changes that nobody commits are synced only once in each interval. */
-    a->redo_s = a->is_sampled && m->redo_wait_s > m->redo_interval_s
+    a->redo_s = a->is_sampled && a->running && m->redo_wait_s > m->redo_interval_s
                     ? m->redo_wait_s - m->redo_interval_s + 1
                     : 0;
     a->sends_large = !link->catching_up && link->transactions == m->load.link_transactions &&

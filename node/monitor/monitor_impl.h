@@ -58,19 +58,22 @@ struct monitor_sessions {
 };
 
 /* The statement of the lock test that was sent last, in their order. */
-enum lock_step { LOCK_SESSION, LOCK_START, LOCK_END, LOCK_ROLLBACK };
+enum lock_step { LOCK_SESSION, LOCK_START, LOCK_END, LOCK_ROLLBACK, LOCK_BINLOG };
 
 struct monitor_lock {
     struct client *client;
     enum lock_step step;
     uint64_t open_at; /* when the connection may be opened */
     uint64_t sent_at, passed_at, locked_since;
+    uint64_t binlog_took; /* if LOCK_BINLOG has been answered since the last tick */
+    bool cannot_ask_binlog;
 };
 
 /* The source's counters and variables that describe its clients, as of the last sample. */
 struct monitor_load {
     uint64_t asked_at; /* of the first query for the counters that has had no answer */
     uint64_t sampled_at, committed_at;
+    uint64_t abandoned_at; /* when a LOCK_BINLOG was last given up */
     uint64_t commits, refusals, running, fewest_running, connected, max_connections;
     bool has_refused; /* a login since the sample before, because of max_connections */
     bool is_read_only, is_node;

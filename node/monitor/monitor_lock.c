@@ -4,11 +4,16 @@
  * privilege, and waits for the same lock as a commit: that of FLUSH TABLES WITH READ LOCK, and of
  * BACKUP STAGE BLOCK_COMMIT. The transaction is empty and never prepared, so nothing is logged.
  *
+ * If the leader sees neither probes nor sessions, it also asks each second for the end of the
+ * binlog. That statement waits while a commit writes there, so its duration shows slow commits.
+ *
  * Happy path: XA START, XA END and XA ROLLBACK succeed.
  *
  * Failure modes:
  * - XA ROLLBACK times out, and is repeated until it succeeds. The session can do little else
  *   meanwhile, so the test has a connection of its own.
+ * - The question about the binlog is given up. It may keep its connection on the source, so it is
+ *   not repeated before the next commit.
  * - Any other error proves nothing. The connection is closed, and opened again much later, because
  *   the source may log each attempt. */
 #include "node/monitor/monitor_impl.h"
@@ -20,9 +25,11 @@ enum {
     ANSWER_S = 60, /* time limit of a statement; one that is given up may keep its connection */
     RETRY_S = 5,   /* after a lost connection */
     REFUSED_S = 60,
-    ALIVE_S = 20, /* a busy source is tested this often, within the session's wait_timeout */
-    QUIET_S = 2,
-    VALID_S = 5, /* the age at which a passed test is void */
+    ALIVE_S =
+        20, /* the connection is used at least this often, within the session's wait_timeout */
+    QUIET_S = 1,
+    TOOK_MAX_S = 2, /* ticks have seen a longer wait, unless this node itself was suspended */
+    VALID_S = 5,    /* the age at which a passed test is void */
     ER_LOCK_TIMEOUT = 1205
 };
 
@@ -34,13 +41,24 @@ static void lock_test_send(struct monitor *m, enum lock_step step)
         [LOCK_START] = "START", [LOCK_END] = "END", [LOCK_ROLLBACK] = "ROLLBACK"};
     struct monitor_lock *t = &m->lock;
     char sql[80] = "SET autocommit = 1, lock_wait_timeout = 1, wait_timeout = 60";
-    if (step != LOCK_SESSION) {
+    if (step == LOCK_BINLOG) {
+        snprintf(sql, sizeof sql, "%s", client_dialect(t->client).show_binlog_status);
+    } else if (step != LOCK_SESSION) {
         snprintf(sql, sizeof sql, "XA %s 'holdfast-lock-test-%" PRIu32 "'", verbs[step],
                  client_server(t->client)->thread_id);
     }
     t->step = step;
     t->sent_at = env_now(m->loop);
     client_query(t->client, sql, ANSWER_S * ENV_S, lock_test_answered);
+}
+
+static void lock_test_time_binlog(struct monitor *m)
+{
+    const struct source_activity *a = &m->activity;
+    if (!a->probes && !a->sessions.sees_others && !m->lock.cannot_ask_binlog &&
+        m->load.committed_at >= m->load.abandoned_at) {
+        lock_test_send(m, LOCK_BINLOG);
+    }
 }
 
 static void lock_test_give_up(struct monitor *m, unsigned pause_s)
@@ -53,13 +71,18 @@ static void lock_test_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     struct monitor_lock *t = &m->lock;
-    if (status && t->step == LOCK_ROLLBACK && r->code == ER_LOCK_TIMEOUT) {
+    if (t->step == LOCK_BINLOG) {
+        t->cannot_ask_binlog = status != 0;
+        uint64_t took = env_now(m->loop) - t->sent_at;
+        t->binlog_took = took < TOOK_MAX_S * ENV_S ? took : TOOK_MAX_S * ENV_S;
+    } else if (status && t->step == LOCK_ROLLBACK && r->code == ER_LOCK_TIMEOUT) {
         t->locked_since = t->locked_since ? t->locked_since : t->sent_at;
     } else if (status) {
         lock_test_give_up(m, REFUSED_S);
     } else if (t->step == LOCK_ROLLBACK) {
         t->locked_since = 0;
         t->passed_at = env_now(m->loop);
+        lock_test_time_binlog(m);
     } else {
         lock_test_send(m, t->step + 1);
     }
@@ -79,6 +102,9 @@ static void lock_test_failed(void *owner, uint16_t code, const char *why)
 
 void monitor_forget_lock(struct monitor *m)
 {
+    if (m->lock.client && m->lock.step == LOCK_BINLOG && !client_idle(m->lock.client)) {
+        m->load.abandoned_at = env_now(m->loop);
+    }
     client_free(&m->lock.client);
     m->lock = (struct monitor_lock){0};
 }
@@ -90,6 +116,9 @@ void monitor_tend_lock(struct monitor *m, struct source_activity *activity)
     struct monitor_lock *t = &m->lock;
     struct source_status link = monitor_link(m);
     uint64_t now = env_now(m->loop);
+    bool awaits_binlog = t->client && t->step == LOCK_BINLOG && !client_idle(t->client);
+    activity->binlog_s = ((awaits_binlog ? now - t->sent_at : t->binlog_took) + ENV_S / 2) / ENV_S;
+    t->binlog_took = 0;
     if (link.phase != SOURCE_STREAMING) {
         monitor_forget_lock(m);
     } else if (!t->client) {
@@ -101,6 +130,8 @@ void monitor_tend_lock(struct monitor *m, struct source_activity *activity)
     } else if (client_idle(t->client) && (t->locked_since || activity->quiet_s >= QUIET_S ||
                                           now - t->sent_at >= ALIVE_S * ENV_S)) {
         lock_test_send(m, t->locked_since ? LOCK_ROLLBACK : LOCK_START);
+    } else if (client_idle(t->client)) {
+        lock_test_time_binlog(m);
     }
     activity->is_locked = t->locked_since != 0;
     activity->is_unlocked = !t->locked_since && t->passed_at &&

@@ -300,7 +300,7 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
                         "%s. Unless other nodes have a leader, commits on %s wait", why,
                         facts->source->address);
         problem_advise(p, MSG_START_NODES_OR_RELEASE,
-                       "holdfast source release --db-user USER --accept-data-loss");
+                       "holdfast source release --db-user USER --accept-data-loss REASON");
     } else {
         p = problem_add(list, PROBLEM_no_leader, "cluster", "%s", why);
         p->action = facts->formed ? "Start the nodes that are down"

@@ -31,7 +31,7 @@ static const struct symptom_row {
     uint64_t linger_s;       /* its episode ends when it has been absent for this long */
 } SYMPTOM_ROWS[SYMPTOMS] = {
     [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, 3, 2},
-    [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, 5, 2},
+    [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, 4, 2},
     [SYMPTOM_LOCKED] = {WRITES_DOWN, WRITES_global_lock, 3, 4},
     [SYMPTOM_STALLED] = {WRITES_DOWN, WRITES_none, 1, 30},
     [SYMPTOM_FULL] = {WRITES_DOWN, WRITES_connections, 4, 5},
@@ -82,8 +82,8 @@ static uint64_t longest_commit_s(const struct source_activity *a)
 {
     /* A single session may be rolling back, which holds up no other one. */
     bool holds_up_others = a->quiet_s || a->sessions.old_committers > 1;
-    return longer(longer(a->probe_s, holds_up_others ? a->sessions.commit_s : 0),
-                  longer(a->ack_s, a->redo_s));
+    uint64_t seconds = longer(a->probe_s, holds_up_others ? a->sessions.commit_s : 0);
+    return longer(longer(seconds, a->ack_s), longer(a->redo_s, a->binlog_s));
 }
 
 static enum writes_cause explain_slowness(const struct writes_history *h,
@@ -103,13 +103,18 @@ static void note_slowness(struct writes_history *h, const struct source_activity
 {
     /* A late answer says nothing about the length of commits. */
     uint64_t seconds = longer(longest_commit_s(a), a->answer_s >= SLOW_S ? SLOW_S : 0);
+    seconds = a->is_silent ? 0 : seconds;
     bool is_slow = seconds >= (is_established(h, SYMPTOM_SLOW) ? STILL_SLOW_S : SLOW_S);
     enum writes_cause explanation = explain_slowness(h, a);
     bool is_new = is_slow && (!h->explanation || explanation < h->explanation);
     h->explanation = is_new ? explanation : h->explanation;
-    note_symptom(h, SYMPTOM_SLOW, is_slow ? seconds : 0,
+    /* A commit needs a sync of the binlog too, which cannot be seen. */
+    note_symptom(h, SYMPTOM_SLOW, is_slow ? longer(seconds, 2 * a->redo_s) : 0,
                  is_new && a->sessions.commit_s ? &a->sessions.committer : NULL);
     note_symptom(h, SYMPTOM_STALLED, seconds >= STALLED_S ? seconds : 0, NULL);
+    if (h->episodes[SYMPTOM_SLOW].absent >= STALLED_S) {
+        h->episodes[SYMPTOM_STALLED] = (struct episode){0};
+    }
     bool commits = a->is_sampled && a->quiet_s < (a->probes ? QUIET_S : 1);
     h->prompt = commits && !is_slow && !a->has_slow_probe ? h->prompt + 1 : 0;
     if (h->prompt >= PROMPT_S || !h->episodes[SYMPTOM_SLOW].seen) {

@@ -65,6 +65,7 @@ struct source_activity {
     uint64_t answer_s;      /* for how long the query for the counters has had no answer */
     uint64_t ack_s, redo_s; /* for how long commits have waited for an ACK, and the redo log for
                                its disk */
+    uint64_t binlog_s;      /* how long the last question about the binlog waited for a commit */
     bool sends_large;       /* the link is in the middle of a large transaction */
     struct process_summary sessions; /* zeroed without a recent list */
 };

@@ -25,6 +25,7 @@ class Site:
             self.disk = SickDisk(world, source)
             source.restart()
         source.sql("SET GLOBAL read_only = OFF")
+        self.is_mariadb = "MariaDB" in source.value("SELECT VERSION()")
         source.add_admin("ops")
         source.add_user("backup", "RELOAD, SELECT, LOCK TABLES ON *.*")
         world.ledger.prepare(source)
@@ -60,7 +61,13 @@ class Site:
         """Within ten seconds the state is one of these, and it stays so. Returns the last verdict."""
         __tracebackhide__ = True
         began = now()
-        wait_until(lambda: self.writes()["state"] in states.split(), limit(10))
+
+        def is_reported():
+            verdict = self.writes()
+            assert verdict["state"] in states.split(), verdict
+            return True
+
+        wait_until(is_reported, limit(10))
         self.world.note(f"status says {self.writes()} after {now() - began:.1f} s")
         seen = [self.writes()]
         holds_for(lambda: seen.append(self.writes()) or True, steady)
@@ -100,7 +107,7 @@ def test_a_forgotten_global_read_lock(world, mode):
     holder = int(backup.value("SELECT CONNECTION_ID()"))
     backup.sql("FLUSH TABLES WITH READ LOCK")  # no client writes, so only the lock test can notice it
     verdict = site.expect("down", "global_lock")
-    is_certain = site.sees_sessions and "mysql" in str(world.flavour).lower()
+    is_certain = site.sees_sessions and not site.is_mariadb
     assert (verdict["session"], verdict["account"], verdict["guessed"]) == (
         (holder, "backup", not is_certain) if site.sees_sessions else (None, None, None))
     assert site.problem("writes_down")["command"] == (f"KILL {holder}" if is_certain else "SHOW PROCESSLIST")
@@ -184,7 +191,7 @@ def test_a_client_that_leaks_connections(world, mode):
                 leaked.enter_context(site.source.connect("app", password=PASSWORD))
         assert site.expect("down", "connections")["account"] == ("app" if site.sees_sessions else None)
         assert site.problem("writes_down")["command"] == "SHOW PROCESSLIST"
-        assert not {"server_condition", "no_proof"} & {p["kind"] for p in site.status()["problems"]}
+        assert not [p for p in site.status()["problems"] if p["code"] == "unreachable" or p["kind"] == "no_proof"]
     site.expect_yes()
 
 
@@ -221,15 +228,14 @@ def test_a_very_slow_disk(world, mode):
 
 @flavours(full=BOTH)
 def test_overload(world):
-    """InnoDB admits one statement at a time, and each of these keeps it for long."""
-    site = Site(world, "managed")
-    if not site.source.rows("SHOW VARIABLES LIKE 'innodb_thread_concurrency'"):
+    """Forty clients queue for commits that the server delays."""
+    site = Site(world, "managed", sick=True)
+    world.load(site.source, clients=40)
+    if site.is_mariadb:
         site.source.sql("SET GLOBAL binlog_commit_wait_count = 1000, binlog_commit_wait_usec = 3000000")
-        world.load(site.source, clients=40)
     else:
-        world.load(site.source, clients=40)
-        site.source.sql("SET GLOBAL innodb_thread_concurrency = 1")
-        site.insist("SELECT SLEEP(4) FROM hf_load.commits LIMIT 1")
+        site.source.sql("SET GLOBAL binlog_group_commit_sync_delay = 1000000")
+        site.disk.slow(0.7)
     site.expect("slow down", "overload", "outage", steady=12)
 
 

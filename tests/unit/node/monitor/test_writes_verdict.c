@@ -61,6 +61,7 @@ static void each_cause_is_named_in_time_and_ends(void)
         {COMMITS(.is_full = true), "down", "connections"},
         {COMMITS(.sessions.table_waiters = 1), "slow", "table_lock"},
         {COMMITS(.redo_s = 3, .running = 99), "slow", "disk"},
+        {COMMITS(.binlog_s = 2), "slow", "unexplained"},
         {COMMITS(.probe_s = 7), "down", "unexplained"},
         {COMMITS(.probe_s = 2, .running = 99), "slow", "overload"},
         {{.answer_s = 60}, "slow", "unexplained"},
