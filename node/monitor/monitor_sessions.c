@@ -23,7 +23,9 @@ enum {
     IDLE_S = 10,    /* between two logins, and between statements that keep the connection alive */
     REFUSED_S = 60, /* between two logins of the cluster's own account */
     BLIND_S = 5,    /* between two lists that show no other account */
-    SESSIONS_PER_S = 500 /* a long list is expensive, so it is read less often */
+    /* A long list is expensive, so it is read less often: a second later for so many sessions. */
+    SESSIONS_PER_S = 500,
+    URGENT_SESSIONS_PER_S = 15000
 };
 
 static bool sessions_are_probed(const struct monitor *m)
@@ -40,8 +42,13 @@ static bool proof_is_overdue(const struct monitor *m)
 
 static uint64_t sessions_interval(const struct monitor *m)
 {
-    bool is_blind = m->sessions.seen_at && !m->sessions.seen.sees_others;
-    return (m->load.connected / SESSIONS_PER_S + (is_blind ? BLIND_S : 0)) * ENV_S;
+    const struct process_summary *seen = &m->sessions.seen;
+    bool is_blind = m->sessions.seen_at && !seen->sees_others;
+    bool has_trouble = m->activity.is_locked || m->activity.is_full || seen->global_waiters ||
+                       seen->table_waiters || seen->old_committers;
+    return (m->load.connected / (has_trouble ? URGENT_SESSIONS_PER_S : SESSIONS_PER_S) +
+            (is_blind ? BLIND_S : 0)) *
+           ENV_S;
 }
 
 struct process_summary monitor_get_summary(const struct monitor *m)

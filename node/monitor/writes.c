@@ -139,6 +139,9 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     note_symptom(h, SYMPTOM_LOCKED, is_locked, &a->sessions.holder);
     note_symptom(h, SYMPTOM_FULL, a->is_full, &a->sessions.busiest);
     note_symptom(h, SYMPTOM_TABLE_LOCKED, a->sessions.table_waiters != 0, NULL);
+    if (!is_established(h, SYMPTOM_TABLE_LOCKED) && h->episodes[SYMPTOM_TABLE_LOCKED].absent > 1) {
+        h->episodes[SYMPTOM_TABLE_LOCKED] = (struct episode){0}; /* short locks are common */
+    }
     note_symptom(h, SYMPTOM_HIDDEN,
                  is_blind && is_quiet && !is_locked && a->running >= HIDDEN_STATEMENTS, NULL);
     note_slowness(h, a);

@@ -87,6 +87,10 @@ static void short_pauses_are_not_reported(void)
         pass(&s, 2, QUIET(.is_locked = true, .is_read_only = true, .is_full = true, .probe_s = 2));
         pass(&s, 6, BUSY);
     }
+    for (int i = 0; i < 10; i++) {
+        pass(&s, 1, COMMITS(.sessions.table_waiters = 1));
+        pass(&s, 2, BUSY);
+    }
     UNIT_TRUE(s.changes == 0);
 }
 
