@@ -38,7 +38,7 @@ struct writes_facts problems_get_writes_facts(const struct control *control)
         .is_routine = change ? change->kind == SOURCE_CHANGE_SWITCHOVER : is_connecting,
         .waives_read_only = state_policy(state).waived.has[CHECK_read_only],
         .outage_s = failover.outage.seconds,
-        .outage_reason = failover.outage.seconds ? STALL_REASONS[failover.outage.stall] : "",
+        .outage_reason = failover.outage.seconds ? failover.outage.reason : "",
         .source = monitor_get_activity(control->monitor)};
 }
 

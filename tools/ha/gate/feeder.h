@@ -3,8 +3,13 @@
 #ifndef HOLDFAST_TOOLS_HA_GATE_FEEDER_H
 #define HOLDFAST_TOOLS_HA_GATE_FEEDER_H
 
+#include "tools/ha/gate/volumes.h"
 #include "tools/server/host/local_server.h"
 #include "tools/server/host/node_list.h"
+
+/* For RES_OPTIONS. The timeout of a connect does not cover the lookup of a host name. By default
+ * that takes ten seconds for each silent name server. */
+#define QUICK_LOOKUP "timeout:1 attempts:1"
 
 /* The processes of the guard share this memory. */
 struct guard_memory {
@@ -13,6 +18,7 @@ struct guard_memory {
      * is odd while the list changes. */
     _Atomic unsigned version;
     char nodes[NODE_LIST_MAX + 1];
+    struct volume_memory volumes;
 };
 
 void feeder_offer_nodes(struct guard_memory *memory, const char *list);
