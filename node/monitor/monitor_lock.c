@@ -25,8 +25,7 @@ enum {
     ANSWER_S = 60, /* time limit of a statement; one that is given up may keep its connection */
     RETRY_S = 5,   /* after a lost connection */
     REFUSED_S = 60,
-    ALIVE_S =
-        20, /* the connection is used at least this often, within the session's wait_timeout */
+    ALIVE_S = 20, /* the longest pause between statements, within the session's wait_timeout */
     QUIET_S = 1,
     TOOK_MAX_S = 2, /* ticks have seen a longer wait, unless this node itself was suspended */
     VALID_S = 5,    /* the age at which a passed test is void */

@@ -99,7 +99,8 @@ static enum writes_cause explain_slowness(const struct writes_history *h,
                                                : WRITES_unexplained;
 }
 
-static void note_slowness(struct writes_history *h, const struct source_activity *a)
+static void note_slowness(struct writes_history *h, const struct source_activity *a,
+                          bool has_outage)
 {
     /* A late answer says nothing about the length of commits. */
     uint64_t seconds = longer(longest_commit_s(a), a->answer_s >= SLOW_S ? SLOW_S : 0);
@@ -111,7 +112,9 @@ static void note_slowness(struct writes_history *h, const struct source_activity
     /* A commit needs a sync of the binlog too, which cannot be seen. */
     note_symptom(h, SYMPTOM_SLOW, is_slow ? longer(seconds, 2 * a->redo_s) : 0,
                  is_new && a->sessions.commit_s ? &a->sessions.committer : NULL);
-    note_symptom(h, SYMPTOM_STALLED, seconds >= STALLED_S ? seconds : 0, NULL);
+    /* An outage that each slow commit interrupts must not alternate with "slow". */
+    bool is_stalled = seconds >= STALLED_S || (has_outage && is_established(h, SYMPTOM_SLOW));
+    note_symptom(h, SYMPTOM_STALLED, is_stalled, NULL);
     if (h->episodes[SYMPTOM_SLOW].absent >= STALLED_S) {
         h->episodes[SYMPTOM_STALLED] = (struct episode){0};
     }
@@ -144,7 +147,7 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     }
     note_symptom(h, SYMPTOM_HIDDEN,
                  is_blind && is_quiet && !is_locked && a->running >= HIDDEN_STATEMENTS, NULL);
-    note_slowness(h, a);
+    note_slowness(h, a, f->outage_s != 0);
 
     bool has_symptom = false;
     for (enum symptom s = 0; s < SYMPTOMS; s++) {

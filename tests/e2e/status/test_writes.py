@@ -17,10 +17,12 @@ EXIT_STATUS = {"down": 2, "slow": 1}
 class Site:
     """A cluster and its source. Only in managed mode do the nodes see the sessions, and commit probes."""
 
-    def __init__(self, world, mode, options=(), sick=False):
-        self.world, self.cluster = world, world.cluster(http=True)
+    def __init__(self, world, mode, options=(), sick=False, network=None):
+        places = [network.place() for _ in range(4)] if network else None
+        self.world, self.cluster = world, world.cluster(http=True, places=places and places[1:])
         self.sees_sessions, gate = mode == "managed", self.cluster if mode == "managed" else None
-        self.source = source = world.server("source", gate=gate, options=options)
+        self.source = source = world.server("source", gate=gate, options=options,
+                                            **({"place": places[0]} if network else {}))
         if sick:
             self.disk = SickDisk(world, source)
             source.restart()
@@ -240,6 +242,22 @@ def test_overload(world):
 
 
 @flavours(full=BOTH)
+def test_a_large_transaction_that_takes_long_to_arrive(world):
+    network = world.network()
+    site = Site(world, "protected", network=network)
+    site.source.sql("CREATE TABLE hf_load.large (id INT PRIMARY KEY, filler LONGTEXT)")
+    with site.source.connect() as session:
+        session.sql("BEGIN;" + "".join(f"INSERT INTO hf_load.large VALUES ({i}, REPEAT('x', 1000000));" for i in range(50)))
+        leader = site.cluster.leader()
+        network.narrow(leader.place, 16)
+        committing = world.background(session.sql, "COMMIT")
+        site.expect("slow down", "large_transaction", "outage", steady=8)
+        network.widen(leader.place)
+        committing.result(60)
+    site.expect_yes()
+
+
+@flavours(full=BOTH)
 @pytest.mark.parametrize("mode", ["protected", "managed"])
 def test_commits_that_wait_for_the_cluster(world, mode):
     site = Site(world, mode)
@@ -289,6 +307,6 @@ def test_commits_are_not_said_to_wait_after_a_release_without_a_majority(world):
 def test_every_session_of_the_nodes_has_a_short_wait_timeout(world):
     site = Site(world, "managed", options=["--performance-schema=ON"])
     wait_for(lambda: site.source.sql(
-        "SELECT PROCESSLIST_USER, PROCESSLIST_ID FROM performance_schema.variables_by_thread "
+        "SELECT PROCESSLIST_USER, PROCESSLIST_TIME FROM performance_schema.variables_by_thread "
         "JOIN performance_schema.threads USING (THREAD_ID) WHERE VARIABLE_NAME = 'wait_timeout' "
         "AND VARIABLE_VALUE > 60 AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_USER <> 'holdfast_gate'"), [], 10)

@@ -113,6 +113,13 @@ static void a_disk_with_slow_syncs_does_not_flap(void)
     }
     SAYS(s, "slow", "disk");
     UNIT_TRUE(s.changes == 1);
+
+    s.facts.outage_reason = "why";
+    for (int i = 0; i < 20; i++) {
+        s.facts.outage_s = i % 4 ? 0 : 3;
+        pass(&s, 1, QUIET(.is_unlocked = true, .redo_s = 2));
+        UNIT_TRUE(s.verdict.state == WRITES_DOWN);
+    }
 }
 
 static void waiters_that_come_and_go_do_not_flap(void)
