@@ -133,6 +133,7 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
         *h = (struct writes_history){0};
         return;
     }
+    h->has_outage = f->outage_s && (h->has_outage || !f->is_routine);
     /* Some locks stop only some statements. Then the others commit. */
     bool is_quiet = a->is_sampled && a->quiet_s >= QUIET_S;
     bool is_locked = a->is_locked || (a->sessions.global_waiters && is_quiet);
@@ -220,7 +221,7 @@ struct writes_verdict writes_judge(const struct writes_history *h, const struct 
     if (!f->is_leader) {
         return judge_without_leading(f);
     }
-    if (f->outage_s && (!f->is_routine || f->outage_s >= ROUTINE_S)) {
+    if (f->outage_s && (!f->is_routine || h->has_outage || f->outage_s >= ROUTINE_S)) {
         struct writes_verdict v = verdict_of(
             WRITES_DOWN, f->source.is_silent ? WRITES_source_lost : WRITES_outage, f->outage_s);
         snprintf(v.reason, sizeof v.reason, "%s", f->outage_reason);

@@ -105,8 +105,9 @@ struct writes_history {
         struct blocker blocker;
     } episodes[SYMPTOMS];
     enum writes_cause explanation; /* of SYMPTOM_SLOW and SYMPTOM_STALLED */
-    uint64_t prompt;               /* for how long commits have been returning promptly */
-    uint64_t confirmed;            /* for how much longer the last good sign is valid */
+    bool has_outage;    /* one was reported, so it stays if the link reconnects meanwhile */
+    uint64_t prompt;    /* for how long commits have been returning promptly */
+    uint64_t confirmed; /* for how much longer the last good sign is valid */
 };
 
 enum { WRITES_REASON_SIZE = 256 };

@@ -74,7 +74,8 @@ class Site:
         seen = [self.writes()]
         holds_for(lambda: seen.append(self.writes()) or True, steady)
         changes = [verdict["state"] for i, verdict in enumerate(seen) if not i or verdict["state"] != seen[i - 1]["state"]]
-        assert changes in ([state] for state in states.split()) or changes == states.split(), seen
+        assert changes in ([state] for state in states.split()) or changes == states.split(), [
+            (verdict["state"], verdict["cause"]) for verdict in seen]
         assert seen[-1]["cause"] in causes, seen
         check = self.cluster.holdfast("status", "--check", check=False)
         assert check.status >= EXIT_STATUS.get(seen[-1]["state"], 0), check.out
@@ -245,6 +246,7 @@ def test_overload(world):
 def test_a_large_transaction_that_takes_long_to_arrive(world):
     network = world.network()
     site = Site(world, "protected", network=network)
+    site.cluster.holdfast("setting", "set", "fastest_leader=off")
     site.source.sql("CREATE TABLE hf_load.large (id INT PRIMARY KEY, filler LONGTEXT)")
     with site.source.connect() as session:
         session.sql("BEGIN;" + "".join(f"INSERT INTO hf_load.large VALUES ({i}, REPEAT('x', 1000000));" for i in range(50)))

@@ -160,6 +160,14 @@ static void a_switchover_is_an_outage_only_if_it_lasts(void)
     pass(&s, 1, BUSY);
     SAYS(s, "down", "outage");
     UNIT_STR(s.verdict.reason, "why");
+
+    /* The link reconnects during an outage. */
+    s.facts.is_changing = s.facts.is_routine = false;
+    s.facts.outage_s = 3;
+    pass(&s, 1, BUSY);
+    s.facts.is_routine = true;
+    pass(&s, 1, BUSY);
+    SAYS(s, "down", "outage");
 }
 
 static void without_a_leader_commits_wait_unless_they_need_none(void)
