@@ -294,8 +294,7 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
         verdict_advise_protect(
             p, "Start the nodes that are down. When they have a leader, protect the source again",
             facts->source->address);
-    } else if (facts->state->has_source && facts->state->source.running &&
-               state_mode(facts->state) != MODE_COPY) {
+    } else if (facts->state->has_source && facts->state->source.running) {
         p = problem_add(list, PROBLEM_no_leader, "cluster",
                         "%s. Unless other nodes have a leader, commits on %s wait", why,
                         facts->source->address);

@@ -72,7 +72,7 @@ struct source_activity {
 
 struct writes_facts {
     bool is_followed;
-    bool needs_acks;  /* the mode is not copy */
+    bool needs_acks;  /* an operator can enable semi-sync in copy mode too */
     bool is_released; /* without a majority */
     bool is_leader, has_leader;
     uint64_t leaderless_s;

@@ -3,6 +3,7 @@
 #include "node/status/problems.h"
 
 #include "node/failover/failover.h"
+#include "node/monitor/loss.h"
 #include "node/monitor/quorum.h"
 #include "raft/state/servers.h"
 
@@ -29,7 +30,8 @@ struct writes_facts problems_get_writes_facts(const struct control *control)
     bool is_connecting = link.phase != SOURCE_STREAMING && !link.error[0];
     return (struct writes_facts){
         .is_followed = state->has_source && state->source.running,
-        .needs_acks = state_mode(state) != MODE_COPY,
+        .needs_acks = state_mode(state) != MODE_COPY ||
+                      loss_stored(&state->records, link.address).protected_once,
         .is_released = quorum_knows_release(control->cluster),
         .is_leader = cluster_leading(control->cluster),
         .has_leader = cluster_leader(control->cluster) != 0,
