@@ -31,7 +31,7 @@ static const struct symptom_row {
     uint64_t linger_s;       /* its episode ends when it has been absent for this long */
 } SYMPTOM_ROWS[SYMPTOMS] = {
     [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, 3, 2},
-    [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, 5, 2},
+    [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, 4, 2},
     [SYMPTOM_LOCKED] = {WRITES_DOWN, WRITES_global_lock, 3, 4},
     [SYMPTOM_STALLED] = {WRITES_DOWN, WRITES_none, 1, 30},
     [SYMPTOM_FULL] = {WRITES_DOWN, WRITES_connections, 4, 5},
@@ -82,8 +82,8 @@ static uint64_t longest_commit_s(const struct source_activity *a)
 {
     /* A single session may be rolling back, which holds up no other one. */
     bool holds_up_others = a->quiet_s || a->sessions.old_committers > 1;
-    return longer(longer(a->probe_s, holds_up_others ? a->sessions.commit_s : 0),
-                  longer(a->ack_s, a->redo_s));
+    uint64_t seconds = longer(a->probe_s, holds_up_others ? a->sessions.commit_s : 0);
+    return longer(longer(seconds, a->ack_s), longer(a->redo_s, a->binlog_s));
 }
 
 static enum writes_cause explain_slowness(const struct writes_history *h,
@@ -99,17 +99,25 @@ static enum writes_cause explain_slowness(const struct writes_history *h,
                                                : WRITES_unexplained;
 }
 
-static void note_slowness(struct writes_history *h, const struct source_activity *a)
+static void note_slowness(struct writes_history *h, const struct source_activity *a,
+                          bool has_outage)
 {
     /* A late answer says nothing about the length of commits. */
     uint64_t seconds = longer(longest_commit_s(a), a->answer_s >= SLOW_S ? SLOW_S : 0);
+    seconds = a->is_silent ? 0 : seconds;
     bool is_slow = seconds >= (is_established(h, SYMPTOM_SLOW) ? STILL_SLOW_S : SLOW_S);
     enum writes_cause explanation = explain_slowness(h, a);
     bool is_new = is_slow && (!h->explanation || explanation < h->explanation);
     h->explanation = is_new ? explanation : h->explanation;
-    note_symptom(h, SYMPTOM_SLOW, is_slow ? seconds : 0,
+    /* A commit needs a sync of the binlog too, which cannot be seen. */
+    note_symptom(h, SYMPTOM_SLOW, is_slow ? longer(seconds, 2 * a->redo_s) : 0,
                  is_new && a->sessions.commit_s ? &a->sessions.committer : NULL);
-    note_symptom(h, SYMPTOM_STALLED, seconds >= STALLED_S ? seconds : 0, NULL);
+    /* An outage that each slow commit interrupts must not alternate with "slow". */
+    bool is_stalled = seconds >= STALLED_S || (has_outage && is_established(h, SYMPTOM_SLOW));
+    note_symptom(h, SYMPTOM_STALLED, is_stalled, NULL);
+    if (h->episodes[SYMPTOM_SLOW].absent >= STALLED_S) {
+        h->episodes[SYMPTOM_STALLED] = (struct episode){0};
+    }
     bool commits = a->is_sampled && a->quiet_s < (a->probes ? QUIET_S : 1);
     h->prompt = commits && !is_slow && !a->has_slow_probe ? h->prompt + 1 : 0;
     if (h->prompt >= PROMPT_S || !h->episodes[SYMPTOM_SLOW].seen) {
@@ -125,6 +133,7 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
         *h = (struct writes_history){0};
         return;
     }
+    h->has_outage = f->outage_s && (h->has_outage || !f->is_routine);
     /* Some locks stop only some statements. Then the others commit. */
     bool is_quiet = a->is_sampled && a->quiet_s >= QUIET_S;
     bool is_locked = a->is_locked || (a->sessions.global_waiters && is_quiet);
@@ -134,9 +143,12 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     note_symptom(h, SYMPTOM_LOCKED, is_locked, &a->sessions.holder);
     note_symptom(h, SYMPTOM_FULL, a->is_full, &a->sessions.busiest);
     note_symptom(h, SYMPTOM_TABLE_LOCKED, a->sessions.table_waiters != 0, NULL);
+    if (!is_established(h, SYMPTOM_TABLE_LOCKED) && h->episodes[SYMPTOM_TABLE_LOCKED].absent > 1) {
+        h->episodes[SYMPTOM_TABLE_LOCKED] = (struct episode){0}; /* short locks are common */
+    }
     note_symptom(h, SYMPTOM_HIDDEN,
                  is_blind && is_quiet && !is_locked && a->running >= HIDDEN_STATEMENTS, NULL);
-    note_slowness(h, a);
+    note_slowness(h, a, f->outage_s != 0);
 
     bool has_symptom = false;
     for (enum symptom s = 0; s < SYMPTOMS; s++) {
@@ -209,7 +221,7 @@ struct writes_verdict writes_judge(const struct writes_history *h, const struct 
     if (!f->is_leader) {
         return judge_without_leading(f);
     }
-    if (f->outage_s && (!f->is_routine || f->outage_s >= ROUTINE_S)) {
+    if (f->outage_s && (!f->is_routine || h->has_outage || f->outage_s >= ROUTINE_S)) {
         struct writes_verdict v = verdict_of(
             WRITES_DOWN, f->source.is_silent ? WRITES_source_lost : WRITES_outage, f->outage_s);
         snprintf(v.reason, sizeof v.reason, "%s", f->outage_reason);

@@ -65,13 +65,14 @@ struct source_activity {
     uint64_t answer_s;      /* for how long the query for the counters has had no answer */
     uint64_t ack_s, redo_s; /* for how long commits have waited for an ACK, and the redo log for
                                its disk */
+    uint64_t binlog_s;      /* how long the last question about the binlog waited for a commit */
     bool sends_large;       /* the link is in the middle of a large transaction */
     struct process_summary sessions; /* zeroed without a recent list */
 };
 
 struct writes_facts {
     bool is_followed;
-    bool needs_acks;  /* the mode is not copy */
+    bool needs_acks;  /* an operator can enable semi-sync in copy mode too */
     bool is_released; /* without a majority */
     bool is_leader, has_leader;
     uint64_t leaderless_s;
@@ -104,8 +105,9 @@ struct writes_history {
         struct blocker blocker;
     } episodes[SYMPTOMS];
     enum writes_cause explanation; /* of SYMPTOM_SLOW and SYMPTOM_STALLED */
-    uint64_t prompt;               /* for how long commits have been returning promptly */
-    uint64_t confirmed;            /* for how much longer the last good sign is valid */
+    bool has_outage;    /* one was reported, so it stays if the link reconnects meanwhile */
+    uint64_t prompt;    /* for how long commits have been returning promptly */
+    uint64_t confirmed; /* for how much longer the last good sign is valid */
 };
 
 enum { WRITES_REASON_SIZE = 256 };

@@ -17,14 +17,17 @@ EXIT_STATUS = {"down": 2, "slow": 1}
 class Site:
     """A cluster and its source. Only in managed mode do the nodes see the sessions, and commit probes."""
 
-    def __init__(self, world, mode, options=(), sick=False):
-        self.world, self.cluster = world, world.cluster(http=True)
+    def __init__(self, world, mode, options=(), sick=False, network=None):
+        places = [network.place() for _ in range(4)] if network else None
+        self.world, self.cluster = world, world.cluster(http=True, places=places and places[1:])
         self.sees_sessions, gate = mode == "managed", self.cluster if mode == "managed" else None
-        self.source = source = world.server("source", gate=gate, options=options)
+        self.source = source = world.server("source", gate=gate, options=options,
+                                            **({"place": places[0]} if network else {}))
         if sick:
             self.disk = SickDisk(world, source)
             source.restart()
         source.sql("SET GLOBAL read_only = OFF")
+        self.is_mariadb = "MariaDB" in source.value("SELECT VERSION()")
         source.add_admin("ops")
         source.add_user("backup", "RELOAD, SELECT, LOCK TABLES ON *.*")
         world.ledger.prepare(source)
@@ -60,12 +63,19 @@ class Site:
         """Within ten seconds the state is one of these, and it stays so. Returns the last verdict."""
         __tracebackhide__ = True
         began = now()
-        wait_until(lambda: self.writes()["state"] in states.split(), limit(10))
+
+        def is_reported():
+            verdict = self.writes()
+            assert verdict["state"] in states.split(), verdict
+            return True
+
+        wait_until(is_reported, limit(10))
         self.world.note(f"status says {self.writes()} after {now() - began:.1f} s")
         seen = [self.writes()]
         holds_for(lambda: seen.append(self.writes()) or True, steady)
         changes = [verdict["state"] for i, verdict in enumerate(seen) if not i or verdict["state"] != seen[i - 1]["state"]]
-        assert changes in ([state] for state in states.split()) or changes == states.split(), seen
+        assert changes in ([state] for state in states.split()) or changes == states.split(), [
+            (verdict["state"], verdict["cause"]) for verdict in seen]
         assert seen[-1]["cause"] in causes, seen
         check = self.cluster.holdfast("status", "--check", check=False)
         assert check.status >= EXIT_STATUS.get(seen[-1]["state"], 0), check.out
@@ -100,7 +110,7 @@ def test_a_forgotten_global_read_lock(world, mode):
     holder = int(backup.value("SELECT CONNECTION_ID()"))
     backup.sql("FLUSH TABLES WITH READ LOCK")  # no client writes, so only the lock test can notice it
     verdict = site.expect("down", "global_lock")
-    is_certain = site.sees_sessions and "mysql" in str(world.flavour).lower()
+    is_certain = site.sees_sessions and not site.is_mariadb
     assert (verdict["session"], verdict["account"], verdict["guessed"]) == (
         (holder, "backup", not is_certain) if site.sees_sessions else (None, None, None))
     assert site.problem("writes_down")["command"] == (f"KILL {holder}" if is_certain else "SHOW PROCESSLIST")
@@ -184,7 +194,7 @@ def test_a_client_that_leaks_connections(world, mode):
                 leaked.enter_context(site.source.connect("app", password=PASSWORD))
         assert site.expect("down", "connections")["account"] == ("app" if site.sees_sessions else None)
         assert site.problem("writes_down")["command"] == "SHOW PROCESSLIST"
-        assert not {"server_condition", "no_proof"} & {p["kind"] for p in site.status()["problems"]}
+        assert not [p for p in site.status()["problems"] if p["code"] == "unreachable" or p["kind"] == "no_proof"]
     site.expect_yes()
 
 
@@ -221,16 +231,32 @@ def test_a_very_slow_disk(world, mode):
 
 @flavours(full=BOTH)
 def test_overload(world):
-    """InnoDB admits one statement at a time, and each of these keeps it for long."""
-    site = Site(world, "managed")
-    if not site.source.rows("SHOW VARIABLES LIKE 'innodb_thread_concurrency'"):
+    """Forty clients queue for commits that the server delays."""
+    site = Site(world, "managed", sick=True)
+    world.load(site.source, clients=40)
+    if site.is_mariadb:
         site.source.sql("SET GLOBAL binlog_commit_wait_count = 1000, binlog_commit_wait_usec = 3000000")
-        world.load(site.source, clients=40)
     else:
-        world.load(site.source, clients=40)
-        site.source.sql("SET GLOBAL innodb_thread_concurrency = 1")
-        site.insist("SELECT SLEEP(4) FROM hf_load.commits LIMIT 1")
+        site.source.sql("SET GLOBAL binlog_group_commit_sync_delay = 1000000")
+        site.disk.slow(0.7)
     site.expect("slow down", "overload", "outage", steady=12)
+
+
+@flavours(full=BOTH)
+def test_a_large_transaction_that_takes_long_to_arrive(world):
+    network = world.network()
+    site = Site(world, "protected", network=network)
+    site.cluster.holdfast("setting", "set", "fastest_leader=off")
+    site.source.sql("CREATE TABLE hf_load.large (id INT PRIMARY KEY, filler LONGTEXT)")
+    with site.source.connect() as session:
+        session.sql("BEGIN;" + "".join(f"INSERT INTO hf_load.large VALUES ({i}, REPEAT('x', 1000000));" for i in range(50)))
+        leader = site.cluster.leader()
+        network.narrow(leader.place, 16)
+        committing = world.background(session.sql, "COMMIT")
+        site.expect("slow down", "large_transaction", "outage", steady=8)
+        network.widen(leader.place)
+        committing.result(60)
+    site.expect_yes()
 
 
 @flavours(full=BOTH)
@@ -283,6 +309,6 @@ def test_commits_are_not_said_to_wait_after_a_release_without_a_majority(world):
 def test_every_session_of_the_nodes_has_a_short_wait_timeout(world):
     site = Site(world, "managed", options=["--performance-schema=ON"])
     wait_for(lambda: site.source.sql(
-        "SELECT PROCESSLIST_USER, PROCESSLIST_ID FROM performance_schema.variables_by_thread "
+        "SELECT PROCESSLIST_USER, PROCESSLIST_TIME FROM performance_schema.variables_by_thread "
         "JOIN performance_schema.threads USING (THREAD_ID) WHERE VARIABLE_NAME = 'wait_timeout' "
         "AND VARIABLE_VALUE > 60 AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_USER <> 'holdfast_gate'"), [], 10)

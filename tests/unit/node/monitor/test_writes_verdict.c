@@ -61,6 +61,7 @@ static void each_cause_is_named_in_time_and_ends(void)
         {COMMITS(.is_full = true), "down", "connections"},
         {COMMITS(.sessions.table_waiters = 1), "slow", "table_lock"},
         {COMMITS(.redo_s = 3, .running = 99), "slow", "disk"},
+        {COMMITS(.binlog_s = 2), "slow", "unexplained"},
         {COMMITS(.probe_s = 7), "down", "unexplained"},
         {COMMITS(.probe_s = 2, .running = 99), "slow", "overload"},
         {{.answer_s = 60}, "slow", "unexplained"},
@@ -86,6 +87,10 @@ static void short_pauses_are_not_reported(void)
         pass(&s, 2, QUIET(.is_locked = true, .is_read_only = true, .is_full = true, .probe_s = 2));
         pass(&s, 6, BUSY);
     }
+    for (int i = 0; i < 10; i++) {
+        pass(&s, 1, COMMITS(.sessions.table_waiters = 1));
+        pass(&s, 2, BUSY);
+    }
     UNIT_TRUE(s.changes == 0);
 }
 
@@ -108,6 +113,13 @@ static void a_disk_with_slow_syncs_does_not_flap(void)
     }
     SAYS(s, "slow", "disk");
     UNIT_TRUE(s.changes == 1);
+
+    s.facts.outage_reason = "why";
+    for (int i = 0; i < 20; i++) {
+        s.facts.outage_s = i % 4 ? 0 : 3;
+        pass(&s, 1, QUIET(.is_unlocked = true, .redo_s = 2));
+        UNIT_TRUE(s.verdict.state == WRITES_DOWN);
+    }
 }
 
 static void waiters_that_come_and_go_do_not_flap(void)
@@ -148,6 +160,14 @@ static void a_switchover_is_an_outage_only_if_it_lasts(void)
     pass(&s, 1, BUSY);
     SAYS(s, "down", "outage");
     UNIT_STR(s.verdict.reason, "why");
+
+    /* The link reconnects during an outage. */
+    s.facts.is_changing = s.facts.is_routine = false;
+    s.facts.outage_s = 3;
+    pass(&s, 1, BUSY);
+    s.facts.is_routine = true;
+    pass(&s, 1, BUSY);
+    SAYS(s, "down", "outage");
 }
 
 static void without_a_leader_commits_wait_unless_they_need_none(void)
