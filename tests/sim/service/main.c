@@ -174,6 +174,9 @@ static void run_story(const struct story *story)
     if (story->keeps_source && promises_count_failovers()) {
         sim_fail(service.sim, "a needless failover: this story has to keep its source");
     }
+    if (story->replaces_once && promises_count_failovers() > 1) {
+        sim_fail(service.sim, "a needless failover: this story may replace only one source");
+    }
     if (story->keeps_job && service.killed_jobs) {
         sim_fail(service.sim, "a job was killed although it made progress");
     }

@@ -41,12 +41,13 @@ static struct causes {
 } causes[SERVERS];
 
 static struct verdict {
-    bool is_seen, is_counted, is_justified, is_for_stall;
+    bool is_seen, is_counted, is_justified, is_for_stall, is_for_weakness;
 } verdicts[CHANGES_MAX]; /* by the number of the source change */
 
 static struct gtid_set *returned; /* the commits that have returned */
 static uint64_t committed_at;     /* the last prompt one of the application */
 static unsigned failovers;
+static bool has_replaced_weak_source;
 static bool is_spent; /* a stall has caused a failover, and no commit has followed */
 
 static struct mysqld *server(int i)
@@ -161,6 +162,11 @@ static bool server_is_stalled(int i)
            a->answer_delay >= UNRESPONSIVE_MS * ENV_MS || !mysqld_is_open(server(i));
 }
 
+static bool volume_is_weak(int i)
+{
+    return server(i)->ails.volume == VOLUME_SLOW || server(i)->ails.volume == VOLUME_FULL;
+}
+
 static bool application_stalls(int i)
 {
     const struct ailments *a = &server(i)->ails;
@@ -203,6 +209,7 @@ static void judge_change(const struct source_change *change, struct env *env)
     if (!v->is_seen) {
         v->is_seen = true;
         v->is_for_stall = c->lost_at + RENEWAL_MS * ENV_MS < began_at;
+        v->is_for_weakness = v->is_for_stall && volume_is_weak((int)change->from_id - 1);
         v->is_justified = !v->is_for_stall || c->stalled_at + RENEWAL_MS * ENV_MS >= began_at;
     }
     if (v->is_counted || !source_change_is_final(change)) {
@@ -211,6 +218,7 @@ static void judge_change(const struct source_change *change, struct env *env)
     v->is_counted = true;
     failovers++;
     is_spent = v->is_for_stall;
+    has_replaced_weak_source |= v->is_for_weakness;
     if (!v->is_justified) {
         sim_fail(service.sim, "a needless failover: db%u was replaced at %.1f s, because %s",
                  (unsigned)change->from_id, (double)began_at / ENV_S, change->cause);
@@ -299,14 +307,15 @@ static bool stall_is_invisible(int i)
                                   (a->volume >= VOLUME_SLOW && a->volume != VOLUME_HANGS));
 }
 
-/* Only a story harms all candidates. Slowness and fullness need one that is known to be better. */
+/* Only a story harms all candidates. Slowness and fullness replace one source at most, and need a
+ * candidate that is known to be better. */
 static bool has_candidate(int source)
 {
-    enum volume_health volume = server(source)->ails.volume;
     for (int i = 0; i < SERVERS; i++) {
-        if (i != source && !server(i)->ails.applies_long &&
-            ((volume != VOLUME_SLOW && volume != VOLUME_FULL) ||
-             (guard_is_heard(i) && !server(i)->ails.volume))) {
+        bool is_better = !volume_is_weak(source) || !server(source)->env ||
+                         (!has_replaced_weak_source && guard_is_heard(i) &&
+                          !server(i)->ails.volume);
+        if (i != source && !server(i)->ails.applies_long && is_better) {
             return true;
         }
     }

@@ -139,6 +139,7 @@ struct story {
     unsigned pause_max_s; /* 0: PAUSE_MAX_S */
     const char *setting;  /* a statement that the operator runs first */
     bool keeps_source;    /* no failover may become final */
+    bool replaces_once;   /* at most one may */
     bool keeps_job;       /* no source job may be killed */
 };
 

@@ -40,6 +40,12 @@ const struct story STORIES[] = {
                                           {FAULT_CANDIDATE_BUSY, .server_id = 3, .duration = SECONDS(20)},
                                           {FAULT_SOURCE_SILENT, .delay = SECONDS(1), .duration = SECONDS(7)}}, .keeps_source = true},
 
+    /* ---- a cause, but a failover would not help ---- */
+    {"all_disks_slow", {{FAULT_CANDIDATE_SLOW_DISK, .server_id = 2}, {FAULT_CANDIDATE_SLOW_DISK, .server_id = 3},
+                        {.kind = FAULT_SOURCE_SLOW_DISK}}, .keeps_source = true},
+    {"next_disk_slow", {{.kind = FAULT_SOURCE_SLOW_DISK}, {FAULT_CANDIDATE_SLOW_DISK, AT_STEP(WRITABLE)}}, .replaces_once = true},
+    {"next_disk_hangs", {{.kind = FAULT_SOURCE_DISK}, {FAULT_CANDIDATE_DISK, AT_STEP(FINAL)}}, .replaces_once = true},
+
     /* ---- nodes ---- */
     {"hung_disks_of_source_and_leader", .faults = {{.kind = FAULT_SOURCE_DISK}, {.kind = FAULT_NODE_DISK}}},
     {"evidence_survives_leader", .faults = {{.kind = FAULT_SOURCE_DISK}, {FAULT_NODE_DIES, .delay = SECONDS(14), .gives_no_time = true}}},
