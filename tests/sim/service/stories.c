@@ -39,6 +39,9 @@ const struct story STORIES[] = {
     {"source_returns_before_candidates", {{FAULT_CANDIDATE_BUSY, .server_id = 2, .duration = SECONDS(20)},
                                           {FAULT_CANDIDATE_BUSY, .server_id = 3, .duration = SECONDS(20)},
                                           {FAULT_SOURCE_SILENT, .delay = SECONDS(1), .duration = SECONDS(7)}}, .keeps_source = true},
+    {"source_returns_at_last_moment", {{FAULT_CANDIDATE_BUSY, .server_id = 2, .duration = SECONDS(11)},
+                                       {FAULT_CANDIDATE_BUSY, .server_id = 3, .duration = SECONDS(11)},
+                                       {FAULT_SOURCE_SILENT, .delay = SECONDS(1), .duration = SECONDS(9.98)}}, .keeps_source = true},
 
     /* ---- a cause, but a failover would not help ---- */
     {"all_disks_slow", {{FAULT_CANDIDATE_SLOW_DISK, .server_id = 2}, {FAULT_CANDIDATE_SLOW_DISK, .server_id = 3},
