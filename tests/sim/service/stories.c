@@ -39,6 +39,15 @@ const struct story STORIES[] = {
     {"source_returns_before_candidates", {{FAULT_CANDIDATE_BUSY, .server_id = 2, .duration = SECONDS(20)},
                                           {FAULT_CANDIDATE_BUSY, .server_id = 3, .duration = SECONDS(20)},
                                           {FAULT_SOURCE_SILENT, .delay = SECONDS(1), .duration = SECONDS(7)}}, .keeps_source = true},
+    {"source_returns_at_last_moment", {{FAULT_CANDIDATE_BUSY, .server_id = 2, .duration = SECONDS(11)},
+                                       {FAULT_CANDIDATE_BUSY, .server_id = 3, .duration = SECONDS(11)},
+                                       {FAULT_SOURCE_SILENT, .delay = SECONDS(1), .duration = SECONDS(9.98)}}, .keeps_source = true},
+
+    /* ---- a cause, but a failover would not help ---- */
+    {"all_disks_slow", {{FAULT_CANDIDATE_SLOW_DISK, .server_id = 2}, {FAULT_CANDIDATE_SLOW_DISK, .server_id = 3},
+                        {.kind = FAULT_SOURCE_SLOW_DISK}}, .keeps_source = true},
+    {"next_disk_slow", {{.kind = FAULT_SOURCE_SLOW_DISK}, {FAULT_CANDIDATE_SLOW_DISK, AT_STEP(WRITABLE)}}, .replaces_once = true},
+    {"next_disk_hangs", {{.kind = FAULT_SOURCE_DISK}, {FAULT_CANDIDATE_DISK, AT_STEP(FINAL)}}, .replaces_once = true},
 
     /* ---- nodes ---- */
     {"hung_disks_of_source_and_leader", .faults = {{.kind = FAULT_SOURCE_DISK}, {.kind = FAULT_NODE_DISK}}},
