@@ -73,10 +73,10 @@ struct guard_report {
     /* Older guards do not send the rest, which is then 0. */
     enum volume_health health; /* of the worst volume */
     enum volume_use volume;    /* which one that is */
-    uint64_t binlog_quiet_ms;  /* for how long the binlog has not grown on the server's disk */
-    uint32_t full_in_s;        /* 0: no volume is about to fill up */
-    enum volume_use filling;   /* which one is */
-    uint64_t faulty_ms;        /* this is not sent: for how long all reports have shown a fault */
+    uint64_t binlog_quiet_ms; /* for how long the binlog has not grown, nor may have been syncing */
+    uint32_t full_in_s;       /* 0: no volume is about to fill up */
+    enum volume_use filling;  /* which one is */
+    uint64_t faulty_ms;       /* this is not sent: for how long all reports have shown a fault */
 };
 
 struct feed_message {

@@ -56,6 +56,13 @@ def test_the_leader_learns_what_is_wrong_with_which_volume(world):
 
     replica.restarts_itself = False
     replica.sql("STOP REPLICA")
+    wait_until(lambda: guard_report(cluster, replica)["Binlog_quiet_ms"] > 4000)
+    synced = threading.Event()
+    world.cleanup.callback(synced.set)
+    syncing = world.background(keep_writing, replica.dir / "large", synced)
+    wait_until(lambda: guard_report(cluster, replica)["Binlog_quiet_ms"] < 3000)
+    synced.set()
+    syncing.result()
     replica.volumes.fail()
     assert wait_volume(cluster, replica, "failing")["Volume"] == "binlog"
 

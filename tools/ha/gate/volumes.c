@@ -27,7 +27,8 @@ enum {
     BINLOG_MS = 250,
     EXPIRY_MS = 2000,
     TEST_BYTES = 4096,
-    ROOM_BYTES = 1 << 20, /* with less, the test may succeed while the server's writes fail */
+    ROOM_BYTES = 1 << 20,    /* with less, the test may succeed while the server's writes fail */
+    SYNCING_BYTES = 1 << 20, /* between two samples */
     SECTOR_BYTES = 512,
     STATISTICS_MAX = 1 << 20 /* bytes */
 };
@@ -200,7 +201,7 @@ static bool io_read_device(dev_t device, struct io_sample *sample)
     }
     sample->bytes = (columns[READ_SECTORS] + columns[WRITE_SECTORS]) * SECTOR_BYTES;
     sample->requests = columns[READS] + columns[WRITES];
-    sample->writes = columns[WRITES];
+    sample->written = columns[WRITE_SECTORS] * SECTOR_BYTES;
     return sample->requests; /* some devices keep no statistics */
 }
 
@@ -215,8 +216,8 @@ static bool io_read_process(pid_t server, struct io_sample *sample)
     if (!read || !written) {
         return false;
     }
-    sample->writes = strtoull(strchr(written, ':') + 1, NULL, 10);
-    sample->bytes = sample->writes + strtoull(strchr(read, ':') + 1, NULL, 10);
+    sample->written = strtoull(strchr(written, ':') + 1, NULL, 10);
+    sample->bytes = sample->written + strtoull(strchr(read, ':') + 1, NULL, 10);
     return true;
 }
 
@@ -253,7 +254,7 @@ static struct volume_io volume_recent_io(const struct volume_history *h)
     return (struct volume_io){.ms = newest->at - oldest->at,
                               .bytes = newest->bytes - oldest->bytes,
                               .requests = newest->requests - oldest->requests,
-                              .has_written = newest->writes != oldest->writes};
+                              .has_written = newest->written != oldest->written};
 }
 
 static enum volume_health volume_judge(const struct volume_history *h, const struct volume_test *t)
@@ -278,6 +279,11 @@ void volumes_judge(struct volume_memory *m, struct volume_history histories[VOLU
             continue;
         }
         volume_take_sample(h, t, server, now);
+        /* A large transaction reaches the disk long after the file has grown. */
+        if (use == VOLUME_BINLOG && h->io[1].at &&
+            h->io[0].written - h->io[1].written >= SYNCING_BYTES) {
+            m->binlog_grew_at = now;
+        }
         enum volume_health health = volume_judge(h, t);
         /* The volumes are healthy only if that is known of each. */
         if (health != VOLUME_HEALTHY && (health > v.health || v.health == VOLUME_HEALTHY)) {

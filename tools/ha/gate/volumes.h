@@ -37,9 +37,9 @@ struct volume_memory {
 struct volume_history {
     uint64_t device, sampled_at;
     struct io_sample {
-        uint64_t at; /* 0: there is no sample */
-        uint64_t bytes, requests, writes;
-    } io[IO_SAMPLES]; /* the newest is first */
+        uint64_t at;                       /* 0: there is no sample */
+        uint64_t bytes, requests, written; /* the last are bytes, too */
+    } io[IO_SAMPLES];                      /* the newest is first */
     struct space_history space;
 };
 
