@@ -108,7 +108,7 @@ static void early_ack_logged_in(void *owner)
     snprintf(
         sql, sizeof sql,
         "SET @source_binlog_checksum= @@global.binlog_checksum, @master_binlog_checksum= @@global.binlog_checksum, @replica_uuid= '%s', "
-        "@slave_uuid= '%s', @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1",
+        "@slave_uuid= '%s', @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1, wait_timeout = 60",
         text, text);
     client_query(s->early_ack.client, sql, EARLY_ACK_LIMIT_S * ENV_S, early_ack_session_prepared);
 }
