@@ -44,9 +44,10 @@ struct watchdog {
     bool is_large;           /* see struct decision */
     bool is_hung;            /* see source_note_hung */
     uint64_t found_at;
-    uint64_t up_at;        /* the last tick at which nothing said that writes were down */
-    uint64_t confirmed_at; /* since when this leader has found a stall; 0: it does not */
-    uint64_t link_read;    /* source_status.read when the link last counted as busy */
+    uint64_t guardless_until; /* see lacks_all_guards */
+    uint64_t up_at;           /* the last tick at which nothing said that writes were down */
+    uint64_t confirmed_at;    /* since when this leader has found a stall; 0: it does not */
+    uint64_t link_read;       /* source_status.read when the link last counted as busy */
     uint64_t large_at,
         large_until; /* a large transaction has arrived, and may commit for so long */
     uint64_t spent;  /* see struct cluster_watch */
@@ -87,6 +88,7 @@ struct failover {
     uint64_t closed_at;           /* when the source closed our connection; 0: it has not */
     bool refused;                 /* it has refused the last attempt to connect */
 
+    uint64_t answered_at;     /* when a query of the ping last returned */
     uint64_t renewed_at;      /* see silence_renew */
     uint64_t leader_heard_at; /* when the source last answered the previous leader */
     struct committed_end {    /* MariaDB: the end of the last commit that it has confirmed */
@@ -243,7 +245,7 @@ uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, 
 /* A job would only hang on such a source, and leave its statement behind. */
 static inline bool watchdog_source_hangs(const struct failover *f)
 {
-    return f->watchdog.cause >= CAUSE_VOLUME && watchdog_down_ms(f);
+    return f->watchdog.is_hung || (f->watchdog.cause >= CAUSE_VOLUME && watchdog_down_ms(f));
 }
 /* Fills in the cause of a source change that is beginning, and since when writes have been down. */
 void watchdog_begin_change(struct failover *f, const struct decision *d,

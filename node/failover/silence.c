@@ -149,10 +149,11 @@ static const char *status_value(const struct result *r, const char *name)
     return "";
 }
 
-static void committed_end_answered(void *owner, int status, const struct result *r)
+static void ping_answered(void *owner, int status, const struct result *r)
 {
     const struct ping *p = owner;
     struct failover *f = p->failover;
+    f->answered_at = env_now(f->loop);
     if (status || !status_value(r, "Binlog_snapshot_file")[0]) {
         return;
     }
@@ -172,7 +173,7 @@ static void committed_end_answered(void *owner, int status, const struct result 
 bool silence_awaits_committed_end(struct failover *f)
 {
     /* A source that runs no statement cannot run a KILL either. */
-    if (!committed_end_matters(f) || failover_is_silent(f) || f->watchdog.seen.statements_hang) {
+    if (!committed_end_matters(f) || failover_is_silent(f) || f->watchdog.is_hung) {
         return false;
     }
     if (!f->decision_asked_at) {
@@ -216,12 +217,6 @@ static void ping_logged_in(void *owner)
     f->closed_at = 0;
     f->refused = false;
     ping_close(f, f->spare);
-}
-
-static void ping_answered(void *owner, int status, const struct result *result)
-{
-    /* only the time of the answer matters: see client_heard_at */
-    (void)owner, (void)status, (void)result;
 }
 
 static void ping_failed(void *owner, uint16_t code, const char *why)
@@ -299,10 +294,10 @@ bool silence_ping(struct failover *f)
     }
     struct ping *p = f->ping;
     if (p->client && client_idle(p->client)) {
-        bool asks_end = committed_end_matters(f);
         p->asked_at = now;
-        client_query(p->client, asks_end ? COMMITTED_END_QUERY : "SELECT @@GLOBAL.server_id",
-                     ANSWER_S * ENV_S, asks_end ? committed_end_answered : ping_answered);
+        client_query(p->client,
+                     committed_end_matters(f) ? COMMITTED_END_QUERY : "SELECT @@GLOBAL.server_id",
+                     ANSWER_S * ENV_S, ping_answered);
     } else if (!p->client && (quiet || old || f->closed_at)) {
         ping_open(f);
     }

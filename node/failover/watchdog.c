@@ -38,12 +38,12 @@ enum {
 };
 
 /* The members' reports have these numbers, which version 0.4 understands too. */
-enum { REPORTED_LARGE = 8, REPORTED_CLOSED = 11 };
+enum { REPORTED_LARGE = 8, REPORTED_HUNG = 12 };
 static const uint8_t REPORTED[CAUSES] = {[CAUSE_ENDED] = 6,
                                          [CAUSE_SILENT] = 6,
                                          [CAUSE_PATH] = 9,
                                          [CAUSE_VOLUME] = 10,
-                                         [CAUSE_HUNG] = 12};
+                                         [CAUSE_HUNG] = 11};
 
 /* The record of a source change stores this cause, and it is found again by the whole text. */
 #define WEAK_VOLUME "a volume of the source was slow or full"
@@ -117,6 +117,19 @@ static bool large_commit_may_last(struct failover *f, const struct source_status
     return now < w->large_until;
 }
 
+/* This node has to hear the source, and the ping has to hang too: its answer is small, so it gets
+ * through where a process list is lost. A thread pool answers nothing either while a large commit
+ * holds up its threads. */
+static bool statements_hang(const struct failover *f, const struct monitor_report *monitor,
+                            enum link_state link)
+{
+    bool is_heard = link == LINK_IDLE ||
+                    (silence_is_watched(f) && silence_length(f) < ANSWER_S * ENV_S);
+    return is_heard && monitor->sessions.unanswered_s >= ANSWER_S && monitor->unseen_s > ANSWER_S &&
+           ms_since(f, f->answered_at) >= ANSWER_S * 1000 &&
+           !servers_source_has_thread_pool(failover_state(f));
+}
+
 static void observe_source(struct failover *f, const struct voters *voters,
                            const struct monitor_report *monitor, struct observation *o)
 {
@@ -141,12 +154,13 @@ static void observe_source(struct failover *f, const struct voters *voters,
     o->link = link_state(f, &link);
     o->commits_wait = monitor->waiting_s >= WAITS_S || sessions->awaits_ack ||
                       (barrier.holds_commits && (barrier.guard.is_known || commit_s >= WAITS_S));
-    o->lacks_all_guards = barrier.holds_commits && !barrier.guard.is_known &&
-                          !reach_has_guard(f, VOLUME_HEALTHS);
+    /* After a common fault, the guard of the source may be the last one to connect again. */
+    if (barrier.holds_commits && !barrier.guard.is_known && !reach_has_guard(f, VOLUME_HEALTHS)) {
+        f->watchdog.guardless_until = env_now(f->loop) + DOUBT_S * ENV_S;
+    }
+    o->lacks_all_guards = env_now(f->loop) < f->watchdog.guardless_until;
     o->is_closed = source_is_closed(f, monitor);
-    /* A thread pool answers nothing either while a large commit holds up its threads. */
-    o->statements_hang = sessions->unanswered_s >= ANSWER_S && monitor->unseen_s > ANSWER_S &&
-                         !servers_source_has_thread_pool(state);
+    o->statements_hang = statements_hang(f, monitor, o->link);
     o->probe_hangs = commit_s >= ANSWER_S;
     o->large_commit_may_last = large_commit_may_last(f, &link, &monitor->proof);
     o->commit_blocks_dump = state->executed && gtid_set_flavour(state->executed) == FLAVOUR_MARIADB;
@@ -181,18 +195,18 @@ static void observe_successors(const struct voters *voters, struct observation *
     enum { MERITS = 8 };
     for (size_t i = 0; i < MERITS * voters->n; i++) {
         const struct cluster_member_info *m = &voters->infos[i % voters->n];
-        bool was_tried = m->watch.aside_ms && m->age / ENV_MS + m->watch.aside_ms < o->quiet_ms;
+        uint64_t aside_ms = m->watch.aside_ms ? m->age / ENV_MS + m->watch.aside_ms : UINT64_MAX;
         if (voter_merit(m) != i / voters->n || m->self || !m->watch.is_known ||
             m->speed.stalled_ms || m->goal || quorum_lags(m)) {
             continue;
         }
-        if (m->reach == CLUSTER_REACH_YES && !was_tried &&
+        if (m->reach == CLUSTER_REACH_YES && aside_ms >= o->stalled_ms &&
             (m->watch.reached || !o->has_candidate)) {
             o->reaches_source = m->id;
         }
         /* A leader that reaches no candidate cannot fail over, so any other is worth another try.
          */
-        if (m->watch.reached && (!was_tried || !o->has_candidate)) {
+        if (m->watch.reached && (aside_ms >= o->quiet_ms || !o->has_candidate)) {
             o->reaches_candidate = m->id;
             o->reaches_both = m->speed.commit_us ? m->id : o->reaches_both;
         }
@@ -302,7 +316,8 @@ static void watchdog_follow_leader(struct failover *f, const struct cluster_memb
     uint64_t well_at = reported_time(w, leader, leader->watch.down_ms);
     w->calm_at = reported_time(w, leader, leader->watch.stalled_ms);
     w->well_at = well_at < w->calm_at ? well_at : w->calm_at;
-    w->cause = leader->watch.stall == REPORTED_CLOSED ? CAUSE_HUNG : CAUSE_NONE;
+    w->is_hung = leader->watch.stall == REPORTED_HUNG;
+    w->cause = w->is_hung ? CAUSE_HUNG : CAUSE_NONE;
     for (enum cause cause = CAUSE_SILENT; cause < CAUSES; cause++) {
         w->cause = REPORTED[cause] == leader->watch.stall ? cause : w->cause;
     }
@@ -334,7 +349,9 @@ void failover_get_watch(const struct failover *f, struct cluster_watch *watch)
     if (f->ticking) {
         watch->stalled_ms = ms_since(f, w->calm_at);
         watch->down_ms = ms_since(f, w->well_at);
-        watch->stall = w->is_large ? REPORTED_LARGE : REPORTED[w->cause];
+        watch->stall = w->is_large  ? REPORTED_LARGE
+                       : w->is_hung ? REPORTED_HUNG
+                                    : REPORTED[w->cause];
         watch->spent = w->spent;
         watch->aside_ms = is_aside ? ms_since(f, w->aside_at) + 1 : 0;
         watch->reached = f->reach.reached;
@@ -451,20 +468,22 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
         w->up_at = w->cause ? w->up_at : env_now(f->loop);
     } else {
         w->seen = (struct observation){.has_new_commit = has_new_commit,
-                                       .quiet_ms = ms_since(f, w->progress_at)};
+                                       .quiet_ms = ms_since(f, w->progress_at),
+                                       .stalled_ms = ms_since(f, w->calm_at)};
         observe_source(f, voters, &monitor, &w->seen);
         observe_prospects(f, &w->seen);
         observe_successors(voters, &w->seen);
         struct decision d = watchdog_decide(f);
         watchdog_remember(f, &d);
+        /* A statement that has timed out is no answer either. */
+        w->is_hung = w->seen.statements_hang ||
+                     (w->is_hung && w->seen.answers && w->seen.lacks_facts &&
+                      ms_since(f, f->answered_at) >= ANSWER_S * 1000);
         if (d.remedy == REMEDY_LEADER && !d.in_ms) {
             watchdog_hand_over(f, &d);
         }
     }
     f->wants_handover = false;
-    /* A statement that has timed out is no answer either. */
-    w->is_hung = w->cause >= CAUSE_VOLUME && ms_since(f, w->found_at) < EVIDENCE_S * 1000 &&
-                 (monitor.sessions.unanswered_s >= ANSWER_S ||
-                  (w->is_hung && !monitor.sessions.is_known));
+    w->is_hung &= !has_new_commit && ms_since(f, w->found_at) < EVIDENCE_S * 1000;
     source_note_hung(f->source, w->is_hung);
 }

@@ -92,7 +92,7 @@ static struct decision find_stall(const struct observation *o)
     if (o->link == LINK_OPENING && o->last_cause == CAUSE_PATH) {
         return found(CAUSE_PATH, NULL); /* the fault lasts until a link shows otherwise */
     }
-    if (o->link == LINK_OPENING || o->lacks_facts) {
+    if (o->link == LINK_OPENING || o->lacks_facts || o->probe_hangs) {
         enum cause last = o->last_cause >= CAUSE_VOLUME ? o->last_cause : CAUSE_NONE;
         return (struct decision){.cause = last, .reason = REASONS[last]};
     }
