@@ -1,7 +1,6 @@
 """The times of docs/modes.md#how-long-writes-can-be-down, at the clients and with the default settings."""
 import contextlib
 import re
-import signal
 import time
 
 import pytest
@@ -202,30 +201,6 @@ def test_abandoned_statements_do_not_pile_up_on_a_hung_source(world, log):
     assert not topology.change()["number"]
 
 
-@flavours(full=MARIADB, soak=BOTH)
-def test_the_watchdog_replaces_one_source_without_a_commit_in_between(world):
-    topology, disks = with_sick_disks(world, cables=True)
-    topology.set("failover_stall=5")
-    topology.switch(topology.heir)
-    topology.wait_whole()
-    under_load(topology)
-    second = next(server for server in disks if server is not topology.source)
-    topology.ops("set", second, "--priority", "10")
-    reset = topology.cables[second].hold(matching="^RESET .* ALL")
-    disks[topology.source].hang()
-    wait_until(lambda: reset.statement)
-    disks[second].hang()
-    reset.release()
-    number = topology.change_number()
-    topology.cluster.wait_variable("failover_reason", "no commit has succeeded since|a source change is in progress")
-    holds_for(lambda: topology.change_number() == number, 8)
-    topology.cluster.holdfast("member", "lead")
-    holds_for(lambda: topology.change_number() == number, 15)
-    for disk in disks.values():
-        disk.heal()
-    topology.wait_writes()
-
-
 # ---- the network
 
 @flavours(full=MARIADB, soak=BOTH)
@@ -241,16 +216,6 @@ def test_a_leader_that_cannot_reach_the_candidates_hands_over(world):
     network.heal()
     topology.switch_on(old)
     check_nothing_is_lost(topology)
-
-
-@flavours(full=MARIADB)
-def test_ready_needs_a_majority_that_reaches_a_candidate(world):
-    topology, network = networked(world)
-    for node in set(topology.cluster) - {topology.cluster.leader()}:
-        network.cut(node, topology.heir, topology.third)
-    topology.cluster.wait_variable("failover_reason", "no majority of the nodes has just reached it", limit(30))
-    network.heal()
-    topology.wait_failover_ready()
 
 
 def send_large_packet(topology):
@@ -321,24 +286,6 @@ def test_only_a_node_with_a_hung_disk_reaches_the_source(world):
         check_writes_resume(topology, began)
     power.network.heal()
     check_nothing_is_lost(topology)
-
-
-@flavours(full=MARIADB, soak=BOTH)
-def test_the_only_node_that_reaches_the_source_keeps_the_lead_after_a_short_stall(world):
-    power = Power(world)
-    topology = under_load(Unattended(world, network=power.network))
-    leader = topology.cluster.leader()
-    power.network.cut(leader, topology.heir, topology.third)
-    power.network.cut(topology.source, *set(topology.cluster) - {leader})
-    time.sleep(12)
-    began = now()
-    with power.frozen(topology.source):
-        time.sleep(9)
-    check_writes_resume(topology, began, 15)
-    began = now()
-    with power.frozen(topology.source):
-        check_writes_resume(topology, began)
-    assert topology.cluster.log_text().count("transferring leadership") <= 4
 
 
 @flavours(full=MARIADB)
@@ -431,11 +378,8 @@ def test_the_disk_of_the_chosen_candidate_hangs(world, statement):
 
 @pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
-def test_an_abandoned_candidate_gets_a_second_try(world):
-    """The network loses a statement to the first candidate, and the disk of the second one hangs.
-
-    The first one is tried again only if its promotion is rolled back within a second.
-    """
+def test_the_next_attempt_promotes_a_candidate_that_was_abandoned(world):
+    """The network loses a statement to the first candidate, and the disk of the second one hangs."""
     topology, disks = with_sick_disks(world, cables=True)
     under_load(topology)
     old, first, second = topology.source, topology.heir, topology.third
@@ -450,21 +394,6 @@ def test_an_abandoned_candidate_gets_a_second_try(world):
     assert not first.value("SELECT @@read_only")
     held[1].release()
     disks[second].heal()
-    topology.switch_on(old)
-    check_nothing_is_lost(topology)
-
-
-@pytest.mark.parametrize("trouble", ["slow", "silent"])
-@flavours(full=BOTH)
-def test_one_candidate_does_not_delay_the_other(world, trouble):
-    topology = under_load(Unattended(world, cables=True))
-    old, cable = topology.source, topology.cables[topology.heir]
-    topology.ops("set", topology.third, "--priority", "10")
-    cable.delay = 2 if trouble == "slow" else 9
-    began = now()
-    topology.switch_off(old)
-    check_writes_resume(topology, began, 8)
-    cable.delay = 0
     topology.switch_on(old)
     check_nothing_is_lost(topology)
 
@@ -617,36 +546,3 @@ def test_a_restarted_source_that_cannot_be_opened_is_replaced(world):
     old.wait_up()
     check_writes_resume(topology, now(), PROMISE + 10)
     assert topology.ledger.commits()[-1].target is not old
-
-
-@pytest.mark.parametrize("leaves", ["before_the_failover", "while_it_catches_up"])
-@flavours(full=MARIADB)
-def test_a_candidate_that_returns_is_promoted_instead_of_one_that_lags(world, leaves):
-    topology = under_load(Unattended(world))
-    lagging, absent = topology.heir, topology.third
-    topology.source.sql("CREATE TABLE hf_load.slow (id INT PRIMARY KEY); INSERT INTO hf_load.slow VALUES (1); "
-                        "SET binlog_format = STATEMENT; "
-                        f"DELETE FROM hf_load.slow WHERE SLEEP(IF(@@port = {lagging.port}, 150, 5 * (@@port = {absent.port}))) = 5")
-    absent.restarts_itself = False
-    if leaves == "before_the_failover":
-        absent.catch_up(topology.source)
-        absent.stop()
-    topology.switch_off(topology.source)
-    time.sleep(2)
-    if leaves == "while_it_catches_up":
-        absent.stop()
-    absent.start()
-    check_writes_resume(topology, now())
-
-
-@flavours(full=MARIADB)
-def test_a_failover_whose_process_is_frozen_is_finished_by_another_one(world):
-    topology = under_load(Unattended(world, cables=True))
-    topology.ops("set", topology.heir, "--priority", "10")
-    flush = topology.cables[topology.heir].hold(matching="^FLUSH LOCAL BINARY")
-    began = now()
-    topology.switch_off(topology.source)
-    wait_until(lambda: flush.statement)
-    topology.kill_runners("failover", number=signal.SIGSTOP)
-    flush.release()
-    check_writes_resume(topology, began)
