@@ -211,12 +211,14 @@ static void ping_swap(struct failover *f)
 
 static void ping_logged_in(void *owner)
 {
-    struct ping *p = owner; /* the next tick sends the query */
+    struct ping *p = owner;
     struct failover *f = p->failover;
     p->is_logged_in = true;
     f->closed_at = 0;
     f->refused = false;
     ping_close(f, f->spare);
+    /* A session that is abandoned during a network cut must not stay for a day. */
+    client_query(p->client, "SET SESSION wait_timeout = 60", ANSWER_S * ENV_S, ping_answered);
 }
 
 static void ping_failed(void *owner, uint16_t code, const char *why)

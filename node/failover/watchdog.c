@@ -288,7 +288,7 @@ static void watchdog_remember(struct failover *f, const struct decision *d)
     if (d->is_known && d->cause >= CAUSE_VOLUME) {
         w->confirmed_at = w->confirmed_at ? w->confirmed_at : now;
     } else if (!is_changing && (d->is_known || now - w->found_at >= EVIDENCE_S * ENV_S)) {
-        watchdog_calm(f, d->is_known && d->reason);
+        watchdog_calm(f, d->reason != NULL);
     } else if (!is_changing) {
         w->confirmed_at = 0;
     }

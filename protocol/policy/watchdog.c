@@ -35,6 +35,12 @@ static struct decision found_large_commit(void)
     return d;
 }
 
+static struct decision keep_last_cause(const struct observation *o, const char *reason)
+{
+    enum cause last = o->last_cause >= CAUSE_VOLUME ? o->last_cause : CAUSE_NONE;
+    return (struct decision){.cause = last, .reason = last ? REASONS[last] : reason};
+}
+
 /* Only a guard that tests its volumes can tell a hung server from a busy one. */
 static bool guard_measures(const struct observation *o)
 {
@@ -81,6 +87,10 @@ static struct decision find_stall(const struct observation *o)
     if (o->statements_hang) {
         return found(CAUSE_HUNG, "the source answers no statement");
     }
+    if (o->link == LINK_OPENING) { /* on a slow source, that can take many seconds */
+        return keep_last_cause(o,
+                               o->commits_wait ? "the leader is connecting to the source" : NULL);
+    }
     if (path_fails) {
         return is_working && o->commit_blocks_dump ? found_large_commit() : found(CAUSE_PATH, NULL);
     }
@@ -89,14 +99,7 @@ static struct decision find_stall(const struct observation *o)
                : is_working             ? found(CAUSE_NONE, NULL)
                                         : found(CAUSE_HUNG, "commits hang inside the source");
     }
-    if (o->link == LINK_OPENING && o->last_cause == CAUSE_PATH) {
-        return found(CAUSE_PATH, NULL); /* the fault lasts until a link shows otherwise */
-    }
-    if (o->link == LINK_OPENING || o->lacks_facts || o->probe_hangs) {
-        enum cause last = o->last_cause >= CAUSE_VOLUME ? o->last_cause : CAUSE_NONE;
-        return (struct decision){.cause = last, .reason = REASONS[last]};
-    }
-    return found(CAUSE_NONE, NULL);
+    return o->lacks_facts || o->probe_hangs ? keep_last_cause(o, NULL) : found(CAUSE_NONE, NULL);
 }
 
 static struct decision find_cause(const struct observation *o)

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from harness import BOTH, MARIADB, SickDisk, Unattended, Volumes, flavours, holds_for, limit, now, rounds, wait_until
+from harness.pages import printed_line
 from harness.volumes import wait_volume
 
 from .test_availability import check_nothing_is_lost, check_writes_resume, networked, under_load
@@ -122,6 +123,17 @@ def test_a_source_whose_commits_hang_on_a_healthy_volume_is_replaced(world, lead
 
 
 # ---- no cause
+
+@flavours(full=MARIADB)
+def test_a_longer_failover_after_outlasts_the_pause_of_a_machine(world):
+    topology = under_load(Unattended(world))
+    topology.cluster.holdfast(*printed_line("failover.md", "holdfast setting set failover_after").split()[1:])
+    topology.source.pause()
+    time.sleep(6)
+    topology.source.resume()
+    topology.wait_writes()
+    assert not topology.change_number()
+
 
 @pytest.mark.timeout(1800)
 @flavours(full=MARIADB, soak=BOTH)

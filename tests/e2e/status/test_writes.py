@@ -308,8 +308,7 @@ def test_commits_are_not_said_to_wait_after_a_release_without_a_majority(world):
 @flavours(full=MYSQL)
 def test_the_sessions_of_the_nodes_have_a_short_wait_timeout(world):
     site = Site(world, "managed", options=["--performance-schema=ON"])
-    # The exception is the session with which each voter pings the source.
     wait_until(lambda: len(site.source.sql(
         "SELECT PROCESSLIST_ID FROM performance_schema.variables_by_thread "
         "JOIN performance_schema.threads USING (THREAD_ID) WHERE VARIABLE_NAME = 'wait_timeout' "
-        "AND VARIABLE_VALUE > 60 AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_USER <> 'holdfast_gate'")) <= 3, 10)
+        "AND VARIABLE_VALUE > 60 AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_USER <> 'holdfast_gate'")) == 0, 10)

@@ -53,6 +53,7 @@ static void a_busy_source_stays(void)
     EXPECT_NOTHING(CAUSE_NONE, o.redo_hangs = true);
     EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_OVERLOADED,
                    o.probe_hangs = o.commits_wait = o.statements_hang = true);
+    EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_OPENING, o.commits_wait = true);
     EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_BUSY, o.commits_wait = true);
     EXPECT_NOTHING(CAUSE_NONE, o.probe_hangs = true, o.guard.binlog_quiet_ms = 0);
     EXPECT_NOTHING(CAUSE_NONE, o.probe_hangs = o.large_commit_may_last = true);
