@@ -44,10 +44,10 @@ struct watchdog {
     bool is_large;           /* see struct decision */
     bool is_hung;            /* see source_note_hung */
     uint64_t found_at;
-    uint64_t guardless_until; /* see lacks_all_guards */
-    uint64_t up_at;           /* the last tick at which nothing said that writes were down */
-    uint64_t confirmed_at;    /* since when this leader has found a stall; 0: it does not */
-    uint64_t link_read;       /* source_status.read when the link last counted as busy */
+    uint64_t guardless_at; /* see awaits_guards in struct decision; 0: never */
+    uint64_t up_at;        /* the last tick at which nothing said that writes were down */
+    uint64_t confirmed_at; /* since when this leader has found a stall; 0: it does not */
+    uint64_t link_read;    /* source_status.read when the link last counted as busy */
     uint64_t large_at,
         large_until; /* a large transaction has arrived, and may commit for so long */
     uint64_t spent;  /* see struct cluster_watch */

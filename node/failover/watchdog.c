@@ -154,11 +154,8 @@ static void observe_source(struct failover *f, const struct voters *voters,
     o->link = link_state(f, &link);
     o->commits_wait = monitor->waiting_s >= WAITS_S || sessions->awaits_ack ||
                       (barrier.holds_commits && (barrier.guard.is_known || commit_s >= WAITS_S));
-    /* After a common fault, the guard of the source may be the last one to connect again. */
-    if (barrier.holds_commits && !barrier.guard.is_known && !reach_has_guard(f, VOLUME_HEALTHS)) {
-        f->watchdog.guardless_until = env_now(f->loop) + DOUBT_S * ENV_S;
-    }
-    o->lacks_all_guards = env_now(f->loop) < f->watchdog.guardless_until;
+    o->lacks_all_guards = barrier.holds_commits && !barrier.guard.is_known &&
+                          !reach_has_guard(f, VOLUME_HEALTHS);
     o->is_closed = source_is_closed(f, monitor);
     o->statements_hang = statements_hang(f, monitor, o->link);
     o->probe_hangs = commit_s >= ANSWER_S;
@@ -232,6 +229,7 @@ struct decision watchdog_decide(const struct failover *f)
     o.silence_left_ms = silence_remaining(f) / ENV_MS;
     o.last_cause = w->cause;
     o.stalled_ms = ms_since(f, w->calm_at);
+    o.guarded_ms = w->guardless_at ? ms_since(f, w->guardless_at) : UINT64_MAX;
     o.confirmed_ms = w->confirmed_at ? ms_since(f, w->confirmed_at) : 0;
     o.job_has_failed = f->wants_handover;
     if (f->lanes[LANE_SOURCE].running) {
@@ -294,6 +292,7 @@ static void watchdog_remember(struct failover *f, const struct decision *d)
     }
     w->cause = d->is_known ? d->cause : w->cause;
     w->is_large = d->is_large;
+    w->guardless_at = d->awaits_guards ? now : w->guardless_at;
     w->found_at = d->is_known || is_changing ? now : w->found_at;
     w->up_at = d->reason ? w->up_at : now;
     CHECK(w->well_at <= w->calm_at);

@@ -149,7 +149,7 @@ static const char *find_stall_obstacle(const struct observation *o, const struct
     if (d->needs_healthy_candidate && !o->has_healthy_candidate) {
         return "no candidate is known to have healthy volumes";
     }
-    if (d->cause == CAUSE_PATH && o->link != LINK_BROKEN && o->lacks_all_guards) {
+    if (d->awaits_guards) {
         return "no guard reaches the cluster, so the fault is not that of the source";
     }
     return NULL;
@@ -165,10 +165,14 @@ static void choose_failover(const struct observation *o, struct decision *d)
         d->in_ms = o->is_gone ? 0 : o->silence_left_ms + 1;
         return;
     }
+    d->awaits_guards = d->cause == CAUSE_PATH && o->link != LINK_BROKEN && o->lacks_all_guards;
     d->explanation = find_stall_obstacle(o, d);
     if (!d->explanation && o->has_candidate && !MUTATED(WATCHDOG)) {
         /* No client writes on a source that is closed, so its load cannot cause flapping. */
-        uint64_t ms = time_until(o, o->stall_limit_ms * (o->is_closed ? 1 : o->flap_factor));
+        uint64_t limit_ms = o->stall_limit_ms * (o->is_closed ? 1 : o->flap_factor);
+        uint64_t ms = time_until(o, limit_ms);
+        ms = o->guarded_ms < limit_ms && o->guarded_ms < o->stalled_ms ? limit_ms - o->guarded_ms
+                                                                       : ms;
         d->remedy = REMEDY_FAILOVER;
         d->in_ms = ms || d->is_known ? ms : CONFIRMED_MS;
     }

@@ -62,6 +62,7 @@ struct observation {
     /* what earlier observations have shown, under any leader */
     enum cause last_cause;
     uint64_t stalled_ms;   /* since a prompt commit, or a good reason why there was none */
+    uint64_t guarded_ms;   /* since a decision last had awaits_guards */
     uint64_t confirmed_ms; /* for how long this leader has seen a stall without a break */
 
     /* Would a failover help? */
@@ -84,6 +85,7 @@ struct decision {
     enum cause cause;
     bool is_known;      /* false: the facts do not say, so the last cause stands */
     bool is_large;      /* only a large commit keeps this from being a stall */
+    bool awaits_guards; /* nothing else is wrong, so this time does not count for a failover */
     const char *reason; /* completes "writes are down, because"; NULL: nothing says that they are */
 
     enum remedy remedy; /* decide_failover still applies to REMEDY_FAILOVER */

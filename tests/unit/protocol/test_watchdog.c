@@ -12,6 +12,7 @@ static const struct observation QUIET = {
     .guard = {.is_known = true, .health = VOLUME_HEALTHY, .binlog_quiet_ms = 100000},
     .link = LINK_IDLE,
     .stalled_ms = 100000,
+    .guarded_ms = 100000,
     .confirmed_ms = 100000,
     .is_automatic = true,
     .stall_limit_ms = 20000,
@@ -88,6 +89,7 @@ static void a_failover_must_be_able_to_help(void)
 
 static void evidence_has_to_last_and_to_be_fresh(void)
 {
+    EXPECT(CAUSE_PATH, REMEDY_FAILOVER, 19000, o.commits_wait = true, o.guarded_ms = 1000);
     EXPECT(CAUSE_SILENT, REMEDY_FAILOVER, 1, o.answers = false);
     EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 5000, o.probe_hangs = true, o.stalled_ms = 15000);
     EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 20000, o.probe_hangs = true, o.flap_factor = 6);
