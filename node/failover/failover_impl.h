@@ -238,7 +238,8 @@ bool silence_has_majority(const struct failover *f);
 
 void watchdog_tend(struct failover *f, const struct voters *voters);
 void watchdog_leading(struct failover *f);
-struct decision watchdog_decide(const struct failover *f); /* on the leader */
+struct decision watchdog_decide(const struct failover *f);             /* on the leader */
+bool watchdog_hands_over(const struct failover *f, struct decision d); /* at the next tick */
 /* Says what is missing if there is no recent commit, and no finding either. Otherwise NULL. */
 const char *watchdog_doubt(const struct failover *f);
 uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, or only just */

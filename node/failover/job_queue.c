@@ -194,7 +194,8 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
     struct source_status link;
     bool is_urgent = which == LANE_CHECK && check_is_urgent(f);
     if (lane->running || !cluster_leading(f->cluster) ||
-        (which == LANE_SOURCE && (f->wants_handover || cluster_transferring(f->cluster))) ||
+        (which == LANE_SOURCE &&
+         (cluster_transferring(f->cluster) || watchdog_hands_over(f, watchdog_decide(f)))) ||
         (which >= LANE_REJOIN && !rejoin_lane_is_next(f, lane)) ||
         (env_now(f->loop) < lane->next_at && !is_urgent)) {
         return JOB_NONE;
@@ -349,8 +350,7 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
         lane->next_at = now + job_failed(health, kind_of(job), 0, result);
         f->link_seen = 0;
         f->failover_has_failed = job == JOB_FAILOVER && newest_change(f) == lane->began_change;
-        f->wants_handover = job == JOB_FAILOVER && failover_is_due(f) &&
-                            !job_has_replaced_source(f);
+        f->wants_handover = job == JOB_FAILOVER && !job_has_replaced_source(f);
     }
     if (ok && which == LANE_SOURCE) { /* after this progress, the other jobs begin afresh */
         f->lease.expiries = 0;

@@ -430,14 +430,16 @@ void watchdog_begin_change(struct failover *f, const struct decision *d,
 
 /* ---- the loop ---- */
 
+bool watchdog_hands_over(const struct failover *f, struct decision d)
+{
+    return d.remedy == REMEDY_LEADER && !d.in_ms && env_now(f->loop) >= f->watchdog.transfer_at;
+}
+
 static void watchdog_hand_over(struct failover *f, const struct decision *d)
 {
     struct watchdog *w = &f->watchdog;
     uint64_t now = env_now(f->loop);
     CHECK(d->successor != cluster_id(f->cluster) && !f->lanes[LANE_SOURCE].running);
-    if (now < w->transfer_at || cluster_transferring(f->cluster)) {
-        return;
-    }
     w->transfer_at = now + TRANSFER_RETRY_S * ENV_S;
     if (!cluster_transfer(f->cluster, d->successor)) {
         env_log(f->loop, ENV_WARN, "failover: transferring leadership to node %" PRIu64 ": %s",
@@ -478,7 +480,7 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
         w->is_hung = w->seen.statements_hang ||
                      (w->is_hung && w->seen.answers && w->seen.lacks_facts &&
                       ms_since(f, f->answered_at) >= ANSWER_S * 1000);
-        if (d.remedy == REMEDY_LEADER && !d.in_ms) {
+        if (watchdog_hands_over(f, d) && !cluster_transferring(f->cluster)) {
             watchdog_hand_over(f, &d);
         }
     }
