@@ -41,7 +41,7 @@ struct watchdog {
     uint64_t calm_at;     /* the same, or when commits waited for a reason that is no stall */
     struct observation seen; /* at the last tick, on the leader */
     enum cause cause;        /* the leader's last finding, from `found_at` */
-    bool is_large;           /* see struct decision */
+    bool is_large;           /* it waits only because of large_until */
     bool is_hung;            /* see source_note_hung */
     uint64_t found_at;
     uint64_t guardless_at; /* see awaits_guards in struct decision; 0: never */

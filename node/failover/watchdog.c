@@ -60,9 +60,15 @@ static bool watchdog_probes(const struct failover *f)
 
 /* ---- the observers ---- */
 
-static bool source_answers(const struct failover *f, const struct voters *voters)
+/* An error of the server, such as a refused login, is an answer too. */
+static bool source_answers(const struct failover *f, const struct voters *voters,
+                           const struct source_status *link)
 {
-    bool answers = silence_is_watched(f) && silence_length(f) < ANSWER_S * ENV_S;
+    enum { FIRST_CLIENT_ERROR = 2000, LAST_CLIENT_ERROR = 2999 };
+    uint16_t code = link->error[0] ? link->error_code : 0;
+    bool answers = silence_is_watched(f)
+                       ? silence_length(f) < ANSWER_S * ENV_S
+                       : code && (code < FIRST_CLIENT_ERROR || code > LAST_CLIENT_ERROR);
     for (size_t i = 0; i < voters->n; i++) {
         answers |= voters->infos[i].speed.silent_ms < ANSWER_S * 1000;
     }
@@ -143,11 +149,13 @@ static void observe_source(struct failover *f, const struct voters *voters,
                                            : monitor->proof.commit_ms / 1000;
     o->can_store = o->has_new_commit || (voters->storing > voters->all / 2 &&
                                          link.stalled < ENV_S && !link.waits_for_room);
-    o->answers = o->has_new_commit || source_answers(f, voters);
+    o->answers = o->has_new_commit || source_answers(f, voters, &link);
     o->expects_commits = failover_mode(f) != MODE_COPY && state->source.running &&
                          !(monitor->checks->logs_nothing && o->answers);
     o->probe_ms = commit_s * 1000 > monitor->proof.latency_ms ? commit_s * 1000
                                                               : monitor->proof.latency_ms;
+    o->client_quiet_ms = ms_since(f, link.data_at) > o->quiet_ms ? ms_since(f, link.data_at)
+                                                                 : o->quiet_ms;
     o->guard = barrier.guard;
     o->cannot_write = monitor->proof.cannot_write;
     o->redo_hangs = watchdog_probes(f) && monitor->disk_hangs_s;
@@ -291,7 +299,7 @@ static void watchdog_remember(struct failover *f, const struct decision *d)
         w->confirmed_at = 0;
     }
     w->cause = d->is_known ? d->cause : w->cause;
-    w->is_large = d->is_large;
+    w->is_large = d->is_large && w->seen.large_commit_may_last;
     w->guardless_at = d->awaits_guards ? now : w->guardless_at;
     w->found_at = d->is_known || is_changing ? now : w->found_at;
     w->up_at = d->reason ? w->up_at : now;

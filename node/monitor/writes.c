@@ -35,6 +35,7 @@ static const struct symptom_row {
     [SYMPTOM_LOCKED] = {WRITES_DOWN, WRITES_global_lock, 3, 4},
     [SYMPTOM_STALLED] = {WRITES_DOWN, WRITES_none, 1, 30},
     [SYMPTOM_FULL] = {WRITES_DOWN, WRITES_connections, 4, 5},
+    [SYMPTOM_VOLUME] = {WRITES_SLOW, WRITES_volume, 4, 4},
     [SYMPTOM_SLOW] = {WRITES_SLOW, WRITES_none, 4, 15},
     [SYMPTOM_TABLE_LOCKED] = {WRITES_SLOW, WRITES_table_lock, 5, 4},
     [SYMPTOM_HIDDEN] = {WRITES_UNKNOWN, WRITES_hidden, 3, 4},
@@ -142,6 +143,7 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     note_symptom(h, SYMPTOM_READ_ONLY, a->is_read_only && !f->waives_read_only, NULL);
     note_symptom(h, SYMPTOM_LOCKED, is_locked, &a->sessions.holder);
     note_symptom(h, SYMPTOM_FULL, a->is_full, &a->sessions.busiest);
+    note_symptom(h, SYMPTOM_VOLUME, f->has_broken_volume, NULL);
     note_symptom(h, SYMPTOM_TABLE_LOCKED, a->sessions.table_waiters != 0, NULL);
     if (!is_established(h, SYMPTOM_TABLE_LOCKED) && h->episodes[SYMPTOM_TABLE_LOCKED].absent > 1) {
         h->episodes[SYMPTOM_TABLE_LOCKED] = (struct episode){0}; /* short locks are common */

@@ -33,6 +33,7 @@
     C(global_lock, "a global lock blocks them") \
     C(connections, "max_connections is reached") \
     /* for WRITES_SLOW */ \
+    C(volume, "a volume of the source is full or faulty, so some may fail") \
     C(table_lock, "some wait for a lock on a table") \
     /* for both; of several explanations, the first one counts */ \
     C(disk, "commits wait for the source's disk") \
@@ -79,7 +80,8 @@ struct writes_facts {
     bool is_changing; /* a source change has not opened a source yet */
     bool is_routine;  /* a switchover is in progress, or a new leader is connecting */
     bool waives_read_only;
-    uint64_t outage_s; /* of the cluster's own outage; 0: there is none */
+    bool has_broken_volume; /* the guard says that one is full, fails or hangs */
+    uint64_t outage_s;      /* of the cluster's own outage; 0: there is none */
     const char *outage_reason;
     struct source_activity source;
 };
@@ -90,6 +92,7 @@ enum symptom {
     SYMPTOM_LOCKED,
     SYMPTOM_STALLED,
     SYMPTOM_FULL,
+    SYMPTOM_VOLUME,
     SYMPTOM_SLOW,
     SYMPTOM_TABLE_LOCKED,
     SYMPTOM_HIDDEN,

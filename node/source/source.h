@@ -71,6 +71,7 @@ struct source_status {
     uint64_t heard_at;   /* when the last bytes came from a source, ns */
     uint64_t read;       /* bytes that have come on the present connection */
     uint64_t data_end;   /* while streaming: `file` has only probes after this offset */
+    uint64_t data_at;    /* when the last transaction arrived that was no probe, ns */
     /* The last transaction of at least 1 MiB: its bytes, and when its end arrived, ns. */
     uint64_t large_size, large_at;
 };

@@ -382,6 +382,7 @@ static void add_event(struct source *s, const struct event_header *h, const uint
     s->status.behind -= s->status.behind < n ? s->status.behind : n;
     if (!source_probe_take_event(s, event, n, place == TXN_END) && place != TXN_INSIDE) {
         s->status.data_end = end;
+        s->status.data_at = place == TXN_END ? s->read_at : s->status.data_at;
     }
     if (place == TXN_END && s->status.bytes - s->bytes_at_boundary >= 1 << 20) {
         s->status.large_size = s->status.bytes - s->bytes_at_boundary;

@@ -39,6 +39,9 @@ struct writes_facts problems_get_writes_facts(const struct control *control)
         .is_changing = change && change->step != SOURCE_CHANGE_WRITABLE,
         .is_routine = change ? change->kind == SOURCE_CHANGE_SWITCHOVER : is_connecting,
         .waives_read_only = state_policy(state).waived.has[CHECK_read_only],
+        .has_broken_volume =
+            monitor_get_barrier(control->monitor, servers_source_id(state)).guard.health >=
+            VOLUME_FULL,
         .outage_s = failover.outage.seconds,
         .outage_reason = failover.outage.seconds ? failover.outage.reason : "",
         .source = monitor_get_activity(control->monitor)};
@@ -66,6 +69,7 @@ static void advise_on_writes(struct problem *p, const struct writes_verdict *v)
             "Look for LOCK TABLES, or for DDL that waits for an open transaction. Run on the source",
             "SHOW PROCESSLIST");
         break;
+    case WRITES_volume:
     case WRITES_disk: p->action = "Check the storage of the source, and what else uses it"; break;
     case WRITES_large_transaction:
         p->action =

@@ -48,11 +48,13 @@ static bool guard_measures(const struct observation *o)
 }
 
 /* A slow volume still lets a group of commits through every few seconds, long after their clients
- * have given up. So the probe has to be prompt, too. */
+ * have given up. So the probe has to be prompt, too. But it needs no new page, so only a client's
+ * commit speaks for a volume that takes no writes. */
 static struct decision find_volume_fault(const struct observation *o)
 {
     enum volume_health health = o->guard.health;
-    if (o->quiet_ms < RECENT_MS && o->probe_ms < PROMPT_MS) {
+    uint64_t quiet_ms = health >= VOLUME_FULL ? o->client_quiet_ms : o->quiet_ms;
+    if (quiet_ms < RECENT_MS && o->probe_ms < PROMPT_MS) {
         return found(CAUSE_NONE, NULL);
     }
     if (health == VOLUME_SLOW || health == VOLUME_FULL) {

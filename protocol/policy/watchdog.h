@@ -40,10 +40,11 @@ struct observation {
     uint64_t silence_left_ms; /* until this node takes it to be gone */
 
     /* Does it commit? */
-    bool expects_commits; /* they wait for the cluster, and go to a binlog */
-    bool has_new_commit;  /* one was acknowledged since the last observation */
-    uint64_t quiet_ms;    /* since the last such commit */
-    uint64_t probe_ms;    /* see struct proof_report */
+    bool expects_commits;     /* they wait for the cluster, and go to a binlog */
+    bool has_new_commit;      /* one was acknowledged since the last observation */
+    uint64_t quiet_ms;        /* since the last such commit */
+    uint64_t client_quiet_ms; /* the same without the probes */
+    uint64_t probe_ms;        /* see struct proof_report */
 
     /* If not, why? */
     struct guard_report guard;

@@ -2,14 +2,17 @@
 
 test_availability.py has the other two causes, and combinations of faults.
 """
+import contextlib
 import random
+import threading
 import time
 
 import pytest
 
 from harness import BOTH, MARIADB, SickDisk, Unattended, Volumes, flavours, holds_for, limit, now, rounds, wait_until
 from harness.pages import printed_line
-from harness.volumes import wait_volume
+from harness.probe import wait_proofs
+from harness.volumes import keep_writing, wait_volume
 
 from .test_availability import check_nothing_is_lost, check_writes_resume, networked, under_load
 
@@ -85,12 +88,29 @@ def test_a_source_whose_redo_volume_hangs_is_replaced(world):
     check_nothing_is_lost(topology)
 
 
+@pytest.mark.parametrize("fault", ["full", "hung"])
+@flavours(full=BOTH)
+def test_a_source_whose_data_volume_takes_only_probes_is_replaced(world, fault):
+    Volumes(world, separate=["data", "redo"])
+    topology = Unattended(world)
+    wait_proofs(topology.cluster)
+    old, began = topology.source, now()
+    with old.volumes.freeze("data") if fault == "hung" else contextlib.nullcontext(old.volumes.fill("data")):
+        wait_until(lambda: topology.cluster.json("status")["writes"]["state"] == "down", limit(10))
+        wait_until(lambda: not (topology.heir.read_only and topology.third.read_only), limit(30))
+    print(f"replaced after {now() - began:.1f} s")
+    assert now() - began < limit(30)
+
+
 # ---- the path, and the server itself
 
 @flavours(full=BOTH)
 def test_a_source_that_refuses_the_login_of_the_nodes_is_replaced(world):
-    topology = under_load(Unattended(world))
+    """Another program writes to the binlog's volume meanwhile, which is no large commit."""
+    topology, done = with_volumes(world), threading.Event()
     old, began = topology.source, now()
+    world.cleanup.callback(done.set)
+    world.background(keep_writing, old.dir / "dump", done)
     accounts = old.sql("SELECT user, host FROM mysql.user WHERE user LIKE 'holdfast_repl%'")
     old.sql("SET sql_log_bin = 0;" + ";".join(f"ALTER USER '{user}'@'{host}' ACCOUNT LOCK" for user, host in accounts))
     old.kill_sessions("USER LIKE 'holdfast_repl%'")

@@ -8,7 +8,7 @@ import pytest
 from harness import BOTH, Unattended, Volumes, flavours, holds_for, wait_for, wait_until
 from harness.probe import wait_barrier
 from harness.process import children_of
-from harness.volumes import guard_report, wait_volume
+from harness.volumes import guard_report, keep_writing, wait_volume
 
 pytestmark = pytest.mark.background
 
@@ -17,13 +17,6 @@ def volume_testers(server):
     supervisor = server.guard().supervisor
     return {child.pid for name, child in children_of(server.process)
             if name == "holdfast-volume" and child.parent == supervisor.pid}
-
-
-def keep_writing(path, until):
-    with open(path, "wb", buffering=0) as file:
-        while not until.wait(0.1):
-            os.pwrite(file.fileno(), bytes(1 << 20), 0)
-            os.fsync(file.fileno())
 
 
 # ---- verdicts
@@ -60,7 +53,11 @@ def test_the_leader_learns_what_is_wrong_with_which_volume(world):
     synced = threading.Event()
     world.cleanup.callback(synced.set)
     syncing = world.background(keep_writing, replica.dir / "large", synced)
+    holds_for(lambda: guard_report(cluster, replica)["Binlog_quiet_ms"] > 4000, 3)
+    binlog = next(replica.dir.glob(f"*/{replica.position()[0]}"))
+    os.truncate(binlog, 1 << 30)  # as if a large transaction had been written, and were being synced now
     wait_until(lambda: guard_report(cluster, replica)["Binlog_quiet_ms"] < 3000)
+    holds_for(lambda: guard_report(cluster, replica)["Binlog_quiet_ms"] < 3000, 6)
     synced.set()
     syncing.result()
     replica.volumes.fail()

@@ -115,3 +115,10 @@ def wait_volume(cluster, server, health, seconds=30):
     __tracebackhide__ = True
     wait_for(lambda: guard_report(cluster, server)["Volume_health"], health, limit(seconds))
     return guard_report(cluster, server)
+
+
+def keep_writing(path, until):
+    with open(path, "wb", buffering=0) as file:
+        while not until.wait(0.1):
+            os.pwrite(file.fileno(), bytes(1 << 20), 0)
+            os.fsync(file.fileno())

@@ -9,6 +9,7 @@ static const struct observation QUIET = {
     .answers = true,
     .expects_commits = true,
     .quiet_ms = 100000,
+    .client_quiet_ms = 100000,
     .guard = {.is_known = true, .health = VOLUME_HEALTHY, .binlog_quiet_ms = 100000},
     .link = LINK_IDLE,
     .stalled_ms = 100000,
@@ -66,7 +67,8 @@ static void a_busy_source_stays(void)
 
 static void only_a_prompt_commit_refutes_a_faulty_volume(void)
 {
-    EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_FULL, o.quiet_ms = 3000);
+    EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_FULL, o.client_quiet_ms = 3000);
+    EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_FULL, o.quiet_ms = 3000);
     EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.has_new_commit = true,
                     o.quiet_ms = 0, o.probe_ms = 8000);
 }

@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -158,6 +159,9 @@ static _Noreturn void volume_watch_binlog(struct volume_memory *m, const struct 
             st.st_size != before.st_size) {
             m->binlog_grew_at = monotonic_ms();
         }
+        if (st.st_ino == before.st_ino && st.st_size > before.st_size) {
+            m->binlog_growth += (uint64_t)(st.st_size - before.st_size);
+        }
         m->binlog_seen_at = began_at;
         before = st;
         clock_sleep(BINLOG_MS);
@@ -221,7 +225,8 @@ static bool io_read_process(pid_t server, struct io_sample *sample)
     return true;
 }
 
-static void volume_take_sample(struct volume_history *h, const struct volume_test *t, pid_t server,
+/* Returns false if the next sample is not due yet. */
+static bool volume_take_sample(struct volume_history *h, const struct volume_test *t, pid_t server,
                                uint64_t now)
 {
     struct io_sample sample = {.at = now};
@@ -229,7 +234,7 @@ static void volume_take_sample(struct volume_history *h, const struct volume_tes
         *h = (struct volume_history){.device = t->device};
     }
     if (now < h->sampled_at + TEST_MS) {
-        return;
+        return false;
     }
     h->sampled_at = now;
     if (t->size) {
@@ -242,6 +247,21 @@ static void volume_take_sample(struct volume_history *h, const struct volume_tes
     if (is_known) {
         memmove(h->io + 1, h->io, sizeof h->io - sizeof *h->io);
         h->io[0] = sample;
+    }
+    return true;
+}
+
+/* A large transaction reaches the disk long after the file has grown. The binlog counts as growing
+ * until the volume has written as much, or has stopped writing. */
+static void volume_note_binlog_sync(struct volume_memory *m, struct volume_history *h, uint64_t now)
+{
+    uint64_t written = h->io[1].at ? h->io[0].written - h->io[1].written : 0;
+    h->unsynced += atomic_exchange(&m->binlog_growth, 0);
+    h->unsynced -= written < h->unsynced ? written : h->unsynced;
+    if (h->unsynced >= SYNCING_BYTES && written >= SYNCING_BYTES) {
+        m->binlog_grew_at = now;
+    } else if (now >= m->binlog_grew_at + VOLUME_HANG_MS) {
+        h->unsynced = 0;
     }
 }
 
@@ -278,11 +298,8 @@ void volumes_judge(struct volume_memory *m, struct volume_history histories[VOLU
         if (t->is_shared) {
             continue;
         }
-        volume_take_sample(h, t, server, now);
-        /* A large transaction reaches the disk long after the file has grown. */
-        if (use == VOLUME_BINLOG && h->io[1].at &&
-            h->io[0].written - h->io[1].written >= SYNCING_BYTES) {
-            m->binlog_grew_at = now;
+        if (volume_take_sample(h, t, server, now) && use == VOLUME_BINLOG) {
+            volume_note_binlog_sync(m, h, now);
         }
         enum volume_health health = volume_judge(h, t);
         /* The volumes are healthy only if that is known of each. */

@@ -26,6 +26,7 @@ struct volume_test {
 struct volume_memory {
     struct volume_test tests[VOLUME_USES];
     _Atomic uint64_t binlog_grew_at, binlog_seen_at;
+    _Atomic uint64_t binlog_growth; /* bytes, since the supervisor last took them */
     _Atomic uint64_t judged_at;
     _Atomic struct volume_verdict {
         uint32_t full_in_s;
@@ -36,6 +37,7 @@ struct volume_memory {
 /* The supervisor's own memory of a volume. It begins zeroed, and outlasts a server's restart. */
 struct volume_history {
     uint64_t device, sampled_at;
+    uint64_t unsynced; /* bytes of the binlog that may not have reached the volume */
     struct io_sample {
         uint64_t at;                       /* 0: there is no sample */
         uint64_t bytes, requests, written; /* the last are bytes, too */
