@@ -36,9 +36,10 @@ struct verifier {
 struct watchdog {
     struct gtid_set *executed; /* the cluster's, at the last tick */
     uint32_t source_id;
-    uint64_t progress_at; /* of the last acknowledged commit, or else of the last source change */
-    uint64_t well_at;     /* when writes were last up, or no commit was due */
-    uint64_t calm_at;     /* the same, or when commits waited for a reason that is no stall */
+    uint64_t progress_at;   /* of the last acknowledged commit, or else of the last source change */
+    uint64_t close_commits; /* in a row up to that one, each only a moment after the last */
+    uint64_t well_at;       /* when writes were last up, or no commit was due */
+    uint64_t calm_at;       /* the same, or when commits waited for a reason that is no stall */
     struct observation seen; /* at the last tick, on the leader */
     enum cause cause;        /* the leader's last finding, from `found_at` */
     bool is_large;           /* it waits only because of large_until */

@@ -33,6 +33,7 @@ enum {
     EVIDENCE_S = 15, /* the count starts again after this long without a finding */
     DOUBT_S = 7,     /* after this long without a finding, a failover is not called ready */
     NOTICED_MS = 1500,
+    STEADY_COMMITS = 3, /* one slow group can arrive in pieces */
     TRANSFER_RETRY_S = 5,
     ASIDE_S = 3600 /* for so long, the lead does not return for speed to a node that gave it up */
 };
@@ -123,6 +124,12 @@ static bool large_commit_may_last(struct failover *f, const struct source_status
     return now < w->large_until;
 }
 
+static bool lacks_all_guards(const struct failover *f)
+{
+    struct barrier_report barrier = monitor_get_barrier(f->monitor, f->watchdog.source_id);
+    return barrier.holds_commits && !barrier.guard.is_known && !reach_has_guard(f, VOLUME_HEALTHS);
+}
+
 /* This node has to hear the source, and the ping has to hang too: its answer is small, so it gets
  * through where a process list is lost. A thread pool answers nothing either while a large commit
  * holds up its threads. */
@@ -156,14 +163,15 @@ static void observe_source(struct failover *f, const struct voters *voters,
                                                               : monitor->proof.latency_ms;
     o->client_quiet_ms = ms_since(f, link.data_at) > o->quiet_ms ? ms_since(f, link.data_at)
                                                                  : o->quiet_ms;
+    o->is_steady = f->watchdog.close_commits >= STEADY_COMMITS ||
+                   (monitor->proof.has_proof && monitor->proof.age_s <= ANSWER_S);
     o->guard = barrier.guard;
     o->cannot_write = monitor->proof.cannot_write;
     o->redo_hangs = watchdog_probes(f) && monitor->disk_hangs_s;
     o->link = link_state(f, &link);
     o->commits_wait = monitor->waiting_s >= WAITS_S || sessions->awaits_ack ||
                       (barrier.holds_commits && (barrier.guard.is_known || commit_s >= WAITS_S));
-    o->lacks_all_guards = barrier.holds_commits && !barrier.guard.is_known &&
-                          !reach_has_guard(f, VOLUME_HEALTHS);
+    o->lacks_all_guards = lacks_all_guards(f);
     o->is_closed = source_is_closed(f, monitor);
     o->statements_hang = statements_hang(f, monitor, o->link);
     o->probe_hangs = commit_s >= ANSWER_S;
@@ -280,6 +288,7 @@ static bool watchdog_note_commit(struct failover *f, const struct monitor_report
         return false;
     }
     source_get_status(f->source, &link);
+    w->close_commits = ms_since(f, w->progress_at) < NOTICED_MS ? w->close_commits + 1 : 0;
     w->progress_at = env_now(f->loop);
     w->spent = 0;
     w->link_read = link.read;
@@ -381,6 +390,9 @@ const char *watchdog_doubt(const struct failover *f)
     if (ms_since(f, f->watchdog.found_at) >= DOUBT_S * 1000) {
         return "no commit has been acknowledged recently, and the leader cannot see the source's sessions";
     }
+    if (f->watchdog.seen.probe_hangs) {
+        return "the probe has not returned";
+    }
     return watchdog_probes(f) && watchdog_is_spent(f)
                ? "no commit has been acknowledged since the last source was replaced"
                : NULL;
@@ -475,6 +487,9 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
             }
         }
         w->up_at = w->cause ? w->up_at : env_now(f->loop);
+        if (w->cause == CAUSE_PATH && lacks_all_guards(f)) {
+            w->guardless_at = env_now(f->loop);
+        }
     } else {
         w->seen = (struct observation){.has_new_commit = has_new_commit,
                                        .quiet_ms = ms_since(f, w->progress_at),

@@ -54,7 +54,8 @@ static struct decision find_volume_fault(const struct observation *o)
 {
     enum volume_health health = o->guard.health;
     uint64_t quiet_ms = health >= VOLUME_FULL ? o->client_quiet_ms : o->quiet_ms;
-    if (quiet_ms < RECENT_MS && o->probe_ms < PROMPT_MS) {
+    if (quiet_ms < RECENT_MS && o->probe_ms < PROMPT_MS &&
+        (health != VOLUME_SLOW || o->is_steady)) {
         return found(CAUSE_NONE, NULL);
     }
     if (health == VOLUME_SLOW || health == VOLUME_FULL) {
@@ -65,7 +66,7 @@ static struct decision find_volume_fault(const struct observation *o)
         d.needs_healthy_candidate = true;
         return d;
     }
-    bool fails = health > VOLUME_FULL || o->cannot_write ||
+    bool fails = health > VOLUME_FULL || (o->cannot_write && o->probe_ms < PROMPT_MS) ||
                  (o->redo_hangs && !guard_measures(o) && !o->large_commit_may_last);
     return found(fails ? CAUSE_VOLUME : CAUSE_NONE, NULL);
 }

@@ -45,6 +45,7 @@ struct observation {
     uint64_t quiet_ms;        /* since the last such commit */
     uint64_t client_quiet_ms; /* the same without the probes */
     uint64_t probe_ms;        /* see struct proof_report */
+    bool is_steady; /* the last commits have come close together, or a probe has just returned */
 
     /* If not, why? */
     struct guard_report guard;

@@ -70,7 +70,9 @@ static void only_a_prompt_commit_refutes_a_faulty_volume(void)
     EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_FULL, o.client_quiet_ms = 3000);
     EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_FULL, o.quiet_ms = 3000);
     EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.has_new_commit = true,
-                    o.quiet_ms = 0, o.probe_ms = 8000);
+                    o.quiet_ms = 0, o.probe_ms = 8000, o.is_steady = true);
+    EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.quiet_ms = 0);
+    EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_SLOW, o.quiet_ms = 0, o.is_steady = true);
 }
 
 static void a_failover_must_be_able_to_help(void)
