@@ -27,7 +27,9 @@ enum {
     OUTAGE_SEEN_S = 13,     /* `ready` may be true for so long after the last commit */
     READY_LOOKS_MAX = 4,    /* the application needs a moment to notice a new source */
     FLAP_FAILOVERS = 2,     /* after so many, flap protection delays the next one */
-    THREADS_MAX = 60,   /* a source that answers nothing collects about 40 before that is noticed */
+    /* A source that answers nothing collects about 40 before that is noticed, and again after a cut
+     * of the network. The default of max_connections is 151. */
+    THREADS_MAX = 100,
     STEADY_S = 6,       /* a run ends when commits have gone on for so long, */
     EXCUSED_MAX_S = 35, /* or when they have been excused for so long after the last fault */
     RUN_MAX_S = 200,
