@@ -213,15 +213,14 @@ static void observe_successors(const struct voters *voters, struct observation *
             m->speed.stalled_ms || m->goal || quorum_lags(m)) {
             continue;
         }
-        if (m->reach == CLUSTER_REACH_YES && aside_ms >= o->stalled_ms &&
-            (m->watch.reached || !o->has_candidate)) {
+        if (m->reach == CLUSTER_REACH_YES && aside_ms >= o->stalled_ms) {
             o->reaches_source = m->id;
         }
         /* A leader that reaches no candidate cannot fail over, so any other is worth another try.
          */
         if (m->watch.reached && (aside_ms >= o->quiet_ms || !o->has_candidate)) {
             o->reaches_candidate = m->id;
-            o->reaches_both = m->speed.commit_us ? m->id : o->reaches_both;
+            o->reaches_both = m->speed.commit_us && !m->watch.aside_ms ? m->id : o->reaches_both;
         }
     }
 }

@@ -11,7 +11,7 @@ import pytest
 
 from harness import BOTH, MARIADB, SickDisk, Unattended, Volumes, flavours, holds_for, limit, now, rounds, wait_until
 from harness.pages import printed_line
-from harness.probe import wait_proofs
+from harness.probe import wait_barrier, wait_proofs
 from harness.volumes import keep_writing, wait_volume
 
 from .test_availability import check_nothing_is_lost, check_writes_resume, networked, under_load
@@ -108,6 +108,7 @@ def test_a_source_whose_data_volume_takes_only_probes_is_replaced(world, fault):
 def test_a_source_that_refuses_the_login_of_the_nodes_is_replaced(world):
     """Another program writes to the binlog's volume meanwhile, which is no large commit."""
     topology, done = with_volumes(world), threading.Event()
+    wait_barrier(topology.cluster)
     old, began = topology.source, now()
     world.cleanup.callback(done.set)
     world.background(keep_writing, old.dir / "dump", done)

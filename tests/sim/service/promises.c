@@ -19,14 +19,15 @@
 
 enum {
     LOOK_MS = 50,
-    PROMPT_MS = 1000,       /* a commit that takes longer is not prompt */
-    RENEWAL_MS = 1200,      /* a cause may have ended for so long when the source change begins */
-    PING_MS = 600,          /* a silence counts from the last answer, which precedes the fault */
-    PROBE_MS = 3500,        /* and a stall from the last probe */
-    UNRESPONSIVE_MS = 3000, /* for a statement */
-    OUTAGE_SEEN_S = 13,     /* `ready` may be true for so long after the last commit */
-    READY_LOOKS_MAX = 4,    /* the application needs a moment to notice a new source */
-    FLAP_FAILOVERS = 2,     /* after so many, flap protection delays the next one */
+    PROMPT_MS = 1000,         /* a commit that takes longer is not prompt */
+    RENEWAL_MS = 1200,        /* a cause may have ended for so long when the source change begins */
+    VOLUME_RENEWAL_MS = 2200, /* a volume is tested once a second, reported and then observed */
+    PING_MS = 600,            /* a silence counts from the last answer, which precedes the fault */
+    PROBE_MS = 3500,          /* and a stall from the last probe */
+    UNRESPONSIVE_MS = 3000,   /* for a statement */
+    OUTAGE_SEEN_S = 13,       /* `ready` may be true for so long after the last commit */
+    READY_LOOKS_MAX = 4,      /* the application needs a moment to notice a new source */
+    FLAP_FAILOVERS = 2,       /* after so many, flap protection delays the next one */
     /* A source that answers nothing collects about 40 before that is noticed, and again after a cut
      * of the network. The default of max_connections is 151. */
     THREADS_MAX = 100,
@@ -176,8 +177,9 @@ static bool application_stalls(int i)
            faults_are_active(FAULT_LARGE_TRANSFER, i);
 }
 
-/* One stall may follow another. The time starts again only after a prompt commit, or when nothing
- * but the application is in the way. */
+/* One stall may follow another, or follow lost packets that another leader would have avoided. The
+ * time starts again only after a prompt commit, or when nothing but the application is in the way.
+ */
 static void note_causes(int i, const struct state *state)
 {
     struct causes *c = &causes[i];
@@ -191,14 +193,18 @@ static void note_causes(int i, const struct state *state)
                          : !c->unreached_since && is_unreached ? now
                                                                : c->unreached_since;
     c->stalled_since = !is_stalled && application_stalls(i) ? 0
-                       : !c->stalled_since && is_stalled    ? now
-                                                            : c->stalled_since;
+                       : !c->stalled_since &&
+                               (is_stalled || faults_are_active(FAULT_SOURCE_NARROW, i))
+                           ? now
+                           : c->stalled_since;
     if (!server(i)->env ||
         (is_unreached && now + (PING_MS + RENEWAL_MS) * ENV_MS >= c->unreached_since + after)) {
         c->lost_at = now;
     }
     if (is_stalled && now + PROBE_MS * ENV_MS >= c->stalled_since + stall) {
-        c->stalled_at = now;
+        c->stalled_at =
+            now +
+            (server(i)->ails.volume >= VOLUME_SLOW ? VOLUME_RENEWAL_MS - RENEWAL_MS : 0) * ENV_MS;
     }
 }
 
