@@ -17,6 +17,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/policy/proof.h"
+#include "protocol/wire/packet.h"
 #include "node/monitor/quorum.h"
 
 #include <inttypes.h>
@@ -61,15 +62,19 @@ static bool watchdog_probes(const struct failover *f)
 
 /* ---- the observers ---- */
 
-/* An error of the server, such as a refused login, is an answer too. */
-static bool source_answers(const struct failover *f, const struct voters *voters,
-                           const struct source_status *link)
+/* The server's own errors are about the login, except the one that ends a dump. */
+static bool error_denies_login(uint16_t code)
 {
-    enum { FIRST_CLIENT_ERROR = 2000, LAST_CLIENT_ERROR = 2999 };
-    uint16_t code = link->error[0] ? link->error_code : 0;
-    bool answers = silence_is_watched(f)
-                       ? silence_length(f) < ANSWER_S * ENV_S
-                       : code && (code < FIRST_CLIENT_ERROR || code > LAST_CLIENT_ERROR);
+    enum { FIRST_OF_CLIENT = 2000, TLS_FAILED = 2026, LAST_OF_CLIENT = 2999 };
+    return code == TLS_FAILED ||
+           (code && code != ER_DUMP_FATAL && (code < FIRST_OF_CLIENT || code > LAST_OF_CLIENT));
+}
+
+static bool source_answers(const struct failover *f, const struct voters *voters,
+                           enum link_state link)
+{
+    bool answers = silence_is_watched(f) ? silence_length(f) < ANSWER_S * ENV_S
+                                         : link == LINK_DENIED;
     for (size_t i = 0; i < voters->n; i++) {
         answers |= voters->infos[i].speed.silent_ms < ANSWER_S * 1000;
     }
@@ -101,9 +106,10 @@ static enum link_state link_state(struct failover *f, const struct source_status
         w->link_read = link->read;
         return LINK_BUSY;
     }
-    return link->error[0] || is_silent       ? LINK_BROKEN
-           : link->phase == SOURCE_STREAMING ? LINK_IDLE
-                                             : LINK_OPENING;
+    if (link->error[0]) {
+        return error_denies_login(link->error_code) ? LINK_DENIED : LINK_BROKEN;
+    }
+    return is_silent ? LINK_BROKEN : link->phase == SOURCE_STREAMING ? LINK_IDLE : LINK_OPENING;
 }
 
 /* Once the cluster has a large transaction, the source still has to commit it in its engine. A
@@ -156,7 +162,8 @@ static void observe_source(struct failover *f, const struct voters *voters,
                                            : monitor->proof.commit_ms / 1000;
     o->can_store = o->has_new_commit || (voters->storing > voters->all / 2 &&
                                          link.stalled < ENV_S && !link.waits_for_room);
-    o->answers = o->has_new_commit || source_answers(f, voters, &link);
+    o->link = link_state(f, &link);
+    o->answers = o->has_new_commit || source_answers(f, voters, o->link);
     o->expects_commits = failover_mode(f) != MODE_COPY && state->source.running &&
                          !(monitor->checks->logs_nothing && o->answers);
     o->probe_ms = commit_s * 1000 > monitor->proof.latency_ms ? commit_s * 1000
@@ -168,7 +175,6 @@ static void observe_source(struct failover *f, const struct voters *voters,
     o->guard = barrier.guard;
     o->cannot_write = monitor->proof.cannot_write;
     o->redo_hangs = watchdog_probes(f) && monitor->disk_hangs_s;
-    o->link = link_state(f, &link);
     o->commits_wait = monitor->waiting_s >= WAITS_S || sessions->awaits_ack ||
                       (barrier.holds_commits && (barrier.guard.is_known || commit_s >= WAITS_S));
     o->lacks_all_guards = lacks_all_guards(f);

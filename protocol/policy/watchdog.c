@@ -97,6 +97,9 @@ static struct decision find_stall(const struct observation *o)
     if (path_fails) {
         return is_working && o->commit_blocks_dump ? found_large_commit() : found(CAUSE_PATH, NULL);
     }
+    if (o->link == LINK_DENIED) { /* that may pass before any client notices */
+        return found(CAUSE_NONE, "the leader cannot log in to the source");
+    }
     if (o->probe_hangs && guard_measures(o)) {
         return o->large_commit_may_last ? found_large_commit()
                : is_working             ? found(CAUSE_NONE, NULL)
@@ -168,7 +171,7 @@ static void choose_failover(const struct observation *o, struct decision *d)
         d->in_ms = o->is_gone ? 0 : o->silence_left_ms + 1;
         return;
     }
-    d->awaits_guards = d->cause == CAUSE_PATH && o->link != LINK_BROKEN && o->lacks_all_guards;
+    d->awaits_guards = d->cause == CAUSE_PATH && o->link < LINK_DENIED && o->lacks_all_guards;
     d->explanation = find_stall_obstacle(o, d);
     if (!d->explanation && o->has_candidate && !MUTATED(WATCHDOG)) {
         /* No client writes on a source that is closed, so its load cannot cause flapping. */

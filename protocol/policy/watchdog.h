@@ -24,7 +24,8 @@ enum link_state {
     LINK_OPENING, /* it has not failed yet */
     LINK_IDLE,    /* it streams, and gets heartbeats */
     LINK_BUSY,    /* it is receiving a large transaction */
-    LINK_BROKEN   /* whatever the reason, also a refused login */
+    LINK_DENIED,  /* the source has refused the login */
+    LINK_BROKEN
 };
 
 struct observation {

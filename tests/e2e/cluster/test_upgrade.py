@@ -135,6 +135,8 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     topology.set("probe=auto")
     cluster.wait_variable("barrier", "^proven$")
     fail_over()
+    topology.set("probe=off")  # the archive takes a probe only with the next other transaction
+    topology.wait_writes()
     assert [alarm["kind"] for alarm in cluster.json("alarm", "list")].count("failover") == 2
     topology.check_all_equal()
     topology.check_one_source()

@@ -115,7 +115,7 @@ def check_no_failover_during(topology, session, error):
 
 
 @flavours(full=MYSQL, soak=NEWEST)
-def test_no_failover_while_the_source_denies_access(topology):
+def test_no_failover_while_an_idle_source_denies_access(topology):
     topology.enable_failover()
     with topology.source.connect() as session:
         account = topology.source.own_account()
@@ -126,7 +126,7 @@ def test_no_failover_while_the_source_denies_access(topology):
 
 
 @flavours(full=MARIADB, soak=NEWEST)
-def test_no_failover_while_the_source_has_too_many_connections(topology):
+def test_no_failover_while_an_idle_source_has_too_many_connections(topology):
     topology.enable_failover()
     session, *_idle = [topology.source.connect() for _ in range(12)]
     session.sql("SET GLOBAL max_connections = 10")

@@ -21,7 +21,7 @@ enum {
     LOOK_MS = 50,
     PROMPT_MS = 1000,         /* a commit that takes longer is not prompt */
     RENEWAL_MS = 1200,        /* a cause may have ended for so long when the source change begins */
-    VOLUME_RENEWAL_MS = 2200, /* a volume is tested once a second, reported and then observed */
+    VOLUME_RENEWAL_MS = 4200, /* a test of a volume takes up to 3 s, and is then reported */
     PING_MS = 600,            /* a silence counts from the last answer, which precedes the fault */
     PROBE_MS = 3500,          /* and a stall from the last probe */
     UNRESPONSIVE_MS = 3000,   /* for a statement */

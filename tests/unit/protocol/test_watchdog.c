@@ -44,6 +44,7 @@ static void five_causes_replace_the_source(void)
     EXPECT_FAILOVER(CAUSE_VOLUME, o.redo_hangs = true, o.guard.health = VOLUME_UNTESTED);
     EXPECT_FAILOVER(CAUSE_PATH, o.commits_wait = true);
     EXPECT_FAILOVER(CAUSE_PATH, o.link = LINK_BROKEN);
+    EXPECT_FAILOVER(CAUSE_PATH, o.link = LINK_DENIED, o.commits_wait = true);
     EXPECT_FAILOVER(CAUSE_HUNG, o.statements_hang = true);
     EXPECT_FAILOVER(CAUSE_HUNG, o.is_closed = true);
     EXPECT_FAILOVER(CAUSE_HUNG, o.probe_hangs = true);
@@ -53,6 +54,7 @@ static void a_busy_source_stays(void)
 {
     EXPECT_NOTHING(CAUSE_NONE, (void)o); /* a lock, or max_connections */
     EXPECT_NOTHING(CAUSE_NONE, o.redo_hangs = true);
+    EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_DENIED);
     EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_OVERLOADED,
                    o.probe_hangs = o.commits_wait = o.statements_hang = true);
     EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_OPENING, o.commits_wait = true);
@@ -126,14 +128,14 @@ static void the_invariants_hold_for_any_observation(void)
         &o.is_spent,    &o.has_healthy_candidate, &o.is_blind};
     unsigned failovers = 0;
     enum { FLAGS = sizeof flags / sizeof *flags };
-    for (unsigned n = 0; n < (unsigned)VOLUME_HEALTHS * CAUSES * 4 << FLAGS; n++) {
+    for (unsigned n = 0; n < (unsigned)VOLUME_HEALTHS * CAUSES * 5 << FLAGS; n++) {
         o = QUIET;
         for (unsigned i = 0; i < FLAGS; i++) {
             *flags[i] = n >> i & 1;
         }
-        o.link = (enum link_state)((n >> FLAGS) % 4);
-        o.last_cause = (enum cause)((n >> FLAGS) / 4 % CAUSES);
-        o.guard.health = (enum volume_health)((n >> FLAGS) / 4 / CAUSES);
+        o.link = (enum link_state)((n >> FLAGS) % 5);
+        o.last_cause = (enum cause)((n >> FLAGS) / 5 % CAUSES);
+        o.guard.health = (enum volume_health)((n >> FLAGS) / 5 / CAUSES);
         o.reaches_candidate = 2;
         failovers += decision_is_failover(decide_remedy(&o));
     }
