@@ -57,6 +57,7 @@ void monitor_note_variables(struct monitor *m, const struct result *r)
 static void measure_load(const struct monitor *m, const struct source_status *link,
                          struct source_activity *a)
 {
+    enum { IDLE_THREADS = 4 }; /* this sample, the dump, the event scheduler, and one to spare */
     const struct monitor_load *l = &m->load;
     uint64_t now = env_now(m->loop);
     bool streams = link->phase == SOURCE_STREAMING;
@@ -66,7 +67,10 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     a->is_silent = is_unheard && now - m->answered_at >= SILENT_S * ENV_S;
     a->is_sampled = streams && l->sampled_at && now - l->sampled_at < SAMPLED_S * ENV_S;
     a->quiet_s = l->committed_at ? (l->sampled_at - l->committed_at) / ENV_S : UINT64_MAX;
-    a->running = l->running - l->fewest_running;
+    /* Before the first commit, all samples may include the same blocked writers. */
+    a->running = l->running - (l->committed_at || l->fewest_running < IDLE_THREADS
+                                   ? l->fewest_running
+                                   : IDLE_THREADS);
     a->answer_s = streams && !is_unheard && l->asked_at ? (now - l->asked_at) / ENV_S : 0;
     a->is_read_only = streams && l->is_read_only;
     if (a->is_sampled) {

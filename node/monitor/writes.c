@@ -82,7 +82,8 @@ static void note_symptom(struct writes_history *h, enum symptom symptom, uint64_
 static uint64_t longest_commit_s(const struct source_activity *a)
 {
     /* A single session may be rolling back, which holds up no other one. */
-    bool holds_up_others = a->quiet_s || a->sessions.old_committers > 1;
+    bool has_committed_since = !a->quiet_s || a->quiet_s < a->sessions.commit_s / 2;
+    bool holds_up_others = a->sessions.old_committers > 1 || (!a->probes && !has_committed_since);
     uint64_t seconds = longer(a->probe_s, holds_up_others ? a->sessions.commit_s : 0);
     return longer(longer(seconds, a->ack_s), longer(a->redo_s, a->binlog_s));
 }

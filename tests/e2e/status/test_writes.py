@@ -150,6 +150,9 @@ def test_a_read_lock_that_waits_for_a_long_query(world, mode):
         assert site.expect("down", "global_lock")["session"] == holder
     else:
         site.expect("unknown", "hidden")
+        world.load(site.source, clients=6)
+        site.cluster.holdfast("member", "lead")
+        site.expect("unknown", "hidden")
     site.source.sql(f"KILL QUERY {running}")
     site.expect_yes()
 

@@ -133,6 +133,22 @@ static void waiters_that_come_and_go_do_not_flap(void)
     UNIT_TRUE(s.changes == 1);
 }
 
+static void a_long_rollback_holds_up_nobody(void)
+{
+    struct story s = healthy();
+    pass(&s, 10, COMMITS(.quiet_s = 2, .sessions.commit_s = 20));
+    pass(&s, 10, COMMITS(.quiet_s = 2, .probes = true, .sessions.commit_s = 3));
+    UNIT_UINT(s.changes, 0);
+}
+
+static void a_broken_volume_is_reported_although_some_commit(void)
+{
+    struct story s = healthy();
+    s.facts.has_broken_volume = true;
+    pass(&s, 5, BUSY);
+    SAYS(s, "slow", "volume");
+}
+
 static void yes_needs_a_measurement(void)
 {
     struct story s = healthy();
@@ -291,8 +307,10 @@ UNIT_MAIN("writes", UNIT_TEST(each_cause_is_named_in_time_and_ends),
           UNIT_TEST(short_pauses_are_not_reported),
           UNIT_TEST(what_stops_only_some_statements_is_no_outage),
           UNIT_TEST(a_disk_with_slow_syncs_does_not_flap),
-          UNIT_TEST(waiters_that_come_and_go_do_not_flap), UNIT_TEST(yes_needs_a_measurement),
-          UNIT_TEST(a_switchover_is_an_outage_only_if_it_lasts),
+          UNIT_TEST(waiters_that_come_and_go_do_not_flap),
+          UNIT_TEST(a_long_rollback_holds_up_nobody),
+          UNIT_TEST(a_broken_volume_is_reported_although_some_commit),
+          UNIT_TEST(yes_needs_a_measurement), UNIT_TEST(a_switchover_is_an_outage_only_if_it_lasts),
           UNIT_TEST(without_a_leader_commits_wait_unless_they_need_none),
           UNIT_TEST(the_holder_of_a_lock_is_a_steady_guess_unless_the_server_names_it),
           UNIT_TEST(the_time_before_a_commit_does_not_count),
