@@ -249,6 +249,7 @@ def test_overload_locks_and_huge_transactions_cause_no_failover(world, more):
             server.catch_up(source, 600)
         for server in topology.servers:
             server.sql(f"PURGE BINARY LOGS TO '{server.position()[0]}'")
+            world.run("fstrim", server.dir, quiet=True)  # or the images grow to their full size
 
     end = now() + MINUTES * 60
     while now() < end:
