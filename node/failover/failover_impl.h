@@ -42,16 +42,16 @@ struct watchdog {
     uint64_t calm_at;       /* the same, or when commits waited for a reason that is no stall */
     struct observation seen; /* at the last tick, on the leader */
     enum cause cause;        /* the leader's last finding, from `found_at` */
-    bool is_large;           /* it waits only because of large_until */
+    bool is_large;           /* it waits for a large commit that has arrived */
     bool is_hung;            /* see source_note_hung */
     uint64_t found_at;
-    uint64_t guardless_at; /* see awaits_guards in struct decision; 0: never */
-    uint64_t up_at;        /* the last tick at which nothing said that writes were down */
-    uint64_t confirmed_at; /* since when this leader has found a stall; 0: it does not */
-    uint64_t link_read;    /* source_status.read when the link last counted as busy */
-    uint64_t large_at,
-        large_until; /* a large transaction has arrived, and may commit for so long */
-    uint64_t spent;  /* see struct cluster_watch */
+    uint64_t guardless_at;          /* see awaits_guards in struct decision; 0: never */
+    uint64_t up_at;                 /* the last tick at which nothing said that writes were down */
+    uint64_t confirmed_at;          /* since when this leader has found a stall; 0: it does not */
+    uint64_t link_read;             /* source_status.read when the link last counted as busy */
+    uint64_t busy_at;               /* the time of that */
+    uint64_t large_until;           /* as in source_status, but from the last leader */
+    uint64_t spent;                 /* see struct cluster_watch */
     uint64_t aside_at, transfer_at; /* of the last handover, and of the earliest next one */
 };
 

@@ -28,11 +28,8 @@ enum {
     WAITS_S = 2,          /* a link or a commit that waits this long is not merely under way */
     ANSWER_S = 3,         /* the same for a statement, for any bytes, and for a finding */
     BUSY_BYTES = 1 << 16, /* a link that has read this much is making progress */
-    /* The storage engine can need this long for each MiB of a commit, as with a FULLTEXT index. */
-    LARGE_S_PER_MIB = 10,
-    LARGE_MAX_S = 3600,
-    EVIDENCE_S = 15, /* the count starts again after this long without a finding */
-    DOUBT_S = 7,     /* after this long without a finding, a failover is not called ready */
+    EVIDENCE_S = 15,      /* the count starts again after this long without a finding */
+    DOUBT_S = 7,          /* after this long without a finding, a failover is not called ready */
     NOTICED_MS = 1500,
     STEADY_COMMITS = 3, /* one slow group can arrive in pieces */
     TRANSFER_RETRY_S = 5,
@@ -93,6 +90,12 @@ static bool source_is_closed(const struct failover *f, const struct monitor_repo
                   : failover_source_has_started(f) && job_queue_cannot_reopen(f);
 }
 
+static bool awaits_guard(const struct failover *f)
+{
+    struct barrier_report barrier = monitor_get_barrier(f->monitor, f->watchdog.source_id);
+    return barrier.holds_commits && !barrier.guard.is_known;
+}
+
 static enum link_state link_state(struct failover *f, const struct source_status *link)
 {
     struct watchdog *w = &f->watchdog;
@@ -104,6 +107,11 @@ static enum link_state link_state(struct failover *f, const struct source_status
     if (link->read - w->link_read >= BUSY_BYTES &&
         (!link->error[0] || phase_ns >= ANSWER_S * ENV_S)) {
         w->link_read = link->read;
+        w->busy_at = env_now(f->loop);
+    }
+    /* MySQL continues to log for new sessions, but without a guard no bytes can release a commit.
+     */
+    if (w->busy_at > w->progress_at && ms_since(f, w->busy_at) < NOTICED_MS && !awaits_guard(f)) {
         return LINK_BUSY;
     }
     if (link->error[0]) {
@@ -112,28 +120,9 @@ static enum link_state link_state(struct failover *f, const struct source_status
     return is_silent ? LINK_BROKEN : link->phase == SOURCE_STREAMING ? LINK_IDLE : LINK_OPENING;
 }
 
-/* Once the cluster has a large transaction, the source still has to commit it in its engine. A
- * later probe shows that it has. */
-static bool large_commit_may_last(struct failover *f, const struct source_status *link,
-                                  const struct proof_report *proof)
-{
-    struct watchdog *w = &f->watchdog;
-    uint64_t now = env_now(f->loop), seconds = (link->large_size >> 20) * LARGE_S_PER_MIB;
-    if (link->large_at > w->large_at) {
-        uint64_t until = now + (seconds < LARGE_MAX_S ? seconds : LARGE_MAX_S) * ENV_S;
-        w->large_at = link->large_at;
-        w->large_until = until > w->large_until ? until : w->large_until;
-    }
-    if (proof->has_proof && now - w->large_at > (proof->age_s + 1) * ENV_S) {
-        w->large_until = 0;
-    }
-    return now < w->large_until;
-}
-
 static bool lacks_all_guards(const struct failover *f)
 {
-    struct barrier_report barrier = monitor_get_barrier(f->monitor, f->watchdog.source_id);
-    return barrier.holds_commits && !barrier.guard.is_known && !reach_has_guard(f, VOLUME_HEALTHS);
+    return awaits_guard(f) && !reach_has_guard(f, VOLUME_HEALTHS);
 }
 
 /* This node has to hear the source, and the ping has to hang too: its answer is small, so it gets
@@ -181,7 +170,9 @@ static void observe_source(struct failover *f, const struct voters *voters,
     o->is_closed = source_is_closed(f, monitor);
     o->statements_hang = statements_hang(f, monitor, o->link);
     o->probe_hangs = commit_s >= ANSWER_S;
-    o->large_commit_may_last = large_commit_may_last(f, &link, &monitor->proof);
+    o->large_commit_may_last = env_now(f->loop) < link.large_until ||
+                               (env_now(f->loop) < f->watchdog.large_until &&
+                                !monitor->proof.has_proof);
     o->commit_blocks_dump = state->executed && gtid_set_flavour(state->executed) == FLAVOUR_MARIADB;
     o->lacks_facts = watchdog_probes(f) && !sessions->is_known;
 }
@@ -343,7 +334,6 @@ static void watchdog_follow_leader(struct failover *f, const struct cluster_memb
         w->cause = REPORTED[cause] == leader->watch.stall ? cause : w->cause;
     }
     if (leader->watch.stall == REPORTED_LARGE) { /* the report does not say how large */
-        w->large_at = leader->at;
         w->large_until = leader->at + ms_since(f, w->well_at) * ENV_MS;
     }
     w->found_at = leader->at;

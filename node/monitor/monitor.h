@@ -39,7 +39,8 @@ struct sessions_report {
     uint64_t unanswered_s; /* for how long a cheap statement or a login has had no answer */
     bool is_known;         /* the rest comes from a recent list of all sessions */
     bool awaits_ack;       /* a session waits for a semi-sync ACK */
-    /* The age of a probe's COMMIT, which an earlier leader may have sent. 0: there is none. */
+    /* The age of a probe's COMMIT, which an earlier leader may have sent. 0: there is none, or it
+     * may be waiting for a reader of the binlog. */
     uint64_t probe_commit_s;
 };
 

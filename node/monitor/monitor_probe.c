@@ -91,6 +91,7 @@ static void probe_note_good(struct monitor *m)
 {
     struct monitor_probe *p = &m->probe;
     probe_finish(m, PAUSE_S, "");
+    source_note_probe_returned(m->source);
     p->is_logged = true;
     p->abandoned = 0;
     monitor_end_barrier_test(m, true);

@@ -67,9 +67,10 @@ struct sessions_report monitor_get_sessions(const struct monitor *m)
         return report;
     }
     if (s->was_unproved && s->seen_at > m->probe.proved_at && now - s->seen_at < VALID_S * ENV_S) {
-        report = (struct sessions_report){.is_known = true,
-                                          .awaits_ack = s->seen.awaits_ack,
-                                          .probe_commit_s = s->seen.probe_commit_s};
+        report = (struct sessions_report){
+            .is_known = true,
+            .awaits_ack = s->seen.awaits_ack,
+            .probe_commit_s = s->seen.reads_binlog ? 0 : s->seen.probe_commit_s};
     }
     if (s->client && client_heard_at(s->client) && s->waits_since) {
         report.unanswered_s = (now - s->waits_since) / ENV_S;

@@ -5,6 +5,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/probe.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -165,10 +166,11 @@ bool process_list_summarize(struct process_summary *summary, const struct result
         enum activity activity = session_activity(list, row);
         summary->sees_others = summary->sees_others ||
                                strcmp(cell(list, row, USER), cell(list, 0, USER)) != 0;
+        const char *sql = cell(list, row, STATEMENT);
+        summary->reads_binlog |= !fnmatch("SHOW*BINLOG*EVENTS*", sql, FNM_CASEFOLD);
         if (activity == IS_INTERNAL || activity == IS_OTHER) {
             continue;
         }
-        const char *sql = cell(list, row, STATEMENT);
         uint64_t seconds = cell_number(list, row, SECONDS);
         if (begins_with(cell(list, row, USER), PROBE_ACCOUNT) && !strcasecmp(sql, "COMMIT") &&
             seconds > summary->probe_commit_s) {

@@ -27,6 +27,7 @@ struct process_summary {
     bool sees_others;        /* the list has the sessions of several accounts */
     bool awaits_ack;         /* a session has waited for a semi-sync ACK for a second */
     uint64_t probe_commit_s; /* the age of a probe's COMMIT; 0: there is none */
+    bool reads_binlog; /* on MariaDB, SHOW BINLOG EVENTS locks out commits, without a timeout */
 
     size_t global_waiters, table_waiters; /* writes that wait for such a lock */
     struct blocker holder;                /* of the global lock */

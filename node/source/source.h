@@ -66,14 +66,13 @@ struct source_status {
     /* For how long proposed log entries have been waiting without any being committed, ns. 0: no
      * entry is waiting. */
     uint64_t stalled;
-    bool waits_for_room; /* see source_wait_for_room */
-    bool is_hung;        /* see source_note_hung */
-    uint64_t heard_at;   /* when the last bytes came from a source, ns */
-    uint64_t read;       /* bytes that have come on the present connection */
-    uint64_t data_end;   /* while streaming: `file` has only probes after this offset */
-    uint64_t data_at;    /* when the last transaction arrived that was no probe, ns */
-    /* The last transaction of at least 1 MiB: its bytes, and when its end arrived, ns. */
-    uint64_t large_size, large_at;
+    bool waits_for_room;  /* see source_wait_for_room */
+    bool is_hung;         /* see source_note_hung */
+    uint64_t heard_at;    /* when the last bytes came from a source, ns */
+    uint64_t read;        /* bytes that have come on the present connection */
+    uint64_t data_end;    /* while streaming: `file` has only probes after this offset */
+    uint64_t data_at;     /* when the last transaction arrived that was no probe, ns */
+    uint64_t large_until; /* for so long the source may be committing a large transaction, ns */
 };
 
 struct source *source_new(struct env *loop, struct cluster *cluster);
@@ -150,6 +149,7 @@ enum probe_progress {
 void source_expect_probe(struct source *source, const char *name, uint64_t round_trip_us,
                          bool is_suspect, bool tests_barrier);
 enum probe_progress source_probe_progress(const struct source *source);
-void source_forget_probe(struct source *source); /* sends a delayed ACK at once */
+void source_note_probe_returned(struct source *source); /* so all earlier commits have finished */
+void source_forget_probe(struct source *source);        /* sends a delayed ACK at once */
 
 #endif

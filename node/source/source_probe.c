@@ -98,3 +98,8 @@ bool source_probe_delays(struct source *s, bool is_for_barrier, uint64_t number,
     p->ack_position = position;
     return true;
 }
+
+void source_note_probe_returned(struct source *s)
+{
+    s->status.large_until = 0;
+}

@@ -354,6 +354,18 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
     batch_begin(s);
 }
 
+/* Once the cluster has a transaction, the source still has to commit it in its storage engine. With
+ * a FULLTEXT index, that can take seconds for each MiB. */
+static void allow_for_large_commit(struct source *s, uint64_t bytes)
+{
+    enum { SECONDS_PER_MIB = 10, LONGEST_S = 3600 };
+    uint64_t seconds = (bytes >> 20) * SECONDS_PER_MIB;
+    uint64_t until = s->read_at + (seconds < LONGEST_S ? seconds : LONGEST_S) * ENV_S;
+    if (seconds && until > s->status.large_until) {
+        s->status.large_until = until;
+    }
+}
+
 /* ---- events ---- */
 
 /* Adds an event that is a part of the source's file. */
@@ -384,9 +396,8 @@ static void add_event(struct source *s, const struct event_header *h, const uint
         s->status.data_end = end;
         s->status.data_at = place == TXN_END ? s->read_at : s->status.data_at;
     }
-    if (place == TXN_END && s->status.bytes - s->bytes_at_boundary >= 1 << 20) {
-        s->status.large_size = s->status.bytes - s->bytes_at_boundary;
-        s->status.large_at = s->read_at;
+    if (place == TXN_END) {
+        allow_for_large_commit(s, s->status.bytes - s->bytes_at_boundary);
     }
     if (place != TXN_INSIDE) {
         s->bytes_at_boundary = s->status.bytes;

@@ -4,12 +4,15 @@ test_availability.py has the other two causes, and combinations of faults.
 """
 import contextlib
 import random
+import signal
+import socket
 import threading
 import time
 
 import pytest
 
-from harness import BOTH, MARIADB, SickDisk, Unattended, Volumes, flavours, holds_for, limit, now, rounds, wait_until
+from harness import (BOTH, MARIADB, MYSQL, SickDisk, Unattended, Volumes, flavours, holds_for, limit, now, rounds,
+                     wait_until)
 from harness.pages import printed_line
 from harness.probe import wait_barrier, wait_proofs
 from harness.volumes import keep_writing, wait_volume
@@ -104,6 +107,12 @@ def test_a_source_whose_data_volume_takes_only_probes_is_replaced(world, fault):
 
 # ---- the path, and the server itself
 
+def refuse_the_nodes(server):
+    accounts = server.sql("SELECT user, host FROM mysql.user WHERE user LIKE 'holdfast_repl%'")
+    server.sql("SET sql_log_bin = 0;" + ";".join(f"ALTER USER '{user}'@'{host}' ACCOUNT LOCK" for user, host in accounts))
+    server.kill_sessions("USER LIKE 'holdfast_repl%'")
+
+
 @flavours(full=BOTH)
 def test_a_source_that_refuses_the_login_of_the_nodes_is_replaced(world):
     """Another program writes to the binlog's volume meanwhile, which is no large commit."""
@@ -112,9 +121,7 @@ def test_a_source_that_refuses_the_login_of_the_nodes_is_replaced(world):
     old, began = topology.source, now()
     world.cleanup.callback(done.set)
     world.background(keep_writing, old.dir / "dump", done)
-    accounts = old.sql("SELECT user, host FROM mysql.user WHERE user LIKE 'holdfast_repl%'")
-    old.sql("SET sql_log_bin = 0;" + ";".join(f"ALTER USER '{user}'@'{host}' ACCOUNT LOCK" for user, host in accounts))
-    old.kill_sessions("USER LIKE 'holdfast_repl%'")
+    refuse_the_nodes(old)
     check_source_is_replaced(topology, old, began)
     topology.ledger.check(topology.ledger.commits()[-1].target)
 
@@ -143,7 +150,50 @@ def test_a_source_whose_commits_hang_on_a_healthy_volume_is_replaced(world, lead
     check_nothing_is_lost(topology)
 
 
+@flavours(full=MYSQL)
+def test_clients_that_retry_do_not_keep_a_source_without_a_guard(world):
+    """MySQL continues to log their transactions, so bytes keep arriving."""
+    topology = under_load(Unattended(world))
+    wait_barrier(topology.cluster)
+    old, guard, began = topology.source, topology.source.guard(), now()
+    guard.supervisor.signal(signal.SIGSTOP)
+    guard.feeder.signal(signal.SIGSTOP)
+    while now() < began + limit(30) and not topology.change_number():
+        rows = ", ".join(f"({next(world.ledger.ids)}, 0, REPEAT('x', 2000))" for _ in range(20))
+        world.background(old.sql, f"INSERT INTO hf_load.commits VALUES {rows}")
+        time.sleep(0.5)
+    assert topology.change_number()
+
+
+@flavours(full=MARIADB)
+def test_a_probe_ends_the_allowance_for_each_large_transaction_before_it(world):
+    topology = under_load(Unattended(world))
+    wait_barrier(topology.cluster)
+    old = topology.source
+    old.sql("CREATE TABLE hf_load.large (id INT AUTO_INCREMENT PRIMARY KEY, filler LONGBLOB)")
+    for megabytes in [12] + [1.1] * 25:
+        old.sql(f"INSERT INTO hf_load.large (filler) VALUES (REPEAT('x', {int(megabytes * 2**20)}))")
+        time.sleep(0.3)
+    refuse_the_nodes(old)
+    wait_until(topology.change_number, limit(45))
+
+
 # ---- no cause
+
+@flavours(full=MARIADB)
+def test_a_stalled_reader_of_the_binlog_causes_no_failover(world):
+    topology = Unattended(world, settings=["failover_stall=5"])
+    source = topology.source
+    source.sql("SET binlog_format = STATEMENT;" + f"DELETE FROM hf_load.commits WHERE filler = '{'x' * 100_000}';" * 100)
+    under_load(topology)
+    with source.connect() as reader:
+        query = f"\x03SHOW BINLOG EVENTS IN '{source.position()[0]}'".encode()
+        reader.connection._sock.sendall(len(query).to_bytes(4, "little") + query)
+        wait_until(lambda: topology.cluster.json("status")["writes"]["state"] == "down")
+        holds_for(lambda: not topology.change_number(), 15)
+        reader.connection._sock.shutdown(socket.SHUT_RDWR)
+    topology.wait_writes()
+
 
 @flavours(full=MARIADB)
 def test_a_longer_failover_after_outlasts_the_pause_of_a_machine(world):

@@ -31,8 +31,9 @@ enum {
     /* A source that answers nothing collects about 40 before that is noticed, and again after a cut
      * of the network. The default of max_connections is 151. */
     THREADS_MAX = 100,
-    STEADY_S = 6,       /* a run ends when commits have gone on for so long, */
-    EXCUSED_MAX_S = 35, /* or when they have been excused for so long after the last fault */
+    LARGE_COMMIT_S = 30, /* ten for each MiB */
+    STEADY_S = 6,        /* a run ends when commits have gone on for so long, */
+    EXCUSED_MAX_S = 35,  /* or when they have been excused for so long after the last fault */
     RUN_MAX_S = 200,
     CHANGES_MAX = 1024
 };
@@ -40,6 +41,7 @@ enum {
 /* The causes for which a server may be replaced. The last three are stalls. */
 static struct causes {
     uint64_t unreached_since, stalled_since; /* 0: it is not */
+    uint64_t large_until; /* after a large transaction, a hung commit is put up with for so long */
     uint64_t lost_at, stalled_at; /* when a cause of that group last justified a failover */
 } causes[SERVERS];
 
@@ -188,6 +190,8 @@ static void note_causes(int i, const struct state *state)
     uint64_t stall = setting_number(state, SETTING_ID_failover_stall) * ENV_S;
     bool is_unreached = !server(i)->env || server_is_unreached(i),
          is_stalled = server_is_stalled(i);
+    c->large_until = faults_are_active(FAULT_LARGE_TRANSFER, i) ? now + LARGE_COMMIT_S * ENV_S
+                                                                : c->large_until;
     bool has_answered = !is_unreached && now > c->lost_at + RENEWAL_MS * ENV_MS;
     c->unreached_since = has_answered                          ? 0
                          : !c->unreached_since && is_unreached ? now
@@ -342,8 +346,10 @@ static bool pause_is_excused(void)
     if (faults_harm_server(i) && (failovers >= FLAP_FAILOVERS || (is_spent && !is_lost))) {
         return true;
     }
-    return !is_lost && (application_stalls(i) || stall_is_invisible(i) ||
-                        (barrier_is_armed(i) && !any_guard_is_heard()));
+    return !is_lost &&
+           (application_stalls(i) || stall_is_invisible(i) ||
+            (server(i)->ails.hangs_commits && sim_now(service.sim) < causes[i].large_until) ||
+            (barrier_is_armed(i) && !any_guard_is_heard()));
 }
 
 static uint64_t later(uint64_t a, uint64_t b)
