@@ -165,7 +165,8 @@ static void observe_source(struct failover *f, const struct voters *voters,
     o->cannot_write = monitor->proof.cannot_write;
     o->redo_hangs = watchdog_probes(f) && monitor->disk_hangs_s;
     o->commits_wait = monitor->waiting_s >= WAITS_S || sessions->awaits_ack ||
-                      (barrier.holds_commits && (barrier.guard.is_known || commit_s >= WAITS_S));
+                      (barrier.holds_commits &&
+                       (barrier.guard.is_known || commit_s >= WAITS_S || o->link == LINK_DENIED));
     o->lacks_all_guards = lacks_all_guards(f);
     o->is_closed = source_is_closed(f, monitor);
     o->statements_hang = statements_hang(f, monitor, o->link);

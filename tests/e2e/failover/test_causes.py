@@ -4,7 +4,6 @@ test_availability.py has the other two causes, and combinations of faults.
 """
 import contextlib
 import random
-import signal
 import socket
 import threading
 import time
@@ -155,13 +154,13 @@ def test_clients_that_retry_do_not_keep_a_source_without_a_guard(world):
     """MySQL continues to log their transactions, so bytes keep arriving."""
     topology = under_load(Unattended(world))
     wait_barrier(topology.cluster)
-    old, guard, began = topology.source, topology.source.guard(), now()
-    guard.supervisor.signal(signal.SIGSTOP)
-    guard.feeder.signal(signal.SIGSTOP)
+    old, began = topology.source, now()
+    old.keep_guard_down()
     while now() < began + limit(30) and not topology.change_number():
         rows = ", ".join(f"({next(world.ledger.ids)}, 0, REPEAT('x', 2000))" for _ in range(20))
         world.background(old.sql, f"INSERT INTO hf_load.commits VALUES {rows}")
         time.sleep(0.5)
+    old.process.resume()
     assert topology.change_number()
 
 

@@ -150,7 +150,8 @@ def test_a_read_lock_that_waits_for_a_long_query(world, mode):
         assert site.expect("down", "global_lock")["session"] == holder
     else:
         site.expect("unknown", "hidden")
-        world.load(site.source, clients=6)
+        for n in range(6):
+            world.background(site.source.sql, f"INSERT INTO hf_load.commits VALUES ({n}, 0, '')")
         site.cluster.holdfast("member", "lead")
         site.expect("unknown", "hidden")
     site.source.sql(f"KILL QUERY {running}")
