@@ -1,6 +1,6 @@
 /* writes.c: the rules for the verdict on writes; see writes.h.
  *
- * That the source counts commits does not prove that they return: MySQL goes on logging new
+ * That the source counts commits does not prove that they return: MySQL continues to log new
  * transactions while earlier ones wait in a later stage. So the count never outweighs a wait that
  * was measured. */
 #include "node/monitor/writes.h"
