@@ -113,7 +113,9 @@ bool failover_is_silent(const struct failover *f)
 
 void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader)
 {
-    uint64_t silent = leader->speed.silent_ms * ENV_MS;
+    /* A hung source answers none of the connections that `speed` is about, but the leader hears it.
+     */
+    uint64_t silent = f->watchdog.is_hung ? 0 : leader->speed.silent_ms * ENV_MS;
     f->leader_heard_at = silent < leader->at ? leader->at - silent : 0;
 }
 
