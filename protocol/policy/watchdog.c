@@ -98,7 +98,8 @@ static struct decision find_stall(const struct observation *o)
         return is_working && o->commit_blocks_dump ? found_large_commit() : found(CAUSE_PATH, NULL);
     }
     if (o->link == LINK_DENIED) { /* that may pass before any client notices */
-        return found(CAUSE_NONE, "the leader cannot log in to the source");
+        const char *reason = "the leader cannot log in to the source";
+        return o->lacks_facts ? keep_last_cause(o, reason) : found(CAUSE_NONE, reason);
     }
     if (o->probe_hangs && guard_measures(o)) {
         return o->large_commit_may_last ? found_large_commit()
