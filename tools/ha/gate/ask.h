@@ -46,7 +46,7 @@ struct asker {
     bool uses_name[NODE_ADDRS_MAX]; /* the next attempt with that node ignores its IP address */
     unsigned timeout;               /* that of r->node before ask_begin */
     char error[400];                /* one line */
-    bool denied; /* the last attempt failed for a reason that does not pass by itself */
+    bool denied; /* the last attempt failed for a reason that needs an operator */
 };
 
 #define LOCAL_ASKER(name) __attribute__((cleanup(ask_end))) struct asker name
