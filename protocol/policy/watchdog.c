@@ -97,16 +97,15 @@ static struct decision find_stall(const struct observation *o)
     if (path_fails) {
         return is_working && o->commit_blocks_dump ? found_large_commit() : found(CAUSE_PATH, NULL);
     }
-    if (o->link == LINK_DENIED) { /* that may pass before any client notices */
-        const char *reason = "the leader cannot log in to the source";
-        return o->lacks_facts ? keep_last_cause(o, reason) : found(CAUSE_NONE, reason);
-    }
     if (o->probe_hangs && guard_measures(o)) {
         return o->large_commit_may_last ? found_large_commit()
                : is_working             ? found(CAUSE_NONE, NULL)
                                         : found(CAUSE_HUNG, "commits hang inside the source");
     }
-    return o->lacks_facts || o->probe_hangs ? keep_last_cause(o, NULL) : found(CAUSE_NONE, NULL);
+    /* A refused login is no cause in itself, because it may pass before any client notices. */
+    const char *reason = o->link == LINK_DENIED ? "the leader cannot log in to the source" : NULL;
+    return o->lacks_facts || o->probe_hangs ? keep_last_cause(o, reason)
+                                            : found(CAUSE_NONE, reason);
 }
 
 static struct decision find_cause(const struct observation *o)
