@@ -47,6 +47,7 @@ struct watchdog {
     uint64_t found_at;
     uint64_t guardless_at;          /* see awaits_guards in struct decision; 0: never */
     uint64_t up_at;                 /* the last tick at which nothing said that writes were down */
+    uint64_t down_at;               /* the last tick at which status said that they were */
     uint64_t confirmed_at;          /* since when this leader has found a stall; 0: it does not */
     uint64_t link_read;             /* source_status.read when the link last counted as busy */
     uint64_t busy_at;               /* the time of that */
@@ -90,7 +91,7 @@ struct failover {
     bool refused;                 /* it has refused the last attempt to connect */
 
     uint64_t answered_at;     /* when a query of the ping last returned */
-    uint64_t renewed_at;      /* see silence_renew */
+    uint64_t renewed_at;      /* see watchdog_renew */
     uint64_t leader_heard_at; /* when the source last answered the previous leader */
     struct committed_end {    /* MariaDB: the end of the last commit that it has confirmed */
         char file[FILE_NAME_SIZE];
@@ -226,9 +227,7 @@ void silence_stop(struct failover *f);
 void silence_settings_changed(struct failover *f);
 /* Sends the next ping. True: the source may have just died, so call it again very soon. */
 bool silence_ping(struct failover *f);
-/* Call it when a failover is about to begin. True: a connection that was opened for this purpose
- * has had its time, so a source that has come back would have answered. */
-bool silence_renew(struct failover *f);
+bool silence_renew(struct failover *f); /* see watchdog_renew */
 /* Call it when a failover is about to become final. True: the old source has not said since the
  * first such call whether it has released a waiting commit. */
 bool silence_awaits_committed_end(struct failover *f);
@@ -249,6 +248,9 @@ static inline bool watchdog_source_hangs(const struct failover *f)
 {
     return f->watchdog.is_hung || (f->watchdog.cause >= CAUSE_VOLUME && watchdog_down_ms(f));
 }
+/* Call it when a failover is about to begin. True: a connection that was opened for this purpose
+ * has had its time, so a source that has come back would have shown that. */
+bool watchdog_renew(struct failover *f, const struct decision *d);
 /* Fills in the cause of a source change that is beginning, and since when writes have been down. */
 void watchdog_begin_change(struct failover *f, const struct decision *d,
                            struct source_change *change);

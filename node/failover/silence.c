@@ -20,7 +20,6 @@
 #include "node/failover/failover_impl.h"
 
 #include "node/source/client.h"
-#include "protocol/base/mutation.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -266,7 +265,7 @@ static void ping_put_aside(struct failover *f)
 
 bool silence_renew(struct failover *f)
 {
-    if (!failover_is_silent(f) || source_has_to_pass_gate(f) || MUTATED(RENEWAL)) {
+    if (!failover_is_silent(f) || source_has_to_pass_gate(f)) {
         return true;
     }
     if (env_now(f->loop) - f->renewed_at >= ENV_S) {

@@ -159,7 +159,7 @@ static bool build_source_change(struct control *control, const void *what, struc
     if (takes && !is_automatic && !failover_runner_is_gone(control->failover)) {
         return reply_fail(reply, ERROR_busy, "another program is still working on a source change");
     }
-    if (is_automatic && !silence_renew(control->failover)) {
+    if (is_automatic && !watchdog_renew(control->failover, &decision)) {
         return reply_fail(reply, ERROR_busy, "the leader is trying the source once more");
     }
     e.with.since = env_wall(control->loop);

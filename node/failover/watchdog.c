@@ -16,6 +16,7 @@
 #include "node/failover/failover_impl.h"
 
 #include "protocol/base/check.h"
+#include "protocol/base/mutation.h"
 #include "protocol/policy/proof.h"
 #include "protocol/wire/packet.h"
 #include "node/monitor/quorum.h"
@@ -31,6 +32,7 @@ enum {
     EVIDENCE_S = 15,      /* the count starts again after this long without a finding */
     DOUBT_S = 7,          /* after this long without a finding, a failover is not called ready */
     NOTICED_MS = 1500,
+    RELINK_MS = 700,    /* for a new link to log in, and to get a transaction or a heartbeat */
     STEADY_COMMITS = 3, /* one slow group can arrive in pieces */
     TRANSFER_RETRY_S = 5,
     ASIDE_S = 3600 /* for so long, the lead does not return for speed to a node that gave it up */
@@ -125,6 +127,11 @@ static bool lacks_all_guards(const struct failover *f)
     return awaits_guard(f) && !reach_has_guard(f, VOLUME_HEALTHS);
 }
 
+static uint64_t guarded_ms(const struct failover *f)
+{
+    return f->watchdog.guardless_at ? ms_since(f, f->watchdog.guardless_at) : UINT64_MAX;
+}
+
 /* This node has to hear the source, and the ping has to hang too: its answer is small, so it gets
  * through where a process list is lost. A thread pool answers nothing either while a large commit
  * holds up its threads. */
@@ -200,10 +207,13 @@ static unsigned voter_merit(const struct cluster_member_info *m)
     return 4u * (m->watch.reached != 0) + 2u * !m->watch.aside_ms + !m->drain;
 }
 
-/* The voters are taken by rising merit, so the best one remains. */
+/* The voters are taken by rising merit, so the best one remains. One that has led while no guard
+ * was heard has not had a fair try. */
 static void observe_successors(const struct voters *voters, struct observation *o)
 {
     enum { MERITS = 8 };
+    uint64_t tries_ms = o->lacks_all_guards || o->stalled_ms < o->guarded_ms ? o->stalled_ms
+                                                                             : o->guarded_ms;
     for (size_t i = 0; i < MERITS * voters->n; i++) {
         const struct cluster_member_info *m = &voters->infos[i % voters->n];
         uint64_t aside_ms = m->watch.aside_ms ? m->age / ENV_MS + m->watch.aside_ms : UINT64_MAX;
@@ -211,7 +221,7 @@ static void observe_successors(const struct voters *voters, struct observation *
             m->speed.stalled_ms || m->goal || quorum_lags(m)) {
             continue;
         }
-        if (m->reach == CLUSTER_REACH_YES && aside_ms >= o->stalled_ms) {
+        if (m->reach == CLUSTER_REACH_YES && aside_ms >= tries_ms) {
             o->reaches_source = m->id;
         }
         /* A leader that reaches no candidate cannot fail over, so any other is worth another try.
@@ -242,7 +252,7 @@ struct decision watchdog_decide(const struct failover *f)
     o.silence_left_ms = silence_remaining(f) / ENV_MS;
     o.last_cause = w->cause;
     o.stalled_ms = ms_since(f, w->calm_at);
-    o.guarded_ms = w->guardless_at ? ms_since(f, w->guardless_at) : UINT64_MAX;
+    o.guarded_ms = guarded_ms(f);
     o.confirmed_ms = w->confirmed_at ? ms_since(f, w->confirmed_at) : 0;
     o.job_has_failed = f->wants_handover;
     if (f->lanes[LANE_SOURCE].running) {
@@ -297,9 +307,12 @@ static void watchdog_remember(struct failover *f, const struct decision *d)
     struct watchdog *w = &f->watchdog;
     uint64_t now = env_now(f->loop);
     bool is_changing = source_change_owns_source(failover_state(f));
+    /* On a slow source, each new leader would otherwise lose the evidence while it connects. */
+    bool has_expired = now - w->found_at >= EVIDENCE_S * ENV_S &&
+                       !(w->seen.link == LINK_OPENING && w->seen.commits_wait);
     if (d->is_known && d->cause >= CAUSE_VOLUME) {
         w->confirmed_at = w->confirmed_at ? w->confirmed_at : now;
-    } else if (!is_changing && (d->is_known || now - w->found_at >= EVIDENCE_S * ENV_S)) {
+    } else if (!is_changing && (d->is_known || has_expired)) {
         watchdog_calm(f, d->reason != NULL);
     } else if (!is_changing) {
         w->confirmed_at = 0;
@@ -389,8 +402,9 @@ const char *watchdog_doubt(const struct failover *f)
     if (f->watchdog.seen.probe_hangs) {
         return "the probe has not returned";
     }
-    return watchdog_probes(f) && watchdog_is_spent(f)
-               ? "no commit has been acknowledged since the last source was replaced"
+    bool is_unproved = watchdog_is_spent(f) || f->watchdog.down_at > f->watchdog.progress_at;
+    return watchdog_probes(f) && is_unproved
+               ? "no commit has been acknowledged since writes were down"
                : NULL;
 }
 
@@ -417,6 +431,31 @@ static const char *past_cause(const struct failover *f, enum source_change_kind 
     return servers_source_is_unrecovered(failover_state(f)) ? "the source's host crashed"
            : d->needs_healthy_candidate                     ? WEAK_VOLUME
                                                             : TEXTS[d->cause];
+}
+
+/* If a new link works, the stall has to be confirmed anew: the other observers notice later. */
+bool watchdog_renew(struct failover *f, const struct decision *d)
+{
+    struct source_status link;
+    if (MUTATED(RENEWAL)) {
+        return true;
+    }
+    if (d->cause != CAUSE_PATH) {
+        return silence_renew(f);
+    }
+    if (ms_since(f, f->renewed_at) >= ANSWER_S * 1000) {
+        if (f->watchdog.seen.link < LINK_DENIED) {
+            return true;
+        }
+        f->renewed_at = env_now(f->loop);
+        source_try_again(f->source);
+    }
+    source_get_status(f->source, &link);
+    if (!link.error[0]) {
+        f->watchdog.confirmed_at = 0;
+        return false;
+    }
+    return ms_since(f, f->renewed_at) >= RELINK_MS;
 }
 
 /* The watchdog counts from the last commit, which on an idle source is seconds before the fault. So
@@ -489,7 +528,8 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
     } else {
         w->seen = (struct observation){.has_new_commit = has_new_commit,
                                        .quiet_ms = ms_since(f, w->progress_at),
-                                       .stalled_ms = ms_since(f, w->calm_at)};
+                                       .stalled_ms = ms_since(f, w->calm_at),
+                                       .guarded_ms = guarded_ms(f)};
         observe_source(f, voters, &monitor, &w->seen);
         observe_prospects(f, &w->seen);
         observe_successors(voters, &w->seen);
@@ -503,6 +543,7 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
             watchdog_hand_over(f, &d);
         }
     }
+    w->down_at = watchdog_down_ms(f) ? env_now(f->loop) : w->down_at;
     f->wants_handover = false;
     w->is_hung &= !has_new_commit && ms_since(f, w->found_at) < EVIDENCE_S * 1000;
     source_note_hung(f->source, w->is_hung);

@@ -357,6 +357,17 @@ void source_reconnect(struct source *s)
     }
 }
 
+void source_try_again(struct source *s)
+{
+    if (s->status.phase == SOURCE_OFF || s->status.phase == SOURCE_REFUSED) {
+        return;
+    }
+    if (!s->status.error[0]) {
+        source_failed(s, 2013, "the source has stopped sending");
+    }
+    source_prepare(s);
+}
+
 void source_may_be_gone(struct source *s)
 {
     if (s->status.phase == SOURCE_STREAMING && s->status.waits_for_room) {

@@ -110,6 +110,9 @@ void source_register_semi_sync(struct source *source);
  * MASTER: it waits for our ACK in a file that it does not send. After a reconnect, the source sends
  * again, or it refuses because its binlog was reset. */
 void source_reconnect(struct source *source);
+/* Makes a link that has failed or stalled connect at once, whatever delay it or TCP has reached.
+ * Its status has an error from then until it works. */
+void source_try_again(struct source *source);
 /* True if a dump began while the source's semi-sync was off, or while we were too far behind to ask
  * for semi-sync. Transactions that the source committed since then may be unprotected. *held gets
  * the GTIDs that the cluster held at that moment; NULL without GTIDs. The result stays true until

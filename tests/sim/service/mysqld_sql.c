@@ -181,11 +181,12 @@ static bool sql_show_counters(struct call *c)
                mysqld_variable(m, "rpl_semi_sync_source_enabled")->value,
                mysqld_count_threads(m, WAITS_FOR_ACK), m->acknowledged);
     if (strstr(c->sql, "Innodb")) {
+        /* A slow sync ends, even while commits are stuck for another reason. */
+        bool syncs_wait = m->ails.volume == VOLUME_HANGS ||
+                          (m->ails.sync_delay && !mysqld_commits_are_stuck(m));
         buf_printf(c->out,
                    "\nInnodb_redo_log_current_lsn\t%zu\nInnodb_redo_log_flushed_to_disk_lsn\t%zu",
-                   synced + (sql_commit_is_blocked(m) &&
-                             (m->ails.volume == VOLUME_HANGS || m->ails.sync_delay)),
-                   synced);
+                   synced + (sql_commit_is_blocked(m) && syncs_wait), synced);
     }
     return true;
 }

@@ -31,9 +31,10 @@ enum {
     /* A source that answers nothing collects about 40 before that is noticed, and again after a cut
      * of the network. The default of max_connections is 151. */
     THREADS_MAX = 100,
-    LARGE_COMMIT_S = 30, /* ten for each MiB */
-    STEADY_S = 6,        /* a run ends when commits have gone on for so long, */
-    EXCUSED_MAX_S = 35,  /* or when they have been excused for so long after the last fault */
+    LARGE_COMMIT_S = 30,  /* ten for each MiB */
+    LINK_STATEMENTS = 35, /* a new leader sends about so many before it can acknowledge */
+    STEADY_S = 6,         /* a run ends when commits have gone on for so long, */
+    EXCUSED_MAX_S = 35,   /* or when they have been excused for so long after the last fault */
     RUN_MAX_S = 200,
     CHANGES_MAX = 1024
 };
@@ -90,7 +91,10 @@ static void see_commit(struct mysqld *m, const struct thread *t)
                  sim_host_name(m->host));
     }
     CHECK(!gtid_set_add(returned, &m->history->txns[t->txn].gtid));
-    if (t == m->application && env_now(m->env) < t->since + PROMPT_MS * ENV_MS) {
+    /* On a slow source, a link that takes long to open and then works is progress, too. */
+    bool is_progress = env_now(m->env) < t->since + PROMPT_MS * ENV_MS ||
+                       (m->ails.answer_delay && !m->ails.volume);
+    if (t == m->application && is_progress) {
         committed_at = sim_now(service.sim);
         causes[m->history->server_id - 1].stalled_since = 0;
         is_spent = false;
@@ -311,12 +315,35 @@ void promises_check_threads(void)
 
 /* ---- the pause ---- */
 
-/* Without a guard's test, only a redo log that does not advance shows a fault of the volume. */
+static bool probe_can_be_sent(int i)
+{
+    bool has_link = false;
+    for (const struct session *s = server(i)->source->run->sessions; s; s = s->next) {
+        has_link |= s->state == SESSION_DUMP;
+    }
+    return has_link && service_state() && !source_change_unfinished(service_state());
+}
+
+static bool probe_is_stuck(int i)
+{
+    for (const struct thread *t = server(i)->threads; t; t = t->next) {
+        if (t->savepoint[0] && t->wait == WAITS_FOR_DISK) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Without a guard's test, only a redo log that does not advance shows a fault of the volume. To
+ * read that needs the login. Only a probe shows a hung commit. */
 static bool stall_is_invisible(int i)
 {
     const struct ailments *a = &server(i)->ails;
-    return !guard_is_heard(i) && (a->hangs_commits || a->blocks_rows ||
-                                  (a->volume >= VOLUME_SLOW && a->volume != VOLUME_HANGS));
+    bool shows_in_redo = a->volume == VOLUME_HANGS && !a->denies_link;
+    if (guard_is_heard(i)) {
+        return a->hangs_commits && !probe_can_be_sent(i) && !probe_is_stuck(i);
+    }
+    return a->hangs_commits || a->blocks_rows || (a->volume >= VOLUME_SLOW && !shows_in_redo);
 }
 
 /* Only a story harms all candidates. Slowness and fullness replace one source at most, and need a
@@ -367,6 +394,21 @@ static uint64_t find_last_fault(void)
     return sim_now(service.sim) + last;
 }
 
+static uint64_t present_term(void)
+{
+    return service_state() ? cluster_term(service_control(service_leader())->cluster) : 0;
+}
+
+/* A source that is slow to answer delays each new leader. */
+static uint64_t time_for_new_leaders(bool is_down)
+{
+    static uint64_t first_term, time;
+    first_term = is_down && first_term ? first_term : present_term();
+    uint64_t leaders = present_term() ? present_term() - first_term : 0;
+    uint64_t each = LINK_STATEMENTS * server(present_source())->ails.answer_delay;
+    return time = is_down ? later(time, (leaders < NODES ? leaders : NODES) * each) : 0;
+}
+
 uint64_t promises_watch_commits(uint64_t limit)
 {
     uint64_t steady_since = sim_now(service.sim), last_fault = find_last_fault();
@@ -386,7 +428,7 @@ uint64_t promises_watch_commits(uint64_t limit)
         steady_since = is_down ? now : later(service.disturbed_at, steady_since);
         uint64_t pause = now - later(committed_at, later(excused_at, service.disturbed_at));
         longest = later(longest, pause);
-        if (pause > limit) {
+        if (pause > limit + time_for_new_leaders(is_down)) {
             struct failover_report report = leaders_report();
             sim_fail(service.sim, "no prompt commit for %llu s; failover: %s: %.150s",
                      limit / ENV_S, FAILOVER_STATE_NAMES[report.state], report.reason);

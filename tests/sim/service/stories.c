@@ -16,6 +16,8 @@ const struct story STORIES[] = {
     {"full_disk", .faults = {{.kind = FAULT_SOURCE_FULL}}},
     {"failing_disk", .faults = {{.kind = FAULT_SOURCE_DISK_FAILS}}},
     {"large_packets_lost", .faults = {{FAULT_SOURCE_NARROW, .nodes = NODES_ALL}}},
+    {"large_packets_return_at_last_moment", .faults = {{FAULT_SOURCE_NARROW, .nodes = NODES_ALL, .duration = SECONDS(20.3)}}},
+    {"hung_commit_and_refused_login", .faults = {{.kind = FAULT_SOURCE_COMMIT_HANGS}, {FAULT_SOURCE_DENIES, .delay = SECONDS(8)}}},
     {"refused_login", .faults = {{.kind = FAULT_SOURCE_DENIES}}},
     {"lost_guard", .faults = {{.kind = FAULT_SOURCE_NO_GUARD}}},
     {"hung_commit", .faults = {{.kind = FAULT_SOURCE_COMMIT_HANGS}}},
