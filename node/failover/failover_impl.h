@@ -258,9 +258,9 @@ void watchdog_begin_change(struct failover *f, const struct decision *d,
 /* ---- reach.c ---- */
 
 void reach_tend(struct failover *f, const struct voters *voters);
-bool reach_is_blind(const struct failover *f); /* does it reach no candidate, while others do? */
-/* Does it reach a candidate whose guard reports this health? VOLUME_HEALTHS: any. */
-bool reach_has_guard(const struct failover *f, enum volume_health health);
+bool reach_is_blind(const struct failover *f);    /* does it reach no candidate, while others do? */
+bool reach_hears_guard(const struct failover *f); /* that of any candidate */
+bool reach_has_healthy_candidate(const struct failover *f); /* by its guard's test of the volumes */
 bool reach_has_current_candidate(const struct failover *f); /* one that has applied everything */
 
 struct best_candidate {

@@ -103,12 +103,21 @@ void reach_tend(struct failover *f, const struct voters *voters)
     reach_note_blind(f, voters);
 }
 
-bool reach_has_guard(const struct failover *f, enum volume_health health)
+bool reach_hears_guard(const struct failover *f)
+{
+    for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
+        if (monitor_get_barrier(f->monitor, c.server->server_id).guard.is_known) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool reach_has_healthy_candidate(const struct failover *f)
 {
     for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
         struct guard_report guard = monitor_get_barrier(f->monitor, c.server->server_id).guard;
-        if (f->reach.reached & c.bit && guard.is_known &&
-            (health == VOLUME_HEALTHS || guard.health == health)) {
+        if (f->reach.reached & c.bit && guard.is_known && guard.health == VOLUME_HEALTHY) {
             return true;
         }
     }

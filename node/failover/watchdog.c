@@ -124,7 +124,7 @@ static enum link_state link_state(struct failover *f, const struct source_status
 
 static bool lacks_all_guards(const struct failover *f)
 {
-    return awaits_guard(f) && !reach_has_guard(f, VOLUME_HEALTHS);
+    return awaits_guard(f) && !reach_hears_guard(f);
 }
 
 static uint64_t guarded_ms(const struct failover *f)
@@ -198,7 +198,7 @@ static void observe_prospects(const struct failover *f, struct observation *o)
     o->is_spent = watchdog_is_spent(f);
     o->replaced_weak_source = failover_count_recent(f, WEAK_VOLUME);
     o->has_candidate = f->reach.reached != 0;
-    o->has_healthy_candidate = reach_has_guard(f, VOLUME_HEALTHY);
+    o->has_healthy_candidate = reach_has_healthy_candidate(f);
     o->is_blind = reach_is_blind(f);
 }
 
