@@ -21,6 +21,7 @@ enum {
     LOOK_MS = 50,
     PROMPT_MS = 1000,         /* a commit that takes longer is not prompt */
     RENEWAL_MS = 1200,        /* a cause may have ended for so long when the source change begins */
+    OTHERS_MS = 5000,         /* or for so long, if only another voter can see that */
     VOLUME_RENEWAL_MS = 4200, /* a test of a volume takes up to 3 s, and is then reported */
     PING_MS = 600,            /* a silence counts from the last answer, which precedes the fault */
     PROBE_MS = 3500,          /* and a stall from the last probe */
@@ -91,9 +92,9 @@ static void see_commit(struct mysqld *m, const struct thread *t)
                  sim_host_name(m->host));
     }
     CHECK(!gtid_set_add(returned, &m->history->txns[t->txn].gtid));
-    /* On a slow source, a link that takes long to open and then works is progress, too. */
+    /* A link that works is progress, even if it was slow to open or used the last valid login. */
     bool is_progress = env_now(m->env) < t->since + PROMPT_MS * ENV_MS ||
-                       (m->ails.answer_delay && !m->ails.volume);
+                       ((m->ails.answer_delay || m->ails.denies_link) && !m->ails.volume);
     if (t == m->application && is_progress) {
         committed_at = sim_now(service.sim);
         causes[m->history->server_id - 1].stalled_since = 0;
@@ -114,14 +115,21 @@ static bool node_is_sound(int node)
            !faults_are_active(FAULT_NODE_CUT, node) && !faults_are_active(FAULT_NODE_SILENT, node);
 }
 
-/* The others cannot know that a node reaches the server if they do not hear that node. */
+static bool node_is_cut_from(int node, int i)
+{
+    return faults_path(server(i)->host, service.nodes[node].host) == PATH_CUT;
+}
+
+/* A node reaches a server that answers its statements. The others cannot know that if they do not
+ * hear that node. */
 static bool server_is_unreached(int i)
 {
     int cut = 0;
     for (int node = 0; node < NODES; node++) {
-        if (faults_path(server(i)->host, service.nodes[node].host) == PATH_CUT) {
+        if (node_is_cut_from(node, i)) {
             cut++;
-        } else if (node_is_sound(node)) {
+        } else if (node_is_sound(node) && !server(i)->ails.is_mute &&
+                   !server(i)->ails.denies_link) {
             return false;
         }
     }
@@ -224,7 +232,8 @@ static void judge_change(const struct source_change *change, struct env *env)
     uint64_t began_at = sim_now(service.sim) - (env_wall(env) - change->since) * 1000;
     if (!v->is_seen) {
         v->is_seen = true;
-        v->is_for_stall = c->lost_at + RENEWAL_MS * ENV_MS < began_at;
+        bool leader_is_cut = node_is_cut_from(service_leader(), (int)change->from_id - 1);
+        v->is_for_stall = c->lost_at + (leader_is_cut ? OTHERS_MS : RENEWAL_MS) * ENV_MS < began_at;
         v->is_for_weakness = v->is_for_stall && volume_is_weak((int)change->from_id - 1);
         v->is_justified = !v->is_for_stall || c->stalled_at + RENEWAL_MS * ENV_MS >= began_at;
     }
@@ -364,7 +373,8 @@ static bool has_candidate(int source)
 static bool pause_is_excused(void)
 {
     int i = present_source();
-    bool is_lost = !server(i)->env || server_is_unreached(i);
+    bool is_lost = !server(i)->env || (server_is_unreached(i) && !server(i)->ails.is_mute &&
+                                       !server(i)->ails.denies_link);
     if (faults_are_active(FAULT_ROUTER, NOBODY) || !has_candidate(i) ||
         (service_state() &&
          failover_awaits_recovery(service_control(service_leader())->failover))) {
