@@ -43,7 +43,8 @@ enum {
 /* The causes for which a server may be replaced. The last three are stalls. */
 static struct causes {
     uint64_t unreached_since, stalled_since; /* 0: it is not */
-    uint64_t large_until; /* after a large transaction, a hung commit is put up with for so long */
+    uint64_t large_until;  /* after a large transaction, a hung commit is put up with for so long */
+    bool was_tried[NODES]; /* it has led in this stall, and had no path */
     uint64_t lost_at, stalled_at; /* when a cause of that group last justified a failover */
 } causes[SERVERS];
 
@@ -161,13 +162,17 @@ static bool barrier_is_armed(int i)
     return page_mode(server(i)->page.state) == PAGE_ARMED;
 }
 
-/* Could its commits return under any leader? If no guard is heard, another server is no better. */
+/* Could its commits return under the leader, or under a node that has not had its one try? If no
+ * guard is heard, another server is no better. */
 static bool server_has_path(int i)
 {
     bool needs_guard = barrier_is_armed(i) && any_guard_is_heard(), has_path = false;
     for (int node = 0; node < NODES; node++) {
-        has_path |= node_is_sound(node) && (!needs_guard || guard_reaches(i, node)) &&
-                    faults_path(server(i)->host, service.nodes[node].host) == PATH_OPEN;
+        bool works = node_is_sound(node) && (!needs_guard || guard_reaches(i, node)) &&
+                     faults_path(server(i)->host, service.nodes[node].host) == PATH_OPEN;
+        bool *was_tried = &causes[i].was_tried[node];
+        *was_tried = causes[i].stalled_since && (node == service_leader() ? !works : *was_tried);
+        has_path |= works && !*was_tried;
     }
     return has_path && !server(i)->ails.denies_link;
 }
