@@ -28,7 +28,7 @@
 
 enum {
     ANSWER_S = 10,      /* time limit of the query that tests whether the source answers */
-    DISK_ANSWER_S = 2,  /* a failover waits this long for that answer if the disk hangs */
+    DISK_ANSWER_S = 2,  /* a failover waits this long for that answer if writes hang */
     WAITING_S = 1,      /* no commit was acknowledged for this long before the query changes */
     HURRY_S = 2,        /* ping often for this long after the source has closed a connection */
     RENEWAL_MS = 150,   /* for a source that has come back to answer a new connection */
@@ -181,9 +181,9 @@ bool silence_awaits_committed_end(struct failover *f)
         f->decision_asked_at = env_now(f->loop);
         env_timer_start(&f->tick, 0);
     }
-    /* SHOW STATUS can hang with the disk. It would answer again before a commit could be written.
-     */
-    if (f->watchdog.cause == CAUSE_VOLUME &&
+    /* SHOW STATUS can hang with a write of the binlog, whatever the guard says of the volume. It
+     * would answer again before a commit could be written. */
+    if ((f->watchdog.cause == CAUSE_VOLUME || f->watchdog.cause == CAUSE_HUNG) &&
         env_now(f->loop) - f->decision_asked_at >= DISK_ANSWER_S * ENV_S) {
         return false;
     }
