@@ -93,13 +93,17 @@ static void add_switchover_options(struct command_line *line,
     }
 }
 
-static void put_known_hosts(const struct control *control, struct buf *variable)
+/* A server that does not answer may have moved. But without a name server, nothing finds it again
+ * after a cut of the network, so a failover tries its last address anyway. */
+static void put_known_hosts(const struct control *control, enum failover_job job,
+                            struct buf *variable)
 {
+    bool is_urgent = job == JOB_FAILOVER || job == JOB_RESUME;
     const struct record_server *server;
     for (size_t at = 0; (server = roster_next_replica(control, &at));) {
         const struct sighting *seen = roster_sighting(control, server->server_id);
         struct env_addr addr;
-        if (seen->ip[0] && seen->state != REPLICATION_UNREACHABLE &&
+        if (seen->ip[0] && (is_urgent || seen->state != REPLICATION_UNREACHABLE) &&
             !env_addr_parse(server->address, 0, &addr, NULL) && strcmp(addr.host, seen->ip) != 0) {
             buf_printf(variable, " %s=%s", addr.host, seen->ip);
         }
@@ -151,7 +155,7 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
     LOCAL_BUF(hosts, SERVERS_MAX * 2 * MEMBER_ADDRESS_SIZE);
     buf_str(&hosts, KNOWN_HOSTS_VARIABLE "=");
     if (job != JOB_WATCH_REPLICAS) { /* that job finds these addresses */
-        put_known_hosts(j->control, &hosts);
+        put_known_hosts(j->control, job, &hosts);
     }
     /* By default, a lookup waits five seconds for each silent name server. */
     static char quick_lookups[] = "RES_OPTIONS=timeout:1";

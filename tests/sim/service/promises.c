@@ -24,7 +24,7 @@ enum {
     OTHERS_MS = 5000,         /* or for so long, if only another voter can see that */
     VOLUME_RENEWAL_MS = 4200, /* a test of a volume takes up to 3 s, and is then reported */
     PING_MS = 600,            /* a silence counts from the last answer, which precedes the fault */
-    PROBE_MS = 3500,          /* and a stall from the last probe */
+    PROBE_MS = 4600,          /* and a stall from the last probe, until the sessions are read */
     UNRESPONSIVE_MS = 3000,   /* for a statement */
     OUTAGE_SEEN_S = 13,       /* `ready` may be true for so long after the last commit */
     READY_LOOKS_MAX = 4,      /* the application needs a moment to notice a new source */
@@ -171,8 +171,9 @@ static bool server_has_path(int i)
         bool works = node_is_sound(node) && (!needs_guard || guard_reaches(i, node)) &&
                      faults_path(server(i)->host, service.nodes[node].host) == PATH_OPEN;
         bool *was_tried = &causes[i].was_tried[node];
-        *was_tried = causes[i].stalled_since && (node == service_leader() ? !works : *was_tried);
-        has_path |= works && !*was_tried;
+        *was_tried = causes[i].stalled_since &&
+                     (*was_tried || (node == service_leader() && !works));
+        has_path |= works && (!*was_tried || node == service_leader());
     }
     return has_path && !server(i)->ails.denies_link;
 }

@@ -58,6 +58,8 @@ const struct story STORIES[] = {
     {"only_hung_node_reaches_source", .faults = {{FAULT_NODE_DISK, .spares_leader = true}, {FAULT_SOURCE_CUT, .nodes = NODES_STRONG}}},
     {"node_goes_silent_in_failover", .faults = {{.kind = FAULT_CANDIDATE_DIES}, {FAULT_SOURCE_DIES, .delay = SECONDS(1)}, {FAULT_NODE_SILENT, AT_STEP(BEGUN)}}},
     {"flood", .faults = {{.kind = FAULT_FLOOD}, {FAULT_SOURCE_DIES, .delay = SECONDS(5)}}},
+    {"silent_names_and_router", .faults = {{.kind = FAULT_NAMES_SILENT}, {FAULT_ROUTER, .delay = SECONDS(2), .duration = SECONDS(9)},
+                                           {FAULT_SOURCE_SILENT, .delay = SECONDS(4)}}},
     {"silent_names", .faults = {{.kind = FAULT_NAMES_SILENT}, {FAULT_SOURCE_SILENT, .delay = SECONDS(3)}}},
 
     /* ---- candidates ---- */
