@@ -77,7 +77,7 @@ static struct decision find_stall(const struct observation *o)
     if (volume.cause || o->has_new_commit) {
         return volume;
     }
-    if (o->is_closed) {
+    if (o->is_closed && o->link != LINK_BROKEN) { /* else another leader may be able to open it */
         return found(CAUSE_HUNG, "the source cannot be made writable");
     }
     bool is_overloaded = o->guard.health == VOLUME_OVERLOADED;
