@@ -111,8 +111,9 @@ static void put_known_hosts(const struct control *control, enum failover_job job
     /* A failover would have to wait for a check that is looking up the source's name. */
     struct source_status link;
     source_get_status(control->source, &link);
-    const char *ip = link.phase == SOURCE_STREAMING ? env_find_host(control->loop, &link.addr)
-                                                    : NULL;
+    const char *ip = is_urgent || link.phase == SOURCE_STREAMING
+                         ? env_find_host(control->loop, &link.addr)
+                         : NULL;
     if (ip) {
         buf_printf(variable, " %s=%s", link.addr.host, ip);
     }

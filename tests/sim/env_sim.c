@@ -308,6 +308,7 @@ const struct env_ops sim_env_ops = {
     .timer_stop = op_timer_stop,
     .timer_close = op_timer_close,
     .connect = sim_connect,
+    .find_host = sim_find_host,
     .listen = sim_listen,
     .listener_close = sim_listener_close,
     .listener_addr = sim_listener_addr,

@@ -221,6 +221,15 @@ static void net_attach(struct env_stream *s, struct env *env,
     s->owner = owner;
 }
 
+/* A host keeps its address, so the last one is also the present one. */
+const char *sim_find_host(struct env *env, const struct env_addr *name)
+{
+    static char ip[32];
+    const struct sim_host *host = net_host_named(((struct sim_env *)env)->process->sim, name->host);
+    snprintf(ip, sizeof ip, IP_PREFIX "%u", host ? host->id + 1 : 0);
+    return host ? ip : NULL;
+}
+
 int sim_connect(struct env *env, const struct env_addr *addr,
                 const struct env_stream_handler *handler, void *owner, struct env_stream **stream)
 {

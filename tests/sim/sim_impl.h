@@ -204,6 +204,7 @@ unsigned net_process_open(const struct sim_process *process);
 void net_process_free(struct sim_process *process);
 
 /* The functions of the env table. */
+const char *sim_find_host(struct env *env, const struct env_addr *name);
 int sim_connect(struct env *env, const struct env_addr *addr,
                 const struct env_stream_handler *handler, void *owner, struct env_stream **stream);
 int sim_listen(struct env *env, const struct env_addr *addr,
