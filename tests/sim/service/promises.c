@@ -58,6 +58,11 @@ static unsigned failovers;
 static bool has_replaced_weak_source;
 static bool is_spent; /* a stall has caused a failover, and no commit has followed */
 
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 static struct mysqld *server(int i)
 {
     return service.servers[i].mysqld;
@@ -98,7 +103,12 @@ static void see_commit(struct mysqld *m, const struct thread *t)
                        ((m->ails.answer_delay || m->ails.denies_link) && !m->ails.volume);
     if (t == m->application && is_progress) {
         committed_at = sim_now(service.sim);
-        causes[m->history->server_id - 1].stalled_since = 0;
+        /* The guard does not notice if a volume recovers only for a moment. */
+        const struct service_server *s = &service.servers[m->history->server_id - 1];
+        if (s->previous_volume < VOLUME_SLOW ||
+            committed_at > s->volume_changed_at + VOLUME_RENEWAL_MS * ENV_MS) {
+            causes[m->history->server_id - 1].stalled_since = 0;
+        }
         is_spent = false;
     }
 }
@@ -239,9 +249,15 @@ static void judge_change(const struct source_change *change, struct env *env)
     if (!v->is_seen) {
         v->is_seen = true;
         bool leader_is_cut = node_is_cut_from(service_leader(), (int)change->from_id - 1);
-        v->is_for_stall = c->lost_at + (leader_is_cut ? OTHERS_MS : RENEWAL_MS) * ENV_MS < began_at;
+        bool is_lost = c->lost_at + (leader_is_cut ? OTHERS_MS : RENEWAL_MS) * ENV_MS >= began_at;
+        v->is_for_stall = c->stalled_at && c->stalled_at + RENEWAL_MS * ENV_MS >= began_at;
         v->is_for_weakness = v->is_for_stall && volume_is_weak((int)change->from_id - 1);
-        v->is_justified = !v->is_for_stall || c->stalled_at + RENEWAL_MS * ENV_MS >= began_at;
+        v->is_justified = is_lost || v->is_for_stall;
+        /* Without its guard, a candidate's faulty volume shows only in its promotion. */
+        int chosen = (int)change->to_id - 1;
+        if (server(chosen)->ails.volume && !guard_is_heard(chosen)) {
+            service.disturbed_at = later(service.disturbed_at, began_at);
+        }
     }
     if (v->is_counted || !source_change_is_final(change)) {
         return;
@@ -393,11 +409,6 @@ static bool pause_is_excused(void)
            (application_stalls(i) || stall_is_invisible(i) ||
             (server(i)->ails.hangs_commits && sim_now(service.sim) < causes[i].large_until) ||
             (barrier_is_armed(i) && !any_guard_is_heard()));
-}
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 /* When will the last fault have begun, and the last one that passes have ended? */
