@@ -182,7 +182,7 @@ static void observe_source(struct failover *f, const struct voters *voters,
                                (env_now(f->loop) < f->watchdog.large_until &&
                                 !monitor->proof.has_proof);
     o->commit_blocks_dump = state->executed && gtid_set_flavour(state->executed) == FLAVOUR_MARIADB;
-    o->lacks_facts = watchdog_probes(f) && !sessions->is_known;
+    o->lacks_facts = watchdog_probes(f) && (!sessions->is_known || awaits_guard(f));
 }
 
 static bool watchdog_is_spent(const struct failover *f)

@@ -171,7 +171,8 @@ static void choose_failover(const struct observation *o, struct decision *d)
         d->in_ms = o->is_gone ? 0 : o->silence_left_ms + 1;
         return;
     }
-    d->awaits_guards = d->cause == CAUSE_PATH && o->link < LINK_DENIED && o->lacks_all_guards;
+    d->awaits_guards = d->cause == CAUSE_PATH && o->link < LINK_DENIED && o->lacks_all_guards &&
+                       !o->is_blind;
     d->explanation = find_stall_obstacle(o, d);
     if (!d->explanation && o->has_candidate && !MUTATED(WATCHDOG)) {
         /* No client writes on a source that is closed, so its load cannot cause flapping. */

@@ -60,7 +60,7 @@ struct observation {
     bool probe_hangs;      /* its COMMIT has neither returned nor reported a lock timeout */
     bool large_commit_may_last; /* a large transaction has arrived, and no probe has followed it */
     bool commit_blocks_dump;    /* on this flavour, the link gets nothing during a large commit */
-    bool lacks_facts;           /* a probe is due, and the source's sessions cannot be seen */
+    bool lacks_facts;           /* a probe is due, and the sessions or the barrier are unseen */
 
     /* what earlier observations have shown, under any leader */
     enum cause last_cause;
