@@ -23,6 +23,7 @@ enum {
     RENEWAL_MS = 1200,        /* a cause may have ended for so long when the source change begins */
     OTHERS_MS = 5000,         /* or for so long, if only another voter can see that */
     VOLUME_RENEWAL_MS = 4200, /* a test of a volume takes up to 3 s, and is then reported */
+    TICK_MS = 600,            /* the leader notices a commit after so long */
     PING_MS = 600,            /* a silence counts from the last answer, which precedes the fault */
     PROBE_MS = 4600,          /* and a stall from the last probe, until the sessions are read */
     UNRESPONSIVE_MS = 3000,   /* for a statement */
@@ -55,6 +56,7 @@ static struct verdict {
 static struct gtid_set *returned; /* the commits that have returned */
 static uint64_t committed_at;     /* the last prompt one of the application */
 static unsigned failovers;
+static uint64_t replaced_at; /* of the last of them */
 static bool has_replaced_weak_source;
 static bool is_spent; /* a stall has caused a failover, and no commit has followed */
 
@@ -109,7 +111,7 @@ static void see_commit(struct mysqld *m, const struct thread *t)
             committed_at > s->volume_changed_at + VOLUME_RENEWAL_MS * ENV_MS) {
             causes[m->history->server_id - 1].stalled_since = 0;
         }
-        is_spent = false;
+        is_spent &= committed_at < replaced_at + TICK_MS * ENV_MS;
     }
 }
 
@@ -264,6 +266,7 @@ static void judge_change(const struct source_change *change, struct env *env)
     }
     v->is_counted = true;
     failovers++;
+    replaced_at = sim_now(service.sim);
     is_spent = v->is_for_stall;
     has_replaced_weak_source |= v->is_for_weakness;
     if (!v->is_justified) {
