@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, SqlError, flavours, holds_for, limit, now, wait_for,
-                     wait_until)
+from harness import (ALL, BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, SqlError, flavours, holds_for, limit, now,
+                     wait_for, wait_until)
 from harness.probe import wait_proofs
 
 pytestmark = pytest.mark.background
@@ -102,7 +102,7 @@ class Site:
 
 # ---- locks
 
-@flavours(full=BOTH)
+@flavours(full=BOTH, soak=ALL)
 @modes
 def test_a_forgotten_global_read_lock(world, mode):
     site = Site(world, mode, options=["--performance-schema=ON"])
