@@ -283,7 +283,10 @@ bool silence_ping(struct failover *f)
     struct source_status link;
     source_get_status(f->source, &link);
     if (link.is_hung && !f->closed_at && !(quiet && cluster_leading(f->cluster))) {
-        return false; /* the leader's link hears it, and each ping would stay there */
+        /* The leader's link hears it, and each ping would stay there. A node that has not tried
+         * cannot say that the source is silent. */
+        f->heard_at = cluster_leading(f->cluster) ? f->heard_at : now;
+        return false;
     }
     /* A single connection may hang although the source is alive. So try a new connection before
      * failover_after is over. Later, only an attempt that has not connected is repeated, because

@@ -209,9 +209,13 @@ static unsigned voter_merit(const struct cluster_member_info *m)
 
 /* The voters are taken by rising merit, so the best one remains. One that has led while no guard
  * was heard has not had a fair try. */
-static void observe_successors(const struct voters *voters, struct observation *o)
+static void observe_successors(const struct failover *f, const struct voters *voters,
+                               struct observation *o)
 {
     enum { MERITS = 8 };
+    /* If the source were gone, the other voters would have said so by now. */
+    uint64_t after_ms = setting_number(failover_state(f), SETTING_ID_failover_after) * 1000;
+    bool is_deaf = failover_is_silent(f) && silence_length(f) / ENV_MS >= after_ms + NOTICED_MS;
     uint64_t tries_ms = o->lacks_all_guards || o->stalled_ms < o->guarded_ms ? o->stalled_ms
                                                                              : o->guarded_ms;
     for (size_t i = 0; i < MERITS * voters->n; i++) {
@@ -220,6 +224,9 @@ static void observe_successors(const struct voters *voters, struct observation *
         if (voter_merit(m) != i / voters->n || m->self || !m->watch.is_known ||
             m->speed.stalled_ms || m->goal || quorum_lags(m)) {
             continue;
+        }
+        if (m->reach == CLUSTER_REACH_NO && is_deaf) {
+            o->hears_source = m->id;
         }
         if (m->reach == CLUSTER_REACH_YES && aside_ms >= tries_ms) {
             o->reaches_source = m->id;
@@ -256,7 +263,7 @@ struct decision watchdog_decide(const struct failover *f)
     o.confirmed_ms = w->confirmed_at ? ms_since(f, w->confirmed_at) : 0;
     o.job_has_failed = f->wants_handover;
     if (f->lanes[LANE_SOURCE].running) {
-        o.reaches_source = o.reaches_candidate = o.reaches_both = 0;
+        o.reaches_source = o.reaches_candidate = o.reaches_both = o.hears_source = 0;
     }
     return decide_remedy(&o);
 }
@@ -532,7 +539,7 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
                                        .guarded_ms = guarded_ms(f)};
         observe_source(f, voters, &monitor, &w->seen);
         observe_prospects(f, &w->seen);
-        observe_successors(voters, &w->seen);
+        observe_successors(f, voters, &w->seen);
         struct decision d = watchdog_decide(f);
         watchdog_remember(f, &d);
         /* A statement that has timed out is no answer either. */

@@ -209,6 +209,8 @@ static void choose_leader(const struct observation *o, struct decision *d)
         hand_over(d, promoter, 0, "it reaches a candidate, and this node does not");
     } else if (o->job_has_failed && is_due) {
         hand_over(d, promoter, 0, "this node has failed to restore writes");
+    } else if (d->cause == CAUSE_SILENT && !o->is_gone && !o->is_changing) {
+        hand_over(d, o->hears_source, 0, "it hears the source, and this node does not");
     } else if (d->cause == CAUSE_PATH && !o->is_changing &&
                !(is_due && o->confirmed_ms >= OTHER_LEADER_MS + CONFIRMED_MS)) {
         hand_over(d, o->reaches_source, time_until(o, OTHER_LEADER_MS),

@@ -36,6 +36,8 @@ const struct story STORIES[] = {
     {"large_transfer", {{.kind = FAULT_LARGE_TRANSFER}}, .keeps_source = true},
     {"no_guards", {{FAULT_NO_GUARDS, .duration = SECONDS(35)}}, .keeps_source = true},
     {"large_packets_lost_to_leader", {{FAULT_SOURCE_NARROW, .nodes = NODES_WEAK}}, .keeps_source = true},
+    {"leader_loses_mute_source", {{FAULT_SOURCE_MUTE, .duration = SECONDS(15)},
+                                  {FAULT_SOURCE_CUT, .nodes = NODES_WEAK, .delay = SECONDS(7)}}, .keeps_source = true},
     {"only_leader_reaches_source", {{FAULT_SOURCE_CUT, .nodes = NODES_STRONG},
                                     {FAULT_SOURCE_DISK, .delay = SECONDS(10), .duration = SECONDS(9)}}, .keeps_source = true},
     {"source_returns_before_candidates", {{FAULT_CANDIDATE_BUSY, .server_id = 2, .duration = SECONDS(20)},
@@ -54,6 +56,7 @@ const struct story STORIES[] = {
     /* ---- nodes ---- */
     {"hung_disks_of_source_and_leader", .faults = {{.kind = FAULT_SOURCE_DISK}, {.kind = FAULT_NODE_DISK}}},
     {"evidence_survives_leader", .faults = {{.kind = FAULT_SOURCE_DISK}, {FAULT_NODE_DIES, .delay = SECONDS(14), .gives_no_time = true}}},
+    {"leader_is_cut_from_mute_source", .faults = {{.kind = FAULT_SOURCE_MUTE}, {FAULT_SOURCE_CUT, .nodes = NODES_WEAK}}},
     {"blind_leader", .faults = {{.kind = FAULT_NODE_BLIND}, {FAULT_SOURCE_DIES, .delay = SECONDS(0.1)}}},
     {"only_hung_node_reaches_source", .faults = {{FAULT_NODE_DISK, .spares_leader = true}, {FAULT_SOURCE_CUT, .nodes = NODES_STRONG}}},
     {"node_goes_silent_in_failover", .faults = {{.kind = FAULT_CANDIDATE_DIES}, {FAULT_SOURCE_DIES, .delay = SECONDS(1)}, {FAULT_NODE_SILENT, AT_STEP(BEGUN)}}},
