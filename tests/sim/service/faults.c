@@ -295,6 +295,7 @@ static void cut_both_ways(void *arg)
 {
     struct service_fault *f = arg;
     f->is_two_way = true;
+    service.disturbed_at = f->is_active ? sim_now(service.sim) : service.disturbed_at;
     faults_apply(NULL);
 }
 

@@ -55,6 +55,7 @@ static struct verdict {
 
 static struct gtid_set *returned; /* the commits that have returned */
 static uint64_t committed_at;     /* the last prompt one of the application */
+static unsigned late_commits;     /* since then */
 static unsigned failovers;
 static uint64_t replaced_at; /* of the last of them */
 static bool has_replaced_weak_source;
@@ -100,10 +101,14 @@ static void see_commit(struct mysqld *m, const struct thread *t)
                  sim_host_name(m->host));
     }
     CHECK(!gtid_set_add(returned, &m->history->txns[t->txn].gtid));
-    /* A link that works is progress, even if it was slow to open or used the last valid login. */
-    bool is_progress = env_now(m->env) < t->since + PROMPT_MS * ENV_MS ||
-                       ((m->ails.answer_delay || m->ails.denies_link) && !m->ails.volume);
-    if (t == m->application && is_progress) {
+    bool is_prompt = env_now(m->env) < t->since + PROMPT_MS * ENV_MS;
+    /* A commit that a new link lets through is progress, however late. But that has to lead to
+     * prompt ones. */
+    if (t == m->application && !is_prompt && !m->ails.sync_delay && late_commits++ < NODES) {
+        service.disturbed_at = sim_now(service.sim);
+    }
+    if (t == m->application && is_prompt) {
+        late_commits = 0;
         committed_at = sim_now(service.sim);
         /* The guard does not notice if a volume recovers only for a moment. */
         const struct service_server *s = &service.servers[m->history->server_id - 1];
