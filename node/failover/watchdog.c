@@ -225,7 +225,7 @@ static void observe_successors(const struct failover *f, const struct voters *vo
             m->speed.stalled_ms || m->goal || quorum_lags(m)) {
             continue;
         }
-        if (m->reach == CLUSTER_REACH_NO && is_deaf) {
+        if (is_deaf && (m->reach == CLUSTER_REACH_YES || m->reach == CLUSTER_REACH_NO)) {
             o->hears_source = m->id;
         }
         if (m->reach == CLUSTER_REACH_YES && aside_ms >= tries_ms) {

@@ -80,7 +80,7 @@ struct observation {
     bool is_blind;       /* this node reaches no candidate, while others do */
     bool job_has_failed; /* its last attempt at a failover */
     uint64_t reaches_source, reaches_candidate, reaches_both;
-    uint64_t hears_source; /* unlike this node, although it gets no statement through either */
+    uint64_t hears_source; /* unlike this node, even if it gets no statement through */
 };
 
 enum remedy { REMEDY_NONE, REMEDY_LEADER, REMEDY_FAILOVER };
