@@ -248,8 +248,9 @@ static inline bool watchdog_source_hangs(const struct failover *f)
 {
     return f->watchdog.is_hung || (f->watchdog.cause >= CAUSE_VOLUME && watchdog_down_ms(f));
 }
-/* Call it when a failover is about to begin. True: a connection that was opened for this purpose
- * has had its time, so a source that has come back would have shown that. */
+/* Call it when a failover is about to begin. It tries the source again over a new connection, and
+ * returns false while that attempt needs more time, or if the link works again. True: the failover
+ * may begin, provided that it is still due. */
 bool watchdog_renew(struct failover *f, const struct decision *d);
 /* Fills in the cause of a source change that is beginning, and since when writes have been down. */
 void watchdog_begin_change(struct failover *f, const struct decision *d,

@@ -111,8 +111,8 @@ static enum link_state link_state(struct failover *f, const struct source_status
         w->link_read = link->read;
         w->busy_at = env_now(f->loop);
     }
-    /* MySQL continues to log for new sessions, but without a guard no bytes can release a commit.
-     */
+    /* Arriving bytes are no progress while the source's guard is missing: MySQL still writes new
+     * transactions to its binlog, but the barrier holds all their commits. */
     if (w->busy_at > w->progress_at && ms_since(f, w->busy_at) < NOTICED_MS && !awaits_guard(f)) {
         return LINK_BUSY;
     }
@@ -207,8 +207,9 @@ static unsigned voter_merit(const struct cluster_member_info *m)
     return 4u * (m->watch.reached != 0) + 2u * !m->watch.aside_ms + !m->drain;
 }
 
-/* The voters are taken by rising merit, so the best one remains. One that has led while no guard
- * was heard has not had a fair try. */
+/* Finds the voters that could take over the leadership. They are visited from the worst to the
+ * best, so the best one overwrites the others. A voter that led while no guard reached the cluster
+ * could not have released a commit, so it may lead again once the guards are back. */
 static void observe_successors(const struct failover *f, const struct voters *voters,
                                struct observation *o)
 {
@@ -314,7 +315,8 @@ static void watchdog_remember(struct failover *f, const struct decision *d)
     struct watchdog *w = &f->watchdog;
     uint64_t now = env_now(f->loop);
     bool is_changing = source_change_owns_source(failover_state(f));
-    /* On a slow source, each new leader would otherwise lose the evidence while it connects. */
+    /* The evidence of a stall does not expire while the link is connecting and commits wait. On a
+     * slow source, connecting takes so long that each new leader would start counting again. */
     bool has_expired = now - w->found_at >= EVIDENCE_S * ENV_S &&
                        !(w->seen.link == LINK_OPENING && w->seen.commits_wait);
     if (d->is_known && d->cause >= CAUSE_VOLUME) {

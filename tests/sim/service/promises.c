@@ -260,7 +260,8 @@ static void judge_change(const struct source_change *change, struct env *env)
         v->is_for_stall = c->stalled_at && c->stalled_at + RENEWAL_MS * ENV_MS >= began_at;
         v->is_for_weakness = v->is_for_stall && volume_is_weak((int)change->from_id - 1);
         v->is_justified = is_lost || v->is_for_stall;
-        /* Without its guard, a candidate's faulty volume shows only in its promotion. */
+        /* If a candidate's guard is missing, the nodes discover its faulty volume only when they
+         * promote it. So the time limit for the pause starts again at that moment. */
         int chosen = (int)change->to_id - 1;
         if (server(chosen)->ails.volume && !guard_is_heard(chosen)) {
             service.disturbed_at = later(service.disturbed_at, began_at);
@@ -373,8 +374,9 @@ static bool probe_is_stuck(int i)
     return false;
 }
 
-/* Without a guard's test, only a redo log that does not advance shows a fault of the volume. To
- * read that needs the login. Only a probe shows a hung commit. */
+/* Is this a stall that the nodes cannot detect? A hung commit is detected only by a probe, and with
+ * the guard's report. Without the guard, the only detectable fault of a volume is a hung redo log,
+ * and the nodes have to log in to see that. */
 static bool stall_is_invisible(int i)
 {
     const struct ailments *a = &server(i)->ails;
