@@ -233,7 +233,7 @@ static const struct sql_row rows[] = {
      "SOURCE_HOST='host', SOURCE_PORT=n, SOURCE_USER='user', SOURCE_PASSWORD='password', SOURCE_SSL=0|1, "
      "SOURCE_SSL_MODE='mode', SOURCE_SSL_CA='/file', SOURCE_SSL_CERT='/file', SOURCE_SSL_KEY='/file', "
      "SOURCE_COMPRESSION='none|zlib|zstd[:LEVEL]', GET_SOURCE_PUBLIC_KEY=0|1, "
-     "SOURCE_START='oldest|now|FILE|GTIDSET'",
+     "SOURCE_START='oldest|now|FILE|GTIDSET', SOURCE_ACKNOWLEDGE='on|off'",
      SQL_ADMIN, ON_LEADER, sql_change_source,
      "set which source to follow, and how; options that are left out keep their values",
      "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db1', SOURCE_USER='holdfast', SOURCE_PASSWORD='secret'"},

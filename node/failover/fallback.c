@@ -1,4 +1,5 @@
 /* fallback.c: the leader returns from managed to protected mode if the source cannot be managed.
+ * After a return to copy mode, it ends the ACKs once the source has stopped waiting for them.
  *
  * Happy path: one log entry stores the reason for status, and the next one sets the mode. No server
  * is changed. The gates stay, and the leader still opens the source after each start.
@@ -10,6 +11,7 @@
  */
 #include "node/failover/failover_impl.h"
 
+#include "node/accounts/accounts.h"
 #include "protocol/base/mem.h"
 
 #include <string.h>
@@ -44,15 +46,31 @@ static void fallback_watch(struct failover *f)
     }
 }
 
+static bool fallback_put_end_of_acks(const struct failover *f, struct buf *entry)
+{
+    const struct state *state = failover_state(f);
+    struct monitor_report report;
+    monitor_get_report(f->monitor, &report);
+    if (failover_mode(f) == MODE_COPY && state_acknowledging(state) == ACKNOWLEDGE_WHILE_AWAITED &&
+        report.counters.known && !report.counters.on) {
+        struct source_settings settings = state->source;
+        settings.acknowledge = ACKNOWLEDGE_OFF;
+        passwords_put_source(f->control, &settings, entry);
+        explicit_bzero(&settings, sizeof settings);
+    }
+    return entry->len > 0;
+}
+
 /* Returns false if there is nothing to change. */
 static bool fallback_put_entry(const struct failover *f, struct buf *entry)
 {
     const struct state *state = failover_state(f);
     struct source_status link;
-    if (!cluster_leading(f->cluster) ||
-        (failover_mode(f) != MODE_MANAGED && !f->fallback.is_accepted) ||
-        source_change_unfinished(state)) {
+    if (!cluster_leading(f->cluster) || source_change_unfinished(state)) {
         return false;
+    }
+    if (failover_mode(f) != MODE_MANAGED && !f->fallback.is_accepted) {
+        return fallback_put_end_of_acks(f, entry);
     }
     struct managed_obstacle obstacle = {""};
     if (failover_mode(f) == MODE_MANAGED) {
@@ -94,7 +112,7 @@ static void fallback_done(struct sql_request *request)
 
 void fallback_tend(struct failover *f)
 {
-    LOCAL_BUF(entry, ENTRY_MAX);
+    LOCAL_SECRET(entry, ENTRY_MAX);
     fallback_watch(f);
     if (!f->fallback.is_queued && !f->control->closing && fallback_put_entry(f, &entry)) {
         f->fallback.is_queued = true;

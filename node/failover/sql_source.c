@@ -24,6 +24,7 @@
 #include "storage/filelist.h"
 #include "storage/store.h"
 #include "raft/state/credentials.h"
+#include "raft/state/mode.h"
 
 #include <stddef.h>
 #include <stdio.h>
@@ -50,6 +51,7 @@ enum {
     GIVEN_COMPRESSION = 512,
     GIVEN_EXACT_MODE = 1024, /* the TLS mode was given by its name, not only by SOURCE_SSL=1 */
     GIVEN_PUBLIC_KEY = 2048,
+    GIVEN_ACKNOWLEDGE = 4096,
     /* These options must not change while the source is followed. All other options only concern
      * the login, and may change. */
     GIVEN_PLACE = GIVEN_HOST | GIVEN_PORT | GIVEN_START
@@ -153,6 +155,21 @@ static bool option_public_key(struct sql_call *call, const char *option,
     return read;
 }
 
+static bool option_acknowledge(struct sql_call *call, const char *option,
+                               struct source_request *change)
+{
+    char text[64];
+    if (!sql_read_public(call, option, text, sizeof text)) {
+        return false;
+    }
+    int found = state_name_find(ACKNOWLEDGING_NAMES, ACKNOWLEDGINGS, text);
+    if (found < 0) {
+        return sql_error(call, 1231, "42000", "%s must be 'on' or 'off'", option);
+    }
+    change->settings.acknowledge = (enum acknowledging)found;
+    return true;
+}
+
 /* Also accepts MySQL's list of algorithms. Only the first one is used. If the source does not offer
  * it, the connection is not compressed. */
 static bool option_compression(struct sql_call *call, const char *option,
@@ -243,6 +260,7 @@ static const struct source_option options[] = {
     {"SOURCE_SSL_MODE", option_ssl_mode, GIVEN_SSL_MODE, MEMBER(ssl_mode), false},
     {"GET_SOURCE_PUBLIC_KEY", option_public_key, GIVEN_PUBLIC_KEY, MEMBER(public_key), false},
     {"SOURCE_START", option_start, GIVEN_START, MEMBER(start), false},
+    {"SOURCE_ACKNOWLEDGE", option_acknowledge, GIVEN_ACKNOWLEDGE, MEMBER(acknowledge), false},
     {"SOURCE_AUTO_POSITION", option_ignored, 0, 0, 0, false},
     {"SOURCE_USE_GTID", option_ignored, 0, 0, 0, false},
 };
@@ -303,8 +321,15 @@ static bool refuse_while_running(const struct control *control, struct reply *re
         "This operation cannot be performed with a running replica io thread; run STOP REPLICA first.");
 }
 
-static const struct source_settings NO_SOURCE = {
-    .port = 3306, .ssl_mode = "preferred", .start = "oldest"};
+/* The choice of acknowledging outlasts RESET REPLICA ALL. */
+static struct source_settings default_settings(const struct control *control)
+{
+    return (struct source_settings){
+        .port = 3306,
+        .ssl_mode = "preferred",
+        .start = "oldest",
+        .acknowledge = state_acknowledging(cluster_state(control->cluster))};
+}
 
 static const struct source_settings *current_settings(const struct control *control)
 {
@@ -355,7 +380,7 @@ static bool apply_source_change(struct control *control, const struct source_req
                                 struct reply *reply, struct source_settings *s)
 {
     const struct source_settings *old = current_settings(control);
-    *s = old ? *old : NO_SOURCE;
+    *s = old ? *old : default_settings(control);
     if (s->running && change->given & GIVEN_PLACE) {
         return refuse_while_running(control, reply);
     }
@@ -428,7 +453,9 @@ void sql_change_source(struct sql_call *call)
     }
     const struct source_settings *old = current_settings(call->control);
     struct source_settings next;
-    if (!old || !old->running || !cluster_leading(call->control->cluster)) {
+    /* A trial login can hang while commits wait for the ACKs that this statement asks for. */
+    if (!old || !old->running || !cluster_leading(call->control->cluster) ||
+        change.given == GIVEN_ACKNOWLEDGE) {
         sql_propose(call, build_change, &change, sizeof change);
     } else if (apply_source_change(call->control, &change, call->reply, &next)) {
         sql_try_login(call, &next, NULL, build_change, &change, sizeof change);
@@ -444,7 +471,7 @@ static void warn_commits_will_wait(struct control *control, const struct source_
 {
     struct monitor_report report;
     monitor_get_report(control->monitor, &report);
-    if (report.counters.on) {
+    if (report.counters.on && state_acknowledges(cluster_state(control->cluster))) {
         reply_ok(reply);
         reply_note(reply, "Warning", 1105, MSG_COMMITS_NOW_WAIT, source->host,
                    (unsigned)source->port);
@@ -507,7 +534,8 @@ static bool build_reset(struct control *control, const void *what, struct reply 
         }
         return false;
     }
-    entry_put_source(entry, &NO_SOURCE);
+    struct source_settings none = default_settings(control);
+    entry_put_source(entry, &none);
     return true;
 }
 

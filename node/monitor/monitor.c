@@ -201,6 +201,7 @@ static bool commits_may_wait(const struct monitor *m, const struct source_status
     if (link->phase == SOURCE_OFF) {
         const struct state *state = cluster_state(m->cluster);
         return state_mode(state) != MODE_COPY ||
+               state_acknowledging(state) == ACKNOWLEDGE_WHILE_AWAITED ||
                loss_stored(&state->records, link->address).protected_once;
     }
     return link->phase == SOURCE_STREAMING || link->phase == SOURCE_REFUSED ||

@@ -263,9 +263,28 @@ static bool received_unprotected(const struct monitor *m)
     return unprotected && now && held && !gtid_set_subset(now, held);
 }
 
+/* A cluster that sends no ACKs promises nothing, so it has no alarms about them. It also forgets
+ * the counters, so that a later protection does not take the time in between for a loss window. */
+static void forget_protection(struct monitor *m, const struct alarm *window)
+{
+    const struct records *records = &cluster_state(m->cluster)->records;
+    if (!m->proposals && window) {
+        end_loss_window(m, window);
+    }
+    if (!m->proposals && records_get(records, RECORD_COUNTERS)->counters.source[0]) {
+        monitor_propose_record(m, &(struct record){.kind = RECORD_COUNTERS});
+    }
+    m->loss = (struct loss){0};
+    watch_other_clients(m, m->counters.clients);
+}
+
 void monitor_take_sample(struct monitor *m, bool caught_up)
 {
     const struct alarm *open = state_alarm_open(cluster_state(m->cluster), ALARM_LOSS_WINDOW);
+    if (!state_acknowledges(cluster_state(m->cluster))) {
+        forget_protection(m, open);
+        return;
+    }
     const struct gtid_set *held;
     struct source_status link = monitor_link(m);
     uint64_t now = env_wall(m->loop);

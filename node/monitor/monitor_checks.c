@@ -72,7 +72,7 @@ static void note_changed_facts(struct monitor *m)
                              SYNC_DURABLE;
     m->running.settling |= source_is_new(m->source) && !state_alarm_open(state, ALARM_OTHER_CLIENT);
     if (link.phase == SOURCE_STREAMING && !link.catching_up) {
-        m->running.ours = 1 + m->old_dumps;
+        m->running.ours = state_acknowledges(cluster_state(m->cluster)) + m->old_dumps;
     }
 }
 

@@ -195,10 +195,13 @@ static void counters_answered(void *owner, int status, const struct result *r)
         watch_redo_log(m);
     }
     if (m->counters.known) {
-        source_register_semi_sync(m->source);
+        source_renew_registration(m->source);
     }
     renew_stuck_link(m);
-    if (!m->counters.waiting || m->counters.clients) {
+    /* The source counts a replica that has fallen silent until its connection times out. */
+    bool expects_ack = m->counters.clients && (state_acknowledges(cluster_state(m->cluster)) ||
+                                               m->stuck_since >= m->answered_at);
+    if (!m->counters.waiting || expects_ack) {
         m->hanging_since = 0;
     } else if (!m->hanging_since) {
         m->hanging_since = env_now(m->loop);

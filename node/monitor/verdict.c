@@ -20,6 +20,10 @@
     "Wait: the leader repeats the checks automatically. If this persists, see whether the source is overloaded or has reached max_connections"
 #define MSG_START_NODES_OR_RELEASE \
     "Start the nodes that are down, or ask one that this node cannot reach. Only if commits cannot wait, and no replica has become the source, let them continue without protection"
+#define MSG_NOBODY_ACKNOWLEDGES \
+    "The cluster sends no ACKs in copy mode. Start the source's own semi-sync replica, or let the cluster acknowledge in its place"
+#define MSG_CHOOSE_WHO_ACKNOWLEDGES \
+    "If that replica is to protect the commits, run holdfast source set acknowledge=off. Otherwise move the source's replicas to the nodes"
 /* clang-format on */
 
 enum {
@@ -91,9 +95,11 @@ static void find_early_commits(struct problem_list *list, const struct source_st
         "Disconnect any other semi-sync client from the source. Then disable and re-enable semi-sync there, which discards a stray ACK";
 }
 
-static void find_unsafe_settings(struct problem_list *list, const struct source_status *link,
-                                 const struct monitor_report *report, bool has_barrier)
+static void find_unsafe_settings(struct problem_list *list, const struct state *state,
+                                 const struct source_status *link,
+                                 const struct monitor_report *report)
 {
+    bool has_barrier = servers_source_has_barrier(state);
     const struct setting_checks *checks = report->checks;
     bool reported = !checks->n ||
                     report->unseen_s >= UNSEEN_S; /* settings_unchecked is added only once */
@@ -135,7 +141,10 @@ static void find_unsafe_settings(struct problem_list *list, const struct source_
                 : problem_add(list, PROBLEM_unsafe_setting, subject,
                               "the source's %s is %s, not %s", c->name, c->value, c->wanted);
         if (c->id == CHECK_other_clients) {
-            problem_advise(p, "Move the source's replicas to the nodes",
+            problem_advise(p,
+                           state_mode(state) == MODE_COPY
+                               ? MSG_CHOOSE_WHO_ACKNOWLEDGES
+                               : "Move the source's replicas to the nodes",
                            "holdfast replica move HOST --db-user USER");
         } else {
             problem_advise_on_setting(p, c, link->address);
@@ -234,6 +243,15 @@ static void find_link_problems(struct problem_list *list, const struct state *st
     if (link->catching_up) {
         find_catching_up(list, link, report);
     }
+    if (!state_acknowledges(state)) {
+        verdict_advise_protect(
+            problem_add(list, PROBLEM_semi_sync_off, link->address,
+                        "the source %s does not wait for the cluster, which only copies its binlog",
+                        link->address),
+            "Its newest commits may not be on the nodes if it dies. Enable protection",
+            link->address);
+        return;
+    }
     bool has_barrier = servers_source_has_barrier(state);
     if (!has_barrier) {
         find_semi_sync_off(list, link, report);
@@ -242,7 +260,7 @@ static void find_link_problems(struct problem_list *list, const struct state *st
         find_early_commits(list, link);
     }
     if (report) {
-        find_unsafe_settings(list, link, report, has_barrier);
+        find_unsafe_settings(list, state, link, report);
     }
 }
 
@@ -254,13 +272,15 @@ static void find_waiting_commits(struct problem_list *list, const struct verdict
     }
     struct problem *p = problem_add(list, PROBLEM_commits_waiting, address,
                                     "commits on %s have been waiting for %" PRIu64
-                                    " s, and no semi-sync replica is registered there",
+                                    " s, and no semi-sync replica acknowledges them",
                                     address, facts->report->hanging_s);
     if (source_change_unfinished(facts->state)) {
         problem_advise(
             p,
             "Let them wait: the source is being replaced, so commits that returned there now would be lost. To see the progress",
             "holdfast history");
+    } else if (!state_acknowledges(facts->state)) {
+        problem_advise(p, MSG_NOBODY_ACKNOWLEDGES, "holdfast source set acknowledge=on");
     } else {
         /* Not the plain SET GLOBAL: somebody may run it later, when a failover has begun. The
          * command asks the cluster first. */
@@ -294,7 +314,7 @@ static void find_no_leader(struct problem_list *list, const struct verdict_facts
         verdict_advise_protect(
             p, "Start the nodes that are down. When they have a leader, protect the source again",
             facts->source->address);
-    } else if (facts->state->has_source && facts->state->source.running) {
+    } else if (facts->state->source.running && state_acknowledges(facts->state)) {
         p = problem_add(list, PROBLEM_no_leader, "cluster",
                         "%s. Unless other nodes have a leader, commits on %s wait", why,
                         facts->source->address);

@@ -282,6 +282,9 @@ void source_settings_changed(struct source *s)
         /* Keep the connection, so that no commit has to wait. A changed account or TLS setting is
          * used at the next connect. */
         s->settings = *now;
+        if (s->peer.has_semi_sync) {
+            source_renew_registration(s);
+        }
     } else if (s->status.phase == SOURCE_OFF || !same_place ||
                !source_same_login(now, &s->settings)) {
         source_reset_backoff(s);
@@ -313,13 +316,13 @@ void source_leading(struct source *s, bool leading)
     source_settings_changed(s);
 }
 
-void source_register_semi_sync(struct source *s)
+void source_renew_registration(struct source *s)
 {
-    if (s->status.phase == SOURCE_STREAMING && !s->status.catching_up && !s->peer.semi_sync) {
-        env_log(
-            s->loop, ENV_INFO,
-            "source: semi-sync was installed on the source; reconnecting to register for it source=%s",
-            s->status.address);
+    bool is_wanted = state_acknowledges(cluster_state(s->cluster));
+    if (s->status.phase == SOURCE_STREAMING && !s->status.catching_up &&
+        s->peer.semi_sync != is_wanted) {
+        env_log(s->loop, ENV_INFO, "source: reconnecting %s semi-sync source=%s",
+                is_wanted ? "to register for" : "without", s->status.address);
         source_prepare(s);
     }
 }

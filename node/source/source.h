@@ -102,10 +102,9 @@ void source_set_fence(struct source *source, bool (*holds_all_commits)(const voi
                       const void *arg);
 void source_trim(struct source *source); /* frees buffers that large transactions have left */
 void source_settings_changed(struct source *source);
-/* Call this when the source has semi-sync. The link reconnects if its dump began without semi-sync:
- * the source takes ACKs only from dumps that registered at their start, so its commits would wait
- * forever. */
-void source_register_semi_sync(struct source *source);
+/* Call this when the source has semi-sync. A dump is a semi-sync replica from its start or not at
+ * all, so the link reconnects if its dump does not match state_acknowledges. */
+void source_renew_registration(struct source *source);
 /* Call this when commits wait at the source and it sends nothing. MariaDB does that after RESET
  * MASTER: it waits for our ACK in a file that it does not send. After a reconnect, the source sends
  * again, or it refuses because its binlog was reset. */

@@ -201,7 +201,7 @@ static bool is_nearly_caught_up(const struct source *s)
 
 static bool semi_sync_still_unknown(const struct source *s)
 {
-    return is_nearly_caught_up(s) && !s->peer.semi_sync;
+    return is_nearly_caught_up(s) && !s->peer.has_semi_sync;
 }
 
 static bool must_register_semi_sync(const struct source *s)
@@ -405,7 +405,8 @@ static void take_fact(struct source *s, enum source_fact fact)
         /* Register for semi-sync even while it is off at the source. Then ACKs work as soon as it
          * is switched on. */
         value = first_row_value(s, s->result.ncols > 1 ? 1 : 0);
-        peer->semi_sync = true;
+        peer->has_semi_sync = true;
+        peer->semi_sync = state_acknowledges(cluster_state(s->cluster));
         peer->semi_sync_on = !strcmp(value, "1") || !strcmp(value, "ON");
         break;
     case START_FILE: snprintf(peer->start_file, sizeof peer->start_file, "%s", value); break;

@@ -9,6 +9,7 @@
 #include "node/source/client.h"
 #include "node/source/feeds.h"
 #include "node/source/source.h"
+#include "raft/state/mode.h"
 
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/probe.h"
@@ -87,6 +88,7 @@ struct source_peer {
     bool node_empty; /* the source is a node of another cluster that holds nothing yet */
     bool own;        /* the source is a member of this cluster */
     enum event_checksum checksum;
+    bool has_semi_sync;    /* the source supports semi-sync */
     bool semi_sync;        /* we ask for semi-sync: event packets have the semi-sync header */
     bool semi_sync_on;     /* semi-sync is switched on at the source, as far as we know */
     bool binlog_in_engine; /* MariaDB 12.3 and later: a storage engine keeps the binlog */

@@ -84,7 +84,7 @@ void source_disconnect(struct source *s)
     env_timer_stop(&s->probe.timer);
     s->probe.progress = PROBE_UNKNOWN;
     s->status.semi_sync = s->status.catching_up = s->silent = false;
-    s->paused = s->peer.semi_sync = false;
+    s->paused = s->peer.has_semi_sync = s->peer.semi_sync = false;
     s->place = PLACE_UNKNOWN;
 }
 

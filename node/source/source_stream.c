@@ -701,8 +701,7 @@ void source_wait_for_room(struct source *s, bool waits)
 void source_stream_flush(struct source *s)
 {
     if (has_caught_up(s) && !s->batch.bytes.len && !s->flights) {
-        env_log(s->loop, ENV_INFO,
-                "source: caught up file=%s position=%llu; reconnecting with semi-sync", s->file,
+        env_log(s->loop, ENV_INFO, "source: caught up file=%s position=%llu; reconnecting", s->file,
                 (unsigned long long)s->position);
         s->skip_current_file = true; /* only a restart can tear a later file */
         source_next_connection(s);

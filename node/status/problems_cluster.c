@@ -437,6 +437,7 @@ static void find_risky_settings(const struct control *control, const char *addre
 {
     struct monitor_report report;
     uint64_t timeout;
+    bool acknowledges = state_acknowledges(cluster_state(control->cluster));
     monitor_get_report(control->monitor, &report);
     for (size_t i = 0; i < report.checks->n; i++) {
         const struct check_result *c = &report.checks->results[i];
@@ -444,7 +445,8 @@ static void find_risky_settings(const struct control *control, const char *addre
         /* Semi-sync is needed again after a restart, until the barrier has its new proof. */
         bool is_covered = c->state == GRADE_CRITICAL && check_is_for_semi_sync(c->id) &&
                           servers_source_has_barrier(cluster_state(control->cluster));
-        if (c->state == GRADE_WARN || is_covered) {
+        if ((c->state == GRADE_WARN || is_covered) &&
+            (acknowledges || !check_is_for_semi_sync(c->id))) {
             snprintf(subject, sizeof subject, "%s %s", address, c->name);
             problem_advise_on_setting(problem_add(list, PROBLEM_risky_setting, subject,
                                                   "%s of the source: %s (wanted: %s)", c->name,
@@ -452,7 +454,8 @@ static void find_risky_settings(const struct control *control, const char *addre
                                       c, address);
         }
     }
-    if (setting_checks_timeout(report.checks, &timeout) && timeout < SHORT_TIMEOUT_S) {
+    if (acknowledges && setting_checks_timeout(report.checks, &timeout) &&
+        timeout < SHORT_TIMEOUT_S) {
         problem_advise(
             problem_add(list, PROBLEM_short_timeout, address,
                         "commits continue without protection when no ACK arrives for %" PRIu64 " s",

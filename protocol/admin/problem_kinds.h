@@ -49,11 +49,11 @@ enum problem_scope {
     K(source_rejected, UNPROTECTED, LINK, 0, "the cluster refuses to follow the source, for example because it is missing transactions") \
     K(source_disconnected, UNPROTECTED, LINK, 15, "the leader is connecting to the source, or its connection has failed for another reason") \
     K(catching_up, UNPROTECTED, SOURCE, 15, "the cluster is copying old binlog files; commits do not wait for it until it has caught up") \
-    K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for an ACK") \
+    K(semi_sync_off, UNPROTECTED, SOURCE, 10, "the source commits without waiting for the cluster's ACK") \
     K(settings_unchecked, UNPROTECTED, LINK, 15, "a source setting that protects commits is unknown") \
     K(unsafe_setting, UNPROTECTED, SOURCE, 10, "a source setting lets a commit return before the cluster has it") \
     K(commits_return_early, UNPROTECTED, SOURCE, 0, "commits do not wait for the cluster, whatever the settings say: a probe returned before its ACK, or the source has turned its binlog off") \
-    K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits are waiting for an ACK, and no semi-sync replica is registered at the source") \
+    K(commits_waiting, UNPROTECTED, SOURCE, 0, "commits are waiting for an ACK, and no semi-sync replica sends one") \
     K(majority_cannot_write, URGENT, CLUSTER, 0, "so many voters are down or have a hung disk that no commit can be acknowledged") \
     K(commits_stalled, URGENT, CLUSTER, 0, "no commit has been acknowledged for three seconds or more, although one is due") \
     K(source_disk_hangs, URGENT, CLUSTER, 0, "the source answers, but has been unable to write its redo log or binlog for several seconds; its commits wait") \

@@ -8,6 +8,8 @@ const char *const SOURCE_CHANGE_KIND_NAMES[SOURCE_CHANGE_KINDS] = {"switch", "pr
 const char *const SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_STEPS] = {
     "begun", "closed", "following", "final", "writable", "done", "undoing", "undone"};
 
+const char *const ACKNOWLEDGING_NAMES[ACKNOWLEDGINGS] = {"on", "off", "while_awaited"};
+
 const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES] = {[SOURCE_OFF] = "off",
                                                        [SOURCE_WAITING] = "waiting to reconnect",
                                                        [SOURCE_PREPARING] = "preparing",

@@ -31,6 +31,17 @@ enum source_change_step {
     SOURCE_CHANGE_STEPS
 };
 
+/* Whether the cluster sends ACKs in copy mode; in the other modes it always does. The numbers are
+ * stored, and version 0.4 has stored 0. */
+enum acknowledging {
+    ACKNOWLEDGE_ON,
+    ACKNOWLEDGE_OFF,
+    /* The source was protected. The leader changes this to OFF once the source stops waiting. */
+    ACKNOWLEDGE_WHILE_AWAITED,
+    ACKNOWLEDGINGS
+};
+extern const char *const ACKNOWLEDGING_NAMES[ACKNOWLEDGINGS];
+
 /* The state of the link to the source: Holdfast_source_phase. */
 enum source_phase {
     SOURCE_OFF,     /* this node does not lead, or no source is set, or following it is stopped */

@@ -381,16 +381,26 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last)
     return true;
 }
 
-enum { SOURCE_RUNNING = 1, SOURCE_PUBLIC_KEY = 2, SOURCE_SEALED = 4 };
+/* Version 0.4 ignores the last two bits. */
+enum {
+    SOURCE_RUNNING = 1,
+    SOURCE_PUBLIC_KEY = 2,
+    SOURCE_SEALED = 4,
+    SOURCE_NO_ACKS = 8,
+    SOURCE_ACKS_WHILE_AWAITED = 16
+};
 
 void entry_source_put(struct buf *b, const struct source_settings *s)
 {
     fields_put(b, s, FIELDS(source_login_fields));
     buf_lenenc_str(b, s->seal.key ? "" : s->password);
     fields_put(b, s, FIELDS(source_fields));
-    buf_u8(b,
-           (uint8_t)((s->running ? SOURCE_RUNNING : 0) | (s->public_key ? SOURCE_PUBLIC_KEY : 0) |
-                     (s->seal.key ? SOURCE_SEALED : 0)));
+    buf_u8(
+        b,
+        (uint8_t)((s->running ? SOURCE_RUNNING : 0) | (s->public_key ? SOURCE_PUBLIC_KEY : 0) |
+                  (s->seal.key ? SOURCE_SEALED : 0) |
+                  (s->acknowledge == ACKNOWLEDGE_OFF ? SOURCE_NO_ACKS : 0) |
+                  (s->acknowledge == ACKNOWLEDGE_WHILE_AWAITED ? SOURCE_ACKS_WHILE_AWAITED : 0)));
     if (s->seal.key) {
         buf_bytes(b, s->password, sizeof s->password);
         seal_put(b, &s->seal);
@@ -405,6 +415,9 @@ void entry_source_get(struct cur *c, struct source_settings *s)
     uint8_t bits = cur_u8(c);
     s->running = bits & SOURCE_RUNNING;
     s->public_key = bits & SOURCE_PUBLIC_KEY;
+    s->acknowledge = bits & SOURCE_NO_ACKS              ? ACKNOWLEDGE_OFF
+                     : bits & SOURCE_ACKS_WHILE_AWAITED ? ACKNOWLEDGE_WHILE_AWAITED
+                                                        : ACKNOWLEDGE_ON;
     if (bits & SOURCE_SEALED) {
         cur_copy(c, s->password, sizeof s->password);
         seal_get(c, &s->seal);

@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_RAFT_ENTRY_H
 #define HOLDFAST_RAFT_ENTRY_H
 
+#include "protocol/admin/states.h"
 #include "protocol/admin/limits.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
@@ -114,6 +115,7 @@ struct source_settings {
     /* Without TLS: the password may be encrypted with the key that the server offers, which nobody
      * has checked. */
     bool public_key;
+    enum acknowledging acknowledge; /* see state_acknowledges */
 };
 
 /* The password is encrypted before it enters an entry, if this node has a key. It is decrypted when

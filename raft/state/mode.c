@@ -19,6 +19,19 @@ struct policy state_policy(const struct state *s)
     return policy;
 }
 
+enum acknowledging state_acknowledging(const struct state *s)
+{
+    return s->has_source ? s->source.acknowledge : ACKNOWLEDGE_OFF;
+}
+
+/* A failover protects the new source, and leaves copy mode only at its last step. */
+bool state_acknowledges(const struct state *s)
+{
+    const struct source_change *change = source_change_unfinished(s);
+    return state_mode(s) != MODE_COPY || state_acknowledging(s) != ACKNOWLEDGE_OFF ||
+           (change && change->step >= SOURCE_CHANGE_FOLLOWING && change->step < SOURCE_CHANGE_DONE);
+}
+
 struct managed_obstacle state_managed_obstacle_since(const struct state *s,
                                                      const struct gtid_set *before)
 {

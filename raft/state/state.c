@@ -618,9 +618,15 @@ static void state_store_setting(struct state *s, const struct entry_setting *set
 static int state_apply_setting(struct state *s, struct cur *body)
 {
     struct entry_setting setting;
+    enum mode before = state_mode(s);
     int rv = entry_read_setting(body, &setting);
     if (!rv) {
         state_store_setting(s, &setting);
+    }
+    /* The source still waits for ACKs when the cluster returns to copy mode. */
+    if (before != MODE_COPY && state_mode(s) == MODE_COPY &&
+        s->source.acknowledge == ACKNOWLEDGE_OFF) {
+        s->source.acknowledge = ACKNOWLEDGE_WHILE_AWAITED;
     }
     return rv;
 }

@@ -22,7 +22,8 @@ static const char *const set_up_statements[] = {
     "CREATE USER 'replica' IDENTIFIED BY 'secret of the nodes'",
     "GRANT REPLICATION SLAVE ON *.* TO 'replica'",
     "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db1', SOURCE_PORT=3306, SOURCE_USER='" SOURCE_SIM_USER
-    "', SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD "', SOURCE_SSL_MODE='disabled'",
+    "', SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD
+    "', SOURCE_SSL_MODE='disabled', SOURCE_ACKNOWLEDGE='on'",
     "START REPLICA",
     NULL};
 static const char *const purge_statements[] = {"SET GLOBAL holdfast_replica_margin = '1M'",

@@ -22,7 +22,8 @@ enum key_kind {
     KEY_SSL_MODE,
     KEY_PATH,
     KEY_COMPRESSION,
-    KEY_YES_NO
+    KEY_YES_NO,
+    KEY_ON_OFF
 };
 
 static const struct source_key {
@@ -40,9 +41,17 @@ static const struct source_key {
     {"ssl_key", "SOURCE_SSL_KEY", KEY_PATH},
     {"compression", "SOURCE_COMPRESSION", KEY_COMPRESSION},
     {"get_public_key", "GET_SOURCE_PUBLIC_KEY", KEY_YES_NO},
+    {"acknowledge", "SOURCE_ACKNOWLEDGE", KEY_ON_OFF},
     {"start", "SOURCE_START", KEY_TEXT},
 };
-enum { NKEYS = sizeof KEYS / sizeof KEYS[0], HOST = 0, PORT = 1, PASSWORD = 3, START = NKEYS - 1 };
+enum {
+    NKEYS = sizeof KEYS / sizeof KEYS[0],
+    HOST = 0,
+    PORT = 1,
+    PASSWORD = 3,
+    ACKNOWLEDGE = NKEYS - 2,
+    START = NKEYS - 1
+};
 
 /* Finds the key of an argument. *value: the text after the '='. */
 static int source_find_key(const char *word, size_t *key, const char **value)
@@ -60,7 +69,7 @@ static int source_find_key(const char *word, size_t *key, const char **value)
     }
     return report_usage(
         "source set: unknown key '%.*s'; valid keys: host, port, user, password, ssl_mode, ssl_ca, ssl_cert, "
-        "ssl_key, compression, get_public_key, start",
+        "ssl_key, compression, get_public_key, acknowledge, start",
         (int)n, word);
 }
 
@@ -87,6 +96,8 @@ static int source_check_value(enum key_kind kind, const char *value)
     } else if (kind == KEY_YES_NO && strcasecmp(value, "yes") != 0 &&
                strcasecmp(value, "no") != 0) {
         return report_usage("source set: get_public_key=%s is neither yes nor no", value);
+    } else if (kind == KEY_ON_OFF && strcmp(value, "on") != 0 && strcmp(value, "off") != 0) {
+        return report_usage("source set: acknowledge=%s is neither on nor off", value);
     } else if (kind == KEY_TEXT && !value[0]) {
         return report_usage("source set: a value is empty; omit the key to keep its value");
     }
@@ -156,9 +167,12 @@ int cmd_source_set(struct cli *cli)
     rv = rv ? rv : node_connect(&cli->node); /* first, so that nobody types a password in vain */
     rv = rv ? rv : source_set_link(cli, values);
     bool place = values[HOST] || values[PORT] || values[START];
-    return cli_done(cli, rv,
-                    place ? "The source is set. To follow it: holdfast source start"
-                          : "The login is changed; the next connection to the source uses it.");
+    return cli_done(
+        cli, rv,
+        place ? "The source is set. To follow it: holdfast source start"
+        : values[ACKNOWLEDGE]
+            ? "The choice is stored. It applies in copy mode; in the other modes the cluster always acknowledges."
+            : "The login is changed; the next connection to the source uses it.");
 }
 
 int cmd_source_start(struct cli *cli)

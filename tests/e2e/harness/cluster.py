@@ -114,7 +114,12 @@ class Cluster:
         self.holdfast("user", "add", name, "--role", role, input=password)
 
     def follow(self, source, *keys, user="follower"):
-        """Follows a server by hand, without `source protect`. `keys` are more words for `source set`."""
+        """Follows a server by hand, without `source protect`. `keys` are more words for `source set`.
+
+        The cluster acknowledges unless they say otherwise. Version 0.4 always does, and has no such key.
+        """
+        if "source_acknowledge" in self.any().variables() and "acknowledge=off" not in keys:
+            keys = [*keys, "acknowledge=on"]
         host, port = source.address.split(":")
         self.holdfast("source", "set", f"host={host}", f"port={port}", f"user={user}", "password=-", *keys,
                       input=PASSWORD)

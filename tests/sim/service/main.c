@@ -37,7 +37,8 @@ static const char *const FOLLOW[] = {
     "SET GLOBAL holdfast_max_connections = 32",
     "CREATE USER 'guest' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'",
     "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db1', SOURCE_PORT=3306, SOURCE_USER='holdfast', "
-    "SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD "', SOURCE_SSL_MODE='disabled'",
+    "SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD
+    "', SOURCE_SSL_MODE='disabled', SOURCE_ACKNOWLEDGE='on'",
     "START REPLICA",
     NULL};
 static const char *const MANAGE[] = {

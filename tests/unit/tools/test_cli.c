@@ -297,7 +297,7 @@ static void the_first_line_names_the_gravest_problem(void)
          PROBLEM("member_unreachable", "warning") PROBLEM("source_changing", "warning"),
          "protected: unknown, because the source is being changed"},
         {PROTECTED("yes"), PROBLEM("semi_sync_off", "critical"),
-         "protected: no, because the source does not wait for ACKs"},
+         "protected: no, because the source does not wait for the cluster"},
         {PROTECTED("no"), PROBLEM("member_unreachable", "warning"),
          "protected: unknown, because the cluster's state has just changed"},
         {PROTECTED("yes"), PROBLEM("from_the_future", "critical"),

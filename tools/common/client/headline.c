@@ -35,7 +35,7 @@ static const struct headline {
     {PROBLEM_no_source, "no source is set"},
     {PROBLEM_source_disconnected, "the leader is not connected to the source"},
     {PROBLEM_catching_up, "the cluster is still copying old binlog files"},
-    {PROBLEM_semi_sync_off, "the source does not wait for ACKs"},
+    {PROBLEM_semi_sync_off, "the source does not wait for the cluster"},
     {PROBLEM_commits_return_early, "commits return before their ACK"},
     {PROBLEM_unsafe_setting, "a setting of the source is unsafe"},
     {PROBLEM_single_voter, "the cluster has only one voter"},

@@ -13,6 +13,7 @@
 #include "protocol/base/mutation.h"
 #include "tools/common/client/progress.h"
 #include "tools/common/client/task.h"
+#include "tools/common/client/status.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/revert.h"
 
@@ -675,4 +676,19 @@ struct dialect run_dialect(const struct run *r)
 {
     CHECK(r->held);
     return dialect_of(gtid_set_flavour(r->held), 0);
+}
+
+/* A node of version 0.4 always acknowledges, and does not report this variable. */
+enum acknowledging run_acknowledging(struct run *r)
+{
+    (void)run_status(r, STATUS_source); /* reads the status, if nothing has */
+    return status_value(&r->status, STATUS_source_acknowledge)
+               ? (enum acknowledging)run_status_state(r, STATUS_source_acknowledge,
+                                                      ACKNOWLEDGING_NAMES, ACKNOWLEDGINGS)
+               : ACKNOWLEDGE_ON;
+}
+
+bool run_acknowledges(struct run *r)
+{
+    return run_acknowledging(r) != ACKNOWLEDGE_OFF || run_mode(r) != MODE_COPY;
 }

@@ -280,5 +280,9 @@ const char *run_setting(struct run *r, const char *name);
 /* The mode, and the waivers of the cluster and of --waive. */
 struct policy run_policy(struct run *r);
 enum mode run_mode(struct run *r);
+/* The operator's choice for copy mode, and whether the cluster is to send ACKs in its present mode.
+ */
+enum acknowledging run_acknowledging(struct run *r);
+bool run_acknowledges(struct run *r);
 
 #endif

@@ -422,6 +422,14 @@ static void moving_check_acks(struct moving *m)
     }
 }
 
+/* While CREATE USER or DROP USER waits for its ACK, nobody can log in. */
+static bool moving_source_would_wait(struct moving *m)
+{
+    return m->source->semi_sync_on &&
+           (run_acknowledges(m->r) ? !run_status_is_yes(m->r, STATUS_source_registered)
+                                   : !semi_sync_count(m->r, m->source).clients);
+}
+
 static void moving_find_target(struct moving *m)
 {
     struct run *r = m->r;
@@ -438,8 +446,7 @@ static void moving_find_target(struct moving *m)
     m->target = m->source->addr;
     server_ask(r, m->source, "SHOW GLOBAL VARIABLES LIKE 'have\\_ssl'");
     m->s->lacks_tls |= r->rows.nrows && !value_is_yes(run_cell(r, 0, "Value"));
-    /* While CREATE USER waits for its ACK, nobody can log in. */
-    if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
+    if (moving_source_would_wait(m)) {
         run_fail(r, ERROR_not_acknowledged,
                  "the new account would wait for an ACK on %s, and the cluster is not sending any",
                  m->source->name);
@@ -534,8 +541,7 @@ static void moving_account_on_source(const struct moving *m, char user[32])
     snprintf(user, 32, "holdfast_replica_%" PRIu32, m->s->server_id);
 }
 
-/* Removes the account of an earlier --to-source. While DROP USER waits for its ACK, nobody can log
- * in. */
+/* Removes the account of an earlier --to-source. */
 static void moving_clean_source(struct moving *m)
 {
     struct run *r = m->r;
@@ -545,7 +551,7 @@ static void moving_clean_source(struct moving *m)
     if (moving_open_source(m) && run_read_status_and_gtids(r) &&
         server_value(r, m->source, "SELECT 1 FROM mysql.user WHERE User = '%s' AND Host = '%%'",
                      user)[0]) {
-        if (m->source->semi_sync_on && !run_status_is_yes(r, STATUS_source_registered)) {
+        if (moving_source_would_wait(m)) {
             run_fail(r, ERROR_not_acknowledged, "the cluster is not sending ACKs");
         }
         server_change(r, m->source, "DROP USER IF EXISTS '%s'", user);

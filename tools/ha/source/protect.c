@@ -84,6 +84,7 @@ struct protection {
     /* The cluster counts on this server's semi-sync already, or may make it writable at any moment.
      * So a failure of this run must not switch semi-sync off, or shorten its timeout. */
     bool stays_protected;
+    bool has_begun_acks; /* only for the trial; the mode makes the cluster acknowledge afterwards */
     bool has_passed_trial; /* commits were acknowledged */
 };
 
@@ -207,7 +208,7 @@ static void protect_check_is_complete(struct protection *p)
 static void protect_warn_of_other_replicas(struct protection *p)
 {
     uint64_t clients = semi_sync_count(p->r, p->s).clients;
-    if (!p->follows && !p->for_managed && clients) {
+    if (!(p->follows && run_acknowledges(p->r)) && !p->for_managed && clients) {
         report_warn(
             "%s has %" PRIu64
             " semi-sync replica%s. Commits are not protected until semi-sync is off on them, because their ACKs replace the cluster's",
@@ -268,6 +269,20 @@ static void protect_ask_durable(struct protection *p)
 
 /* ---- following ---- */
 
+#define SET_ACKNOWLEDGE "CHANGE REPLICATION SOURCE TO SOURCE_ACKNOWLEDGE='%s'"
+
+/* The trial needs ACKs while the cluster is still in copy mode. */
+static void protect_begin_acks(struct protection *p)
+{
+    struct run *r = p->r;
+    enum acknowledging before = run_acknowledging(r);
+    p->has_begun_acks = before != ACKNOWLEDGE_ON && run_mode(r) == MODE_COPY;
+    if (p->has_begun_acks) {
+        run_change(r, SET_ACKNOWLEDGE, ACKNOWLEDGING_NAMES[ACKNOWLEDGE_ON]);
+        revert_add(r, NULL, SET_ACKNOWLEDGE, ACKNOWLEDGING_NAMES[before]);
+    }
+}
+
 static void protect_begin_following(struct protection *p)
 {
     struct run *r = p->r;
@@ -282,6 +297,7 @@ static void protect_begin_following(struct protection *p)
     } else {
         run_change(r, "%s", buf_cstr(&sql));
     }
+    protect_begin_acks(p);
     run_change(r, "START REPLICA");
     revert_add(r, NULL, "STOP REPLICA");
 }
@@ -299,7 +315,7 @@ static void protect_await_caught_up(struct protection *p)
                    *lag = run_status(r, STATUS_source_lag);
         bool streams = phase == SOURCE_STREAMING, caught_up = !strcmp(lag, "0");
         double now = clock_seconds();
-        if (streams && caught_up && clients) {
+        if (caught_up && clients && run_status_is_yes(r, STATUS_source_registered)) {
             return;
         }
         if (streams || !error[0]) {
@@ -461,6 +477,9 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
             revert_add(r, NULL, "SET GLOBAL holdfast_mode = 'copy'");
         }
     }
+    if (p->has_begun_acks) {
+        run_change(r, SET_ACKNOWLEDGE, ACKNOWLEDGING_NAMES[ACKNOWLEDGE_OFF]);
+    }
 }
 
 static bool protect_is_durable(const struct protection *p, size_t i)
@@ -582,6 +601,8 @@ static void protect_run_steps(struct protection *p)
     }
     if (!p->follows) {
         protect_begin_following(p);
+    } else {
+        protect_begin_acks(p);
     }
     protect_await_caught_up(p);
     cluster_account_complete_grants(r, s);

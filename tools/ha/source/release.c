@@ -3,7 +3,8 @@
  * Happy path: tell the cluster, so that it no longer fails over. Switch off semi-sync on the
  * source and lift its barrier, so that no commit waits there. Then stop following. Without HOST and
  * --db-user the cluster switches semi-sync off with its own account, on a connection that is
- * already logged in. On a source whose commits are stuck, a new login might hang.
+ * already logged in. On a source whose commits are stuck, a new login might hang. If the cluster
+ * sends no ACKs, semi-sync serves another replica, and stays on.
  *
  * Failure modes:
  * - Semi-sync cannot be switched off. Then the cluster continues to follow, because commits on the
@@ -38,6 +39,8 @@
 #define MSG_RELEASED \
     "Released: commits on the source no longer wait, and the cluster no longer follows it. New commits there are not protected.\n" \
     "If its configuration file enables semi-sync, remove that. To protect it again: holdfast source protect HOST"
+#define MSG_ONLY_COPIED \
+    "Released: the cluster no longer follows the source. It was sending no ACKs, so semi-sync there was not changed."
 #define MSG_NO_MAJORITY \
     "no majority of the nodes answers here. If they run elsewhere, they may have promoted another server.\n" \
     "They may also do that later, if they return without this node and this command cannot reach the candidates now. New commits would then be missing on the new source.\n" \
@@ -119,8 +122,9 @@ static void release_name_gates(struct run *r)
     }
 }
 
-/* Semi-sync is off by now. `s`: see release_open_source. */
-static void release_finish(struct run *r, struct server *s)
+/* Semi-sync is off by now, unless the source has never waited for the cluster (`was_awaited`).
+ * `s`: see release_open_source. */
+static void release_finish(struct run *r, struct server *s, bool was_awaited)
 {
     uint32_t source_id = (uint32_t)strtoul(run_status(r, STATUS_era_server_id), NULL, 10);
     bool is_released = barrier_release(r, source_id, true);
@@ -131,7 +135,7 @@ static void release_finish(struct run *r, struct server *s)
     json_bool(&r->json, "still_followed", false);
     if (barrier_check_released(r, is_released) && !r->options.dry_run) {
         failover_account_say_left(r);
-        run_done(r, MSG_RELEASED);
+        run_done(r, "%s", was_awaited ? MSG_RELEASED : MSG_ONLY_COPIED);
     }
 }
 
@@ -220,6 +224,7 @@ static void release_with_majority(struct run *r, struct server *s)
 {
     uint64_t last_change = run_changes(r)->n ? changes_newest(run_changes(r))->number : 0;
     enum mode before = run_mode(r);
+    bool is_awaited = run_acknowledges(r);
     durability_try_restoring_syncs(r);
     if (!run_set_mode(r, MODE_COPY)) {
         return;
@@ -231,9 +236,9 @@ static void release_with_majority(struct run *r, struct server *s)
                  s->name);
     }
     bool was_sent = run_ok(r);
-    if (semi_sync_switch_off(r, s)) {
+    if (!is_awaited || semi_sync_switch_off(r, s)) {
         run_read_status(r);
-        release_finish(r, s);
+        release_finish(r, s, is_awaited);
     } else if (was_sent && !r->failure.number) {
         run_explain(r, MSG_SEMI_SYNC_UNKNOWN, s->name);
     } else if (before != MODE_COPY) {
@@ -272,7 +277,9 @@ static void release_by_cluster(struct run *r)
         run_fail(r, ERROR_no_source, "no source is set");
     }
     run_hold_signals();
-    if (run_ok(r) && !run_change(r, "RELEASE REPLICATION SOURCE") && r->failure.number) {
+    bool is_awaited = run_acknowledges(r);
+    if (is_awaited && run_ok(r) && !run_change(r, "RELEASE REPLICATION SOURCE") &&
+        r->failure.number) {
         run_explain(
             r,
             "Use an account with the required privileges: holdfast source release --db-user USER");
@@ -280,7 +287,7 @@ static void release_by_cluster(struct run *r)
     }
     run_read_status(r);
     run_set_mode(r, MODE_COPY);
-    release_finish(r, NULL);
+    release_finish(r, NULL, is_awaited);
 }
 
 void release_source(struct run *r, char *address)

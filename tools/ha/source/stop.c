@@ -7,7 +7,7 @@
 
 void stop_following(struct run *r)
 {
-    if (run_status_is_yes(r, STATUS_source_status)) {
+    if (run_status_is_yes(r, STATUS_source_status) && run_acknowledges(r)) {
         consent_continue(
             r,
             "commits on %s would wait until the cluster follows it again, or until its semi-sync timeout. holdfast source release disables semi-sync first",

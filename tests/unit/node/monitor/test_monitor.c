@@ -644,7 +644,7 @@ static void the_verdict_says_why(void)
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(
         reason,
-        "catching up: the lag is 123 bytes, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica is registered there");
+        "catching up: the lag is 123 bytes, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica acknowledges them");
     UNIT_STR(advice_for(&facts, PROBLEM_commits_waiting), "holdfast source release --db-user USER");
     report.hanging_s = 0;
     UNIT_TRUE(!advice_for(&facts, PROBLEM_commits_waiting));

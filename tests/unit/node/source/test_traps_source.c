@@ -37,7 +37,7 @@ static bool all_acknowledged(void *arg)
     "CHANGE REPLICATION SOURCE TO SOURCE_HOST='" hosts \
     "', SOURCE_PORT=3306, SOURCE_USER='" SOURCE_SIM_USER \
     "', SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD \
-    "', SOURCE_SSL_MODE='disabled', SOURCE_START='oldest'"
+    "', SOURCE_SSL_MODE='disabled', SOURCE_ACKNOWLEDGE='on', SOURCE_START='oldest'"
 
 /* Starts a source and a node, and runs statements on the node. */
 static struct rig begin_with(const struct source_sim_options *options,
