@@ -2,7 +2,6 @@
  * audit trail. */
 #include "tools/cli/cli.h"
 
-#include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/common/client/grid.h"
 
@@ -77,12 +76,11 @@ static void history_put_author(struct grid *grid, const struct result *r, size_t
     }
 }
 
-/* Prints the newest `most` notes. Returns whether there are more. */
-static bool history_print_audit(struct buf *b, const struct result *r, size_t most)
+static void history_print_audit(struct buf *b, const struct result *r)
 {
     static const char *const titles[] = {"time", "who", "from", "times", "statement"};
     LOCAL_GRID(grid, titles);
-    for (size_t i = 0; i < r->nrows && i < most; i++) {
+    for (size_t i = 0; i < r->nrows; i++) {
         const char *times = rows_text(r, i, AUDIT_Times);
         grid_add(&grid, rows_text(r, i, AUDIT_Time));
         history_put_author(&grid, r, i);
@@ -90,7 +88,6 @@ static bool history_print_audit(struct buf *b, const struct result *r, size_t mo
         grid_add(&grid, rows_text(r, i, AUDIT_Statement));
     }
     grid_print(b, &grid, 0);
-    return r->nrows > most;
 }
 
 static int history_list_audit(struct cli *cli)
@@ -98,25 +95,11 @@ static int history_list_audit(struct cli *cli)
     LOCAL_RESULT(r);
     int rv = node_query(&cli->node, "SHOW AUDIT", &r);
     if (!rv && r.nrows && !cli->json) {
-        history_print_audit(&cli->out, &r, SIZE_MAX);
+        history_print_audit(&cli->out, &r);
     } else if (!rv) {
         cli_print_rows(cli, &r, "The audit trail is empty.");
     }
     return rv;
-}
-
-/* Prints nothing for an account without the role admin. */
-static void history_print_recent(struct cli *cli)
-{
-    enum { RECENT = 20 };
-    LOCAL_RESULT(r);
-    LOCAL_STR(sql) = mem_printf("SHOW AUDIT LIMIT %d", RECENT + 1);
-    if (!node_try(&cli->node, sql, &r) && r.nrows) {
-        buf_str(&cli->out, "\nRecent changes and reads:\n");
-        if (history_print_audit(&cli->out, &r, RECENT)) {
-            buf_str(&cli->out, "For older ones, run: holdfast history --audit\n");
-        }
-    }
 }
 
 int cmd_history(struct cli *cli)
@@ -131,8 +114,5 @@ int cmd_history(struct cli *cli)
     } else if (!rv) {
         cli_print_rows(cli, &r, "There has been no switchover and no failover.");
     }
-    if (!rv && !cli->json && !(rv = history_print_losses(cli))) {
-        history_print_recent(cli);
-    }
-    return rv;
+    return rv || cli->json ? rv : history_print_losses(cli);
 }
