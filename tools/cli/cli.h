@@ -51,7 +51,7 @@ struct command_options {
         const char *gtids;
     } check;
     struct {
-        bool check, verbose;
+        bool check;
     } status;
     struct {
         const char *dsn_table;

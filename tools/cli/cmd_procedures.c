@@ -335,9 +335,16 @@ static struct local_server *procedure_enter_server(struct cli *cli, struct run *
     return s && local_server_enter(r, s, true) ? s : NULL;
 }
 
+/* The output of these commands is a log, in which the statements belong. */
+static struct run *procedure_begin_service(struct cli *cli)
+{
+    cli->options.run.verbose = true;
+    return procedure_begin(cli);
+}
+
 int cmd_gate_run(struct cli *cli)
 {
-    struct run *r = procedure_begin(cli);
+    struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_find_server(cli, r);
     if (s && s->options.command) {
         gate_wrap(r, s, cli->options.gate.backup_dir);
@@ -349,7 +356,7 @@ int cmd_gate_run(struct cli *cli)
 
 int cmd_gate_rebuild(struct cli *cli)
 {
-    struct run *r = procedure_begin(cli);
+    struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_find_server(cli, r);
     if (s) {
         rebuild_serve_request(r, s, cli->dir);
@@ -359,7 +366,7 @@ int cmd_gate_rebuild(struct cli *cli)
 
 int cmd_gate_guard(struct cli *cli)
 {
-    struct run *r = procedure_begin(cli);
+    struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_enter_server(cli, r);
     if (s) {
         gate_guard(r, s, -1);
@@ -369,7 +376,7 @@ int cmd_gate_guard(struct cli *cli)
 
 int cmd_gate_leave(struct cli *cli)
 {
-    struct run *r = procedure_begin(cli);
+    struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_enter_server(cli, r);
     if (s) {
         gate_leave(r, s);

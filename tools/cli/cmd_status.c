@@ -87,7 +87,7 @@ int cmd_status(struct cli *cli)
     enum status_form form = cli->options.status.check ? STATUS_AS_CHECK
                             : cli->json               ? STATUS_AS_JSON
                                                       : STATUS_AS_TEXT;
-    if (form == STATUS_AS_TEXT && cli->options.status.verbose && !cli->options.all) {
+    if (form == STATUS_AS_TEXT && cli->options.run.verbose && !cli->options.all) {
         form = STATUS_AS_VERBOSE_TEXT;
     }
     if (cli->options.all) {

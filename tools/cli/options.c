@@ -248,6 +248,8 @@ const struct option_row COMMON_OPTIONS[] = {
            FLAG(node.public_key)),
     OPTION("defaults-file", "FILE", "read options from FILE instead of ~/.holdfast.cnf",
            TEXT(defaults_file)),
+    OPTION("verbose", NULL, "also show the SQL statements of a change; in status, more details",
+           FLAG(options.run.verbose)),
     OPTION("help", NULL, "show this help, or that of a command", FLAG(help)),
     OPTION("version", NULL, "show the version of this program", FLAG(version), .letter = 'V'),
     {0},

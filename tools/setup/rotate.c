@@ -183,7 +183,7 @@ static bool secret_rotate_once(struct run *r, size_t *n_members)
     }
     bool resumes = k.with_next || k.with_previous;
     if (!k.with_previous && !was_finishing) {
-        run_say(r, "Give every member a new secret:");
+        run_step(r, "Give every member a new secret");
         secret_revoke_tokens(r);
         if (run_ok(r) && !k.secret) {
             run_fail(r, ERROR_password_unreadable, "the members have different secrets");
@@ -200,7 +200,7 @@ static bool secret_rotate_once(struct run *r, size_t *n_members)
     }
     uint64_t id = k.newest;
     if (k.with_next || (r->options.dry_run && !k.with_previous)) {
-        run_say(r, "Use it, and encrypt the stored passwords with it:");
+        run_step(r, "Use it, and encrypt the stored passwords with it");
         secret_step(r, &k, "SWITCH", id,
                     "make NEW its first line and \"previous = OLD\" its second on every node");
     }
@@ -209,7 +209,7 @@ static bool secret_rotate_once(struct run *r, size_t *n_members)
         if (run_ok(r) && k.with_next && !r->options.dry_run) {
             run_fail(r, ERROR_busy, "a member has not changed over; run this command again");
         }
-        run_say(r, "Refuse the previous secret:");
+        run_step(r, "Refuse the previous secret");
         secret_step(r, &k, "FINISH", id, "delete its line \"previous = OLD\" on every node");
     }
     if (run_ok(r) && !r->options.dry_run && (!k.secret || k.with_previous || k.with_next)) {
@@ -277,7 +277,7 @@ void rotate_certificates(struct run *r)
     struct member_keys k = keys_await(r);
     bool has_own = k.with_configured_certificate < k.n;
     if (has_own) {
-        run_say(r, "Generate a new certificate on each node:");
+        run_step(r, "Generate a new certificate on each node");
         run_show(r, NULL, "ALTER CLUSTER CERTIFICATES PREPARE");
     }
     if (has_own && run_ok(r) && !r->options.dry_run) {
@@ -292,7 +292,7 @@ void rotate_certificates(struct run *r)
             consent_continue(r, MSG_CLIENTS_NEED_FILE);
         }
     }
-    run_say(r, "Use the new certificates:");
+    run_step(r, "Use the new certificates");
     run_show(r, NULL, "ALTER CLUSTER CERTIFICATES SWITCH");
     if (run_ok(r) && !r->options.dry_run) {
         k = keys_take_step(r, "ALTER CLUSTER CERTIFICATES SWITCH");

@@ -375,7 +375,7 @@ bool dump_end_all(struct run *r, struct server *donor)
         "', ID)) = ID",
         &dumps);
     for (size_t i = 0; i < dumps.nrows; i++) {
-        run_say(r, "End the dump of holdfast replica add, which may hold up %s:", donor->name);
+        run_step(r, "End the dump of holdfast replica add, which may hold up %s", donor->name);
         server_change(r, donor, "KILL %s", run_cell_in(r, &dumps, i, "ID"));
     }
     run_recover(r, attempt, "a dump may still be running");

@@ -47,7 +47,7 @@ bool backup_sessions_end(struct run *r, struct server *s)
     server_query(r, s, BACKUP_SESSIONS, &sessions);
     run_recover(r, attempt, "a backup may still be running");
     if (sessions.nrows) {
-        run_say(r, "Cancel the backup of %s:", s->name);
+        run_step(r, "Cancel the backup of %s", s->name);
     }
     for (size_t i = 0; i < sessions.nrows; i++) {
         server_change(r, s, "KILL %llu", strtoull(run_cell_in(r, &sessions, i, "ID"), NULL, 10));

@@ -251,7 +251,7 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
     s->delay = has_lost_delay ? k.channel.delay : s->delay;
     s->has_lost_channel = was_replica && !s->channels;
     if (is_damaged) {
-        run_say(r, "The relay log or the info files of %s are damaged:", s->name);
+        run_step(r, "The relay log or the info files of %s are damaged", s->name);
         /* This needs a majority. An operator can do without it if nothing has to be remembered. */
         if (r->options.unattended || s->delay || s->has_lost_channel) {
             channel_begin_change(r, s);
@@ -332,7 +332,7 @@ static void channel_renew_password(struct run *r, struct server *s)
     char password[64] = "";
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_STR(shown) = mem_printf("%s %s='...'", s->dialect.change_source, option);
-    run_say(r, "The nodes refuse the password of %s:", s->name);
+    run_step(r, "The nodes refuse the password of %s", s->name);
     replica_make_password(r, password);
     replica_set_password_on_nodes(r, s, s->source_user, password);
     buf_printf(&sql, "%s %s='%s'", s->dialect.change_source, option, password);
@@ -395,7 +395,7 @@ bool channel_repair(struct run *r, struct server *s)
             replica_follow_node(r, s);
         }
     } else if (channel_needs_applier(s)) {
-        run_say(r, "The applier of %s has given up waiting for a client's lock:", s->name);
+        run_step(r, "The applier of %s has given up waiting for a client's lock", s->name);
         replica_start_applier(r, s);
     } else if (channel_has_wrong_password(r, s, k.channel)) {
         channel_renew_password(r, s);

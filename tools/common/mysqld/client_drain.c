@@ -82,7 +82,7 @@ bool client_drain_kill_long(struct run *r, struct server *s, unsigned seconds)
     if (!server_put_long_statements(r, s, seconds, &text)) {
         return run_ok(r);
     }
-    run_say(r, "On %s, %s:", s->name, buf_cstr(&text));
+    run_step(r, "End the long statements on %s: %s", s->name, buf_cstr(&text));
     run_show(r, s->name, "KILL ..., for each long statement");
     buf_printf(&condition, "INFO IS NOT NULL AND TIME >= %u AND %s", seconds, IS_NOT_COMMITTING);
     for (double end = clock_seconds() + KILL_LONG_S;

@@ -272,8 +272,8 @@ void credentials_forget_unused(struct run *r)
     for (size_t i = 0; i < unused.nrows && run_ok(r); i++) {
         LOCAL_BUF(address, RUN_TEXT_MAX);
         sql_literal(&address, "", rows_text(&unused, i, CREDENTIAL_Address));
-        run_say(r, "Forget the accounts of %s, which the cluster no longer knows:",
-                rows_text(&unused, i, CREDENTIAL_Address));
+        run_step(r, "Forget the accounts of %s, which the cluster no longer knows",
+                 rows_text(&unused, i, CREDENTIAL_Address));
         run_change(r, "ALTER CREDENTIAL FOR %s DROP", buf_cstr(&address));
     }
 }

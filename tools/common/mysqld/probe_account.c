@@ -43,7 +43,7 @@ void probe_account_provide(struct run *r, struct server *s, const char *failover
         run_recover(r, listing, "cannot create the probe account");
     }
     if (hosts.nrows && cluster_account_check_commits_return(r, s)) {
-        run_say(r, "Create the probe account:");
+        run_step(r, "Create the probe account");
     }
     for (size_t i = 0; i < hosts.nrows; i++) {
         struct attempt attempt = run_attempt(r);

@@ -274,7 +274,7 @@ bool replica_leave_lost_node(struct run *r, struct server *s, const struct env_a
 {
     const char *p = s->dialect.source;
     LOCAL_BUF(options, RUN_TEXT_MAX);
-    run_say(r, "The node of %s (%s) is gone, or its disk is hung:", s->name, s->source);
+    run_step(r, "The node of %s (%s) is gone, or its disk is hung", s->name, s->source);
     buf_printf(&options, "%s_HOST=", p);
     sql_literal(&options, "", node->host);
     buf_printf(&options, ", %s_PORT=%u%s", p, (unsigned)node->port, s->dialect.keep_gtid_option);

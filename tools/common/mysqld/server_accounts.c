@@ -780,8 +780,8 @@ bool server_accounts_provide(struct run *r, struct server *s, struct accounts_wi
     }
     if (!accounts_suffice(r, s, &c, wish, has, leads, &why) && run_ok(r)) {
         bool was_logging = session_is_logging(r, s);
-        run_say(r, "Give %s %s accounts for the nodes%s%s:", s->name, c.exists ? "new" : "its own",
-                why.len ? ", because " : "", buf_cstr(&why));
+        run_step(r, "Give %s %s accounts for the nodes%s%s", s->name, c.exists ? "new" : "its own",
+                 why.len ? ", because " : "", buf_cstr(&why));
         if (local_changes_begin(r, s)) {
             accounts_replace(r, s, &c, has, !leads);
         }

@@ -85,7 +85,7 @@ void revert_if_failed(struct run *r)
     r->must_finish = true; /* also afterwards: the procedure only ends now */
     struct cleanup cleanup = run_cleanup_begin(r);
     run_say(r, "%s", "");
-    run_say(r, "Undoing the changes:");
+    run_step(r, "Undo the changes");
     for (const struct revert *u = r->revert; u; u = u->older) {
         struct attempt attempt = run_attempt(r);
         if (!unreachable && u->server) {

@@ -78,7 +78,8 @@ int run_end(struct run *r, struct buf *out)
 {
     if (!run_ok(r)) {
         const struct failure *f = &r->failure;
-        report_failure(&(struct error){f->name, f->number, f->causes}, "%s", f->text);
+        report_failure(&(struct error){f->name, f->number, f->causes}, "%s%s%s", f->text,
+                       f->statement[0] ? "\nThe refused statement: " : "", f->statement);
     } else if (r->options.json) {
         run_end_document(r);
         buf_move(out, &r->document);
@@ -113,6 +114,7 @@ bool run_fail_with(struct run *r, const struct error *error, const char *fmt, ..
         r->failure.name = error->name;
         r->failure.number = error->number;
         r->failure.causes = error->causes;
+        r->failure.statement[0] = 0;
     }
     return false;
 }
@@ -232,12 +234,26 @@ void run_say(const struct run *r, const char *fmt, ...)
     run_print(r, &line);
 }
 
+bool run_shows_statements(const struct run *r)
+{
+    return r->options.verbose || r->options.dry_run || r->options.unattended;
+}
+
+void run_step(const struct run *r, const char *fmt, ...)
+{
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    BUF_FORMAT(&text, fmt);
+    run_say(r, "%s%s", buf_cstr(&text), run_shows_statements(r) ? ":" : ".");
+}
+
 void run_show(struct run *r, const char *where, const char *fmt, ...)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     BUF_FORMAT(&sql, fmt);
-    if (run_ok(r)) {
+    if (run_shows_statements(r)) {
         run_say(r, "  %s> %s;", where ? where : "holdfast", buf_cstr(&sql));
+    }
+    if (run_ok(r)) {
         struct buf *statements = r->parent ? &r->parent->statements : &r->statements;
         buf_str_nul(statements, where ? where : "");
         buf_str_nul(statements, buf_cstr(&sql));

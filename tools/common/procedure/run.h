@@ -6,7 +6,7 @@
  * (run_attempt).
  *
  * The steps are in server.h, semi_sync.h, read_only.h, replication.h and cluster_account.h. Each
- * prints the statements with which it changes something; with --dry-run it does nothing else. A
+ * lists the statements with which it changes something; with --dry-run it does nothing else. A
  * procedure reverts its changes in one of two ways:
  * - revert.h keeps a stack of statements in this process.
  * - A source change records its steps in the cluster (run_record), so that another process can
@@ -32,6 +32,7 @@
 struct run_options {
     bool json;         /* print nothing but one JSON document, at the end */
     bool dry_run;      /* print the statements, and change nothing */
+    bool verbose;      /* print the statements, too */
     bool unattended;   /* a node has started this program, not an operator */
     unsigned wait;     /* seconds that replace the timeout of each wait; 0: not given */
     const char *via;   /* the address at which database servers reach a node; NULL: not given */
@@ -51,6 +52,7 @@ struct failure {
     unsigned number;      /* the error number that a node or server has answered; 0: none */
     struct causes causes;
     char text[8192];
+    char statement[256]; /* the change that a server has refused, if it was not printed; or "" */
 };
 
 struct run {
@@ -178,9 +180,12 @@ void run_break_for_test(const char *place);
 
 void run_say(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2); /* one line */
 void run_print(const struct run *r, struct buf *text); /* whole lines, which are escaped already */
-/* Prints a statement that changes something, without secrets. `where`: a server's address. NULL:
- * the cluster. */
+/* Announces a step, as a sentence without its full stop. Its statements may follow. */
+void run_step(const struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
+/* Lists a statement that changes something, without secrets: in the JSON document, and as text with
+ * --verbose, with --dry-run and in a node's log. `where`: a server's address. NULL: the cluster. */
 void run_show(struct run *r, const char *where, const char *fmt, ...) PRINTF_LIKE(3);
+bool run_shows_statements(const struct run *r);
 /* the final message of a procedure that has succeeded */
 void run_done(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 

@@ -8,6 +8,7 @@
  * the late answer would be taken for that of the next statement. */
 #include "tools/common/procedure/server.h"
 
+#include "protocol/base/text.h"
 #include "protocol/base/check.h"
 
 #include <inttypes.h>
@@ -247,6 +248,9 @@ bool server_change_secret(struct run *r, struct server *s, const char *sql, cons
         sends = run_ok(r);
     }
     r->may_have_run = sends && (server_send_change(r, s, sql) || !s->conn);
+    if (sends && !run_ok(r) && r->failure.number && !run_shows_statements(r)) {
+        text_shorten(r->failure.statement, sizeof r->failure.statement, shown);
+    }
     if (hides && s->conn) {
         server_switch_logs(r, s, true);
     }

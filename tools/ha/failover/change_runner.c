@@ -143,7 +143,7 @@ static void change_close_era(struct change_runner *c)
     read_only_set(r, &c->new);
     semi_sync_install(r, &c->new);
     if (c->planned) {
-        run_say(r, "Stop the writes on the old source:");
+        run_step(r, "Stop the writes on the old source");
         change_reach(c, &c->old);
         change_await_hook(c);
         client_drain_await_idle(r, &c->old);
@@ -173,7 +173,7 @@ static void change_complete_new(struct change_runner *c)
     }
     run_say(r, "The binlog of %s ends at %s: no node acknowledges anything after that.", c->from,
             run_status(r, STATUS_committed_position));
-    run_say(r, "Bring %s to that end, and follow it:", c->to);
+    run_step(r, "Bring %s to that end, and follow it", c->to);
     replica_catch_up(r, &c->new, &w, !c->planned);
     replica_drain(r, &c->new, &w);
     /* The cluster copies the new source's current file from its beginning, so begin an empty one.
@@ -293,7 +293,7 @@ static void change_demote_old(struct change_runner *c)
     struct run *r = c->r;
     CHECK(c->planned && change_is_at(c, SOURCE_CHANGE_WRITABLE));
     struct server *s = &c->old;
-    run_say(r, "Make the old source a replica:");
+    run_step(r, "Make the old source a replica");
     if (!r->options.dry_run && semi_sync_check_no_waiting(r, s) &&
         read_only_stop_all_writes(r, s) && server_look(r, s) && run_read_status_and_gtids(r) &&
         gtid_brings_more(r->held, s->has)) {
@@ -434,7 +434,7 @@ void change_runner_undo(struct change_runner *c)
     struct run *r = c->r;
     CHECK(r->must_finish);
     struct attempt attempt = run_attempt(r);
-    run_say(r, "Undo the change:");
+    run_step(r, "Undo the change");
     run_record(r, SOURCE_CHANGE_UNDOING);
     run_read_cluster(r);
     /* Open new connections, because the existing ones may be broken. Restore the old source first,
@@ -499,7 +499,7 @@ void change_runner_drive(struct change_runner *c)
     c->is_overdue = !run_ok(r) && run_is_overdue(r);
     run_clear_deadline(r);
     if (change_is_at(c, SOURCE_CHANGE_FINAL) && run_ok(r)) {
-        run_say(r, "Admit clients; from here on, the change cannot be undone:");
+        run_step(r, "Admit clients; from here on, the change cannot be undone");
         change_open_replica(r, &c->new);
         run_record(r, SOURCE_CHANGE_WRITABLE);
         c->pause = clock_seconds() - c->stopped_at;

@@ -155,7 +155,7 @@ static void install_on_server(struct run *r, struct local_server *s, struct serv
     start_put_account(s, "...", &shown);
     buf_u8(&statements, 0);
     buf_u8(&shown, 0);
-    run_say(r, "Prepare the server for the gate:");
+    run_step(r, "Prepare the server for the gate");
     if (!server_change(r, session, "SET SESSION sql_log_bin = 0")) {
         return;
     }

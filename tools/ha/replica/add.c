@@ -386,7 +386,7 @@ static void add_clean_recipient(struct run *r, struct server *s)
 static bool add_prepare(struct run *r, struct server *s, const struct known_server *k,
                         bool has_data)
 {
-    run_say(r, "Prepare %s:", s->name);
+    run_step(r, "Prepare %s", s->name);
     /* No failover chooses a server that is refused, and the leader does not rejoin it. */
     if (k->address[0]) {
         known_server_alter_text(r, s->server_id, "REFUSED", "its rebuild is not finished");
@@ -410,7 +410,7 @@ static void add_copy_backup(struct copy *c, const struct add_options *options,
     uint64_t started = server_start_time(r, s);
     LOCAL_GTIDS(before) = gtid_set_copy(s->has);
     LOCAL_STR(restored) = server_config_path(local->dir, SWAP_NEW, "");
-    run_say(r, "Restore the newest backup for %s:", s->name);
+    run_step(r, "Restore the newest backup for %s", s->name);
     if (!replacement_restore(r, local, options->host_dir)) {
         run_explain(r, "%s was not changed. To copy a running server instead, name it with --from.",
                     s->name);
@@ -443,7 +443,7 @@ static void add_copy(struct copy *c, const struct known_server *k, bool has_data
     if (!add_prepare(r, s, k, has_data)) {
         return;
     }
-    run_say(r, "Copy %s to %s:", c->donor->name, s->name);
+    run_step(r, "Copy %s to %s", c->donor->name, s->name);
     if (c->clones ? clone_copy(c) : dump_copy(c)) {
         r->must_finish = true;
         known_server_mark(r, s->server_id, UNFINISHED_PROOF, UNFINISHED_COPY);

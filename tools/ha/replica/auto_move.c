@@ -120,7 +120,7 @@ static void move_end_list(struct run *r, struct server *s)
 {
     char option[32];
     snprintf(option, sizeof option, "SOURCE_RETRY_COUNT=%d", RETRY_FOR_EVER);
-    run_say(r, "%s has the nodes on its list of sources, which is no longer maintained:", s->name);
+    run_step(r, "%s has the nodes on its list of sources, which is no longer maintained", s->name);
     channel_restart_receiver(r, s, option);
     source_list_remove(r, s);
 }
@@ -159,7 +159,7 @@ void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, s
         } else if (task == MOVE_TO_OTHER_NODE) {
             replica_leave_lost_node(r, s, &node);
         } else if (task == MOVE_RECONNECT) {
-            run_say(r, "The node of %s (%s) has no record of its connection:", s->name, s->source);
+            run_step(r, "The node of %s (%s) has no record of its connection", s->name, s->source);
             channel_restart_receiver(r, s, NULL);
             m->unseen_since = 0;
             m->reconnects += m->reconnects < DOUBLINGS;

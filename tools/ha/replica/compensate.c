@@ -231,7 +231,7 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
         consent_continue(r, "%s has %" PRIu64 " transactions that the cluster does not hold",
                          s->name, d->n_errant);
     }
-    run_say(r, dry ? "Would run there:" : "Running there:");
+    run_step(r, "Let %s replicate from a node", s->name);
     if (s->semi_sync_on) { /* only then: the account need not be allowed to set variables */
         semi_sync_switch_off(r, s);
     }
@@ -243,7 +243,7 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
         run_explain(r, "It stays a replica of %s. To keep waiting, run this command again",
                     node.host);
     }
-    run_say(r, "and when it has caught up:");
+    run_step(r, "Stop its replication when it has caught up");
     replica_stop(r, s);
     if (!dry) {
         compensate_check_complete(r, s);

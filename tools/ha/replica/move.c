@@ -612,7 +612,7 @@ static void moving_change(struct moving *m)
     char user[32], user_on_source[32];
     replica_account_name(s, user);
     moving_account_on_source(m, user_on_source);
-    run_say(r, "Move %s:", s->name);
+    run_step(r, "Move %s", s->name);
     revert_begin(r);
     s->extra_time = CHANGE_S;
     known_server_mark(r, s->server_id, m->applies ? UNFINISHED_MOVE : 0,

@@ -312,7 +312,7 @@ static void rejoin_replicate(struct rejoining *j)
     if (j->errant && known_server_suspect(r, s->server_id)) {
         run_say(r, "%s has errant transactions, so all tables have to be compared.", s->name);
     }
-    run_say(r, "Make %s a replica:", s->name);
+    run_step(r, "Make %s a replica", s->name);
     if (!s->channels) {
         events_disable_on_old_source(r, s);
         missing_rows_mark_replicas_of(r, s);
@@ -427,7 +427,7 @@ static void rejoin_accept_errant(struct rejoining *j)
 {
     struct run *r = j->r;
     LOCAL_SERVER(source);
-    run_say(r, "Accept the errant transactions of %s:", j->s->name);
+    run_step(r, "Accept the errant transactions of %s", j->s->name);
     if (j->s->dialect.has_gtid_domains) {
         LOCAL_GTIDS(accepted) = rejoin_accepted(r, j->s, j->errant);
         LOCAL_BUF(text, RUN_TEXT_MAX);

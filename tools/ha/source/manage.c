@@ -166,7 +166,7 @@ static void manage_add_candidates(struct run *r, struct preflight *p,
     } else if (run_read_cluster(r)) {
         failover_account_provide(r, options->named);
     }
-    run_say(r, "Prepare the servers for a source change:");
+    run_step(r, "Prepare the servers for a source change");
     for (size_t i = 0; i < p->n && run_ok(r); i++) {
         manage_add_candidate(r, p, &p->all[i], options);
     }

@@ -289,7 +289,7 @@ static void protect_begin_following(struct protection *p)
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     sql_literal(&sql, "CHANGE REPLICATION SOURCE TO SOURCE_HOST=", p->s->addr.host);
     buf_printf(&sql, ", SOURCE_PORT=%u", (unsigned)p->s->addr.port);
-    run_say(r, "Follow the source:");
+    run_step(r, "Follow the source");
     if (p->uses_own_account && p->has_other_user) {
         run_change(r, "%s, SOURCE_USER='" OWN_REPLICATION_USER "', SOURCE_PASSWORD=''",
                    buf_cstr(&sql));
@@ -363,12 +363,12 @@ static void protect_switch_on(struct protection *p)
     p->was_on = value_is_yes(protect_variable(p, enabled));
     p->stays_protected = p->cluster_protects && (p->was_on || read_only);
     if (p->was_on) {
-        run_say(r, "Semi-sync is already on:");
+        run_step(r, "Semi-sync is already on");
         trial.variables[SEMI_SYNC_ENABLED].value[0] = 0;
     } else if (read_only) {
-        run_say(r, "Enable semi-sync; the server is read-only, so it keeps its timeout:");
+        run_step(r, "Enable semi-sync; the server is read-only, so it keeps its timeout");
     } else {
-        run_say(r, "Enable semi-sync, with a timeout of one second:");
+        run_step(r, "Enable semi-sync, with a timeout of one second");
         if (p->cluster_protects) { /* it may still do so before our statement arrives */
             snprintf(timeout, sizeof timeout, "CAST(IF(@@GLOBAL.%s, @@GLOBAL.%s, %d) AS UNSIGNED)",
                      enabled, trial.variables[SEMI_SYNC_TIMEOUT].name, TRIAL_MS);
@@ -441,16 +441,16 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     CHECK(!run_ok(r) || r->options.dry_run || p->has_passed_trial);
     const char *name = final->variables[SEMI_SYNC_TIMEOUT].name;
     if (p->give_up_after) {
-        run_say(r, "From now on each commit waits for an ACK, and returns without it after %lu s:",
-                p->give_up_after);
+        run_step(r, "From now on each commit waits for an ACK, and returns without it after %lu s",
+                 p->give_up_after);
     } else {
-        run_say(r, "From now on no commit returns without an ACK:");
+        run_step(r, "From now on no commit returns without an ACK");
     }
     server_change(r, p->s, "SET GLOBAL %s = %s", name, final->variables[SEMI_SYNC_TIMEOUT].value);
     if (!p->stays_protected || p->give_up_after) {
         protect_revert_variable(p, name);
     }
-    run_say(r, "Tell the cluster that the source is protected:");
+    run_step(r, "Tell the cluster that the source is protected");
     run_read_settings(r);
     unsigned long before = strtoul(run_setting(r, "give_up_after"), NULL, 10);
     run_change(r, "SET GLOBAL holdfast_give_up_after = %lu", p->give_up_after);
@@ -497,7 +497,7 @@ static void protect_revert_persist(struct protection *p, const char *name)
 
 static void protect_persist(struct protection *p, const struct semi_sync_settings *final)
 {
-    run_say(p->r, "Keep these settings after a restart:");
+    run_step(p->r, "Keep these settings after a restart");
     for (size_t i = 0; i < N_DURABILITY; i++) {
         if (protect_is_durable(p, i)) {
             server_change(p->r, p->s, "SET PERSIST %s = 1", DURABILITY[i]);
@@ -596,7 +596,7 @@ static void protect_run_steps(struct protection *p)
                       "', SOURCE_PASSWORD=''");
     }
     if (!s->plugin) {
-        run_say(r, "Install the semi-sync plugin, still disabled:");
+        run_step(r, "Install the semi-sync plugin, still disabled");
         semi_sync_install(r, s);
     }
     if (!p->follows) {
@@ -667,7 +667,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         r->must_finish = true;
         struct attempt attempt = run_attempt(r);
         cluster_account_complete_grants(r, &s);
-        run_explain(r, "Run the last statement there with an account that may grant privileges");
+        run_explain(r, "holdfast check prints the GRANT, for an account that may run it");
         run_recover(r, attempt,
                     "the cluster cannot enable semi-sync after a restart of the source");
         if (!dialect_is_read_only(run_variable(r, &p.variables, "", "read_only"))) {

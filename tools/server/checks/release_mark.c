@@ -97,7 +97,7 @@ void release_mark_others(struct run *r, const struct server *source, struct buf 
     if (!run_ok(r)) {
         return;
     }
-    run_say(r, "Mark the release, so that the nodes do not fail over when they return:");
+    run_step(r, "Mark the release, so that the nodes do not fail over when they return");
     run_change(r, "ALTER NODE SOURCE RELEASED");
     run_recover(r, attempt, "the node may forget the release");
     for (size_t i = 0; i < known_servers_count(r); i++) {
@@ -142,7 +142,7 @@ void release_mark_remove(struct run *r, struct server *source)
         }
     }
     if (marked) {
-        run_say(r, "Remove the mark of the last release:");
+        run_step(r, "Remove the mark of the last release");
         server_change(r, source, "DROP USER IF EXISTS " ACCOUNT);
     }
 }
