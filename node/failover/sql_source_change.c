@@ -14,8 +14,6 @@
 #include <string.h>
 #include <strings.h>
 
-#define MSG_NEEDS_MANAGED_MODE "a switchover needs managed mode; run holdfast source manage"
-
 /* Returns the reason why the old source's binlog must not be cut at the end of its era. "": cutting
  * is safe. */
 static const char *doubt_about_end(const struct cluster *cluster, const struct era_end *end)
@@ -137,8 +135,8 @@ static bool build_source_change(struct control *control, const void *what, struc
         obstacle = "that server is already the source";
     }
     if (!obstacle && e.verb == SOURCE_CHANGE_BEGIN && e.with.kind == SOURCE_CHANGE_SWITCHOVER &&
-        state_mode(state) != MODE_MANAGED) {
-        obstacle = MSG_NEEDS_MANAGED_MODE;
+        state_mode(state) == MODE_COPY) {
+        obstacle = "a switchover needs a protected source; run holdfast source protect";
     }
     bool decides = !obstacle && e.verb == SOURCE_CHANGE_STEP &&
                    e.with.step == SOURCE_CHANGE_FINAL && h->kind == SOURCE_CHANGE_AUTO;
@@ -310,7 +308,9 @@ void sql_start_switchover(struct sql_call *call)
         return;
     }
     if (state_mode(state) != MODE_MANAGED) {
-        sql_fail(call, ERROR_step_refused, MSG_NEEDS_MANAGED_MODE);
+        sql_fail(
+            call, ERROR_step_refused,
+            "the leader runs a switchover only in managed mode; run holdfast switchover --db-user USER");
     } else if (source_change_unfinished(state)) {
         sql_fail(call, ERROR_source_changing,
                  "another source change is not finished; see holdfast history");

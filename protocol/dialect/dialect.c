@@ -72,3 +72,9 @@ bool dialect_can_open_data(const struct dialect *program, const struct dialect *
     return program->flavour == data->flavour && dialect_is_same_series(program, data) &&
            (program->opens_newer_data || !dialect_is_older(program, data));
 }
+
+/* Oracle's pool is a plugin, and has the second name. */
+bool dialect_is_thread_pool(const char *value)
+{
+    return !strcmp(value, "pool-of-threads") || !strcmp(value, "loaded-dynamically");
+}

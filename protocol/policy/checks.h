@@ -56,7 +56,7 @@ enum {
 /* C(name, asked, servers, dangers, effect, why it matters, remedy). HOST in a remedy stands for the
  * server. For a SETTING, setting_checks.c also makes a statement in the server's dialect. */
 #define CHECKS(C) \
-    C(read_only, SETTING, OF_SOURCE, 0, WARNS, "a read-only source commits nothing, so its semi-sync may be off", "Make it writable with holdfast source reopen, or waive this check") \
+    C(read_only, SETTING, OF_SOURCE, 0, WARNS, "a read-only source commits nothing, so its semi-sync may be off", "Make it writable with holdfast source repair, or waive this check") \
     C(semi_sync, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "without it commits do not wait for an ACK", "Run holdfast source protect HOST") \
     C(wait_point, SETTING, OF_SOURCE, DANGER_ALL_THREE, BLOCKS, "otherwise other clients see a transaction before it is safe", "Set the semi-sync wait_point to AFTER_SYNC, or run holdfast source protect HOST") \
     C(timeout, SETTING, OF_SOURCE, DANGER_COMMITS | DANGER_TWO_SOURCES, WARNS, "after this time a commit returns without an ACK", "Raise the semi-sync timeout to an hour or more, or run holdfast source protect HOST") \
@@ -95,7 +95,7 @@ enum {
     C(innodb_only, ADMIN, OF_SOURCE, 0, WARNS, "only InnoDB tables can be trusted after a power cut, so the source keeps syncing despite durability=cluster", "Convert the table to InnoDB, or set durability=server") \
     C(restart, ADMIN, OF_CANDIDATE, DANGER_ROWS | DANGER_FAILOVER, BLOCKS, "it may have lost rows in a crash, although it has their GTIDs", "Compare it with the source: holdfast replica rejoin HOST") \
     C(non_innodb_restart, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "without the gate a restart cannot be distinguished from a crash, in which such a table may have lost rows", "Compare it with the source: holdfast replica rejoin HOST") \
-    C(log_bin, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the cluster cannot follow a source that writes no binlog", "Add log_bin to its configuration, and restart it") \
+    C(log_bin, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "the cluster follows only a source that writes binlog files", "Add log_bin to its configuration, remove binlog_storage_engine, and restart it") \
     C(log_updates, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, WARNS, "as the source it must be able to serve what it has replicated", "Move its own replicas away, if it has any. Then add log_bin and log_slave_updates to its configuration, and restart it") \
     C(gtid_domain, ADMIN, OF_CANDIDATE, DANGER_COMMITS | DANGER_FAILOVER, BLOCKS, "MariaDB's parallel replicas do not preserve order across domains, so the old source's commits could overwrite the new one's", "Give it the source's gtid_domain_id, also in its configuration (open connections keep the old value)") \
     C(gtid_order, ADMIN, OF_CANDIDATE, DANGER_ROWS | DANGER_FAILOVER, BLOCKS, "a replica that lags may seem to have every transaction", "Commit any transaction on the source, so that its GTIDs are higher again. For a deleted domain, first set gtid_domain_id and a higher gtid_seq_no in that session") \
@@ -137,6 +137,8 @@ enum {
     C(by_gtid, ADMIN, OF_CANDIDATE, 0, WARNS, "after a crash it may apply transactions twice; an upgrade to MariaDB 12.3.2 resets this option", "Run holdfast replica rejoin HOST") \
     C(tls, ADMIN, OF_CANDIDATE, 0, WARNS, "nodes need TLS 1.2, so it replicates from them without encryption", "Upgrade the server") \
     C(stays_read_only, ADMIN, OF_SOURCE, 0, WARNS, "a persisted value overrides read_only in its option file", "Run RESET PERSIST IF EXISTS super_read_only; RESET PERSIST IF EXISTS read_only there") \
+    C(option_file, ADMIN, OF_SOURCE | OF_REPLICAS, 0, ADVISES, "without the gate, a restart gives it the role that its option file says: a source would refuse writes, and a replica would accept them", "Check its option file: a replica needs read_only = ON there, and the source should not have it. This advice ends with its next restart") \
+    C(second_master, ADMIN, OF_SOURCE, 0, WARNS, "if that server is a second writable master, its commits do not wait for the cluster", "Make that server read-only, and run holdfast replica move for it. If it is meant to take writes, waive this check") \
     C(missing_events, ADMIN, OF_REPLICAS, DANGER_FAILOVER, WARNS, "as the source it would not run them, and as a replica it stops when a new source enables them", "Unless it only lags, run DROP EVENT IF EXISTS and CREATE EVENT for each on the source; all replicas then get them") \
     C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, or would not run after a failover, although no operator has disabled it", "Run ALTER EVENT ... ENABLE or DISABLE on the source. If there are too many, finish the upgrade of the nodes, or drop some")
 

@@ -102,6 +102,10 @@
     F(prepared_xa, "it has prepared XA transactions, which prevent a switchover") \
     F(persisted_read_only, "its persisted variables make it read-only at each start") \
     F(persisted_writable, "its persisted variables make it writable at each start, even if you fence it with read_only = ON") \
+    F(may_start_read_only, "it was made writable after its start, so it may restart read-only") \
+    F(may_start_writable, "it was made read-only after its start, so it may restart writable") \
+    F(has_upstream, "it replicates from $1, which may accept writes too") \
+    F(binlog_in_engine, "it keeps its binlog in a storage engine, so its commits could not wait for ACKs") \
     F(missing_events, "it is missing $1 of the source's scheduled events, as after a dump without --events") \
     F(too_many_events, "it has $1 scheduled events, but a failover would enable only the first $2") \
     F(idle_event, "the event $1 has not run since this server became the source") \

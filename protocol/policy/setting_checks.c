@@ -255,10 +255,11 @@ static void judge_grants(struct setting_checks *c, const struct setting_row *row
                      : "none");
     if (out->state != GRADE_OK) {
         const char *comma = "";
-        /* The replicas do not have an account that Holdfast has made for this server. */
+        /* The replicas do not have an account that Holdfast has made for this server. And without
+         * REPLICATION SLAVE, the cluster could not acknowledge a GRANT in the binlog. */
         size_t n = (size_t)snprintf(
             out->statement, sizeof out->statement, "%sGRANT ",
-            strstr(account, OWN_REPLICATION_PREFIX) ? "SET sql_log_bin = 0; " : "");
+            strstr(account, OWN_REPLICATION_PREFIX) || !slave ? "SET sql_log_bin = 0; " : "");
         const char *lacking[] = {slave ? NULL : "REPLICATION SLAVE",
                                  client ? NULL : "REPLICATION CLIENT",
                                  admin ? NULL : "REPLICATION MASTER ADMIN"};

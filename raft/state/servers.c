@@ -211,7 +211,7 @@ bool servers_source_has_thread_pool(const struct state *s)
 {
     struct record key = {.kind = RECORD_VARIABLE, .variable.name = "thread_handling"};
     const struct record *found = records_find(&s->records, &key);
-    return found && !strcmp(found->variable.value, "pool-of-threads");
+    return found && dialect_is_thread_pool(found->variable.value);
 }
 
 struct finding_text failed_check_text(const struct failed_check *failed)

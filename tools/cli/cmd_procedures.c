@@ -110,7 +110,8 @@ int cmd_switchover(struct cli *cli)
     const struct run_options *o = &cli->options.run;
     struct candidate_options *options = &cli->options.switchover;
     procedure_take_candidates(cli, options);
-    if (o->user || o->password_file || getenv("HOLDFAST_DB_PASSWORD")) {
+    if (o->user || o->password_file || getenv("HOLDFAST_DB_PASSWORD") ||
+        (run_connect(r) && run_mode(r) != MODE_MANAGED)) {
         switchover_run(r, options);
     } else if (cli->nwords > 1 || o->via || o->waive || o->loss_reason || options->allow_errant) {
         run_fail_usage(

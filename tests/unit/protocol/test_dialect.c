@@ -22,7 +22,7 @@ static void servers_are_identified(void)
     UNIT_INT(dialect_of_greeting("").version, 0);
     UNIT_TRUE(dialect_of_data_directory(true, true).has_set_persist);
     UNIT_TRUE(dialect_of_data_directory(false, true).locks_aria_log);
-    UNIT_TRUE(dialect_of_data_directory(false, false).needs_semi_sync_in_file);
+    UNIT_TRUE(!dialect_of_data_directory(false, false).has_set_persist);
 }
 
 static void capabilities_begin_and_end(void)

@@ -81,7 +81,7 @@ bool create_with_tool(struct creation *c)
     const char *command = c->options->command;
     LOCAL_STR(script) = mem_printf("%s \"$@\"", command ? command : "");
     LOCAL_STR(socket) = mem_printf("--socket=%s", c->server.name);
-    LOCAL_STR(user) = mem_printf("--user=%s", r->options.user ? r->options.user : "root");
+    LOCAL_STR(user) = mem_printf("--user=%s", run_db_user(r));
     LOCAL_STR(datadir) = mem_printf("--datadir=%s", c->local.dir);
     LOCAL_STR(target) = mem_printf("--target-dir=%s", scratch.path);
     LOCAL_STR(tmpdir) = mem_printf("--tmpdir=%s", scratch.path);

@@ -27,11 +27,6 @@ static bool is_made_by_holdfast(const char *user)
     return own_account_meant_by(user) == OWN_FAILOVER;
 }
 
-static const char *operator_user(const struct run *r)
-{
-    return r->options.user ? r->options.user : "root";
-}
-
 /* The DBA's account may have roles, or host names. Only a login with it shows what it may do. */
 static void put_missing_privileges(struct run *r, struct server *s, struct buf *faults)
 {
@@ -41,14 +36,14 @@ static void put_missing_privileges(struct run *r, struct server *s, struct buf *
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
     for (char *rest = missing, *line; run_ok(r) && (line = strsep(&rest, "\n"))[0];) {
         buf_printf(faults, "%sthe account %s is missing %s there", faults->len ? "; " : "",
-                   operator_user(r), line);
+                   run_db_user(r), line);
     }
 }
 
 bool failover_account_put_faults(struct run *r, struct server *s, struct buf *faults)
 {
     const char *user = run_status(r, STATUS_failover_user);
-    if (!is_made_by_holdfast(user) && !strcmp(user, operator_user(r))) {
+    if (!is_made_by_holdfast(user) && !strcmp(user, run_db_user(r))) {
         put_missing_privileges(r, s, faults);
     }
     return faults->len ? run_ok(r) : server_accounts_put_faults(r, s, faults);
@@ -59,7 +54,7 @@ bool failover_account_put_faults(struct run *r, struct server *s, struct buf *fa
 /* The leader's checks must not take the operator's account for an application's. */
 static void account_list_operator(struct run *r)
 {
-    const char *user = operator_user(r), *listed = run_setting(r, "administrators");
+    const char *user = run_db_user(r), *listed = run_setting(r, "administrators");
     LOCAL_STR(all) = mem_printf(",%s,", listed);
     LOCAL_STR(item) = mem_printf(",%s,", user);
     LOCAL_STR(longer) = mem_printf("%s%s%s", listed, listed[0] ? "," : "", user);
@@ -320,13 +315,13 @@ static void account_take_existing(struct run *r)
     server_open(r, &source, run_status(r, STATUS_source));
     existing_check_server(r, source.name, NULL);
     known_candidates_each(r, (struct server_list){.n = 0}, existing_check_server, NULL);
-    sql_literal(&sql, "ALTER FAILOVER ACCOUNT ", operator_user(r));
+    sql_literal(&sql, "ALTER FAILOVER ACCOUNT ", run_db_user(r));
     LOCAL_STR(shown) = mem_printf("%s IDENTIFIED BY '...'", buf_cstr(&sql));
     sql_literal(&sql, " IDENTIFIED BY ", r->password);
     if (run_change_secret(r, buf_cstr(&sql), shown) && had_own) {
         run_say(r, "To drop the accounts that it replaces, run holdfast source account.");
     }
-    probe_account_provide(r, &source, operator_user(r), true);
+    probe_account_provide(r, &source, run_db_user(r), true);
 }
 
 void failover_account_say_left(struct run *r)

@@ -118,7 +118,7 @@ static void account_grant_failover(struct run *r, struct server *s, const char *
     for (char *rest = missing, *line; run_ok(r) && (line = strsep(&rest, "\n"))[0];) {
         if (!server_change(r, s, "GRANT %s TO %s", line, name) && r->failure.number) {
             run_explain(r, "The account %s needs these privileges itself, WITH GRANT OPTION.",
-                        r->options.user ? r->options.user : "root");
+                        run_db_user(r));
         }
     }
 }

@@ -123,6 +123,11 @@ void run_begin(struct run *r, struct node *node, const struct run_options *optio
  * r->summary. Returns an enum outcome. */
 int run_end(struct run *r, struct buf *out);
 
+static inline const char *run_db_user(const struct run *r)
+{
+    return r->options.user ? r->options.user : "root";
+}
+
 /* ---- errors ---- */
 
 static inline bool run_ok(const struct run *r)

@@ -112,7 +112,7 @@ static int login_ask_password(struct run *r, struct server_list named, struct er
 {
     LOCAL_BUF(prompt, RUN_TEXT_MAX);
     struct errmsg why;
-    buf_printf(&prompt, "Password for %s on %s", r->options.user ? r->options.user : "root",
+    buf_printf(&prompt, "Password for %s on %s", run_db_user(r),
                named.n ? "" : "the database server");
     for (size_t i = 0; i < named.n; i++) {
         buf_printf(&prompt, "%s%s", i ? ", " : "", named.addresses[i]);
@@ -324,7 +324,7 @@ static void login_note_key(struct run *r, struct server *s, struct login_target 
 static const char *login_choose_account(struct run *r, const char *address, struct credential *c,
                                         char password[PASSWORD_SIZE])
 {
-    const char *user = r->options.user ? r->options.user : "root";
+    const char *user = run_db_user(r);
     enum own_account meant = own_account_meant_by(user);
     if (r->options.unattended && r->has_login_policy && meant != OWN_ACCOUNTS) {
         bool is_told = credential_try(r, address, c, meant, password) ||

@@ -311,6 +311,16 @@ bool candidates_find(struct run *r, struct candidates *list, bool needs_all)
     list->all = mem_array(SERVERS_MAX, sizeof *list->all);
     list->began_at = clock_seconds();
     known_candidates_each(r, list->options->named, candidate_start, list);
+    /* Protected mode needs no list of candidates. The checks exclude delayed or filtered replicas.
+     */
+    if (!list->n && !list->options->named.n && run_mode(r) != MODE_MANAGED) {
+        for (size_t i = 0; i < known_servers_count(r); i++) {
+            struct known_server k = r->servers[i];
+            if (k.address[0] && !known_server_is_source(r, &k)) {
+                candidate_start(r, k.address, list);
+            }
+        }
+    }
     while (run_check_interrupt(r) && candidates_awaited(r, list, needs_all)) {
         clock_sleep(LOOK_MS);
     }

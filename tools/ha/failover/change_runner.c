@@ -23,6 +23,7 @@
 #include "tools/common/mysqld/cluster_account.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/option_file.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
@@ -353,24 +354,24 @@ static void change_say_result(struct change_runner *c)
 {
     struct run *r = c->r;
     const char *but = c->caveat.text[0] ? ", but applications may not work there: " : "";
+    /* A switchover has said so beforehand. */
+    if (!c->planned && !r->options.unattended && c->new.conn) {
+        struct attempt attempt = run_attempt(r);
+        option_file_advise_source(r, &c->new);
+        run_recover(r, attempt, "check the option file of the new source");
+    }
     if (r->options.dry_run) {
         run_done(r, "%s can become the source%s%s.", c->to, but, c->caveat.text);
         return;
     }
     run_say(r, "%s", "");
     struct known_server old = known_server_find(r, change_record(r)->from_id);
-    if (!c->new.dialect.has_set_persist &&
-        known_server_find(r, c->new.server_id).status.startup != STARTUP_GATE) {
-        run_say(
-            r,
-            "%s loses these settings at its next start. This prints the lines for its configuration file: holdfast source protect %s",
-            c->to, c->to);
-    }
     if (c->demoted && c->stopped_at > 0) {
         run_say(r, "Clients could not write for %.0f ms.", c->pause * 1000);
     } else if (!c->demoted && c->planned) {
-        run_say(r, "%s is not a replica yet. To make it one: holdfast replica rejoin HOST",
-                c->from);
+        run_say(r,
+                "%s is not a replica yet. To make it one: holdfast replica rejoin %s --db-user %s",
+                c->from, c->from, run_db_user(r));
     } else if (!c->planned && known_server_has_gate(&old) && run_mode(r) == MODE_MANAGED) {
         run_say(r, "%s has the gate, so it rejoins automatically when it starts.", c->from);
     } else if (!c->planned) {
@@ -381,7 +382,7 @@ static void change_say_result(struct change_runner *c)
         run_say(
             r,
             "Start it with read_only = ON and event_scheduler = OFF. Then make it a replica: holdfast replica rejoin %s --db-user %s",
-            c->from, r->options.user ? r->options.user : "root");
+            c->from, run_db_user(r));
     }
     if (!c->demoted) {
         run_say(r,

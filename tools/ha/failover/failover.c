@@ -114,7 +114,7 @@ static bool failover_check_source_is_gone(struct failover_run *p)
     } else if (run_source_phase(r) == SOURCE_STREAMING && !p->options->force) {
         run_fail(
             r, ERROR_source_answers,
-            "%s still answers. For a switchover: holdfast switchover. If it hangs, --force promotes anyway",
+            "%s still answers. For a switchover: holdfast switchover HOST. If it hangs, --force promotes anyway",
             p->from);
     }
     return run_ok(r);

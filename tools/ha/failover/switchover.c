@@ -8,6 +8,7 @@
 #include "tools/common/mysqld/client_drain.h"
 #include "tools/common/mysqld/durability.h"
 #include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/option_file.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
@@ -21,6 +22,8 @@
 /* clang-format off */
 #define MSG_UNROUTED \
     "an HAProxy does not know %s, so its clients could not write. First install the output of holdfast generate haproxy there"
+#define MSG_MAY_RESTART_WRITABLE \
+    "unless its option file has read_only = ON, %s accepts writes again after a restart, and the new source would not have them"
 /* clang-format on */
 
 enum {
@@ -46,11 +49,10 @@ static void switchover_check_cluster(struct run *r, const char *from)
             r, ERROR_source_not_streaming,
             "the cluster is not receiving the binlog of %s. If that server is lost: holdfast failover",
             from);
-    } else if (run_mode(r) != MODE_MANAGED) {
-        run_fail(
-            r, ERROR_wrong_mode,
-            "a switchover needs managed mode, and the cluster is in %s mode. To enter it: holdfast source manage HOST...",
-            MODE_NAMES[run_mode(r)]);
+    } else if (run_mode(r) == MODE_COPY) {
+        run_fail(r, ERROR_wrong_mode,
+                 "a switchover needs a protected source: holdfast source protect %s --db-user %s",
+                 from, run_db_user(r));
     }
 }
 
@@ -125,6 +127,24 @@ static void switchover_confirm_direct_replicas(struct run *r, struct change_runn
         r,
         "%s runs with %s = OFF, so its direct replicas would miss all transactions of the new source. Move them to the nodes first: holdfast replica move HOST",
         c->from, c->old.dialect.log_replica_updates);
+}
+
+/* Without the gate, each server restarts as its option file says. An old source that restarts
+ * writable would take the writes of any client that still goes there. */
+static void switchover_confirm_option_files(struct run *r, struct change_runner *c)
+{
+    struct known_server old = known_server_find(r, c->old.server_id);
+    option_file_advise_replica(r, &c->old);
+    option_file_advise_source(r, &c->new);
+    if (!run_ok(r) || known_server_has_gate(&old) || option_file_is_overridden(r, &c->old)) {
+        return;
+    }
+    if (r->options.dry_run) {
+        report_warn(MSG_MAY_RESTART_WRITABLE, c->from);
+    } else {
+        consent_fact(r, FACT_STARTS_READ_ONLY, "Does its option file have read_only = ON?",
+                     MSG_MAY_RESTART_WRITABLE, c->from);
+    }
 }
 
 /* Waits until the new source has nearly caught up. During the switchover, clients cannot write
@@ -240,6 +260,7 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     switchover_check_old(r, &c.old, options->kills);
     switchover_confirm_direct_replicas(r, &c);
     replica_find_node(r, &c.old, NULL, &node);
+    switchover_confirm_option_files(r, &c);
     if (options->kills) {
         switchover_unblock_applier(r, &c.new);
     }

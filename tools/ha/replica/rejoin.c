@@ -25,6 +25,7 @@
 #include "tools/common/mysqld/errant.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/option_file.h"
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
@@ -508,11 +509,8 @@ bool rejoin_open_server(struct run *r, struct server *s, const struct rejoin_opt
         recording_finish(&j.recording);
     }
     run_recover(r, storing, "the comparison is not recorded as a verification");
-    if (j.known.status.replaced_by && s->dialect.needs_semi_sync_in_file &&
-        j.known.status.startup != STARTUP_GATE) {
-        report_warn(
-            "remove the semi-sync lines from the configuration file of %s. Otherwise its replication waits for ACKs after its next start",
-            s->name);
+    if (j.known.status.replaced_by && !r->options.unattended) {
+        option_file_advise_replica(r, s);
     }
     if (j.unfinished) {
         run_done(r, MSG_SUSPECT, s->name, s->source, j.unfinished,

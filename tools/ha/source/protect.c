@@ -21,7 +21,9 @@
 #include "tools/common/client/progress.h"
 #include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/cluster_account.h"
+#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/option_file.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
@@ -514,46 +516,6 @@ static void protect_persist(struct protection *p, const struct semi_sync_setting
     }
 }
 
-static void protect_say_option(struct run *r, const char *name, const char *value)
-{
-    run_say(r, "%s = %s", name, value);
-    json_str(&r->json, name, value);
-}
-
-/* Prints the lines for the configuration file of a server that has no SET PERSIST. */
-static void protect_say_configuration(struct protection *p, const struct semi_sync_settings *final)
-{
-    struct run *r = p->r;
-    bool starts_off = p->s->dialect.starts_without_semi_sync;
-    run_say(r, "%s", "");
-    run_say(r, "To keep these settings after a restart, add this to the configuration file of %s:",
-            p->s->name);
-    run_say(r, "%s", "");
-    run_say(r, "[mysqld]");
-    for (size_t i = 0; i < N_DURABILITY; i++) {
-        if (p->is_relaxed || protect_is_durable(p, i)) {
-            protect_say_option(r, DURABILITY[i], "1");
-        } else {
-            run_say(r, "# Commits are not protected without this: %s = 1", DURABILITY[i]);
-        }
-    }
-    for (size_t i = 0; i < SEMI_SYNC_VARIABLES; i++) {
-        protect_say_option(r, final->variables[i].name,
-                           starts_off && i == SEMI_SYNC_ENABLED ? "OFF"
-                                                                : final->variables[i].value);
-    }
-    if (starts_off) {
-        run_say(r, "%s", "");
-        run_say(
-            r,
-            "OFF is correct: after a crash, MariaDB may write to its binlog before it accepts connections, and would wait for an ACK forever.");
-        run_say(r, "The cluster enables semi-sync when it follows again.");
-        run_say(
-            r,
-            "To block commits until then: add read_only = ON, and run holdfast source reopen after each start. Managed mode does both automatically.");
-    }
-}
-
 static void protect_say_verdict(struct run *r, const struct direct_replicas *replicas,
                                 uint64_t semi_sync_clients)
 {
@@ -614,7 +576,8 @@ static void protect_run_steps(struct protection *p)
     if (s->dialect.has_set_persist) {
         protect_persist(p, &final);
     } else if (!p->for_managed) {
-        protect_say_configuration(p, &final);
+        run_say(r, "%s", "");
+        option_file_say_protection(r, s, &final, &r->json);
     }
     json_close(&r->json, '}');
 }

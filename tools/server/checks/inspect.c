@@ -21,6 +21,7 @@
 #include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/missing_rows.h"
+#include "tools/common/mysqld/option_file.h"
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/read_only.h"
@@ -413,6 +414,10 @@ static void ask_log_bin(struct question *q)
 {
     if (!value_is_yes(server_value(q->r, q->s, "SELECT @@GLOBAL.log_bin"))) {
         found_two(q, FOUND_wrong_value, "OFF", "ON");
+    } else if (q->s->dialect.has_builtin_semi_sync &&
+               server_ask(q->r, q->s, "SHOW GLOBAL VARIABLES LIKE 'binlog\\_storage\\_engine'") &&
+               run_cell(q->r, 0, "Value")[0]) {
+        found(q, FOUND_binlog_in_engine, "");
     }
 }
 
@@ -454,9 +459,10 @@ static void ask_imported(struct question *q)
     }
 }
 
+/* A source change installs the plugin before it stops any writes. */
 static void ask_plugin(struct question *q)
 {
-    if (!q->s->plugin) {
+    if (!q->s->plugin && !(q->in->promotes && q->in->planned && !q->r->options.unattended)) {
         found(q, FOUND_no_plugin, "");
     }
 }
@@ -501,7 +507,7 @@ static void ask_privileges(struct question *q)
      * privileges. */
     bool events = s->dialect.has_dynamic_privileges && planned &&
                   server_value(r, s, "SELECT 1 FROM information_schema.EVENTS")[0];
-    const char *user = r->options.user ? r->options.user : "root";
+    const char *user = run_db_user(r);
     if (!server_ask(r, s, "SHOW GRANTS")) {
         return;
     }
@@ -844,7 +850,7 @@ static void ask_binlog_alter_two_phase(struct question *q)
 static void ask_thread_handling(struct question *q)
 {
     const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.thread_handling");
-    if (!strcmp(value, "pool-of-threads")) {
+    if (dialect_is_thread_pool(value)) {
         found_two(q, FOUND_wrong_value, value, "one-thread-per-connection");
     }
 }
@@ -959,8 +965,7 @@ static void ask_administrators(struct question *q)
     }
     run_sql(r, "SHOW REPLICA STATUS");
     LOCAL_STR(allowed) = mem_printf("%s,%s,%s,%s", run_setting(r, "administrators"),
-                                    run_status(r, STATUS_failover_user),
-                                    r->options.user ? r->options.user : "root",
+                                    run_status(r, STATUS_failover_user), run_db_user(r),
                                     run_either(r, &r->rows, "Source_User", "Master_User"));
     buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
     put_administrators(q->s, true, &sql);
@@ -1026,10 +1031,21 @@ static void ask_second_source(struct question *q)
     }
 }
 
+/* On an old source whose commits wait for an ACK, the remedy of this check would hang. */
 static void ask_writable(struct question *q)
 {
-    if (!q->s->read_only && !has_failed(q, CHECK_second_source)) {
+    if (!q->s->read_only && !q->known.status.replaced_by) {
         found(q, FOUND_writable, "");
+    }
+}
+
+/* If the cluster knows that other server, the check `writable` applies to it instead. */
+static void ask_second_master(struct question *q)
+{
+    const struct server *s = q->s;
+    if (s->receives && !s->read_only && q->in->policy.mode != MODE_COPY &&
+        !known_server_find(q->r, s->source_id).address[0]) {
+        found(q, FOUND_has_upstream, s->source);
     }
 }
 
@@ -1058,12 +1074,25 @@ static void ask_stays_read_only(struct question *q)
         read_only_is_opened_by_cluster(q->r, q->s)) {
         return;
     }
-    const char *is_on = server_value(
-        q->r, q->s,
-        "SELECT VARIABLE_VALUE IN ('ON', '1') FROM performance_schema.persisted_variables WHERE VARIABLE_NAME IN ('read_only', 'super_read_only') ORDER BY 1 DESC LIMIT 1");
+    const char *is_on = option_file_persisted_read_only(q->r, q->s);
     if (is_on[0]) {
         found(q, value_is_yes(is_on) ? FOUND_persisted_read_only : FOUND_persisted_writable, "");
     }
+}
+
+/* An option file cannot be read from here. But a server that has needed a statement to get into its
+ * role did not start in it. */
+static void ask_option_file(struct question *q)
+{
+    struct run *r = q->r;
+    struct server *s = q->s;
+    bool is_source = q->in->as == OF_SOURCE;
+    if (q->in->policy.mode != MODE_PROTECTED || known_server_has_gate(&q->known) ||
+        s->read_only == is_source || option_file_has_set_read_only(r, s) ||
+        (option_file_is_overridden(r, s) && option_file_persisted_read_only(r, s)[0])) {
+        return;
+    }
+    found(q, is_source ? FOUND_may_start_read_only : FOUND_may_start_writable, "");
 }
 
 /* Missing scheduled events are expected, and not reported, if the replica reads through a node or a
