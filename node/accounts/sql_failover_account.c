@@ -1,5 +1,5 @@
 /* sql_failover_account.c: stores the account with which the nodes check and change the database
- * servers. `holdfast source account` sends these statements; node/failover/jobs.c uses the account.
+ * servers. `holdfast source repair` sends these statements; node/failover/jobs.c uses the account.
  * No statement shows its password.
  *
  * Happy path: the leader logs in to the source with the new account, and then stores it, with the

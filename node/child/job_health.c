@@ -18,7 +18,7 @@ enum {
 
 /* clang-format off */
 #define USES_ACCOUNT \
-    "Remove the reported cause. The failover account is used (holdfast source account), and the job is retried automatically"
+    "Remove the reported cause. The failover account is used (holdfast source repair renews it), and the job is retried automatically"
 #define READ_LOG "Read that node's log, and remove the cause. The program is run again automatically"
 
 static const struct job_rules {

@@ -428,7 +428,7 @@ static bool may_change_source(struct sql_call *call)
            (!source_change_owns_source(cluster_state(call->control->cluster)) ||
             sql_fail(
                 call, ERROR_source_changing,
-                "the source is being changed. If the command for that has died, run: holdfast source resume"));
+                "the source is being changed. If the command for that has died, run: holdfast source repair"));
 }
 
 static void read_channel(struct sql_call *call)

@@ -210,10 +210,10 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
     if (kind == PROBLEM_source_unreachable) {
         advise_failover(p, state);
     } else if (is_password_expired(code)) {
-        verdict_advise_protect(p, MSG_PASSWORD_EXPIRED, link->address);
+        problem_advise(p, MSG_PASSWORD_EXPIRED, REPAIR_COMMAND);
     } else if (kind == PROBLEM_source_login_refused && credentials_find(state, link->address) &&
                own_account_meant_by(state->source.user) == OWN_REPLICATION) {
-        verdict_advise_protect(p, "Give the source a new account for the cluster", link->address);
+        problem_advise(p, "Give the source a new account for the cluster", REPAIR_COMMAND);
     } else if (kind == PROBLEM_source_login_refused) {
         advise_password(p);
     } else if (kind == PROBLEM_source_rejected) {
@@ -221,7 +221,7 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
                        "holdfast source start");
     } else {
         p->action =
-            "Wait: the leader reconnects automatically. If this persists, read the source's log";
+            "The leader reconnects automatically. If the source's machine is lost, run holdfast failover. Otherwise, if this persists, read the source's log";
     }
 }
 

@@ -139,7 +139,7 @@ static void find_blind_voter(const struct control *control, const struct cluster
                         "%s cannot log in to the candidate %s, so it could not promote it",
                         node.text, candidate),
             "Check the firewall between them. If the failover account does not admit this node's address, update it",
-            "holdfast source account --db-user USER");
+            REPAIR_COMMAND);
     }
 }
 
@@ -201,11 +201,8 @@ static void add_shut_out_member(const struct control *control, const char *node,
                     "%s cannot log in to the source: commits stop if it becomes leader", node);
     if (own_account_meant_by(cluster_state(control->cluster)->source.user) == OWN_REPLICATION) {
         problem_advise(
-            p,
-            "Check the firewall. If the source has no account for this node's address, create it",
-            servers_account(cluster_state(control->cluster))
-                ? "holdfast source account --db-user USER"
-                : "holdfast source protect HOST --db-user USER");
+            p, "Unless a firewall is in the way, the servers need accounts for this node's address",
+            REPAIR_COMMAND);
     } else {
         problem_advise(
             p,
@@ -405,7 +402,8 @@ static void find_missing_proof(const struct control *control, const char *addres
                                     "there is no recent proof that commits wait: %s",
                                     proof.obstacle);
     if (proof.lacks_account) {
-        problem_advise(p, "Create the probe account", "holdfast source account --db-user USER");
+        problem_advise(p, "Create the probe account",
+                       "holdfast source repair --account create --db-user USER");
     } else {
         problem_advise(p,
                        "Remove the cause. Only if the probe cannot work on this source, disable it",
@@ -631,7 +629,7 @@ static void find_change_problems(const struct control *control, struct problem_l
         problem_advise(
             problem_add(list, PROBLEM_change_unfinished, "cluster",
                         "a source change is not finished, so clients may not be able to write"),
-            "Finish or undo it", "holdfast source resume --db-user USER");
+            "Finish or undo it", REPAIR_COMMAND);
     } else if (untold && control->config->failover_command[0] &&
                env_wall(control->loop) > untold->since + HOOK_S * UINT64_C(1000000)) {
         problem_add(list, PROBLEM_failover_hook_failed, "cluster",
@@ -754,8 +752,7 @@ static void find_account_problems(const struct control *control, struct problem_
         if (fault) {
             problem_advise(
                 problem_add(list, PROBLEM_server_account, address, "%s %s", address, fault),
-                "Give each server the accounts that it needs, and no others", "%s",
-                watches ? "holdfast source account --db-user USER" : OWN_ACCOUNT_REMEDY);
+                "Give each server the accounts that it needs, and no others", REPAIR_COMMAND);
         }
     }
 }

@@ -98,8 +98,7 @@ static void add_read_only_source(const struct control *control, const char *addr
     if (state_mode(cluster_state(control->cluster)) == MODE_COPY) {
         problem_advise(p, MSG_MAKE_WRITABLE "run there", "SET GLOBAL read_only = OFF");
     } else {
-        problem_advise(p, MSG_MAKE_WRITABLE "make it writable",
-                       "holdfast source reopen --db-user USER");
+        problem_advise(p, MSG_MAKE_WRITABLE "make it writable", REPAIR_COMMAND);
     }
 }
 

@@ -14,6 +14,7 @@
 #define OWN_FAILOVER_PREFIX "holdfast_failover_"
 
 /* Never advise a GRANT for such an account: it would stop the replicas, which do not have it. */
+#define REPAIR_COMMAND "holdfast source repair --db-user USER"
 #define OWN_ACCOUNT_REMEDY "holdfast rotate accounts --db-user USER"
 
 enum { OWN_CLUSTER_DIGITS = 8, OWN_TAG_LENGTH = 5, OWN_USER_SIZE = 33 };

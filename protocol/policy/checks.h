@@ -118,8 +118,8 @@ enum {
     C(writable, ADMIN, OF_REPLICAS, DANGER_TWO_SOURCES, WARNS, "clients can write there as well as on the source", "Run SET GLOBAL read_only = ON there. Then look for errant transactions with holdfast check HOST") \
     C(offline, ADMIN, OF_REPLICAS, 0, WARNS, "an old source serves no clients while they could mistake it for the source; it is still a candidate", "Correct the failover hook, or finish the XA transactions on the source. The leader then opens the server") \
     C(privileges, ADMIN, OF_BOTH, DANGER_FAILOVER, BLOCKS, "a statement that is denied during a source change could leave clients without a source", "Grant what is missing") \
-    C(failover_account, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "a node may be unable to log in there, to change the source, or to compare a server", "Run holdfast source account; if you created the account yourself, grant what is missing") \
-    C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Run holdfast source account; if you created the account yourself, let the server replicate it") \
+    C(failover_account, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "a node may be unable to log in there, to change the source, or to compare a server", "Run holdfast source repair; if you created the account yourself, grant what is missing") \
+    C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Run holdfast source repair; if you created the account yourself, let the server replicate it") \
     C(transaction_read_only, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it would refuse the writes of clients", "Disable it there and in the configuration file; read_only is enough for a replica") \
     C(closed_login, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "the gate keeps a crashed source offline until the cluster has read its binlog", "Run that statement on the source, or that command on a node") \
     C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \

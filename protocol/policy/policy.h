@@ -12,7 +12,7 @@
 enum mode {
     MODE_COPY,      /* stores and serves the binlog */
     MODE_PROTECTED, /* acknowledges commits; an operator or another tool replaces a lost source */
-    MODE_MANAGED,   /* switchover, automatic failover, rewind and automatic rejoin */
+    MODE_MANAGED,   /* automatic failover, rewind and automatic rejoin */
     MODES
 };
 extern const char *const MODE_NAMES[MODES];

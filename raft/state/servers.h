@@ -53,7 +53,7 @@ struct source_settings servers_login(const struct state *s,
 
 /* The argument is the name of the account. */
 #define SERVERS_PASSWORD_IS_LOST \
-    "the password of %s was encrypted with a different [raft] secret_file; run holdfast source account --renew"
+    "the password of %s was encrypted with a different [raft] secret_file; run holdfast rotate accounts"
 
 /* A check that a server failed when it was last asked. */
 struct failed_check {

@@ -113,7 +113,7 @@ struct command_options {
     struct candidate_options switchover;
     struct failover_options failover;
     struct manage_options manage;
-    struct account_options account;
+    const char *account; /* source repair */
     struct rewind_options rewind;
     struct rejoin_options rejoin;
     struct move_options move;

@@ -18,9 +18,6 @@
 #include <string.h>
 
 /* clang-format off */
-#define MSG_NODE_CANNOT_LOG_IN \
-    "node %s cannot log in to the source. If it becomes the leader, commits stop.\n" \
-    "Allow its address on the database servers now: holdfast source account --db-user USER (without a failover account: holdfast source protect HOST --db-user USER)"
 #define MSG_LEFT_ON_MACHINE \
     "Nothing was deleted. This is left on its machine: its service, its configuration file (the one with id = %s and the address %s), and the secret and the data directory that this file names.\n"
 /* clang-format on */
@@ -92,7 +89,8 @@ static void member_show_state(const struct result *r, size_t row)
                   rows_text(r, row, MEMBER_Role), note[0] ? ": " : "", note);
 }
 
-static bool member_cannot_reach_source(struct cli *cli, const char *id)
+/* Warns with the remedy that status has, which depends on whose account the cluster uses. */
+static bool member_warn_if_shut_out(struct cli *cli, const char *id)
 {
     LOCAL_RESULT(r);
     char subject[32];
@@ -102,6 +100,8 @@ static bool member_cannot_reach_source(struct cli *cli, const char *id)
         if (problem_kind_find(rows_text(&r, i, PROBLEM_Kind)) ==
                 &PROBLEM_KIND_ROWS[PROBLEM_member_cannot_reach_source] &&
             !strcmp(rows_text(&r, i, PROBLEM_Subject), subject)) {
+            report_warn("%s.\n%s: %s", rows_text(&r, i, PROBLEM_Text),
+                        rows_text(&r, i, PROBLEM_Action), rows_text(&r, i, PROBLEM_Command));
             return true;
         }
     }
@@ -117,8 +117,7 @@ void cli_check_new_voter(struct cli *cli, const char *id)
         return; /* there is no source */
     }
     for (double begin = clock_seconds(); clock_seconds() - begin < LOGIN_S; clock_nap()) {
-        if (member_cannot_reach_source(cli, id)) {
-            report_warn(MSG_NODE_CANNOT_LOG_IN, id);
+        if (member_warn_if_shut_out(cli, id)) {
             return;
         }
     }

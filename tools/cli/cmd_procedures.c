@@ -178,14 +178,19 @@ int cmd_replica_remove(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_account(struct cli *cli)
+int cmd_source_repair(struct cli *cli)
 {
-    struct run *r = procedure_begin(cli);
-    const struct account_options *options = &cli->options.account;
-    if (options->renew + options->existing + options->remove > 1) {
-        run_fail_usage(r, "source account: give only one of --renew, --existing and --remove");
+    static const char *const names[] = {[ACCOUNT_KEEP] = "keep",
+                                        [ACCOUNT_CREATE] = "create",
+                                        [ACCOUNT_EXISTING] = "existing",
+                                        [ACCOUNT_REMOVE] = "remove"};
+    const char *account = cli->options.account ? cli->options.account : names[ACCOUNT_KEEP];
+    int choice = state_name_find(names, sizeof names / sizeof *names, account);
+    if (choice < 0) {
+        return report_usage("source repair: --account must be create, existing or remove");
     }
-    set_failover_account(r, options);
+    struct run *r = procedure_begin(cli);
+    repair_source(r, (enum account_choice)choice);
     return procedure_end(cli, r);
 }
 

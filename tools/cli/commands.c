@@ -67,7 +67,7 @@ const char *command_replacement(const char *typed)
     static const char *const removed[][2] = {
         {"topology", "server list"},    {"replica list", "server list"},
         {"archive keep", "backup add"}, {"archive forget", "backup delete"},
-        {"balance", "member lead"},
+        {"balance", "member lead"},     {"source account", "source repair"},
     };
     for (size_t i = 0; i < sizeof removed / sizeof *removed; i++) {
         if (!strcmp(typed, removed[i][0])) {

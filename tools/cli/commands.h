@@ -22,13 +22,15 @@ struct command {
     /* The short description in `holdfast help all`. NULL: listed with the previous command, as in
      * "user list|add". */
     const char *brief;
-    const char *everyday; /* its line in `holdfast --help`, which must fit one screen, or NULL */
-    const char *args;     /* the arguments as the help shows them, or NULL */
-    const char *summary;  /* one line */
-    const char *details;  /* further paragraphs for the command's own help, or NULL */
-    const char *manual;   /* paragraphs that only the manual adds, or NULL */
-    const char *examples; /* one per line, not indented */
-    const char *complete; /* words that the shell offers as arguments, or NULL */
+    /* Its line in `holdfast --help`, which must fit one screen. "": it shares the line of the
+     * previous command. NULL: it is not listed there. */
+    const char *everyday;
+    const char *args;                 /* the arguments as the help shows them, or NULL */
+    const char *summary;              /* one line */
+    const char *details;              /* further paragraphs for the command's own help, or NULL */
+    const char *manual;               /* paragraphs that only the manual adds, or NULL */
+    const char *examples;             /* one per line, not indented */
+    const char *complete;             /* words that the shell offers as arguments, or NULL */
     const struct option_row *options; /* in addition to COMMON_OPTIONS, or NULL */
     size_t min_words, max_words;
     int (*run)(struct cli *cli);

@@ -119,6 +119,13 @@ static void help_put_command(struct buf *b, const struct command *c)
     help_put_line(b, left, c->summary);
 }
 
+/* Appends the last word of a command that shares a line, as in "user list|add". */
+static void help_put_verb(struct buf *names, const struct command *c)
+{
+    const char *blank = strchr(c->name, ' ');
+    buf_printf(names, "|%s", blank ? blank + 1 : c->name);
+}
+
 static void help_put_sections(struct buf *b)
 {
     for (size_t i = 0; i < commands_count_listed(); i++) {
@@ -132,8 +139,7 @@ static void help_put_sections(struct buf *b)
         }
         buf_str(&names, c->name);
         for (size_t k = i + 1; k < commands_count_listed() && !COMMANDS_TABLE[k].brief; k++) {
-            const char *blank = strchr(COMMANDS_TABLE[k].name, ' ');
-            buf_printf(&names, "|%s", blank ? blank + 1 : COMMANDS_TABLE[k].name);
+            help_put_verb(&names, &COMMANDS_TABLE[k]);
         }
         help_put_line(b, buf_cstr(&names), c->brief);
     }
@@ -144,10 +150,16 @@ static void help_put_sections(struct buf *b)
 void help_program(struct buf *b)
 {
     buf_str(b, PROGRAM_USAGE "\n");
-    for (const struct command *c = COMMANDS_TABLE; c < COMMANDS_TABLE + COMMANDS_COUNT; c++) {
-        if (c->everyday) {
-            buf_printf(b, "  %-18s%s\n", c->name, c->everyday);
+    for (const struct command *c = COMMANDS_TABLE, *end = c + COMMANDS_COUNT; c < end; c++) {
+        LOCAL_BUF(names, CLI_STATEMENT_MAX);
+        if (!c->everyday || !c->everyday[0]) {
+            continue;
         }
+        buf_str(&names, c->name);
+        for (const struct command *k = c + 1; k < end && k->everyday && !k->everyday[0]; k++) {
+            help_put_verb(&names, k);
+        }
+        help_put_line(b, buf_cstr(&names), c->everyday);
     }
     buf_str(b, "\nAll commands: holdfast help all. More: holdfast COMMAND --help, man holdfast.\n");
 }

@@ -54,6 +54,11 @@
                "failover priority, 0-1000 (default 0); higher wins, but the version ranks first", \
                .set = option_set_priority)
 
+#define NO_ACCOUNT(member) \
+    OPTION("no-account", NULL, \
+           "do not create the failover account; the nodes then cannot watch or move replicas", \
+           FLAG(options.member.no_account))
+
 #define WAIVE_ONCE \
     OPTION("waive", "CHECK,...", "ignore these checks for this source change", \
            TEXT(options.run.waive))

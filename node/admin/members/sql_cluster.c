@@ -1,4 +1,5 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
+#include "node/monitor/quorum.h"
 #include "node/admin/forward.h"
 #include "node/admin/members/handlers.h"
 #include "node/admin/members/members.h"
@@ -91,14 +92,25 @@ void sql_show_members(struct sql_call *call)
  * the leader steps down, the connection between the two may break before the reply. Then the member
  * finds out itself who leads now. */
 
-static bool member_is_drained(const struct cluster *cluster, uint64_t id)
+/* Refuses a node that would give up the leadership again at once. */
+static bool member_would_stay_leader(struct sql_call *call, uint64_t id)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
-    size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX), i = 0;
+    size_t n = cluster_infos(call->control->cluster, infos, CLUSTER_MEMBERS_MAX), i = 0;
     while (i < n && infos[i].id != id) {
         i++;
     }
-    return i < n && infos[i].up && infos[i].drain;
+    if (i < n && infos[i].up && infos[i].drain) {
+        return sql_fail(
+            call, ERROR_node_drained,
+            "node %llu is drained, and would give up leadership; run holdfast undrain on its machine first",
+            (unsigned long long)id);
+    }
+    return i == n || !quorum_is_shut_out(infos, n, i) ||
+           sql_fail(
+               call, ERROR_cannot_lead,
+               "node %llu cannot log in to the source, so commits would stop; holdfast status says what to do",
+               (unsigned long long)id);
 }
 
 static void begin_leader_transfer(struct sql_call *call, uint64_t to)
@@ -108,11 +120,7 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to)
         sql_fail(call, ERROR_is_leader, "node %llu is already the leader", (unsigned long long)to);
         return;
     }
-    if (member_is_drained(cluster, to)) {
-        sql_fail(
-            call, ERROR_node_drained,
-            "node %llu is drained, and would give up leadership; run holdfast undrain on its machine first",
-            (unsigned long long)to);
+    if (!member_would_stay_leader(call, to)) {
         return;
     }
     int status = cluster_voters(cluster) < 2 ? E_NOTFOUND : cluster_transfer(cluster, to);

@@ -275,7 +275,7 @@ void restore_into(struct run *r, const struct restore_options *o)
         run_recover(r, attempt, "start the server with event_scheduler = OFF");
         server_accounts_restore(r, b->x.server, o->server_id);
         if (b->x.server->conn) {
-            run_recover(r, attempt, "run holdfast source account when the server is a replica");
+            run_recover(r, attempt, "run holdfast source repair when the server is a replica");
         }
         if (!o->is_replacement) {
             restore_warn_of_leftovers(&b->x);

@@ -1,6 +1,5 @@
 /* failover_account.c: gives all known servers their accounts (server_accounts.h), and tells the
- * cluster which accounts to use. `holdfast source manage`, `holdfast source account` and `holdfast
- * rotate accounts` do that.
+ * cluster which accounts to use.
  *
  * Happy path: each server is dealt with on its own, the source last. When none needs a shared
  * password any more, the cluster forgets it.
@@ -47,6 +46,21 @@ bool failover_account_put_faults(struct run *r, struct server *s, struct buf *fa
         put_missing_privileges(r, s, faults);
     }
     return faults->len ? run_ok(r) : server_accounts_put_faults(r, s, faults);
+}
+
+bool failover_account_put_ungrantable(struct run *r, struct server *s, struct buf *lines)
+{
+    bool may_grant = false;
+    if (!server_ask(r, s, "SHOW GRANTS")) {
+        return false;
+    }
+    for (size_t i = 0; i < r->rows.nrows; i++) {
+        const char *grant = result_value(&r->rows, i, 0, NULL);
+        may_grant |= grant && strstr(grant, " ON *.* TO ") && strstr(grant, "GRANT OPTION");
+    }
+    privileges_put_missing(s, may_grant ? &r->rows : NULL, NEEDED_BY_LEADER, lines);
+    buf_str(lines, privileges_have(&r->rows, "CREATE USER") ? "" : "CREATE USER ON *.*\n");
+    return lines->len;
 }
 
 /* ---- Holdfast's own accounts ---- */
@@ -206,6 +220,18 @@ static void accounts_provide(struct run *r, struct server_list named, struct acc
     }
 }
 
+/* For a command that has another purpose, or only repairs, a server that is down is no error. */
+static void accounts_provide_where_possible(struct run *r, struct server_list named,
+                                            struct accounts_wish wish)
+{
+    LOCAL_BUF(failures, RUN_TEXT_MAX);
+    accounts_provide(r, named, wish, &failures);
+    if (failures.len && run_ok(r)) {
+        report_warn("run holdfast source repair when these servers are back:%s",
+                    buf_cstr(&failures));
+    }
+}
+
 static void accounts_provide_everywhere(struct run *r, struct accounts_wish wish)
 {
     LOCAL_BUF(failures, RUN_TEXT_MAX);
@@ -230,32 +256,46 @@ static void existing_account_check(struct run *r, const char *user)
     if (run_ok(r) && !run_try(r, "CHECK FAILOVER ACCOUNT")) {
         run_fail(
             r, ERROR_failover_account_unusable,
-            "the leader cannot log in to the source with its failover account: %s\nCorrect the account %s, or replace it: holdfast source account --renew",
+            "the leader cannot log in to the source with its failover account: %s\nCorrect the account %s, or replace it: holdfast rotate accounts",
             r->node->error, user);
     }
     server_open(r, &source, run_status(r, STATUS_source));
     probe_account_provide(r, &source, user, false);
 }
 
-static struct accounts_wish wish_for_failover_account(struct run *r, bool renews)
+static struct accounts_wish wish_for_failover_account(struct run *r)
 {
     LOCAL_STR(user) = mem_str(run_status(r, STATUS_failover_user));
-    bool is_operators = user[0] && !is_made_by_holdfast(user) && !renews;
+    bool is_operators = user[0] && !is_made_by_holdfast(user);
     if (is_operators) {
         existing_account_check(r, user);
     }
-    return (struct accounts_wish){.begins[OWN_FAILOVER] = !is_operators, .renews = renews};
+    return (struct accounts_wish){.begins[OWN_FAILOVER] = !is_operators};
 }
 
 bool failover_account_provide(struct run *r, struct server_list named)
 {
-    LOCAL_BUF(failures, RUN_TEXT_MAX);
-    accounts_provide(r, named, wish_for_failover_account(r, false), &failures);
-    if (failures.len && run_ok(r)) {
-        report_warn("run holdfast source account when these servers are back:%s",
-                    buf_cstr(&failures));
-    }
+    accounts_provide_where_possible(r, named, wish_for_failover_account(r));
     return run_ok(r);
+}
+
+void failover_account_offer(struct run *r)
+{
+    struct attempt attempt = run_attempt(r);
+    if (!run_read_status(r) || run_status_is_yes(r, STATUS_failover_account) ||
+        !run_status(r, STATUS_gtid_executed)[0] || !run_read_settings(r) ||
+        run_mode(r) == MODE_COPY) {
+        return;
+    }
+    if (run_read_cluster(r)) {
+        run_step(r, "Let the nodes watch the replicas, with the failover account");
+        failover_account_provide(r, (struct server_list){.n = 0});
+    }
+    run_explain(r, "To try again: holdfast source repair --account create --db-user USER");
+    if (r->failure.name != ERROR_interrupted) {
+        run_recover(r, attempt,
+                    "the nodes have no failover account, so they cannot watch or move replicas");
+    }
 }
 
 void credentials_forget_unused(struct run *r)
@@ -319,7 +359,9 @@ static void account_take_existing(struct run *r)
     LOCAL_STR(shown) = mem_printf("%s IDENTIFIED BY '...'", buf_cstr(&sql));
     sql_literal(&sql, " IDENTIFIED BY ", r->password);
     if (run_change_secret(r, buf_cstr(&sql), shown) && had_own) {
-        run_say(r, "To drop the accounts that it replaces, run holdfast source account.");
+        run_say(
+            r,
+            "To drop the accounts that it replaces, run holdfast source repair with your own account.");
     }
     probe_account_provide(r, &source, run_db_user(r), true);
 }
@@ -331,12 +373,12 @@ void failover_account_say_left(struct run *r)
     if (user && user[0]) {
         run_say(
             r,
-            "The account %s stays on the servers, and the cluster keeps its password. To remove it: holdfast source account --remove",
+            "The account %s stays on the servers, and the cluster keeps its password. To remove it: holdfast source repair --account remove",
             user);
     }
 }
 
-static void account_remove(struct run *r)
+void failover_account_remove(struct run *r)
 {
     run_connect(r);
     run_read_status(r);
@@ -351,22 +393,19 @@ static void account_remove(struct run *r)
     }
 }
 
-void set_failover_account(struct run *r, const struct account_options *options)
+void failover_account_repair(struct run *r, enum account_choice choice)
 {
-    if (options->remove) {
-        account_remove(r);
-    } else if (server_prepare_login(r, (struct server_list){.n = 0}) && run_read_cluster(r)) {
-        if (options->existing) {
-            account_take_existing(r);
-        } else {
-            accounts_provide_everywhere(r, wish_for_failover_account(r, options->renew));
-        }
+    struct accounts_wish wish = {.renews = false};
+    if (choice != ACCOUNT_KEEP || run_status_is_yes(r, STATUS_failover_account)) {
+        run_read_cluster(r);
     }
-    run_read_status(r);
-    const char *user = run_status(r, STATUS_failover_user);
-    json_str(&r->json, "account", user[0] ? user : NULL);
-    if (!options->remove && !r->options.dry_run) {
-        run_done(r, "The nodes log in to the servers as %s%s.", user,
-                 is_made_by_holdfast(user) ? "_..., with another password for each" : "");
+    if (choice == ACCOUNT_EXISTING) {
+        account_take_existing(r);
+        return;
     }
+    if (choice == ACCOUNT_CREATE || run_status_is_yes(r, STATUS_failover_account)) {
+        wish = wish_for_failover_account(r);
+    }
+    wish.need = NEEDS_NO_MORE;
+    accounts_provide_where_possible(r, (struct server_list){.n = 0}, wish);
 }

@@ -10,16 +10,28 @@
 bool failover_account_provide(struct run *r, struct server_list named);
 /* Appends, as a clause about the server, what the cluster's present account lacks there. */
 bool failover_account_put_faults(struct run *r, struct server *s, struct buf *faults);
+/* Appends a line "PRIVILEGE, ... ON OBJECT" for each object on which the account of this command
+ * needs more, WITH GRANT OPTION, to create the failover account. False: it needs nothing. */
+bool failover_account_put_ungrantable(struct run *r, struct server *s, struct buf *lines);
 /* Says how to remove the account, for a command after which the cluster does not need it. */
 void failover_account_say_left(struct run *r);
 
-struct account_options {
-    bool renew;    /* replace the failover account, even if it works */
-    bool existing; /* store the account of --db-user */
-    bool remove;
+/* Creates the failover account of a protected source if there is none, so that the nodes can watch
+ * the replicas. A failure is only a warning. */
+void failover_account_offer(struct run *r);
+
+/* What `source repair` does about the failover account. */
+enum account_choice {
+    ACCOUNT_KEEP, /* repairs it if there is one */
+    ACCOUNT_CREATE,
+    ACCOUNT_EXISTING, /* stores the account of --db-user */
+    ACCOUNT_REMOVE
 };
 
-void set_failover_account(struct run *r, const struct account_options *options);
+/* Gives each known server the accounts that it needs, and no others. Needs no GTIDs unless the
+ * cluster has, or is to get, a failover account. */
+void failover_account_repair(struct run *r, enum account_choice choice);
+void failover_account_remove(struct run *r);
 void rotate_accounts(struct run *r);
 /* A rotation cannot reach a server that was removed. If it comes back, it must get new accounts. */
 void credentials_forget_unused(struct run *r);

@@ -11,23 +11,29 @@ bool privileges_have(const struct result *grants, const char *name)
     return grants_allow(grants, name, ALL_OBJECTS);
 }
 
+const char *privileges_own_account(struct run *r, struct server *s)
+{
+    return server_value(r, s, "SELECT CONCAT('`', REPLACE(CURRENT_USER(), '@', '`@`'), '`')");
+}
+
 bool privileges_need(struct run *r, struct server *s, const char *const *names)
 {
+    LOCAL_BUF(missing, RUN_TEXT_MAX);
     server_ask(r, s, "SHOW GRANTS"); /* it includes the roles that are active, and no others */
     for (; *names; names++) {
         if (!privileges_have(&r->rows, *names)) {
-            return run_fail(r, ERROR_missing_privilege,
-                            "the account of --db-user is missing the privilege %s on %s", *names,
-                            s->name);
-        }
-        if (grants_withhold(&r->rows, *names, "")) {
+            buf_printf(&missing, "%s%s", missing.len ? ", " : "", *names);
+        } else if (grants_withhold(&r->rows, *names, "")) {
             return run_fail(
                 r, ERROR_missing_privilege,
                 "the account of --db-user is missing the privilege %s for a database on %s: SHOW GRANTS has a REVOKE or a DENY",
                 *names, s->name);
         }
     }
-    return run_ok(r);
+    return !missing.len ? run_ok(r)
+                        : run_fail(r, ERROR_missing_privilege,
+                                   "the account of --db-user is missing %s on %s",
+                                   buf_cstr(&missing), s->name);
 }
 
 bool privileges_need_to_see(struct run *r, struct server *s, bool definitions)

@@ -21,5 +21,7 @@ bool privileges_need_to_see(struct run *r, struct server *s, bool definitions);
  * this need. `grants` NULL: the account has nothing yet. `s` gives the dialect. */
 void privileges_put_missing(const struct server *s, const struct result *grants,
                             enum privilege_need need, struct buf *lines);
+/* The account of this connection, quoted for a GRANT. The next statement overwrites it. */
+const char *privileges_own_account(struct run *r, struct server *s);
 
 #endif

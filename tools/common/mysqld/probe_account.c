@@ -24,7 +24,7 @@ void probe_account_grant(struct run *r, struct server *s, const char *name, stru
                   s->dialect.probe_table, name);
     if (s->conn && r->failure.number) {
         run_recover(r, attempt,
-                    "cannot create the probe account; holdfast source account --renew tries again");
+                    "cannot create the probe account; holdfast source repair tries again");
     }
 }
 

@@ -674,7 +674,7 @@ static bool old_accounts_may_go(struct run *r, const struct server *s, const str
     }
     bool is_changing = run_read_changes(r) && changes_unfinished(run_changes(r));
     if (report.unproved[0] || is_changing) {
-        report_warn("%s keeps its old accounts, because %s%s. Later, run holdfast source account",
+        report_warn("%s keeps its old accounts, because %s%s. Later, run holdfast source repair",
                     s->name,
                     is_changing ? "the source is being changed"
                                 : "a voter has not logged in with the new ones: ",
@@ -715,7 +715,7 @@ static void accounts_drop_old(struct run *r, struct server *s, const struct cred
         others_read_with_shared_account(r, s, &(struct credential){.exists = true})) {
         report_warn("%s keeps the account " OWN_REPLICATION_USER
                     ", because something else reads the binlog with it. "
-                    "Give that another account, and run holdfast source account",
+                    "Give that another account, and run holdfast source repair",
                     s->name);
     } else if (c.has_old_accounts && !r->options.dry_run) {
         LOCAL_BUF(address, RUN_TEXT_MAX);
@@ -804,9 +804,8 @@ void server_accounts_attend(struct run *r, struct server *s)
     struct attempt attempt = run_attempt(r);
     if (!server_accounts_provide(r, s, (struct accounts_wish){.need = NEEDS_AS_KNOWN}) && s->conn &&
         r->failure.name != ERROR_interrupted) {
-        run_recover(
-            r, attempt,
-            "the nodes may be unable to log in there until holdfast source account has run");
+        run_recover(r, attempt,
+                    "the nodes may be unable to log in there until holdfast source repair has run");
     }
 }
 

@@ -198,7 +198,7 @@ bool run_abort(struct run *r)
     }
     if (r->change.has_step) {
         report_warn(
-            "the source change is not finished. A leader with a failover account finishes or undoes it; otherwise run: holdfast source resume");
+            "the source change is not finished. A leader with a failover account finishes or undoes it; otherwise run: holdfast source repair");
     } else if (revert_put_pending(r, &left)) {
         report_warn(
             "the changes were not undone. Repeat the command, or run these statements, in this order:%s",

@@ -64,7 +64,7 @@ bool server_end_stale_claim(struct run *r, struct server *s)
     bool is_stale = value_is_yes(server_value(
         r, s, "SELECT IS_FREE_LOCK(%s) AND IS_USED_LOCK(%s) = %lu",
         claim_term_lock(r, claim_current_term(r)).sql, server_lock_name(r, "job").sql, job));
-    /* The runner of a source change outlives an election. `source resume` replaces a dead one. */
+    /* The runner of a source change outlives an election. `source repair` replaces a dead one. */
     if (is_stale && run_read_changes(r) && !changes_unfinished(run_changes(r))) {
         claim_kill(r, s, job);
     }

@@ -24,7 +24,7 @@
 #include <string.h>
 
 /* clang-format off */
-#define MSG_JOB_REFUSED "%s refused the login: %s. If its accounts were lost, run holdfast source account"
+#define MSG_JOB_REFUSED "%s refused the login: %s. If its accounts were lost, run holdfast source repair"
 #define MSG_OPERATOR_REFUSED \
     "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
 /* clang-format on */

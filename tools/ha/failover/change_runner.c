@@ -10,7 +10,7 @@
  *     done       nothing is left to do; after a switchover, the old source is a replica
  *
  * Failure modes: before "final", an error, a signal or a deadline undoes the change. After it, the
- * change can only be finished. If this program dies, `source resume` does one or the other; a
+ * change can only be finished. If this program dies, `source repair` does one or the other; a
  * leader with a failover account runs it automatically. */
 #include "tools/ha/failover/change_runner.h"
 
@@ -519,7 +519,7 @@ void change_runner_drive(struct change_runner *c)
     if (change_is_at(c, SOURCE_CHANGE_FINAL) || change_is_at(c, SOURCE_CHANGE_WRITABLE)) {
         run_explain(
             r,
-            "The change is not finished, and cannot be undone. To finish it: holdfast source resume. If %s is lost: holdfast failover HOST",
+            "The change is not finished, and cannot be undone. To finish it: holdfast source repair. If %s is lost: holdfast failover HOST",
             c->to);
         return;
     }
@@ -533,7 +533,7 @@ void change_runner_drive(struct change_runner *c)
     } else {
         run_explain(
             r,
-            "See holdfast history. If the change has not ended there, run: holdfast source resume");
+            "See holdfast history. If the change has not ended there, run: holdfast source repair");
     }
 }
 

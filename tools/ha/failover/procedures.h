@@ -21,8 +21,11 @@ struct failover_options {
 void switchover_run(struct run *r, const struct candidate_options *options);
 void switchover_by_leader(struct run *r, const struct candidate_options *options);
 void failover_run(struct run *r, const struct failover_options *options);
+/* The leader's jobs, and the same work for `source repair`, which has logged in already. */
 void resume_change(struct run *r);
 void reopen_source(struct run *r);
+void resume_unfinished(struct run *r); /* needs run_read_cluster, and an unfinished change */
+bool reopen_if_needed(struct run *r);  /* false: the source needed nothing */
 void drill_failover(struct run *r);
 
 #endif

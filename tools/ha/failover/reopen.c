@@ -1,5 +1,5 @@
-/* reopen.c: `holdfast source reopen` restores the protection of a restarted source, and lets
- * clients write there. The leader runs it automatically whenever it has connected to the source.
+/* reopen.c: restores the protection of a restarted source, and lets clients write there. The leader
+ * does that whenever it has connected to the source, and an operator with `holdfast source repair`.
  *
  * The leader's run acts once for each start. So what an operator changes afterwards, such as
  * read_only, stays as it is.
@@ -12,9 +12,11 @@
 #include "tools/ha/failover/procedures.h"
 
 #include "protocol/base/mem.h"
+#include "tools/common/mysqld/option_file.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
+#include "tools/common/procedure/consent.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/failover/change_runner.h"
 #include "tools/rows/verify/compare.h"
@@ -26,6 +28,10 @@
 /* clang-format off */
 #define MSG_STAYS_READ_ONLY \
     "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel"
+#define MSG_MAY_BE_INTENDED \
+    "%s may have been made read-only on purpose. This command allows writes there again"
+#define MSG_STARTED_READ_ONLY \
+    "%s has started read-only, and will again until you remove read_only from its option file."
 /* clang-format on */
 
 /* A longer wait for the cluster fails the run. The leader logs that, and repeats the run. */
@@ -34,6 +40,26 @@ enum { CATCH_UP_S = 10 };
 static bool reopen_is_read_only(struct run *r, struct server *s)
 {
     return dialect_is_read_only(server_value(r, s, "SELECT @@GLOBAL.read_only"));
+}
+
+/* Only an operator's run opens a source that is read-only for any other reason than its gate. */
+static bool reopen_is_requested(struct run *r, struct server *s)
+{
+    return !r->options.unattended && !run_policy(r).waived.has[CHECK_read_only] &&
+           reopen_is_read_only(r, s);
+}
+
+/* Somebody may have stopped the writes on purpose, while the operator only wants another repair. */
+static void reopen_confirm(struct run *r, struct server *s, bool awaits_opening)
+{
+    if (r->options.unattended || r->options.dry_run || awaits_opening) {
+        return;
+    }
+    if (!option_file_has_set_read_only(r, s)) {
+        consent_continue(r, MSG_MAY_BE_INTENDED, s->name);
+    } else if (!server_has_passed_gate(r, s)) {
+        run_say(r, MSG_STARTED_READ_ONLY, s->name);
+    }
 }
 
 /* Needs no privilege on the server. */
@@ -49,7 +75,7 @@ static bool reopen_is_needed(struct run *r, struct server *s)
     return run_ok(r) && run_mode(r) != MODE_COPY && !changes_unfinished(run_changes(r)) &&
            server_is_source(r, s) &&
            (server_start_time(r, s) != known_server_find(r, s->server_id).checked_start ||
-            (!r->options.unattended && reopen_is_read_only(r, s))) &&
+            reopen_is_requested(r, s)) &&
            run_ok(r);
 }
 
@@ -135,7 +161,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     /* The present start counts, which may have bypassed the gate. */
     enum server_startup startup = gate ? STARTUP_GATE : STARTUP_PLAIN;
     bool may_open = !r->options.unattended || run_status_is_yes(r, STATUS_failover_account);
-    enum reopening reopening = !r->options.unattended && reopen_is_read_only(r, s)
+    enum reopening reopening = reopen_is_requested(r, s)
                                    ? REOPEN_WRITES
                                    : decide_reopening(run_mode(r), startup, may_open,
                                                       s->dialect.starts_without_semi_sync);
@@ -150,6 +176,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     if (reopening == REOPEN_WRITES) {
         run_read_status_and_gtids(r);
         reopen_check_not_replaced(r, s);
+        reopen_confirm(r, s, gate && server_start_time(r, s) != k.checked_start);
         reopen_await_backlog(r, s);
         reopen_await_current_file(r, s);
         change_runner_open(r, s);
@@ -181,20 +208,28 @@ static bool reopen_restarted(struct run *r, struct server *s)
     return reopening == REOPEN_WRITES;
 }
 
-void reopen_source(struct run *r)
+bool reopen_if_needed(struct run *r)
 {
     LOCAL_SERVER(s);
-    server_prepare_login(r, (struct server_list){.n = 0});
     known_servers_read(r); /* before the server is asked: see known_server_checked */
     server_connect(r, &s, run_status(r, STATUS_source));
-    bool needed = reopen_is_needed(r, &s), opened = needed && reopen_restarted(r, &s);
-    json_bool(&r->json, "reopened", needed);
-    if (needed) {
-        run_done(r, "%s was restarted. It is still the source%s.", s.name,
-                 opened                               ? ", and accepts writes again"
-                 : s.dialect.starts_without_semi_sync ? "; enabled semi-sync"
-                                                      : "");
-    } else if (!r->options.unattended) {
-        run_done(r, "Nothing was changed: the source has not been restarted, or is not protected.");
+    if (!reopen_is_needed(r, &s)) {
+        return false;
     }
+    if (reopen_restarted(r, &s)) {
+        run_done(r,
+                 r->options.dry_run ? "%s would accept writes again."
+                                    : "%s is still the source, and accepts writes again.",
+                 s.name);
+    } else {
+        run_done(r, "%s was restarted. It is still the source%s.", s.name,
+                 s.dialect.starts_without_semi_sync ? "; enabled semi-sync" : "");
+    }
+    return true;
+}
+
+void reopen_source(struct run *r)
+{
+    server_prepare_login(r, (struct server_list){.n = 0});
+    json_bool(&r->json, "reopened", reopen_if_needed(r));
 }

@@ -1,5 +1,5 @@
-/* resume.c: `holdfast source resume` finishes or undoes a source change whose runner has died. A
- * leader with a failover account runs it automatically. */
+/* resume.c: finishes or undoes a source change whose runner has died. A leader with a failover
+ * account does that automatically, and an operator with `holdfast source repair`. */
 #include "tools/ha/failover/procedures.h"
 
 #include "tools/ha/failover/change_runner.h"
@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-static void resume_unfinished(struct run *r)
+void resume_unfinished(struct run *r)
 {
     LOCAL_CHANGE_RUNNER(c) = {.r = r};
     if (!change_runner_take(&c)) {

@@ -23,6 +23,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/policy/checks.h"
 #include "tools/common/mysqld/errant.h"
+#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/replication.h"
@@ -755,6 +756,9 @@ void move_replicas(struct run *r, const struct move_options *options)
         return;
     }
     run_hold_signals();
+    if (!options->to_source && !options->no_account) {
+        failover_account_offer(r);
+    }
     move_each_replica(r, options);
     if (run_ok(r) && !r->options.dry_run) {
         cluster_verdict_print(r);

@@ -8,6 +8,7 @@
 struct move_options {
     struct server_list named;
     bool to_source;
+    bool no_account; /* do not create the failover account */
 };
 
 struct rejoin_options {

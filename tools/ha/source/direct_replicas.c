@@ -52,7 +52,7 @@ static void direct_find(struct run *r, struct server *source, const char *cluste
     /* The leader registers there, too. */
     const char *port = NULL, *cluster_id = run_setting(r, "cluster_server_id");
     bool one_port = true, all_named = true;
-    struct direct_replicas joined = {.n = 0};
+    struct direct_replicas joined = {.no_account = list->no_account};
     for (size_t i = 0; i < registered.nrows; i++) {
         const char *id = result_value(&registered, i, 0, NULL),
                    *host = run_cell_in(r, &registered, i, "Host");
@@ -82,6 +82,7 @@ void direct_replicas_put_command(const struct run *r, const struct direct_replic
     if (r->options.user) {
         buf_printf(command, " --db-user %s", r->options.user);
     }
+    buf_str(command, list->no_account ? " --no-account" : "");
 }
 
 void direct_replicas_offer_move(struct run *r, struct server *source, const char *cluster_user,

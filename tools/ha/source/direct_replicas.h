@@ -8,6 +8,7 @@
 struct direct_replicas {
     char addresses[SERVERS_MAX][SERVER_NAME_SIZE];
     size_t n;
+    bool no_account; /* the operator has declined the failover account; set by the caller */
 };
 
 /* Lists them, and moves them if an operator at a terminal agrees. *left: those that were not moved.

@@ -162,7 +162,7 @@ static void manage_add_candidates(struct run *r, struct preflight *p,
         manage_protect_and_move(r, p);
     }
     if (r->options.dry_run && !p->is_followed) {
-        run_say(r, "Create the failover account, as holdfast source account does.");
+        run_say(r, "Create the failover account.");
     } else if (run_read_cluster(r)) {
         failover_account_provide(r, options->named);
     }
@@ -266,14 +266,14 @@ static void manage_limit_accounts(struct run *r, const char *address)
     LOCAL_SERVER(s);
     struct attempt attempt = run_attempt(r);
     if (!r->options.user) {
-        run_say(r, "The nodes keep all their privileges on %s until holdfast source account runs.",
+        run_say(r, "The nodes keep all their privileges on %s until holdfast source repair runs.",
                 address);
     } else if (server_prepare_login(r, (struct server_list){.n = 0}) &&
                server_connect(r, &s, address) && server_identify(r, &s)) {
         server_accounts_provide(r, &s, (struct accounts_wish){.need = NEEDS_NO_MORE});
     }
     run_recover(r, attempt,
-                "the nodes keep all their privileges there until holdfast source account runs");
+                "the nodes keep all their privileges there until holdfast source repair runs");
 }
 
 /* Changes only the cluster's records, so it needs no login. `options` NULL: forgets the servers. */

@@ -7,6 +7,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "tools/common/mysqld/failover_account.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/server/checks/promotion.h"
@@ -111,26 +112,17 @@ static bool preflight_will_satisfy(const struct preflight *p, enum check_id id)
 static void preflight_check_grants(struct run *r, struct preflight *p, struct server *s)
 {
     LOCAL_BUF(lines, RUN_TEXT_MAX);
-    bool may_grant = false;
-    if (run_status_is_yes(r, STATUS_failover_account) || !server_ask(r, s, "SHOW GRANTS")) {
+    if (run_status_is_yes(r, STATUS_failover_account) ||
+        !failover_account_put_ungrantable(r, s, &lines)) {
         return;
     }
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *grant = result_value(&r->rows, i, 0, NULL);
-        may_grant |= grant && strstr(grant, " ON *.* TO ") && strstr(grant, "GRANT OPTION");
-    }
-    privileges_put_missing(s, may_grant ? &r->rows : NULL, NEEDED_BY_LEADER, &lines);
-    buf_str(&lines, privileges_have(&r->rows, "CREATE USER") ? "" : "CREATE USER ON *.*\n");
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
-    if (missing[0]) {
-        causes_add(&p->causes, error_name_text(ERROR_missing_privilege));
-        buf_printf(&p->obstacles,
-                   "\n%s: the account of this command cannot create the failover account", s->name);
-    }
+    causes_add(&p->causes, error_name_text(ERROR_missing_privilege));
+    buf_printf(&p->obstacles,
+               "\n%s: the account of this command cannot create the failover account", s->name);
     for (char *rest = missing, *line; (line = strsep(&rest, "\n"))[0];) {
-        buf_printf(
-            &p->obstacles, "\n  Fix: GRANT %s TO %s WITH GRANT OPTION", line,
-            server_value(r, s, "SELECT CONCAT('`', REPLACE(CURRENT_USER(), '@', '`@`'), '`')"));
+        buf_printf(&p->obstacles, "\n  Fix: GRANT %s TO %s WITH GRANT OPTION", line,
+                   privileges_own_account(r, s));
     }
 }
 

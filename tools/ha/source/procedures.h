@@ -3,12 +3,13 @@
 #ifndef HOLDFAST_TOOLS_HA_SOURCE_PROCEDURES_H
 #define HOLDFAST_TOOLS_HA_SOURCE_PROCEDURES_H
 
-#include "tools/common/procedure/server.h"
+#include "tools/common/mysqld/failover_account.h"
 
 struct protect_options {
     char *address;
     unsigned long give_up_after; /* seconds after which commits return without an ACK; 0: never */
     bool has_give_up_after;      /* false: the cluster's setting stays as it is */
+    bool no_account;             /* do not create the failover account */
     bool for_managed; /* a step of `source manage`, which logs in, moves the replicas and reports */
 };
 
@@ -24,6 +25,7 @@ struct manage_options {
 void protect_source(struct run *r, const struct protect_options *options);
 /* `address`: the source as this machine reaches it; NULL: not given. */
 void release_source(struct run *r, char *address);
+void repair_source(struct run *r, enum account_choice choice);
 void stop_following(struct run *r);
 void manage_source(struct run *r, const struct manage_options *options);
 void unmanage_source(struct run *r);

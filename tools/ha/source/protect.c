@@ -73,6 +73,7 @@ struct protection {
     struct server *s;
     unsigned long give_up_after;
     bool for_managed;
+    bool wants_account;      /* the failover account; `source manage` creates it itself */
     bool uses_own_account;   /* the cluster has none, or the server lacks the operator's */
     bool has_other_user;     /* the cluster's settings do not name Holdfast's own account yet */
     struct result variables; /* SHOW GLOBAL VARIABLES, before semi-sync is switched on */
@@ -538,6 +539,22 @@ static void protect_say_verdict(struct run *r, const struct direct_replicas *rep
 
 /* ---- the procedure ---- */
 
+/* The first accounts include the failover account if the operator may grant that. Adding it later
+ * would replace all accounts, and the link would have to reconnect while commits wait for it. */
+static void protect_provide_accounts(struct protection *p)
+{
+    struct run *r = p->r;
+    struct server *s = p->s;
+    struct accounts_wish wish = {
+        .need = NEEDS_TO_LEAD, .begins[OWN_REPLICATION] = p->uses_own_account && p->has_other_user};
+    LOCAL_BUF(missing, RUN_TEXT_MAX);
+    wish.begins[OWN_FAILOVER] = p->wants_account && wish.begins[OWN_REPLICATION] &&
+                                (s->dialect.has_gtid_domains ||
+                                 value_is_yes(protect_variable(p, "gtid_mode"))) &&
+                                !failover_account_put_ungrantable(r, s, &missing);
+    server_accounts_provide(r, s, wish);
+}
+
 static void protect_run_steps(struct protection *p)
 {
     struct run *r = p->r;
@@ -549,10 +566,7 @@ static void protect_run_steps(struct protection *p)
             r, attempt,
             "if RESET MASTER has run on this server, restart it before it writes to a GTID domain that its binlog is missing");
     }
-    server_accounts_provide(r, s,
-                            (struct accounts_wish){.need = NEEDS_TO_LEAD,
-                                                   .begins[OWN_REPLICATION] = p->uses_own_account &&
-                                                                              p->has_other_user});
+    protect_provide_accounts(p);
     if (p->follows && p->uses_own_account && p->has_other_user) {
         run_change(r, "CHANGE REPLICATION SOURCE TO SOURCE_USER='" OWN_REPLICATION_USER
                       "', SOURCE_PASSWORD=''");
@@ -597,11 +611,12 @@ static void protect_withdraw_accounts(struct protection *p)
 void protect_source(struct run *r, const struct protect_options *options)
 {
     LOCAL_SERVER(s);
-    struct direct_replicas replicas = {.n = 0};
+    struct direct_replicas replicas = {.no_account = options->no_account};
     struct protection p = {.r = r,
                            .s = &s,
                            .give_up_after = options->give_up_after,
                            .for_managed = options->for_managed,
+                           .wants_account = !options->no_account && !options->for_managed,
                            .variables = rows_new()};
     if (!p.for_managed) {
         server_prepare_login(r, (struct server_list){&options->address, 1});
@@ -645,6 +660,9 @@ void protect_source(struct run *r, const struct protect_options *options)
         release_mark_remove(r, &s);
         run_recover(r, attempt,
                     "the mark of a release may remain, and prevent an automatic failover");
+    }
+    if (run_ok(r) && p.wants_account && !r->options.dry_run) {
+        failover_account_offer(r);
     }
     if (run_ok(r) && !p.for_managed) {
         LOCAL_STR(user) = credential_replication_user(r, &s);

@@ -37,9 +37,8 @@
 - name: Let the database servers admit the new nodes
   ansible.builtin.import_tasks: secret_command.yml
   vars:
-    holdfast_step: source account
-    holdfast_argv: >-
-      {{ holdfast_cli + ['source', 'account'] + holdfast_login if holdfast_status.mode == 'managed' else holdfast_protect }}
+    holdfast_step: source repair
+    holdfast_argv: "{{ holdfast_cli + ['source', 'repair'] + holdfast_login }}"
     holdfast_on: "{{ holdfast_first }}"
     holdfast_password: "{{ holdfast_db_password }}"
   run_once: true
