@@ -65,10 +65,11 @@ static uint64_t longest_pause;
 enum mutation mutation;
 #endif
 
+static bool is_recording; /* The jobs of the setup are left out. */
+
 static void see_answer(struct mysqld *m, const struct thread *t, const char *answer)
 {
-    if (options.records && service.source_jobs && service.disturbed_at &&
-        m->history->server_id == 2) {
+    if (is_recording && service.source_jobs && service.disturbed_at && m->history->server_id == 2) {
         printf("%u\t%s\t%s\n%s\n\f\n", (unsigned)t->id, t->user, t->sql, answer);
     }
 }
@@ -225,6 +226,7 @@ static bool run_seed(void)
 {
     rng_init(sim_rng(service.sim), seed, 0);
     sim_run(service.sim, rng_between(sim_rng(service.sim), 0, 5 * ENV_S));
+    is_recording = options.records;
     run_faults();
     if (!options.records) {
         faults_heal();
