@@ -169,8 +169,12 @@ static void apply_changes(struct env_msg *msg)
     if (d->settings_changed || source_is_unrecovered != d->source_is_unrecovered) {
         d->source_is_unrecovered = source_is_unrecovered;
         d->settings_changed = false;
+        /* A change of `acknowledge` must not make the monitor forget what it has measured. */
+        bool is_same_link = source_has_current_settings(d->source);
         source_settings_changed(d->source);
-        monitor_settings_changed(d->monitor);
+        if (!is_same_link) {
+            monitor_settings_changed(d->monitor);
+        }
     }
     failover_settings_changed(d->control.failover);
     if (d->leading) {

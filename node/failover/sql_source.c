@@ -488,7 +488,10 @@ static bool build_running(struct control *control, const void *what, struct repl
             reply, 1200, "HY000",
             "The server is not configured as replica: no source is set. To protect one: holdfast source protect HOST --db-user USER");
     }
-    if (old->running == run) {
+    struct source_status link;
+    source_get_status(control->source, &link);
+    /* The entry makes a link that has refused its source try again. */
+    if (old->running == run && link.phase != SOURCE_REFUSED) {
         reply_ok(reply);
         reply_note(reply, "Note", run ? 3083 : 3084,
                    "Replication thread(s) for channel '' are already %s.",

@@ -266,6 +266,13 @@ static void source_timer_fired(struct env_timer *timer)
     }
 }
 
+bool source_has_current_settings(const struct source *s)
+{
+    const struct source_settings *now = &cluster_state(s->cluster)->source;
+    return s->status.phase == SOURCE_STREAMING && source_is_wanted(s) &&
+           source_same_login(now, &s->settings);
+}
+
 void source_settings_changed(struct source *s)
 {
     source_ready_look(s->ready);
@@ -285,7 +292,7 @@ void source_settings_changed(struct source *s)
         if (s->peer.has_semi_sync) {
             source_renew_registration(s);
         }
-    } else if (s->status.phase == SOURCE_OFF || !same_place ||
+    } else if (s->status.phase == SOURCE_OFF || s->status.phase == SOURCE_REFUSED || !same_place ||
                !source_same_login(now, &s->settings)) {
         source_reset_backoff(s);
         s->refused = s->lacking = 0;

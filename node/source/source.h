@@ -102,6 +102,8 @@ void source_set_fence(struct source *source, bool (*holds_all_commits)(const voi
                       const void *arg);
 void source_trim(struct source *source); /* frees buffers that large transactions have left */
 void source_settings_changed(struct source *source);
+/* Is the link streaming with the address and the login that the state has now? */
+bool source_has_current_settings(const struct source *source);
 /* Call this when the source has semi-sync. A dump is a semi-sync replica from its start or not at
  * all, so the link reconnects if its dump does not match state_acknowledges. */
 void source_renew_registration(struct source *source);

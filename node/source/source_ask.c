@@ -22,9 +22,9 @@
 
 /* clang-format off */
 #define MSG_SAME_SERVER_ID \
-    "the source has the same server_id %u as the cluster. Change one of them (holdfast setting set cluster_server_id=N), then run: holdfast source stop && holdfast source start"
+    "the source has the same server_id %u as the cluster. Change one of them (holdfast setting set cluster_server_id=N), then run: holdfast source start"
 #define MSG_BINLOG_IN_ENGINE \
-    "it keeps its binlog in a storage engine (binlog_storage_engine), where it has no file positions, and commits cannot wait for ACKs. Remove binlog_storage_engine from its configuration and restart it, then run: holdfast source stop && holdfast source start"
+    "it keeps its binlog in a storage engine (binlog_storage_engine), where it has no file positions, and commits cannot wait for ACKs. Remove binlog_storage_engine from its configuration and restart it, then run: holdfast source start"
 #define MSG_FILE_TOO_LARGE \
     "%s is larger than 4 GiB, and MariaDB cannot send a binlog from a position beyond that; run FLUSH BINARY LOGS on the source, and set max_binlog_size below 4 GiB"
 #define MSG_EARLIER_FILES_NOT_LISTED \

@@ -29,7 +29,7 @@
 
 /* clang-format off */
 #define MSG_OTHER_SERVER_WITHOUT_GTIDS \
-    "it is not the server whose binlog the cluster holds, and its gtid_mode is %s: without GTIDs nothing proves that it has the same transactions. Set gtid_mode = ON there, then run: holdfast source stop && holdfast source start"
+    "it is not the server whose binlog the cluster holds, and its gtid_mode is %s: without GTIDs nothing proves that it has the same transactions. Set gtid_mode = ON there, then run: holdfast source start"
 #define MSG_HELD_WITHOUT_GTIDS \
     "it is not the server whose binlog the cluster holds, and the newest files of that binlog have transactions without GTIDs: nothing proves that this server has them. The cluster can only change to another server if at least the two newest files have GTIDs throughout"
 #define MSG_LOCAL_ORDER_UNKNOWN \
