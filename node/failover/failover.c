@@ -465,7 +465,8 @@ void failover_settings_changed(struct failover *f)
 {
     silence_settings_changed(f);
     released_forget_if_stored(f);
-    bool wanted = failover_mode(f) != MODE_COPY || silence_is_watched(f);
+    bool wanted = failover_mode(f) != MODE_COPY || silence_is_watched(f) ||
+                  state_acknowledging(failover_state(f)) == ACKNOWLEDGE_WHILE_AWAITED;
     if (wanted && !f->ticking) {
         f->watchdog.source_id = 0; /* so it counts from now */
         env_timer_start(&f->tick, 0);
