@@ -42,7 +42,8 @@ void applied_lag_note(struct applied_lag *lag, const struct gtid_set *held, doub
 static bool mark_is_applied(const struct lag_mark *mark, const struct gtid_set *has,
                             const struct gtid_set *applied)
 {
-    LOCAL_GTIDS(lacking) = gtid_lacking(mark->held, has, applied);
+    LOCAL_GTIDS(position) = gtid_position_within(applied, mark->held);
+    LOCAL_GTIDS(lacking) = gtid_lacking(mark->held, has, position);
     return gtid_set_is_empty(lacking);
 }
 

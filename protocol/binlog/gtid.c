@@ -514,6 +514,17 @@ struct gtid_set *gtid_lacking(const struct gtid_set *held, const struct gtid_set
     return left;
 }
 
+struct gtid_set *gtid_position_within(const struct gtid_set *applied, const struct gtid_set *held)
+{
+    struct gtid_set *within = applied ? gtid_set_new(FLAVOUR_MARIADB) : NULL;
+    struct gtid pair, end;
+    for (size_t at = 0; applied && gtid_set_next(applied, &at, &pair, NULL);) {
+        bool is_beyond = gtid_set_newest(held, pair.domain, &end) && pair.gno > end.gno;
+        (void)gtid_set_add(within, is_beyond ? &end : &pair);
+    }
+    return within;
+}
+
 bool gtid_brings_more(const struct gtid_set *held, const struct gtid_set *has)
 {
     struct gtid pair;

@@ -248,6 +248,9 @@ bool gtid_unlogged_in(const struct gtid_set *held, uint32_t domain);
  * numbers that we hold. */
 struct gtid_set *gtid_lacking(const struct gtid_set *held, const struct gtid_set *has,
                               const struct gtid_set *applied);
+/* MariaDB: lowers the position `applied` to the end of `held`. While the source commits, a replica
+ * passes any sample of `held`, and that is no sign of another history. NULL if `applied` is. */
+struct gtid_set *gtid_position_within(const struct gtid_set *applied, const struct gtid_set *held);
 
 /* Would a replica that has all of `held` get anything from this server that is not in `held`?
  * MariaDB: only what the server logged after the newest GTID of `held` in each domain counts. A

@@ -23,15 +23,39 @@ static void difference_add_unapplied(const struct run *r, struct difference *d)
     }
 }
 
-struct difference difference_of(const struct run *r, struct server *s)
+/* A MariaDB replica without log_slave_updates has all that precedes its position, although its
+ * binlog has none of it. */
+static void difference_remove_unlogged(const struct run *r, const struct gtid_set *position,
+                                       struct difference *d)
+{
+    struct gtid held, applied;
+    for (size_t at = 0; position && gtid_set_next(r->held, &at, &held, NULL);) {
+        if (d->server->channels && gtid_set_newest(position, held.domain, &applied) &&
+            gtid_set_contains(r->held, &applied)) {
+            const struct gtid *has = held.gno <= applied.gno ? &held : &applied;
+            if (!gtid_set_contains(d->common, has)) {
+                (void)gtid_set_add(d->common, has);
+            }
+        }
+    }
+    if (position) {
+        (void)gtid_set_subtract(d->lacking, d->common);
+    }
+}
+
+struct difference difference_of(struct run *r, struct server *s)
 {
     struct difference d = {.server = s};
-    d.lacking = gtid_lacking(r->held, s->has, s->applied);
+    LOCAL_GTIDS(within) = gtid_position_within(s->applied, r->held);
+    bool may_be_newer = within && s->running && run_source_phase(r) == SOURCE_STREAMING;
+    const struct gtid_set *position = may_be_newer ? within : s->applied;
+    d.lacking = gtid_lacking(r->held, s->has, position);
     d.errant = gtid_lacking(s->has, r->held, NULL);
     /* MariaDB: count the missing transactions from the last sequence number that both sides have,
      * not from that of an errant transaction */
     d.common = gtid_set_copy(s->has);
     (void)gtid_set_intersect(d.common, r->held);
+    difference_remove_unlogged(r, position, &d);
     d.n_lacking = gtid_lacking_count(d.lacking, d.common);
     difference_add_unapplied(r, &d);
     d.n_errant = gtid_lacking_count(d.errant, r->held);

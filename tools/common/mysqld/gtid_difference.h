@@ -21,7 +21,7 @@ struct difference {
 };
 
 /* Only while the run has not failed: both sets of GTIDs must be known. */
-struct difference difference_of(const struct run *r, struct server *s);
+struct difference difference_of(struct run *r, struct server *s);
 void difference_free(struct difference *d);
 #define LOCAL_DIFFERENCE(name) __attribute__((cleanup(difference_free))) struct difference name
 
