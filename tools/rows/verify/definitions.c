@@ -88,9 +88,11 @@ static const struct catalog_list OF_ACCOUNTS[] = {
      "plugin, IF(" IS_SALTED
      ", '', authentication_string), password_expired, ssl_cipher, x509_issuer, x509_subject, max_questions, max_updates, max_connections, max_user_connections",
      "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
-    /* A new version has more global privileges, and gives them to its administrators. */
+    /* A new version has more global privileges, and gives them to its administrators. If the
+     * cluster reads with an operator's account, only the servers that have been its source have
+     * granted that account the three privileges below. */
     {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
-     "information_schema.USER_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
+     "information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE NOT IN ('REPLICATION CLIENT', 'BINLOG MONITOR', 'REPLICATION MASTER ADMIN') AND " IS_REMOTE_GRANTEE},
     {"a privilege of", "GRANTEE, TABLE_SCHEMA", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
      "information_schema.SCHEMA_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
     {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
