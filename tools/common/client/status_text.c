@@ -6,6 +6,7 @@
 
 #include "protocol/admin/states.h"
 #include "protocol/base/mem.h"
+#include "protocol/base/units.h"
 #include "protocol/policy/barrier.h"
 #include "protocol/policy/durability.h"
 #include "tools/common/client/grid.h"
@@ -14,6 +15,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -257,7 +259,13 @@ static bool describe_replica(const struct report *r, size_t row, struct table_li
         SET(LAG, "unknown");
     }
     if (is_known) {
-        topology_describe_verification(&r->topology.rows, row, line->cell[VERIFIED], CELL_SIZE);
+        char *cell = line->cell[VERIFIED];
+        const char *seconds = rows_text(&r->topology.rows, row, TOPOLOGY_Verify_seconds);
+        topology_describe_verification(&r->topology.rows, row, cell, CELL_SIZE);
+        if (seconds[0]) {
+            snprintf(cell + strlen(cell), CELL_SIZE - strlen(cell), " (takes %s)",
+                     units_duration_text(strtoull(seconds, NULL, 10)).text);
+        }
     }
     return is_known || strcmp(ITEM(TOPOLOGY_State), REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0;
 }

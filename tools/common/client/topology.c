@@ -120,11 +120,6 @@ void topology_describe_verification(const struct result *rows, size_t row, char 
     case MATCH_WAIVED: snprintf(text, size, "differs (waived)"); break;
     default: snprintf(text, size, "%s", match);
     }
-    const char *seconds = rows_text(rows, row, TOPOLOGY_Verify_seconds);
-    if (seconds[0]) {
-        snprintf(text + strlen(text), size - strlen(text), " (takes %s)",
-                 units_duration_text(strtoull(seconds, NULL, 10)).text);
-    }
 }
 
 /* ---- JSON ---- */
