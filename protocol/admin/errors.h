@@ -133,6 +133,7 @@
     E(is_source, "the server is the source, or has its identity") \
     E(not_source, "the server is not the source") \
     E(is_replica, "the server replicates from another one") \
+    E(other_writable, "another server accepts writes, and may have been promoted") \
     E(no_binlog, "the server does not write all transactions to its binlog") \
     E(no_semi_sync, "the server has no semi-sync replication") \
     E(cannot_follow, "the cluster cannot follow the server") \

@@ -213,6 +213,14 @@ bool read_only_is_opened_by_cluster(struct run *r, const struct server *s)
                             run_status_is_yes(r, STATUS_failover_account), false) == REOPEN_WRITES;
 }
 
+bool read_only_persist(struct run *r, struct server *s)
+{
+    if (s->dialect.has_set_persist) {
+        server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
+    }
+    return run_ok(r);
+}
+
 bool read_only_reset_persisted(struct run *r, struct server *s)
 {
     if (s->dialect.has_set_persist) {

@@ -42,6 +42,8 @@ bool read_only_end_clients(struct run *r, struct server *s);
  */
 bool read_only_end_gate_sessions(struct run *r, struct server *s);
 bool read_only_unlock(struct run *r, struct server *s);
+/* Makes the next start of a read-only server read-only too, if it has SET PERSIST. */
+bool read_only_persist(struct run *r, struct server *s);
 /* Lets the server's own configuration decide whether its next start is read-only. */
 bool read_only_reset_persisted(struct run *r, struct server *s);
 bool read_only_allow_writes(struct run *r, struct server *s);

@@ -390,9 +390,7 @@ static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
         semi_sync_stop_acks(r, s);
     }
     read_only_unlock(r, s);
-    if (s->dialect.has_set_persist) {
-        server_change(r, s, "SET PERSIST read_only = ON, super_read_only = ON");
-    }
+    read_only_persist(r, s);
     struct replica_account account = {.user = user,
                                       .password = password,
                                       .receiver_only = receiver_only,

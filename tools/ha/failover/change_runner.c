@@ -152,6 +152,9 @@ static void change_close_era(struct change_runner *c)
         change_limit_switchover(c);
         client_drain_stop_writes(r, &c->old);
         change_await_xa(r, &c->old);
+        if (run_mode(r) != MODE_MANAGED) { /* no gate would keep it read-only after a crash */
+            read_only_persist(r, &c->old);
+        }
         client_drain_finish(r, &c->old);
         semi_sync_await_cluster(r, &c->old);
         CHECK(!run_ok(r) || c->old.dialect.has_super_read_only || c->old.locked);
@@ -336,12 +339,12 @@ static void change_tidy_up(struct change_runner *c)
     run_recover(r, attempt, "the old source is not a replica");
     events_restore(r, &c->new, has_old ? &c->old : NULL);
     run_recover(r, attempt, "check the scheduled events on the new source");
-    if (c->new.conn && !r->options.unattended && !c->planned) {
+    if (c->new.conn && !r->options.unattended && (!c->planned || run_mode(r) != MODE_MANAGED)) {
         /* The privileges that `source protect` added to an existing account were not replicated. */
         cluster_account_complete_grants(r, &c->new);
         run_recover(
             r, attempt,
-            "cannot check the privileges of the cluster's account; run holdfast source protect");
+            "cannot check the privileges of the cluster's account; run holdfast source repair");
     }
     if (has_old) {
         change_demote_old(c);

@@ -28,6 +28,8 @@
 /* clang-format off */
 #define MSG_STAYS_READ_ONLY \
     "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel"
+#define MSG_ANOTHER_IS_WRITABLE \
+    "%s stays read-only, because %s is writable and does not replicate.\nIf that server has been promoted: %sholdfast source stop && holdfast source protect %s\nOtherwise run SET GLOBAL read_only = ON there, and repeat this command"
 #define MSG_MAY_BE_INTENDED \
     "%s may have been made read-only on purpose. This command allows writes there again"
 #define MSG_STARTED_READ_ONLY \
@@ -123,6 +125,25 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
     }
 }
 
+/* An operator or another tool may have promoted a replica without telling the cluster. A gate would
+ * have prevented that, so the leader's run does not wait for these connections. */
+static void reopen_check_no_other_writer(struct run *r, struct server *s)
+{
+    r->connect_quickly = true;
+    for (size_t i = 0; !r->options.unattended && run_ok(r) && i < known_servers_count(r); i++) {
+        const struct known_server *k = &r->servers[i];
+        LOCAL_SERVER(other);
+        struct attempt attempt = run_attempt(r);
+        bool writes = k->server_id != s->server_id && k->address[0] &&
+                      server_open(r, &other, k->address) && !other.read_only && !other.running;
+        run_recover(r, attempt, "it is unknown whether a replica has been promoted meanwhile");
+        if (writes) {
+            run_fail(r, ERROR_other_writable, MSG_ANOTHER_IS_WRITABLE, s->name, k->address,
+                     run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address);
+        }
+    }
+}
+
 /* After a torn binlog, MariaDB may report older GTIDs than it has recovered. So GTIDs show that the
  * cluster has caught up only when it has also reached the file that the server writes now. */
 static void reopen_await_current_file(struct run *r, struct server *s)
@@ -176,6 +197,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     if (reopening == REOPEN_WRITES) {
         run_read_status_and_gtids(r);
         reopen_check_not_replaced(r, s);
+        reopen_check_no_other_writer(r, s);
         reopen_confirm(r, s, gate && server_start_time(r, s) != k.checked_start);
         reopen_await_backlog(r, s);
         reopen_await_current_file(r, s);
