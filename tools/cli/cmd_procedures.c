@@ -7,6 +7,7 @@
 #include "tools/cli/commands.h"
 
 #include "tools/ha/gate/rebuild.h"
+#include "tools/ha/replica/add_checks.h"
 #include "tools/rows/verify/results.h"
 #include "tools/setup/rotate.h"
 
@@ -284,6 +285,7 @@ int cmd_replica_rejoin(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.rejoin.named = procedure_servers(cli);
+    cli->options.rejoin.explain_rebuild = r->options.unattended ? NULL : add_explain_rebuild;
     rejoin_server(r, &cli->options.rejoin);
     return procedure_end(cli, r);
 }

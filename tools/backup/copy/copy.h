@@ -16,13 +16,15 @@ struct copy {
 
 /* ---- donor.c ---- */
 
-/* Opens c->donor: the named server. NULL: a known replica that fits, or else the source. Asks if
- * the copy would make clients of the source wait. */
+/* Opens c->donor: the named server. NULL: a known replica that fits, or else the source. */
 bool donor_choose(struct copy *c, const char *named);
+void donor_confirm(struct copy *c); /* asks if the copy would make clients of the source wait */
 
 /* ---- copy_clone.c ---- */
 
-bool clone_check(struct copy *c); /* fails unless our account has the privileges */
+/* What our account needs on the donor, or on the recipient; the list ends with NULL. */
+const char *const *clone_privileges(bool on_donor);
+bool clone_check(struct copy *c); /* fails unless the recipient can verify the donor */
 /* Afterwards the recipient has the donor's data and GTIDs, and shuts down. */
 bool clone_copy(struct copy *c);
 /* Waits for that restart, and opens the recipient again. `started`: its server_start_time before.
@@ -35,8 +37,11 @@ bool clone_clean_up(struct run *r, struct server *s);
 
 /* ---- copy_dump.c ---- */
 
-/* Fails unless our account has the privileges, and a dump can copy the donor exactly. */
-bool dump_check(struct copy *c);
+/* What our account needs on the recipient. It needs them on the donor too, because the copy gets
+ * the donor's accounts, and an interrupted copy could not be repeated otherwise. */
+extern const char *const DUMP_PRIVILEGES[];
+bool dump_check(struct copy *c); /* fails unless a dump can copy the donor exactly */
+bool dump_await_no_long_statement(struct run *r, struct server *donor);
 /* Afterwards the recipient has the donor's data and GTIDs, and an empty binlog. */
 bool dump_copy(struct copy *c);
 /* Ends each dump that another process makes of this server. A failure of that is only a warning. */

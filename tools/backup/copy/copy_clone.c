@@ -15,7 +15,6 @@
 #include "protocol/base/mem.h"
 #include "tools/common/client/progress.h"
 #include "tools/common/mysqld/appliers.h"
-#include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/procedure/known_servers.h"
@@ -257,15 +256,21 @@ bool clone_await_restart(struct copy *c, uint64_t started)
     return run_ok(r) && server_open(r, c->recipient, name);
 }
 
+const char *const *clone_privileges(bool on_donor)
+{
+    static const char *const of_donor[] = {"BACKUP_ADMIN", "CREATE USER", NULL};
+    static const char *const of_recipient[] = {"CLONE_ADMIN", NULL};
+    return on_donor ? of_donor : of_recipient;
+}
+
 bool clone_check(struct copy *c)
 {
-    privileges_need(c->r, c->donor, (const char *[]){"BACKUP_ADMIN", "CREATE USER", NULL});
     if (c->donor->tls_mode >= TLS_VERIFY_CA &&
         !server_value(c->r, c->recipient, "SELECT @@ssl_ca")[0]) {
         run_fail(c->r, ERROR_certificate_unusable,
                  "%s cannot verify its donor; set ssl_ca in its configuration", c->recipient->name);
     }
-    return privileges_need(c->r, c->recipient, (const char *[]){"CLONE_ADMIN", NULL});
+    return run_ok(c->r);
 }
 
 bool clone_copy(struct copy *c)

@@ -22,7 +22,6 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/progress.h"
-#include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/rows/verify/column_definitions.h"
 #include "tools/rows/verify/lossless_read.h"
@@ -54,7 +53,7 @@ struct dumping {
 
 /* MySQL's FLUSH TABLES waits for each running statement, and the other clients of its tables then
  * wait for that statement too. Cancelling the FLUSH does not release them. */
-static bool dump_await_no_long_statement(struct run *r, struct server *d)
+bool dump_await_no_long_statement(struct run *r, struct server *d)
 {
     struct waiting w = run_begin_wait(r, LONG_STATEMENT_WAIT_S);
     LOCAL_BUF(statements, RUN_TEXT_MAX);
@@ -114,23 +113,15 @@ static void dump_check_time_zone(struct copy *c)
     }
 }
 
+const char *const DUMP_PRIVILEGES[] = {"CREATE",        "DROP",        "ALTER",
+                                       "INSERT",        "CREATE VIEW", "CREATE ROUTINE",
+                                       "ALTER ROUTINE", "REFERENCES",  NULL};
+
 bool dump_check(struct copy *c)
 {
-    static const char *const for_the_load[] = {"CREATE",        "DROP",        "ALTER",
-                                               "INSERT",        "CREATE VIEW", "CREATE ROUTINE",
-                                               "ALTER ROUTINE", "REFERENCES",  NULL};
-    privileges_need(c->r, c->recipient, for_the_load);
-    run_explain(c->r, "To load a dump it needs all privileges there.");
-    if (run_ok(c->r) && !privileges_need(c->r, c->donor, for_the_load)) {
-        run_explain(
-            c->r,
-            "The copy gets the donor's accounts, so an interrupted copy could not be repeated. Grant all privileges to that account on the source.");
-    }
-    privileges_need_to_see(c->r, c->donor, true);
     dump_check_definitions(c->r, c->donor);
     dump_check_time_zone(c);
-    dump_check_history(c);
-    return c->r->options.dry_run ? run_ok(c->r) : dump_await_no_long_statement(c->r, c->donor);
+    return dump_check_history(c);
 }
 
 /* ---- the stream ---- */

@@ -89,11 +89,14 @@ static bool donor_objects(struct copy *c)
     return !run_ok(r);
 }
 
-static void donor_confirm_source(struct copy *c)
+void donor_confirm(struct copy *c)
 {
     struct run *r = c->r;
     struct server *d = c->donor;
     const char *harm = NULL;
+    if (!c->from_source) {
+        return;
+    }
     if (!c->clones && !d->dialect.has_binlog_snapshot) {
         harm =
             "Its commits wait for up to a second while the dump begins, or until the end of a long statement that starts at that moment";
@@ -157,9 +160,6 @@ bool donor_choose(struct copy *c, const char *named)
     }
     if (c->from_source && reasons.len) {
         report_warn("no replica can be the donor:%s", buf_cstr(&reasons));
-    }
-    if (c->from_source) {
-        donor_confirm_source(c);
     }
     return run_ok(r);
 }

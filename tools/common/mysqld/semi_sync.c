@@ -180,8 +180,8 @@ bool semi_sync_check_no_waiting(struct run *r, struct server *s)
             "commits on %s are waiting for an ACK that will not arrive.\n"
             "Do not disable semi-sync there, and do not KILL them: their clients would be told that they succeeded.\n"
             "Kill the server with SIGKILL (not SIGTERM). If it has the gate, then start it again.\n"
-            "Otherwise start it with read_only = ON and event_scheduler = OFF, and rebuild it: holdfast replica add HOST --replace",
-            s->name);
+            "Otherwise start it with read_only = ON and event_scheduler = OFF, and rebuild it: holdfast replica add %s --replace --db-user %s",
+            s->name, s->name, run_db_user(r));
     }
     return run_ok(r);
 }
@@ -218,6 +218,19 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
 /* OFF must not be persisted. MySQL starts the receiver with the ON of its configuration file, and
  * applies persisted values a moment later. The receiver then expects semi-sync packets, does not
  * ask for them, and stops with "Missing magic number". */
+bool semi_sync_check_acks_not_needed(struct run *r, const struct server *s)
+{
+    if (run_ok(r) && s->acknowledges && s->connected && !run_acknowledges(r) &&
+        s->source_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10) &&
+        strcmp(run_status(r, STATUS_source_status), "OFF") != 0) {
+        run_fail(
+            r, ERROR_not_acknowledged,
+            "commits on %s may depend on the ACKs of %s, because the cluster sends none in copy mode. Run holdfast source protect first",
+            run_status(r, STATUS_source), s->name);
+    }
+    return run_ok(r);
+}
+
 bool semi_sync_stop_acks(struct run *r, struct server *s)
 {
     CHECK(!run_ok(r) || s->acknowledges);

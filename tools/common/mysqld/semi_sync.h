@@ -50,6 +50,9 @@ uint64_t semi_sync_acks_wanted(struct run *r, struct server *s);
 bool semi_sync_check_no_waiting(struct run *r, struct server *s);
 /* Waits until the cluster acknowledges this server's commits. */
 bool semi_sync_await_cluster(struct run *r, struct server *s);
+/* Refuses to take a replica away from a source that waits for its ACKs, and gets none from the
+ * cluster. That is the normal state during a trial in copy mode. Needs server_open. */
+bool semi_sync_check_acks_not_needed(struct run *r, const struct server *s);
 /* Switches off the replica's side, s->acknowledges. If the configuration file has it, it is on
  * again after a restart, which does no harm below a node. */
 bool semi_sync_stop_acks(struct run *r, struct server *s);

@@ -18,10 +18,12 @@ bool consent_continue(struct run *r, const char *warning, ...) PRINTF_LIKE(2);
 #define FACT_KEYRING_SAVED "keyring-saved"
 #define FACT_EXACT_POSITION "exact-position"
 #define FACT_STARTS_READ_ONLY "starts-read-only"
+#define FACT_NEVER_RELEASED "never-released"
 #define FACT_INEXACT_OK "inexact-ok"
 #define ALL_FACTS \
     FACT_TAKES_WRITES " " FACT_SAFE_INIT_FILE " " FACT_TRUSTED_HOST " " FACT_INEXACT_OK \
-                      " " FACT_KEYRING_SAVED " " FACT_EXACT_POSITION " " FACT_STARTS_READ_ONLY
+                      " " FACT_KEYRING_SAVED " " FACT_EXACT_POSITION " " FACT_STARTS_READ_ONLY \
+                      " " FACT_NEVER_RELEASED
 /* Asks `question` at the terminal, unless --assume names the fact. */
 bool consent_fact(struct run *r, const char *fact, const char *question, const char *warning, ...)
     PRINTF_LIKE(4);

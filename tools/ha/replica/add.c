@@ -1,7 +1,7 @@
 /* add.c: `holdfast replica add HOST` makes a server a replica, from a copy of another one.
  *
  * Happy path:
- * - Check the recipient, choose the donor (donor.c), and ask before any data is destroyed.
+ * - Check the recipient, choose the donor, and ask before any data is destroyed (add_checks.c).
  * - Quiesce the recipient: read-only, without replication, scheduled events and semi-sync.
  * - Copy the donor (tools/backup/copy), or restart the recipient with a restored backup
  * (from_backup.c).
@@ -12,12 +12,11 @@
  * is neither a candidate nor a donor. The next run copies again without --replace, or continues
  * with the proof if the copy was complete. A copy that differs from the source is made again. */
 #include "tools/backup/create/scratch.h"
-#include "tools/common/mysqld/errant.h"
 #include "tools/common/procedure/known_servers.h"
 #include "tools/ha/replica/add.h"
+#include "tools/ha/replica/add_checks.h"
 #include "tools/ha/replica/from_backup.h"
 #include "tools/ha/replica/procedures.h"
-#include "tools/rows/verify/compare.h"
 
 #include "protocol/base/mem.h"
 #include "tools/backup/copy/copy.h"
@@ -26,190 +25,15 @@
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/own_server_id.h"
-#include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
-#include "tools/common/procedure/consent.h"
 #include "tools/server/checks/inspect.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-
-enum { NAMED_MAX = 300 }; /* max bytes of names, or of GTIDs, in a question */
-
-/* ---- before anything is changed ---- */
-
-/* Has a relaxed source lost its data, or its whole machine? A backup and the cluster's binlog are
- * then the only reference, and the recipient may have to become the source. */
-static bool add_source_is_unrecovered(struct run *r)
-{
-    LOCAL_SERVER(source);
-    uint32_t id = (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
-    enum sync_state state = known_server_find(r, id).durability;
-    if (state != SYNC_RELAXED || run_source_phase(r) == SOURCE_STREAMING) {
-        return state == SYNC_UNRECOVERED;
-    }
-    struct attempt attempt = run_attempt(r);
-    server_open(r, &source, run_status(r, STATUS_source));
-    return run_recover(r, attempt, NULL);
-}
-
-static void add_check_not_source(struct run *r, struct server *s)
-{
-    LOCAL_SERVER(source);
-    if (server_is_source(r, s)) {
-        run_fail(r, ERROR_is_source,
-                 "%s is the source, or has its server_id. The source is never replaced", s->name);
-    } else if (run_check_no_change(r) && !add_source_is_unrecovered(r) &&
-               server_open(r, &source, run_status(r, STATUS_source)) &&
-               server_is_same(r, s, &source)) {
-        run_fail(r, ERROR_is_source, "%s is the source %s. The source is never replaced", s->name,
-                 source.name);
-    }
-}
-
-static void add_check_recipient(struct run *r, struct server *s, const struct known_server *k)
-{
-    LOCAL_SERVER(other);
-    add_check_not_source(r, s);
-    known_server_check_uuid(r, s);
-    privileges_need_to_see(r, s, true); /* otherwise it may only seem to be empty */
-    if (server_has_readers(r, s)) {
-        run_fail(
-            r, ERROR_has_replicas,
-            "%s has replicas, or readers of its binlog. Move them first: holdfast replica move HOST",
-            s->name);
-    } else if (s->channels > 1) {
-        run_fail(r, ERROR_several_channels,
-                 "%s replicates over several channels, so it has data that no donor has", s->name);
-    } else if (s->filters || missing_rows_has_global_filters(r, s)) {
-        run_fail(r, ERROR_replication_filters,
-                 "%s has replication filters, so it would not stay identical to the source",
-                 s->name);
-    }
-    if (!value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_bin"))) {
-        run_fail(r, ERROR_no_binlog,
-                 "%s has no binlog. Set log_bin in its configuration, and restart it", s->name);
-    }
-    /* The proof takes the GTIDs of MariaDB from its binlog. */
-    if (s->dialect.has_gtid_domains &&
-        !value_is_yes(server_value(r, s, "SELECT @@GLOBAL.log_slave_updates"))) {
-        run_fail(r, ERROR_no_binlog,
-                 "%s needs log_slave_updates = ON. Set that in its configuration, and restart it",
-                 s->name);
-    }
-    server_check_skips_nothing(r, s, false);
-    if (run_ok(r) && k->address[0] && strcmp(k->address, s->name) != 0) {
-        struct attempt attempt = run_attempt(r);
-        if (!server_open(r, &other, k->address)) {
-            run_recover(r, attempt,
-                        NULL); /* the recipient takes the place of a server that is gone */
-        } else if (other.server_id == s->server_id && !server_is_same(r, s, &other)) {
-            run_fail(r, ERROR_same_server_id, "%s has the same server_id as %s", s->name,
-                     other.name);
-        }
-    }
-}
-
-/* Appends the databases that have anything in them. MariaDB's installer makes an empty one. */
-static void add_put_databases(struct run *r, struct server *s, struct buf *names)
-{
-    server_scan_catalog(
-        r, s,
-        "SELECT Name, SUM(Tables) AS Tables FROM ("
-        "SELECT TABLE_SCHEMA AS Name, 1 AS Tables FROM information_schema.TABLES UNION ALL "
-        "SELECT ROUTINE_SCHEMA, 0 FROM information_schema.ROUTINES UNION ALL "
-        "SELECT EVENT_SCHEMA, 0 FROM information_schema.EVENTS) objects "
-        "WHERE Name" IS_USER_SCHEMA " GROUP BY Name ORDER BY Name");
-    for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (names->len > NAMED_MAX) {
-            buf_printf(names, ", and %zu more", r->rows.nrows - i);
-            break;
-        }
-        const char *tables = run_cell(r, i, "Tables");
-        out_text(names, i ? ", " : "", run_cell(r, i, "Name"), "");
-        buf_printf(names, " (%s table%s)", tables, strcmp(tables, "1") == 0 ? "" : "s");
-    }
-}
-
-/* By its GTIDs, does all that the server has come from an interrupted run? Somebody may have
- * written on it since, or have given its server_id to another server. */
-static bool add_is_our_copy(struct run *r, const struct server *s, uint32_t unfinished)
-{
-    if (!run_ok(r) || !(unfinished & UNFINISHED_BUILD)) {
-        return false;
-    }
-    LOCAL_GTIDS(errant) = gtid_lacking(s->has, r->held, NULL);
-    /* A complete copy may still have errant GTIDs of its donor. */
-    if (unfinished & UNFINISHED_PROOF && s->dialect.has_gtid_sets &&
-        !gtid_set_equal(errant, s->has)) {
-        LOCAL_GTIDS(own) = server_own_gtids(s);
-        (void)gtid_set_intersect(errant, own);
-    }
-    return gtid_set_is_empty(errant);
-}
-
-/* Returns true if the server has data. `is_ours`: it seems to come from an interrupted copy. That
- * still needs the question, because a write without the binlog leaves no trace. */
-static bool add_confirm_loss(struct run *r, struct server *s, bool replace, bool is_ours)
-{
-    LOCAL_BUF(loss, RUN_TEXT_MAX);
-    LOCAL_BUF(databases, RUN_TEXT_MAX);
-    add_put_databases(r, s, &databases);
-    if (!run_ok(r) || (!databases.len && (is_ours || !s->channels))) {
-        return databases.len;
-    }
-    if (!replace && !is_ours) {
-        return run_fail(
-            r, ERROR_not_empty,
-            "%s is not empty: it %s %s. To destroy its data and rebuild it, give --replace",
-            s->name, databases.len ? "has" : "is a replica of",
-            databases.len ? buf_cstr(&databases) : s->source);
-    }
-    LOCAL_GTIDS(own) = gtid_lacking(s->has, r->held, NULL);
-    buf_str(&loss,
-            is_ours ? "An earlier copy to a server with this server_id was not finished.\n" : "");
-    buf_printf(&loss, "This destroys on %s:\n  the databases: %s\n  its accounts and its binlog\n",
-               s->name, databases.len ? buf_cstr(&databases) : "none");
-    if (!gtid_set_is_empty(own)) {
-        buf_str(&loss, "  transactions that the cluster is missing: ");
-        errant_put_gtids(s, own, NAMED_MAX, &loss);
-        buf_str(&loss, "\n");
-    }
-    if (s->channels) {
-        out_text(&loss, "  its replication from ", s->source, "");
-        buf_str(&loss, s->delay ? ", with its delay and its relay log\n" : "\n");
-    }
-    struct known_server k = known_server_find(r, s->server_id);
-    bool may_be_right = k.differences[0];
-    if (may_be_right) {
-        out_text(&loss, "  its version of ", k.differences, ", which may be the correct one\n");
-    }
-    if (k.refusal[0] && !is_ours) {
-        out_text(&loss,
-                 "It was refused, which does not prove that the source is correct: ", k.refusal,
-                 "\n");
-    }
-    if (r->options.dry_run) {
-        run_print(r, &loss);
-    } else {
-        consent_continue(r, "%.*s", (int)loss.len - 1, buf_cstr(&loss));
-    }
-    if (!r->options.dry_run && !is_ours && !gtid_set_is_empty(own)) {
-        buf_reset(&loss);
-        errant_put_gtids(s, own, NAMED_MAX, &loss);
-        consent_loss(r, "the rebuild of %s may destroy the only copy of the transactions %s",
-                     s->name, buf_cstr(&loss));
-    }
-    if (!r->options.dry_run && may_be_right) {
-        consent_loss(r, "the rebuild of %s may destroy the only correct copy of %s", s->name,
-                     k.differences);
-    }
-    return true;
-}
 
 /* ---- the recipient ---- */
 
@@ -500,14 +324,6 @@ static void add_prove(struct run *r, struct server *s, const struct add_options 
     }
 }
 
-static bool add_can_clone(struct run *r, const struct server *s)
-{
-    LOCAL_SERVER(source);
-    return s->dialect.has_clone && !add_source_is_unrecovered(r) &&
-           server_open(r, &source, run_status(r, STATUS_source)) &&
-           !compare_has_unsafe_tables(r, &source);
-}
-
 void add_replica(struct run *r, const struct add_options *options)
 {
     LOCAL_SERVER(s);
@@ -515,7 +331,6 @@ void add_replica(struct run *r, const struct add_options *options)
     struct copy c = {.r = r, .recipient = &s, .donor = &donor};
     struct known_server k;
     struct local_server local;
-    bool uses_backup = false;
     char *named[] = {options->address, (char *)options->donor};
     provision_resume_swap(r, options);
     server_prepare_login(r, (struct server_list){named, options->donor ? 2 : 1});
@@ -526,26 +341,16 @@ void add_replica(struct run *r, const struct add_options *options)
     if (!run_read_cluster(r) || !known_server_read(r, s.server_id, &k)) {
         return;
     }
-    add_check_recipient(r, &s, &k);
-    bool is_ours = add_is_our_copy(r, &s, k.unfinished),
-         is_copied = is_ours && k.unfinished & UNFINISHED_PROOF &&
-                     !(options->replace && options->donor);
+    struct add_plan plan = {.copy = &c, .known = &k, .local = &local};
+    add_check_and_confirm(&plan, options);
+    bool is_copied = plan.is_copied, uses_backup = plan.uses_backup;
+    run_hold_signals();
     if (is_copied) {
         run_say(r, "An earlier run copied the data to %s.", s.name);
-    } else {
-        uses_backup = !add_can_clone(r, &s) && provision_can_use_backup(r, options, &s, &local);
-        if (uses_backup) {
-            privileges_need(r, &s, (const char *[]){"SHUTDOWN", NULL});
-        } else if (donor_choose(&c, options->donor)) {
-            (void)(c.clones ? clone_check(&c) : dump_check(&c));
-        }
-        bool has_data = add_confirm_loss(r, &s, options->replace, is_ours);
-        run_hold_signals();
-        if (run_ok(r) && uses_backup) {
-            add_copy_backup(&c, options, &local, &k, has_data);
-        } else if (run_ok(r)) {
-            add_copy(&c, &k, has_data);
-        }
+    } else if (run_ok(r) && uses_backup) {
+        add_copy_backup(&c, options, &local, &k, plan.has_data);
+    } else if (run_ok(r)) {
+        add_copy(&c, &k, plan.has_data);
     }
     json_str(&r->json, "donor", is_copied || uses_backup ? NULL : donor.name);
     json_str(&r->json, "method",
@@ -556,7 +361,6 @@ void add_replica(struct run *r, const struct add_options *options)
     if (!run_ok(r) || r->options.dry_run) {
         return;
     }
-    run_hold_signals();
     known_servers_read(r);
     add_clean_donors(r, &s, is_copied ? options->donor : NULL);
     add_settle(r, &s);

@@ -227,6 +227,7 @@ static void compensate_catch_up(struct run *r, const struct difference *d)
     }
     replica_find_node(r, s, &r->node->conn_addr, &node);
     server_find_plugin(r, s);
+    semi_sync_check_acks_not_needed(r, s);
     if (d->diverges && !dry) {
         consent_continue(r, "%s has %" PRIu64 " transactions that the cluster does not hold",
                          s->name, d->n_errant);

@@ -15,6 +15,8 @@ struct rejoin_options {
     struct server_list named; /* the server, and then the replicas that were connected to it */
     bool no_checksum;
     bool allow_errant; /* accept its local writes if all its data equals the source's */
+    /* Adds to the refusal of a server with errant transactions how to rebuild it; may be NULL. */
+    void (*explain_rebuild)(struct run *r, struct server *s);
 };
 
 void move_replicas(struct run *r, const struct move_options *options);

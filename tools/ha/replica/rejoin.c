@@ -45,7 +45,7 @@
 /* clang-format off */
 #define MSG_TABLES_DIFFER \
     "%s has transactions that %s (%s), so its tables differ from the source's.\n" \
-    "holdfast check %s lists them. Rebuild it after you have saved what you need: holdfast replica add %s --replace"
+    "holdfast check %s lists them."
 #define MSG_SUSPECT \
     "%s is a replica of %s. It is suspect, because %s. It is neither a candidate nor a donor until %s has compared it with the source."
 /* clang-format on */
@@ -122,13 +122,12 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, const struct gti
             return run_fail(
                 r, ERROR_errant_transactions,
                 "%s has transactions that the cluster does not hold (%s), so its tables may differ from the source's.\n"
-                "holdfast check %s lists them. Revert their changes there, and run: holdfast replica rejoin %s --allow-errant\n"
-                "Rebuild it if that is not possible: holdfast replica add %s --replace",
-                s->name, buf_cstr(&named), s->name, s->name, s->name);
+                "holdfast check %s lists them. To keep the server, revert their changes there, and run: holdfast replica rejoin %s --allow-errant",
+                s->name, buf_cstr(&named), s->name, s->name);
         }
         run_fail(r, cut ? ERROR_cut_transactions : ERROR_errant_transactions, MSG_TABLES_DIFFER,
                  s->name, cut ? "were cut from the old source" : "the cluster does not hold",
-                 buf_cstr(&named), s->name, s->name);
+                 buf_cstr(&named), s->name);
     }
     return run_ok(r);
 }
@@ -157,6 +156,8 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
                 r, ERROR_cut_transactions,
                 "%s has cut transactions in its relay log. Do not start its replication; holdfast replica rejoin %s discards them",
                 s.name, s.name);
+        } else {
+            run_explain(r, "To rebuild it: holdfast replica add %s --replace", s.name);
         }
         run_recover(r, attempt, "replication is stopped on a server");
         json_str(&r->json, NULL, s.name);
@@ -298,6 +299,7 @@ static void rejoin_replicate(struct rejoining *j)
 {
     struct run *r = j->r;
     struct server *s = j->s;
+    semi_sync_check_acks_not_needed(r, s);
     rejoin_check_gtids(r, s, j->errant, &j->differs);
     if (run_ok(r) && !j->errant && !gtid_set_subset(s->has, r->held)) {
         report_warn(
@@ -543,5 +545,9 @@ void rejoin_server(struct run *r, const struct rejoin_options *options)
     json_str(&r->json, "server", s.name);
     server_claim(r, &s, false);
     server_look(r, &s); /* the leader may have repaired it meanwhile */
-    rejoin_open_server(r, &s, options);
+    if (rejoin_open_server(r, &s, options) && options->explain_rebuild &&
+        (r->failure.name == ERROR_errant_transactions ||
+         r->failure.name == ERROR_cut_transactions)) {
+        options->explain_rebuild(r, &s);
+    }
 }

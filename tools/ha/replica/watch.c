@@ -15,6 +15,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
 #include "tools/common/client/parent.h"
+#include "tools/common/mysqld/appliers.h"
 #include "tools/common/mysqld/missing_rows.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/procedure/known_servers.h"
@@ -166,8 +167,11 @@ static bool cluster_has_all_commits(struct run *r)
 static void watched_report(struct watched *w, struct attempt attempt, enum replication_state state)
 {
     struct run *r = w->r;
-    const struct server *s = &w->server;
+    struct server *s = &w->server;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
+    if (state == REPLICATION_APPLIER_STOPPED && s->apply_failed) {
+        appliers_read_error(r, s);
+    }
     buf_printf(&sql, "REPORT REPLICA %" PRIu32 " '%s'", w->known->server_id,
                REPLICATION_STATE_NAMES[state]);
     if (state == REPLICATION_UNREACHABLE) {

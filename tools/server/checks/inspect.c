@@ -14,6 +14,7 @@
 #include "protocol/base/text.h"
 #include "protocol/policy/durability.h"
 #include "protocol/policy/setting_checks.h"
+#include "tools/common/mysqld/appliers.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/demotion.h"
 #include "tools/common/mysqld/durability.h"
@@ -144,7 +145,7 @@ static void ask_replication(struct question *q)
         found(q, FOUND_global_filters, "");
     }
     if (s->apply_failed && !applier_is_repairable(s)) {
-        found(q, FOUND_applier_failed, s->stop_error);
+        found(q, FOUND_applier_failed, appliers_read_error(q->r, q->s));
     }
     if (own_id_find_gap(q->r, q->s) == OWN_ID_WOULD_SKIP) {
         found(q, FOUND_would_skip_own, "");

@@ -14,6 +14,7 @@
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/semi_sync.h"
+#include "tools/common/mysqld/unacknowledged.h"
 #include "tools/common/procedure/advice.h"
 #include "tools/common/procedure/node_addresses.h"
 #include "tools/server/checks/promotion.h"
@@ -242,17 +243,21 @@ static bool examine_has_tail(const struct run *r, const struct difference *d)
     return d->diverges;
 }
 
-static void examine_say_cannot_rejoin(const struct run *r, bool refused)
+static void examine_say_cannot_rejoin(struct run *r, struct server *s, bool refused)
 {
+    const char *unacknowledged = unacknowledged_explain(r, s);
     run_say(r, "It cannot rejoin as it is: it has transactions that no other server has, %s.",
             refused ? "so the nodes refuse it"
                     : "so its tables differ. The nodes would serve it anyway, as the source would");
     run_say(
-        r,
-        "Check these transactions. Repeat those that you need on the source, and rebuild this server: holdfast replica add HOST --replace");
+        r, "%s",
+        unacknowledged
+            ? unacknowledged
+            : "Clients may have been told that these committed, and this server may have the only copy.");
     run_say(
         r,
-        "Clients may have been told that these committed, and this server may have the only copy.");
+        "Repeat those that you need on the source, and rebuild this server: holdfast replica add %s --replace%s --db-user %s",
+        s->name, unacknowledged ? "" : " --accept-data-loss REASON", run_db_user(r));
 }
 
 static void examine_say_may_rejoin(const struct run *r, const struct difference *d, bool harmless,
@@ -296,7 +301,7 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
     bool may_rejoin = !refused && (harmless || !examine_has_tail(r, d));
     run_say(r, "%s", "");
     if (!may_rejoin) {
-        examine_say_cannot_rejoin(r, refused);
+        examine_say_cannot_rejoin(r, s, refused);
     } else {
         struct nodes nodes;
         nodes_read(r, s, &nodes);
@@ -323,7 +328,11 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
         run_say(r, "It must not become the source: %s.", d->doubt);
     }
     if (!s->read_only) {
-        run_say(r, "It is writable. Before clients connect to it: SET GLOBAL read_only = ON");
+        run_say(
+            r,
+            s->semi_sync_on
+                ? "It is writable, and a commit there would hang. Restart it with read_only = ON and event_scheduler = OFF"
+                : "It is writable. Before clients connect to it: SET GLOBAL read_only = ON");
     }
     json_bool(&r->json, "harmless", harmless);
     json_bool(&r->json, "served", !refused);
@@ -350,6 +359,7 @@ void report_errant(struct run *r, char *address)
     server_prepare_login(r, (struct server_list){&address, 1});
     server_connect(r, &s, address);
     server_look(r, &s);
+    server_identify(r, &s);
     run_read_status_and_gtids(r);
     server_check_flavour(r, &s);
     server_find_plugin(r, &s);
