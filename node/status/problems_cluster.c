@@ -270,7 +270,7 @@ static void find_member_problems(const struct control *control, struct problem_l
                         "commits cannot be acknowledged: only %zu of %zu voters can write",
                         voters - missing - hung, voters),
             "Repair the hung disks. Only if commits cannot wait, let them continue without protection",
-            "holdfast source release --db-user USER");
+            "holdfast source release --db-user USER --accept-data-loss REASON");
     }
     if (quorum_depends_on_leader(infos, n)) {
         problem_add(
@@ -459,7 +459,7 @@ static void find_risky_settings(const struct control *control, const char *addre
                         "commits continue without protection when no ACK arrives for %" PRIu64 " s",
                         timeout),
             "Let commits wait for the cluster without a timeout",
-            "holdfast source protect %s --db-user USER", address);
+            "holdfast source protect %s --semi-sync-timeout never --db-user USER", address);
     }
 }
 
@@ -550,6 +550,10 @@ static void advise_on_failed_check(const struct control *control, const struct f
         (id == CHECK_rejoined || id == CHECK_restart || id == CHECK_non_innodb_restart ||
          id == CHECK_by_gtid)) {
         p->action = PROBLEMS_AWAIT_SOURCE;
+    } else if (id == CHECK_failover_account) {
+        problem_advise(
+            p, "If you created the account yourself, grant what is missing. Otherwise renew it",
+            REPAIR_COMMAND);
     } else if (servers_account(cluster_state(control->cluster))) {
         problem_advise_on_check(p, id, failed->server.address, "");
     } else {

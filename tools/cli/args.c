@@ -66,6 +66,13 @@ static const struct option_row *args_find_short_option(char letter)
     return NULL;
 }
 
+/* The options of a removed command are gone too, and its name says more than theirs. */
+static bool args_name_removed_command(const struct cli *cli)
+{
+    LOCAL_STR(typed) = cli->nwords < 2 ? NULL : mem_printf("%s %s", cli->words[0], cli->words[1]);
+    return typed && command_replacement(typed);
+}
+
 static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct given_options *given)
 {
     const char *arg = cli->args[*at], *value = NULL, *equals = strchr(arg, '=');
@@ -78,6 +85,9 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct gi
         row = arg[1] == '?' && !arg[2] ? commands_find_option("help", 4)
                                        : args_find_short_option(arg[1]);
         value = row && row->letter && arg[2] ? arg + 2 : NULL;
+    }
+    if (!row && args_name_removed_command(cli)) {
+        return args_fail_unknown_command(cli);
     }
     if (!row) {
         /* do not print what follows the '=', because it may be a secret */

@@ -7,10 +7,12 @@
  * ends with an error, but the cluster continues with the change. */
 #include "tools/cli/cli.h"
 
+#include "protocol/admin/own_accounts.h"
 #include "protocol/admin/errors.h"
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/admin/states.h"
 #include "tools/common/client/progress.h"
+#include "tools/common/mysqld/account_hosts.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -108,6 +110,32 @@ static bool member_warn_if_shut_out(struct cli *cli, const char *id)
     return false;
 }
 
+/* The replication account may admit every address, while Holdfast's failover account does not. */
+static bool member_lacks_failover_account(struct cli *cli, const char *id)
+{
+    LOCAL_RESULT(credentials);
+    LOCAL_RESULT(tried);
+    LOCAL_BUF(sql, CLI_STATEMENT_MAX);
+    (void)node_try(&cli->node, "SHOW CREDENTIALS", &credentials);
+    for (size_t i = 0; i < credentials.nrows && !sql.len; i++) {
+        const char *user = rows_text(&credentials, i, CREDENTIAL_Failover_user);
+        if (user[0] && value_is_yes(rows_text(&credentials, i, CREDENTIAL_May_be_source))) {
+            sql_literal(&sql, "CHECK CREDENTIAL FOR ",
+                        rows_text(&credentials, i, CREDENTIAL_Address));
+            sql_literal(&sql, " USER ", user);
+        }
+    }
+    if (!sql.len || node_try(&cli->node, buf_cstr(&sql), &tried)) {
+        return false;
+    }
+    for (size_t i = 0; i < tried.nrows; i++) {
+        if (!strcmp(rows_text(&tried, i, TRIED_Node), id)) {
+            return account_hosts_is_refusal(rows_text(&tried, i, TRIED_Code));
+        }
+    }
+    return false;
+}
+
 /* The new voter tries to log in at once. If it cannot, the cluster looks protected until this voter
  * has to lead. Then commits stop. */
 void cli_check_new_voter(struct cli *cli, const char *id)
@@ -120,6 +148,11 @@ void cli_check_new_voter(struct cli *cli, const char *id)
         if (member_warn_if_shut_out(cli, id)) {
             return;
         }
+    }
+    if (member_lacks_failover_account(cli, id)) {
+        report_warn(
+            "node %s cannot watch the database servers yet.\nGive them accounts for its address: " REPAIR_COMMAND,
+            id);
     }
 }
 

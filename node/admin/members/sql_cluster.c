@@ -1,8 +1,8 @@
 /* sql_cluster.c: statements about the cluster: its members, and its leader. */
-#include "node/monitor/quorum.h"
 #include "node/admin/forward.h"
 #include "node/admin/members/handlers.h"
 #include "node/admin/members/members.h"
+#include "node/monitor/quorum.h"
 
 /* clang-format off */
 #define MSG_MEMBERS_NEED_SECRET \

@@ -403,9 +403,16 @@ void failover_account_repair(struct run *r, enum account_choice choice)
         account_take_existing(r);
         return;
     }
+    bool had_own = is_made_by_holdfast(run_status(r, STATUS_failover_user));
     if (choice == ACCOUNT_CREATE || run_status_is_yes(r, STATUS_failover_account)) {
         wish = wish_for_failover_account(r);
     }
     wish.need = NEEDS_NO_MORE;
     accounts_provide_where_possible(r, (struct server_list){.n = 0}, wish);
+    /* The cluster stores its verification of certificates with the account, so that no later change
+     * of the source's settings can weaken it. It may have been configured after the account. */
+    if (choice == ACCOUNT_CREATE && had_own && run_ok(r) && !coverage_read(r).has_shared_password) {
+        LOCAL_STR(name) = mem_str(run_status(r, STATUS_failover_user));
+        run_change(r, "ALTER FAILOVER ACCOUNT '%s' IDENTIFIED BY ''", name);
+    }
 }
