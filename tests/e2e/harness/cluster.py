@@ -72,6 +72,9 @@ class Cluster:
     def variable(self, name):
         return self.any().variables()[name]
 
+    def setting(self, name):
+        return self.any().value(f"SELECT @@holdfast_{name}")
+
     def wait_variable(self, name, pattern, seconds=60):
         """Waits until a status variable matches a regular expression."""
         __tracebackhide__ = True

@@ -1,10 +1,12 @@
 """Each kind of problem is raised for real, and is found in all five outputs.
 
-A test names its kinds in @raises, and calls outputs.expect() for each. The last test fails if a kind of
+A test names its kinds in @raises, and calls outputs.expect() for each. If such a problem is critical and has a
+command, the test also has to end it with outputs.cure(). The last test fails if a kind of
 protocol/admin/problem_kinds.h has no test here.
 """
 import re
 import secrets
+import shlex
 import time
 
 import pytest
@@ -15,6 +17,7 @@ from harness import (ALL, BOTH, Browser, MARIADB, MYSQL, PASSWORD, SOURCES, Sick
                      flavours, holds_for, wait_for, wait_until)
 from harness.backups import backup_words, create_backup
 from harness.damage import damage_end_of_log, flip
+from harness.pages import substitute, type_at_terminal
 from harness.probe import probed_source, stray_ack
 
 pytestmark = pytest.mark.background
@@ -30,6 +33,7 @@ class Outputs:
 
     def __init__(self, world):
         self.world, self.browser, self.hook, self.found = world, Browser(world), world.hook("page-me"), set()
+        self.uncured = set()
 
     def new_cluster(self, size=3, config=None, **options):
         self.cluster = self.world.cluster(size, {"alarm": {"command": self.hook.path}, **(config or {})},
@@ -80,7 +84,38 @@ class Outputs:
             return p
 
         self.found.add(kind)
-        return wait_until(everywhere, seconds + int(DELAYS[kind]), f"{kind} is in all five outputs")
+        problem = wait_until(everywhere, seconds + int(DELAYS[kind]), f"{kind} is in all five outputs")
+        if problem["severity"] == "critical" and problem["command"]:
+            self.uncured.add(kind)
+        return problem
+
+    def obey(self, problem, on=None, **values):
+        """Runs the command of a problem as printed, at a terminal. Returns what it has printed.
+
+        `on` is a node, or the server for a statement. `values` stand for the words in capitals.
+        """
+        __tracebackhide__ = True
+        line = substitute(problem["command"], {"USER": "ops", "REASON": "test", **values})
+        self.world.note("#", line)
+        if not line.startswith("holdfast"):
+            return on.sql(line)
+        line = line.replace(" -C holdfast ", " ")  # the socket selects the node here
+        program = shlex.join(map(str, (on or self.cluster.any()).command()))
+        ended, screen = type_at_terminal(self.world, "bash", line=f'holdfast() {{ {program} "$@"; }}; {line}')
+        assert ended == 0, f"{line} ended with status {ended}:\n{screen}"
+        return screen
+
+    def cure(self, problem, then=None, **options):
+        """Obeys a problem, and waits for its end.
+
+        Some commands only show the cause. Then `then` is given their output, and does what the advice says.
+        """
+        __tracebackhide__ = True
+        output = self.obey(problem, **options)
+        if then:
+            then(output)
+        self.expect_end(problem["kind"], problem["subject"])
+        self.uncured.discard(problem["kind"])
 
     def expect_consequence(self, kind, cause, words):
         """Waits until `kind` is only a metric, and the text of the problem `cause` has these words for it."""
@@ -89,12 +124,12 @@ class Outputs:
         wait_until(lambda: f'kind="{kind}"' in self.cluster.leader().get("/metrics").text
                    and not self.listed(kind) and words in (self.listed(cause) or {}).get("text", ""))
 
-    def expect_end(self, kind):
+    def expect_end(self, kind, subject=""):
         __tracebackhide__ = True
-        wait_until(lambda: not self.listed(kind), what=f"{kind} has ended")
-        wait_for(lambda: [call[0] for call in self.hook.calls() if call[1] == kind][-1], "ends")
-        for node in self.cluster:
-            assert not node.awake or f'kind="{kind}"' not in node.get("/metrics").text
+        wait_until(lambda: not self.listed(kind, subject), what=f"{kind} has ended")
+        wait_for(lambda: [call[0] for call in self.hook.calls() if call[1] == kind and subject in call[2]][-1], "ends")
+        wait_until(lambda: not [node for node in self.cluster if node.awake and re.search(
+            rf'kind="{kind}".*subject="[^"]*{re.escape(subject)}', node.get("/metrics").text)], 5)
 
 
 @pytest.fixture
@@ -103,14 +138,11 @@ def outputs(world, request):
     yield outputs
     if not world.keep:  # a failed test need not have got to all its kinds
         assert not outputs.found or outputs.found == set(request.node.get_closest_marker("raises_problems").args)
+        assert not outputs.uncured, "follow the advice with outputs.cure()"
 
 
 def ops(cluster, *words, **options):
     return cluster.holdfast("source", *words, "--db-user", "ops", "--yes", **options)
-
-
-def obey(cluster, problem):
-    cluster.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
 
 
 def protect(world, cluster, *words, **options):
@@ -154,7 +186,7 @@ def test_a_relaxed_source_loses_its_guard_and_then_its_writes(world, outputs):
         cluster.any().sql(f"ALTER SERVER {source.port} DURABILITY LOST 'its binlog is encrypted'")
         problem = outputs.expect("source_lost_writes", source.address, "holdfast failover")
         assert [p["kind"] for p in cluster.json("status")["problems"]] == ["source_lost_writes"]
-        obey(cluster, problem)
+        outputs.cure(problem)
         outputs.expect("server_lost_writes", source.address, "holdfast replica add", seconds=120)
 
 
@@ -165,8 +197,7 @@ def test_an_automatic_failover(world, outputs):
     manage(world, cluster)
     source = next(server for server in world.servers if server.address == cluster.variable("source"))
     source.kill()
-    obey(cluster, outputs.expect("failover", source.address, "holdfast alarm ack"))
-    outputs.expect_end("failover")
+    outputs.cure(outputs.expect("failover", source.address, "holdfast alarm ack"))
 
 
 @flavours(full=MARIADB)
@@ -200,8 +231,7 @@ def test_a_candidate_whose_volume_is_full(world, outputs):
 def test_a_changed_key_and_an_accepted_risk(world, outputs):
     cluster = outputs.new_cluster()
     protect(world, cluster).renew_key()
-    cluster.holdfast(*outputs.expect("key_changed", command="holdfast server trust")["command"].split()[1:])
-    outputs.expect_end("key_changed")
+    outputs.cure(outputs.expect("key_changed", command="holdfast server trust"))
     cluster.holdfast("sql", "ALTER SERVER 7 READS FILTERED")
     cluster.holdfast("server", "clear", 7, "--accept-data-loss", "marked by mistake")
     outputs.expect("loss_accepted", command="holdfast alarm ack")
@@ -229,20 +259,23 @@ def test_disks_that_are_slow_or_hang(world, outputs):
     outputs.expect("disk_hangs", f"node {second.id}", "holdfast member replace", leader)
     leader.refused("cannot_lead", "member", "lead", second.id)
     disks[third].hang()
-    outputs.expect("majority_cannot_write", "cluster", "holdfast source release", leader)
+    blocked = outputs.expect("majority_cannot_write", "cluster", "holdfast source release", leader)
     waiting = world.background(source.sql, "CREATE DATABASE waits")
-    outputs.expect("commits_stalled", source.address, "holdfast member list", leader)
+    stalled = outputs.expect("commits_stalled", source.address, "holdfast member list", leader)
 
-    disks[second].heal()
-    disks[third].heal()
-    waiting.result(30)
-    for kind in ("commits_stalled", "majority_cannot_write", "disk_hangs", "member_behind", "disk_slow"):
+    def repair_disks(_):
+        waiting.result(30)
+        disks[second].heal()
+        disks[third].heal()
+
+    outputs.cure(stalled, on=leader, then=lambda _: outputs.cure(blocked, on=leader, then=repair_disks))
+    for kind in ("disk_hangs", "member_behind", "disk_slow"):
         outputs.expect_end(kind)
 
 
-@pytest.mark.full
+@flavours(full=MARIADB)
 @raises("single_voter", "no_source", "not_a_member", "two_voters")
-def test_a_cluster_that_is_being_set_up(outputs):
+def test_a_cluster_that_is_being_set_up(world, outputs):
     cluster = outputs.new_cluster(2, start=False)
     first, second = cluster
     first.configure({"raft": {"initial_cluster": f"1@{first.raft_address}"}})
@@ -251,13 +284,15 @@ def test_a_cluster_that_is_being_set_up(outputs):
     first.start()
     second.start()
 
-    outputs.expect("single_voter", command="holdfast token create")
-    outputs.expect("no_source", command="holdfast source protect")
-    advice = outputs.expect("not_a_member", "node 2", "holdfast member add 2", node=second)["command"]
+    single = outputs.expect("single_voter", command="holdfast token create")
+    no_source = outputs.expect("no_source", command="holdfast source protect")
+    outside = outputs.expect("not_a_member", "node 2", "holdfast member add 2", node=second)
 
-    first.holdfast(*advice.split()[1:])
+    outputs.cure(single, then=lambda _: outputs.cure(outside))
     outputs.expect("two_voters")
-    outputs.expect_end("single_voter")
+    source = world.server("source")
+    source.add_admin()
+    outputs.cure(no_source, HOST=source)
 
 
 @pytest.mark.full
@@ -281,7 +316,7 @@ def test_a_voter_that_cannot_reach_the_candidate(world, outputs):
     candidate = manage(world, cluster, network)
     blind = cluster.followers()[0]
     network.cut(blind, candidate)
-    outputs.expect("member_cannot_reach_candidate", f"node {blind.id}", "holdfast source account")
+    outputs.expect("member_cannot_reach_candidate", f"node {blind.id}", "holdfast source repair")
     network.heal()
     outputs.expect_end("member_cannot_reach_candidate")
 
@@ -300,15 +335,15 @@ def test_a_drained_member(outputs):
 @raises("member_unreachable", "no_leader")
 def test_nodes_that_are_down(world, outputs):
     cluster = outputs.new_cluster()
-    world.protected_source(cluster)
+    source = protect(world, cluster)
     cluster[3].kill()
     outputs.expect("member_unreachable", "node 3", "holdfast member replace 3")
     cluster[2].kill()
-    outputs.expect("no_leader", command="holdfast source release")
+    commit = world.background(source.sql, "CREATE DATABASE waits")
+    problem = outputs.expect("no_leader", command="holdfast source release")
     assert outputs.listed("member_unreachable", "node 3")["command"] is None  # replacing needs a majority
 
-    cluster.start()
-    outputs.expect_end("no_leader")
+    outputs.cure(problem, then=lambda _: (commit.result(30), cluster.start()))
 
 
 @pytest.mark.full
@@ -335,6 +370,7 @@ def test_a_voter_that_cannot_log_in(world, outputs):
         cluster.holdfast("member", "lead", "1")
     cluster.follow(source, "ssl_mode=verify_ca", "ssl_ca=/proc/self/cwd/ca.pem")
     outputs.expect("member_cannot_reach_source", "node 3")
+    cluster.refused("cannot_lead", "member", "lead", 3)
 
 
 @flavours(full=MARIADB)
@@ -391,10 +427,9 @@ def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
 
     for user, host in source.sql("SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_probe%'"):
         source.sql(f"DROP USER {user}@'{host}'")
-    problem = outputs.expect("no_proof", source.address, "holdfast source account")
+    problem = outputs.expect("no_proof", source.address, "holdfast source repair")
     assert cluster.json("status")["protected"]
-    obey(cluster, problem)
-    outputs.expect_end("no_proof")
+    outputs.cure(problem)
 
 
 @flavours(full=MARIADB, soak=BOTH)
@@ -402,19 +437,19 @@ def test_a_probe_returns_early_or_cannot_log_in(world, outputs):
 def test_a_source_with_wrong_settings(world, outputs):
     cluster = outputs.new_cluster()
     source = world.protected_source(cluster)
+    source.add_admin()
     source.sql("SET GLOBAL binlog_format = MIXED; SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
     cluster.holdfast("check", "--source", check=False)
-    outputs.expect("unsafe_setting", "wait_point", "SET ")
+    unsafe = outputs.expect("unsafe_setting", "wait_point", "SET ")
     outputs.expect("risky_setting", "binlog_format", "SET ")
+    outputs.cure(unsafe, on=source)
 
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE unprotected")
-    outputs.expect("semi_sync_off", source.address)
+    off = outputs.expect("semi_sync_off", source.address)
     outputs.expect("loss_window", source.address)
-
-    source.enable_semi_sync()
-    advice = wait_until(lambda: re.match("holdfast (alarm ack .*)", outputs.listed("loss_window")["command"]))
-    cluster.holdfast(*advice[1].split())
-    outputs.expect_end("loss_window")
+    outputs.cure(off)
+    wait_until(lambda: outputs.listed("loss_window")["command"].startswith("holdfast alarm ack"))
+    outputs.cure(outputs.listed("loss_window"))
     time.sleep(2)  # only one of the three nodes may tell of the end
     assert [call[0] for call in outputs.hook.calls() if call[1] == "loss_window"] == ["begins", "ends"]
 
@@ -424,19 +459,22 @@ def test_a_source_with_wrong_settings(world, outputs):
 def test_a_protection_that_is_weakened(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster, "--semi-sync-timeout", "5s")
-    outputs.expect("short_timeout", source.address, f"holdfast source protect {source.address}")
+    outputs.cure(outputs.expect("short_timeout", source.address, f"holdfast source protect {source.address}"))
 
     source.add_user("repl")
-    world.replica(source, options=["--rpl-semi-sync-slave-enabled"])
+    replica = world.replica(source, options=["--rpl-semi-sync-slave-enabled"])
     outputs.expect("other_client", source.address, "holdfast replica move")
     cluster.holdfast("check", "--source", check=False)
-    outputs.expect("unsafe_setting", "other_clients")
+    outputs.cure(outputs.expect("unsafe_setting", "other_clients"), HOST=replica)
 
+    source.sql("SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
+    cluster.holdfast("check", "--source", check=False)
+    wait_until(lambda: ["begins", "unsafe_setting"] in [call[:2] for call in outputs.hook.calls() if "wait_point" in call[2]])
     cluster.holdfast("source", "stop", "--yes")
     assert wait_until(lambda: outputs.listed("source_stopped"))["command"].startswith("holdfast source protect")
     # The source's settings are unknown now, so its problems are not over.
     wait_until(lambda: not outputs.listed("unsafe_setting"))
-    holds_for(lambda: "ends" not in [call[0] for call in outputs.hook.calls() if call[1] == "unsafe_setting"], 10)
+    holds_for(lambda: "ends" not in [call[0] for call in outputs.hook.calls() if "wait_point" in call[2]], 10)
 
 
 @flavours(full=MARIADB)
@@ -450,9 +488,8 @@ def test_a_listed_server_without_an_account(world, outputs):
     cluster.holdfast("source", "stop", "--yes")
     cluster.holdfast("source", "set", f"host={source.address},{other.address}")
     cluster.holdfast("source", "start")
-    problem = outputs.expect("server_account", other.address, "holdfast rotate accounts")
-    cluster.holdfast(*problem["command"].replace("USER", "ops").split()[1:])
-    outputs.expect_end("server_account")
+    problem = outputs.expect("server_account", other.address, "holdfast source repair")
+    outputs.cure(problem)
     cluster.any().sql(f"CHECK LOGIN AT '{other.address}'")
 
 
@@ -461,37 +498,55 @@ def test_a_listed_server_without_an_account(world, outputs):
 def test_a_source_that_is_not_followed(world, outputs):
     cluster = outputs.new_cluster()
     source = world.protected_source(cluster)
-    cluster.holdfast("source", "stop", "--yes")
-    outputs.expect("source_stopped", source.address, "holdfast source protect")
+    source.add_admin()
+    replica = candidate_of(world, cluster, source)
 
     def change_account(how):
         source.sql(f"SET sql_log_bin = 0; ALTER USER follower {how}")
         source.kill_sessions("USER = 'follower'")
 
-    change_account("IDENTIFIED BY 'another'")
-    cluster.holdfast("source", "start")
-    outputs.expect("source_login_refused", source.address, "holdfast source set password=-")
+    source.locally("ALTER USER follower IDENTIFIED BY 'an earlier one'")
+    cluster.holdfast("source", "set", "password=-", input="an earlier one")
+    change_account(f"IDENTIFIED BY '{PASSWORD}'")
+    outputs.cure(outputs.expect("source_login_refused", source.address, "holdfast source set password=-"))
 
-    change_account(f"IDENTIFIED BY '{PASSWORD}' ACCOUNT LOCK")
+    change_account("ACCOUNT LOCK")
     outputs.expect("source_disconnected", source.address)
+    change_account("ACCOUNT UNLOCK")
 
+    cluster.holdfast("source", "stop", "--yes")
+    outputs.cure(outputs.expect("source_stopped", source.address, "holdfast source protect"))
+
+    cluster.wait_protected()
     source.kill()
-    outputs.expect("source_unreachable", source.address, "holdfast failover")
+    outputs.cure(outputs.expect("source_unreachable", source.address, "holdfast failover"))
+    assert not replica.read_only
 
 
 @flavours(full=MYSQL)
 @raises("source_rejected", "commits_waiting")
-def test_a_source_that_has_lost_its_binlog(world, outputs):
+def test_a_source_that_the_cluster_refuses(world, outputs):
     cluster = outputs.new_cluster()
     source = world.protected_source(cluster)
     source.add_admin("ops")
-    source.sql("RESET BINARY LOGS AND GTIDS")
-    source.kill_sessions("COMMAND LIKE 'Binlog Dump%'")
-    outputs.expect("source_rejected", source.address)
 
+    def set_server_id(number):
+        source.sql(f"SET GLOBAL server_id = {number}")
+        source.kill_sessions("COMMAND LIKE 'Binlog Dump%'")
+
+    set_server_id(cluster.setting("cluster_server_id"))
+    rejected = outputs.expect("source_rejected", source.address)
+    set_server_id(source.port)
+    outputs.cure(rejected)
+    cluster.wait_protected()
+
+    set_server_id(cluster.setting("cluster_server_id"))
+    wait_until(lambda: outputs.listed("source_rejected"))
+    set_server_id(source.port)
     commit = world.background(source.sql, "CREATE DATABASE waits")
-    obey(cluster, outputs.expect("commits_waiting", source.address, "holdfast source release"))
-    commit.result(30)
+    # The hook hears of the end only when the cluster sees the source again.
+    outputs.cure(outputs.expect("commits_waiting", source.address, "holdfast source release"),
+                 then=lambda _: (commit.result(30), ops(cluster, "protect", source.address)))
 
 
 @flavours(full=MARIADB)
@@ -523,16 +578,14 @@ def test_a_failover_that_is_not_completed(world, outputs):
     cluster = outputs.new_cluster(config={"failover": {"command": announce}})
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
-    cluster.holdfast("source", "account", "--remove")  # or the leader would end the change by itself
+    cluster.holdfast("source", "repair", "--account", "remove")  # or the leader would end the change by itself
     failover = "failover", candidate.address, "--db-user", "ops", "--force", "--accept-data-loss=test"
 
     runner = world.start(*cluster[1].command(*failover), log="failover.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
     wait_until(lambda: runner.paused)
     runner.kill()
-    outputs.expect("change_unfinished", command="holdfast source resume")
-    outputs.expect("source_changing")
-    cluster.holdfast("source", "resume", "--db-user", "ops")
-    outputs.expect_end("change_unfinished")
+    unfinished = outputs.expect("change_unfinished", command="holdfast source repair")
+    outputs.cure(outputs.expect("source_changing"), then=lambda _: outputs.cure(unfinished))
 
     if cluster.variable("source") != candidate.address:
         cluster.holdfast(*failover)
@@ -570,12 +623,12 @@ def test_a_privileged_account_that_writes_on_a_replica(world, outputs):
     cluster = outputs.new_cluster()
     candidate = manage(world, cluster)
     world.servers[0].add_admin("web")
-    outputs.expect("privileged_account", command="holdfast setting set administrators=")
+    privileged = outputs.expect("privileged_account", command="holdfast setting set administrators=")
     cluster.wait_variable("failover", "^ready$")
     candidate.sql("CREATE DATABASE only_here", user="web", password=PASSWORD)
     alarm = outputs.expect("local_write", candidate.address, f"holdfast check {candidate.address}")
-    cluster.holdfast("alarm", "ack", alarm["alarm"])
-    outputs.expect_end("local_write")
+    outputs.cure(alarm, then=lambda _: cluster.holdfast("alarm", "ack", alarm["alarm"]))
+    outputs.cure(privileged, **{"NAME,...": f"{cluster.setting('administrators')},web".lstrip(",")})
 
 
 @flavours(full=MARIADB)
@@ -586,7 +639,7 @@ def test_a_source_that_blocks_a_host(world, outputs):
     cluster = outputs.new_cluster(places=[place] * 3)
     source = protect(world, cluster, place=place, options=["--performance-schema=ON", "--max-connect-errors=2"])
     source.resolve_names(place, proxy)
-    cluster.holdfast("source", "account", "--db-user", "ops")
+    cluster.holdfast("source", "repair", "--account", "create", "--db-user", "ops")
     source.restart()
     for _ in range(3):
         give_up_login(proxy, source)
@@ -623,8 +676,7 @@ def test_automatic_failover_outside_managed_mode(world, outputs):
     cluster = outputs.new_cluster()
     manage(world, cluster)
     cluster.holdfast("setting", "set", "mode=protected")
-    obey(cluster, outputs.expect("failover_ended", "cluster", "holdfast source manage"))
-    outputs.expect_end("failover_ended")
+    outputs.cure(outputs.expect("failover_ended", "cluster", "holdfast source manage"))
     cluster.wait_variable("failover", "^ready$")
 
 
@@ -637,10 +689,9 @@ def test_locks_keep_clients_from_writing(world, outputs):
     cluster.holdfast("member", "lead")  # the privilege applies to new sessions
     with world.load(source, clients=1), source.connect() as backup:
         backup.sql("FLUSH TABLES WITH READ LOCK")
-        outputs.expect("writes_down", source.address, "SHOW PROCESSLIST")
+        down = outputs.expect("writes_down", source.address, "SHOW PROCESSLIST")
         assert "|Writes are down|" in outputs.browser.text(cluster.any())
-        backup.sql("UNLOCK TABLES; LOCK TABLES hf_load.commits READ")
-        outputs.expect_end("writes_down")
+        outputs.cure(down, on=source, then=lambda _: backup.sql("UNLOCK TABLES; LOCK TABLES hf_load.commits READ"))
         outputs.expect("writes_slow", source.address, "SHOW PROCESSLIST")
         backup.sql("UNLOCK TABLES")
         outputs.expect_end("writes_slow")
@@ -652,9 +703,8 @@ def test_a_source_without_a_gate_that_restarts_read_only(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster)
     source.restart()
-    obey(cluster, outputs.expect("source_read_only", source.address, "holdfast source reopen"))
+    outputs.cure(outputs.expect("source_read_only", source.address, "holdfast source repair"))
     assert not source.read_only
-    outputs.expect_end("source_read_only")
     cluster.wait_protected()
 
 
@@ -672,11 +722,10 @@ def test_an_old_source_that_takes_writes(world, outputs):
     wait_until(lambda: not outputs.listed("server_detached")["command"], what="no rejoin is advised without a source")
     candidate.resume()
     source.start("--read-only=OFF")
-    assert outputs.expect("second_source", source.address, "holdfast check")["severity"] == "critical"
-    source.sql("SET GLOBAL read_only = ON")
-    outputs.expect_end("second_source")
-    obey(cluster, detached)
-    outputs.expect_end("server_detached")
+    second = outputs.expect("second_source", source.address, "holdfast check")
+    source.sql(re.search(r"SET GLOBAL \w+ = ON", second["action"])[0])
+    outputs.cure(second)
+    outputs.cure(detached)
 
 
 @flavours(full=MARIADB)
@@ -723,12 +772,22 @@ def test_a_proxy_that_does_not_know_the_source(world, outputs):
     source = protect(world, cluster)
     candidate = candidate_of(world, cluster, source)
 
+    known = [candidate.address]
+
     def report_like_haproxy():
         while not world.closing.wait(2):
-            cluster[1].get(f"/proxy/report?knows={candidate.address}")
+            cluster[1].get(f"/proxy/report?knows={known[-1]}")
 
     world.supervise(report_like_haproxy)
-    assert source.address in outputs.expect("source_unrouted", command="holdfast generate haproxy")["text"]
+    problem = outputs.expect("source_unrouted", command="holdfast generate haproxy")
+    assert source.address in problem["text"]
+    with_tls = cluster[3]  # the configuration needs a node that other machines can ask
+    with_tls.stop()
+    with_tls.configure({"http": {"listen": with_tls.http_address.replace("127.0.0.1", "0.0.0.0")}})
+    with_tls.https = True
+    with_tls.start()
+    wait_until(lambda: outputs.listed("source_unrouted") and not outputs.listed("member_unreachable"))
+    outputs.cure(problem, then=lambda configuration: known.append(re.search(r"set-query knows=(\S+)", configuration)[1]))
 
 
 @flavours(full=MARIADB)
@@ -753,7 +812,7 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
     cluster, old = protected.cluster, protected.source
     protected.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
-    cluster.holdfast("source", "account", "--remove")  # so the leader cannot finish the change
+    cluster.holdfast("source", "repair", "--account", "remove")  # so the leader cannot finish the change
     world.start(*cluster[1].command(*protected.ops_words("failover", protected.heir, "--force", "--accept-data-loss=test")),
                 env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
     wait_for(lambda: protected.change()["step"], "closed")
@@ -781,8 +840,7 @@ def test_a_reader_stays_away_for_too_long(world, outputs):
     cluster.holdfast("user", "set", "repl", "--hold", "1s")
     alarm = outputs.expect("hold_given_up", f"repl@% server_id {replica.port}", command="holdfast alarm ack")
     outputs.expect_end("hold_at_risk")
-    cluster.holdfast(*alarm["command"].split()[1:])
-    outputs.expect_end("hold_given_up")
+    outputs.cure(alarm)
 
 
 @flavours(full=MYSQL, soak=BOTH)
@@ -825,9 +883,8 @@ def test_a_damaged_log(world, outputs):
     damaged.start()
     outputs.expect("member_repairing", f"node {damaged.id}", seconds=120)
     third.start()
-    outputs.expect("election_blocked", f"node {damaged.id}", "holdfast member accept-loss")
-    damaged.holdfast("member", "accept-loss")
-    outputs.expect("commits_lost", command="holdfast alarm ack")
+    outputs.cure(outputs.expect("election_blocked", f"node {damaged.id}", "holdfast member accept-loss"), on=damaged)
+    outputs.cure(outputs.expect("commits_lost", command="holdfast alarm ack"))
 
 
 # ---- a node's own problems, seen from another node
@@ -844,11 +901,12 @@ def test_a_node_with_bad_files(world, outputs):
         node.wait_files_equal(source)
         flip(node.binlogs()[-2], 300)
     cluster[2].holdfast("log", "verify", check=False)
-    outputs.expect("damaged_file", "node 2", "holdfast log verify", seconds=120)
+    damaged = outputs.expect("damaged_file", "node 2", "holdfast log verify", seconds=120)
     assert cluster[1].get("/protected").status == 200
     assert cluster[1].holdfast("status", "--check", check=False).status == 2
-    for node in cluster:
+    for node in (cluster[1], cluster[3]):
         flip(node.binlogs()[-2], 300)
+    outputs.cure(damaged, on=cluster[1])
 
     for node in cluster:
         node.stop()
@@ -897,14 +955,13 @@ def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world,
         readiness = cluster[3].rows("SHOW CLUSTER READINESS")
         assert [row["Id"] for row in readiness if row["Trouble"]] == [1], "a drain must not count on it"
         disks[1].fill(0.01)
-        outputs.expect("out_of_room", source.address, "holdfast -C holdfast log purge")
+        problem = outputs.expect("out_of_room", source.address, "holdfast -C holdfast log purge")
         assert "stopped reading" in cluster.json("status")["protected_but"]
         source.kill()  # a link that does not read has to notice this, too
         wait_until(lambda: outputs.listed("source_unreachable"), 15)
         source.start()
         wait_until(lambda: outputs.listed("out_of_room"))
-        disks[1].empty()
-        outputs.expect_end("out_of_room")
+        outputs.cure(problem, then=lambda _: disks[1].empty())
         world.ledger.wait_commits()
 
 
@@ -937,9 +994,7 @@ def test_a_file_is_purged_before_it_is_archived(world, outputs):
     source.sql("FLUSH BINARY LOGS; FLUSH BINARY LOGS")
     cluster[1].wait_files_equal(source)
     cluster.holdfast("log", "purge", "--to", source.binlogs()[-1].name, "--force")
-    advice = outputs.expect("archive_gap", "archive", "holdfast alarm ack")["command"]
-    cluster.holdfast(*advice.split()[1:])
-    outputs.expect_end("archive_gap")
+    outputs.cure(outputs.expect("archive_gap", "archive", "holdfast alarm ack"))
 
 
 @flavours(full=MARIADB)
@@ -957,9 +1012,9 @@ def test_an_archive_that_refuses_everything(world, outputs):
     with world.load(source):
         assert "AccessDenied" in outputs.expect("archive_behind", command="holdfast archive show")["text"]
         outputs.expect("archive_unreachable", "node 3")
-    assert outputs.expect("archive_stalled", seconds=90)["severity"] == "critical"
-    s3.proxy.mend()
-    outputs.expect_end("archive_stalled")
+    stalled = outputs.expect("archive_stalled", seconds=90)
+    assert stalled["severity"] == "critical"
+    outputs.cure(stalled, then=lambda _: s3.proxy.mend())
     outputs.expect_end("archive_unreachable")
     uploads.check()
 
@@ -1002,21 +1057,19 @@ def test_an_archive_that_has_what_a_recovered_cluster_lacks(world, outputs):
     uploads.wait_caught_up()
     source.kill()
     uploads.recover_from(cluster[3])
-    outputs.expect("archive_paused", command="holdfast archive set")
+    paused = outputs.expect("archive_paused", command="holdfast archive set")
     assert not uploads.program(cluster[3])
-    uploads.set()
-    outputs.expect_end("archive_paused")
+    outputs.cure(paused, URL=shlex.join(map(str, [s3.url, *s3.options])))
     before = s3.sizes()
 
     cluster.holdfast("source", "stop", "--yes")
     cluster.follow(heir)
-    outputs.expect("archive_differs", command="holdfast archive set")
+    differs = outputs.expect("archive_differs", command="holdfast archive set")
     assert s3.sizes() == before
 
     elsewhere = world.dir / "elsewhere"
     elsewhere.mkdir()
-    cluster.holdfast("archive", "set", f"file://{elsewhere}")
-    outputs.expect_end("archive_differs")
+    outputs.cure(differs, NEW_URL=f"file://{elsewhere}")
     uploads.wait_caught_up()
 
 
