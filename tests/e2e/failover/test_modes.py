@@ -5,6 +5,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, Unattended, flavours, holds_for, wait_for,
                      wait_until)
+from harness.pages import printed
 
 pytestmark = pytest.mark.background
 
@@ -31,9 +32,9 @@ class Shop:
     def ops(self, *words, **options):
         return self.cluster.holdfast(*(getattr(word, "address", word) for word in words), *AS_OPS, **options)
 
-    def protect(self):
-        self.ops("source", "protect", self.source, "--yes")
-        self.ops("replica", "move", *self.replicas)
+    def protect(self, *words):
+        self.ops("source", "protect", self.source, "--yes", *words)
+        self.ops("replica", "move", *self.replicas, *words)
         self.cluster.wait_variable("source_fence", "until restart")
         return self
 
@@ -51,6 +52,61 @@ def problems(cluster):
     return {problem["kind"]: problem for problem in cluster.json("status")["problems"]}
 
 
+# ---- copy mode
+
+@flavours(default=MARIADB, full=MYSQL)
+def test_copy_mode_acknowledges_only_on_request(world):
+    cluster, source = world.cluster(1), world.server("db1")
+    source.add_admin()
+    source.add_user("follower")
+    source.enable_semi_sync()
+    cluster.follow(source, "acknowledge=off")
+    cluster.wait_variable("source_phase", "^streaming$")
+    commit = world.background(source.sql, "CREATE DATABASE waits")
+    advice = wait_until(lambda: problems(cluster).get("commits_waiting"))["command"]
+    assert not commit.done() and source.semi_sync()["clients"] == 0
+
+    cluster.holdfast(*advice.split()[1:])
+    commit.result(30)
+    cluster.holdfast("source", "set", "acknowledge=off")
+    cluster.wait_variable("source_registered", "^no$")
+    cluster.holdfast("source", "release", *AS_OPS)
+    assert source.semi_sync()["status"] == "ON", "the shop's own semi-sync is not ours to disable"
+
+
+@flavours(full=BOTH)
+def test_during_a_trial_no_command_takes_the_shops_semi_sync_replica_away(world):
+    shop = Shop(world)
+    cluster, source, replica = shop.cluster, shop.source, shop.replicas[0]
+    source.add_user("follower")
+    source.enable_semi_sync()
+    replica.enable_semi_sync_replica()
+    replica.sql("STOP REPLICA; START REPLICA")
+    cluster.follow(source, "acknowledge=off")
+    cluster.wait_variable("source_status", "^ON$")
+    for words in (["move"], ["rejoin"], ["add", "--replace", "--yes"]):
+        cluster.refused("not_acknowledged", "replica", *words, replica.address, *AS_OPS)
+    source.sql("CREATE DATABASE returns", timeout=20)
+
+    shop.ops("source", "protect", source, "--yes", check=False)
+    shop.ops("source", "release")
+    assert cluster.variable("source_acknowledge") == "off"
+
+
+@flavours(full=BOTH)
+def test_after_a_return_to_copy_mode_the_cluster_acknowledges_while_the_source_waits(world):
+    shop = Shop(world).protect()
+    cluster, source = shop.cluster, shop.source
+    with world.load(source):
+        cluster.holdfast("setting", "set", "mode=copy")
+        cluster.holdfast("member", "lead")
+        holds_for(lambda: cluster.variable("source_acknowledge") != "off", 5)
+        world.ledger.wait_commits()
+        source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+        cluster.wait_variable("source_acknowledge", "^off$")
+        cluster.wait_variable("source_registered", "^no$")
+
+
 # ---- protected mode
 
 @flavours(default=MYSQL, soak=[MARIADB, MYSQL_8_0, MYSQL_5_7])
@@ -61,9 +117,10 @@ def problems(cluster):
 def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world, options):
     shop = Shop(world, options).protect()
     cluster, old = shop.cluster, shop.source
+    for replica in shop.replicas:
+        replica.sql("SET GLOBAL read_only = ON")
     assert old.value("SELECT @@log_slave_updates") == (not options)
-    assert (cluster.variable("mode"), cluster.variable("failover_account")) == ("protected", "no")
-    cluster.refused("wrong_mode", "switchover", shop.replicas[0].address, *AS_OPS)
+    assert (cluster.variable("mode"), cluster.variable("failover_account")) == ("protected", "yes")
     cluster.refused("setting_conflict", "setting", "set", "failover=auto")
     with world.load(old):
         world.ledger.wait_commits()
@@ -82,6 +139,155 @@ def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world
     shop.obey("server_detached")
     wait_for(old.content, new.content())
     assert cluster.variable("protected") == "yes" and "server_detached" not in problems(cluster)
+
+
+@flavours(full=MARIADB)
+def test_a_switchover_needs_to_know_that_the_old_source_restarts_read_only(world):
+    shop = Shop(world).protect("--no-account")
+    cluster, old, new = shop.cluster, shop.source, shop.replicas[0]
+    assert cluster.variable("failover_account") == "no"
+    assert not [server for server in shop.servers if server.sql("SELECT 1 FROM mysql.user WHERE User LIKE 'holdfast_fail%'")]
+    before = shop.settings()
+    cluster.refused("fact_not_confirmed: --assume starts-read-only", "switchover", new.address, "--yes", *AS_OPS)
+    assert shop.settings() == before
+
+    with new.config.open("a") as config:
+        config.write("read_only = ON\n")
+    new.restart()
+    wait_until(new.replicates)
+    assert f"Once {new.address} is the source, remove read_only" in shop.ops("switchover", new, "--assume", "starts-read-only").out
+    assert "option_file (advises)" in shop.ops("check").out
+
+    new.restart()  # nobody has followed that advice
+    assert new.read_only
+    old.sql("STOP REPLICA IO_THREAD; SET GLOBAL read_only = OFF")
+    cluster.refused("other_writable", "source", "repair", "--yes", *AS_OPS)
+    assert new.read_only
+    old.sql("SET GLOBAL read_only = ON")
+    shop.obey("source_read_only")
+    assert not new.read_only and old.read_only
+    cluster.wait_protected()
+
+
+@flavours(full=MYSQL)
+def test_an_old_source_that_crashes_during_a_switchover_restarts_read_only(world):
+    shop = Shop(world).protect()
+    old, new = shop.source, shop.replicas[0]
+    runner = world.start(*shop.cluster[1].command("switchover", new.address, *AS_OPS), log="switchover.log",
+                         env={"HOLDFAST_PAUSE_AFTER": "final"})
+    wait_until(lambda: runner.paused)
+    old.kill()
+    runner.resume()
+    runner.wait()
+    old.start()
+    assert old.read_only and not new.read_only
+
+
+@flavours(full=MARIADB)
+def test_a_write_on_an_old_source_after_a_switchover_counts_as_possible_loss(world):
+    shop = Shop(world, ["--log-slave-updates=OFF"]).protect()
+    old = shop.source
+    shop.ops("switchover", shop.replicas[0], "--yes", "--assume", "starts-read-only")
+    old.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'confirmed')")
+    old.kill()
+    old.start()
+    shop.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes",
+                         "--assume", "never-released", *AS_OPS)
+
+
+@flavours(full=BOTH)
+def test_an_old_source_with_a_myisam_table_comes_back_as_its_refusal_says(world):
+    shop = Shop(world)
+    cluster, old = shop.cluster, shop.source
+    old.sql("CREATE TABLE hf_load.odd (id INT PRIMARY KEY) ENGINE=MyISAM; DROP USER ops")
+    for prompt, line in printed("accounts.md", "## The operator account"):
+        if prompt == ("mariadb>" if old.is_mariadb else "mysql>"):
+            old.sql(line.replace("10.0.0.%", "127.0.0.%"))
+    for replica in shop.replicas:
+        replica.catch_up(old)
+    shop.protect()
+    cluster.wait_protected()
+    cluster.leader().kill()
+    cluster.any().kill()
+    world.background(old.sql, "INSERT INTO hf_load.commits VALUES (1, 0, 'waits')")
+    wait_until(lambda: old.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync ACK%'"))
+    old.kill()
+    cluster.start()
+    shop.obey("source_unreachable")
+    old.start()
+
+    refusal = shop.obey("server_detached", check=False).text
+    assert "no client was told" in refusal and "no client was told" in shop.ops("check", old, check=False).text
+    for address, statement in re.findall(r"(?m)^ +(\S+)> (.*)$", refusal):
+        next(server for server in shop.servers if server.address == address).sql(statement, timeout=20)
+    rebuild = re.search(r"holdfast (replica add .*)", refusal)[1].split()
+    cluster.refused("fact_not_confirmed: disabling semi-sync", *rebuild, "--yes")  # the binlog would not show that
+    cluster.holdfast(*rebuild, "--yes", "--assume", "never-released")
+    assert "fully verified" in cluster.holdfast("server", "list").out
+    wait_for(old.content, shop.replicas[0].content())
+    assert not problems(cluster).keys() & {"server_detached", "server_refused", "loss_accepted"}
+
+
+@flavours(full=MYSQL, soak=BOTH)
+def test_a_write_on_an_old_source_after_its_restart_counts_as_possible_loss(world):
+    shop = Shop(world).protect()
+    old = shop.source
+    old.kill()
+    shop.obey("source_unreachable")
+    old.start()
+    old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; SET GLOBAL read_only = OFF; CREATE DATABASE told")
+    refusal = shop.ops("replica", "rejoin", old, check=False).text
+    assert "no client was told" not in refusal and "--accept-data-loss" in refusal
+    shop.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", *AS_OPS)
+
+
+@flavours(full=MARIADB)
+def test_a_candidate_with_the_innodb_binlog_is_refused_in_advance(world):
+    """No server of the tests has that binlog, so the answer of MariaDB 12.3 is imitated."""
+    shop = Shop(world)
+    candidate = shop.replicas[0]
+    candidate.cable = world.cable(candidate)
+    shop.protect("--no-account")
+    shop.source.kill()
+    candidate.cable.replace("SELECT 'binlog_storage_engine' AS Variable_name, 'innodb' AS Value", matching="storage._engine")
+    shop.cluster.refused("log_bin: storage engine", "failover", candidate.address, "--dry-run", *AS_OPS)
+
+
+@flavours(full=MARIADB)
+def test_a_replica_that_does_not_log_what_it_applies_is_seen_to_keep_up(world):
+    shop = Shop(world, ["--log-slave-updates=OFF"]).protect()
+    cluster, replica = shop.cluster, shop.replicas[0]
+
+    def lag():
+        return next(row["lag_seconds"] for row in cluster.json("server", "list") if row["address"] == replica.address)
+
+    with world.load(shop.source, pause=0.01):
+        world.ledger.wait_commits(1500)
+        for _ in range(20):
+            assert cluster.json("check", replica.address, *AS_OPS)["lacks"] < 1000
+        shop.ops("replica", "rejoin", replica)
+        holds_for(lambda: world.ledger.wait_commits() or True, 10)
+        wait_until(lambda: lag() in (0, 1, 2), 10)
+
+
+@flavours(full=MYSQL)
+def test_status_names_the_table_and_the_error_of_a_stopped_applier(world):
+    shop = Shop(world).protect()
+    replica = shop.replicas[0]
+    replica.locally("INSERT INTO hf_load.commits VALUES (1, 0, 'only here')")
+    shop.source.sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
+    wait_until(lambda: re.search(r"hf_load\.commits.*Duplicate", str(problems(shop.cluster).get("replica_stopped"))))
+
+
+@flavours(full=MARIADB, soak=BOTH)
+def test_status_reports_a_second_master(world):
+    shop = Shop(world).protect()
+    other = world.server("other")
+    other.add_user("repl")
+    shop.source.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='{other.host}', SOURCE_PORT={other.port}, "
+                    f"SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}'; START REPLICA IO_THREAD")
+    wait_until(lambda: [problem for problem in shop.cluster.json("status")["problems"]
+                        if "second_master" in problem["subject"] and other.address in problem["text"]], 120)
 
 
 @flavours(full=MARIADB)

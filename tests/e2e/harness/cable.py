@@ -100,6 +100,12 @@ class Cable:
         """The statement waits in the cable until release() of the result."""
         return self.add(Fault("hold", n, **which))
 
+    def replace(self, text, n=1, **which):
+        """The server runs `text` in place of the statement, and so answers like another version."""
+        fault = self.add(Fault("replace", n, **which))
+        fault.replacement = text.encode()
+        return fault
+
     def add(self, fault):
         self.faults.append(fault)
         return fault
@@ -231,6 +237,9 @@ class Connection:
             return self.send(self.client, len(error).to_bytes(3, "little") + b"\x01" + error)
         if kind == "hold":
             fault.released.wait()
+        if kind == "replace":
+            body = body.removesuffix(text) + fault.replacement
+            header = len(body).to_bytes(3, "little") + header[3:]
         if kind != "lose statement":
             self.send(self.server, header + body)
         if kind == "lose answer":

@@ -395,6 +395,21 @@ def test_the_account_for_the_way_back_passes_a_strict_password_policy_and_does_n
 
 
 @flavours(full=MYSQL)
+@pytest.mark.timeout(900)
+def test_the_way_back_works_with_any_server_id(world):
+    """MySQL answers a login to an unknown account with one of several errors, depending on the account's name."""
+    shop = Shop(world)
+    [replica] = shop.replicas
+    shop.protect()
+    for server_id in range(2, 62):
+        replica.sql(f"STOP REPLICA; SET GLOBAL server_id = {server_id}; START REPLICA")
+        shop.move(replica, "--no-account")
+        shop.move(replica, "--to-source")
+        assert replica.replica_status()["Source_User"] == f"holdfast_replica_{server_id}"
+    shop.check_replicates(replica)
+
+
+@flavours(full=MYSQL)
 def test_a_replica_by_position_does_not_rejoin_with_a_gap_in_its_gtids(world):
     shop = Shop(world)
     source, (replica,) = shop.source, shop.replicas

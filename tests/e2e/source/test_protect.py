@@ -29,9 +29,9 @@ class Site:
     def protect(self, *words):
         return self.node.holdfast(*self.protect_words(*words))
 
-    def protect_and_configure(self):
+    def protect_and_configure(self, *words):
         """As an operator would: the lines that the command prints go into the server's configuration."""
-        lines = re.search(r"^ *\[mysqld\]\n((?:.+ = .+\n){4,})", self.protect().out, re.M)
+        lines = re.search(r"^ *\[mysqld\]\n((?:.+ = .+\n){4,})", self.protect(*words).out, re.M)
         with self.source.config.open("a") as config:
             config.write(lines[1])
 
@@ -154,7 +154,7 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
 
     def interrupt_at(pattern, log):
         """Nobody commits, so the command waits for some seconds when semi-sync is on."""
-        command = world.start(*site.node.command(*site.protect_words()), log=log)
+        command = world.start(*site.node.command(*site.protect_words("--verbose")), log=log)
         wait_until(lambda: re.search(pattern, command.output), 20)
         command.signal(signal.SIGTERM)
         assert command.wait() != 0, command.output
@@ -372,13 +372,14 @@ def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(worl
 @flavours(full=MARIADB, soak=MARIADB_11)
 @pytest.mark.parametrize("meanwhile", ["SET GLOBAL rpl_semi_sync_source_enabled = ON", "SET GLOBAL read_only = ON"],
                          ids=["protected", "read_only"])
-def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source(world, meanwhile):
+@pytest.mark.parametrize("account", [True, False], ids=["failover_account", "no_account"])
+def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source(world, meanwhile, account):
     """A failover relies on the endless timeout: with a short one, the old source would commit alone."""
     site = Site(world)
     cable = world.cable(site.source)
-    site.protect_and_configure()
+    site.protect_and_configure(*[] if account else ["--no-account"])
     site.node.holdfast("setting", "set", "give_up_after=60")  # not even to this value
-    user = site.source.own_user()
+    user = site.source.own_user("failover" if account else "repl")
     site.source.kill()
     runs = site.node.log_text().count("enabled semi-sync")
     # The node has seen a writable source without semi-sync. That changes before its statement arrives.
@@ -507,12 +508,12 @@ def lock_out_and_kill(site, user):
 
 def leave(site, remove_gate=lambda: None):
     """Follows "Leaving Holdfast". Returns what the release has printed."""
-    release, *others, persisted = printed("uninstall.md", "# Remove Holdfast")
+    _move, release, *others, persisted = printed("uninstall.md", "# Remove Holdfast")
     reader = Reader(site.node)
     said = reader.follow([release])
     remove_gate()
-    [(drop,)] = reader.follow(others, site.source)
-    site.source.sql(drop)
+    for (drop,) in reader.follow(others, site.source):
+        site.source.sql(drop)
     assert not site.source.sql("SELECT User FROM mysql.user WHERE User LIKE 'holdfast%'")
     if not site.source.has_old_words:
         for (reset,) in reader.follow([persisted], site.source):
@@ -546,6 +547,36 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
     source.start()
     assert not source.read_only
     site.commit()
+
+
+@flavours(full=BOTH)
+def test_a_busy_shop_leaves_managed_mode(world, topology):
+    source, *replicas = topology.servers
+    move, release, accounts, persisted = printed("uninstall.md", "holdfast replica move", "holdfast source release",
+                                                 "SELECT CONCAT('DROP", "SELECT CONCAT('RESET")
+    reader = Reader(topology.cluster.any(), {"db2": replicas[0], "db3": replicas[1]})
+    with world.load(source, pause=0.02):
+        reader.follow([move, release])
+        for server in topology.servers:
+            lines = [line for line in server.config.read_text().splitlines() if "read_only" not in line]
+            server.config.write_text("\n".join([*lines, "" if server is source else "read_only = ON", ""]))
+            server.gate_file = None
+            assert server.stop() == 0
+            server.start()
+        for server in topology.servers:
+            for (statement,) in reader.follow([accounts], server):
+                source.sql(statement)
+        for node in topology.cluster:
+            node.stop()
+        for server in topology.servers:
+            for (statement,) in reader.follow([persisted], server) or []:
+                server.sql(statement)
+        world.ledger.wait_commits()
+    world.ledger.check(source)
+    for replica in replicas:
+        wait_until(replica.replicates)
+        replica.catch_up(source)
+        assert replica.read_only and replica.content() == source.content()
 
 
 def age_password(server, user):
@@ -596,7 +627,7 @@ def test_protect_names_both_relaxed_settings(world):
     site = Site(world)
     site.source.sql("SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 2")
     assert "sync_binlog is 0 and innodb_flush_log_at_trx_commit is 2" in site.protect("--dry-run").err
-    assert "# Commits are not protected without this: sync_binlog = 1" in site.protect("--dry-run").out
+    assert "    sync_binlog = 1" in site.protect("--dry-run").out
 
 
 @flavours(full=MARIADB)
@@ -614,7 +645,7 @@ def test_the_commands_of_the_manual_work(world):
     site = Site(world, admin=False)
     source, node = site.source, site.node
     reader = Reader(node, {"10.0.0.%": "127.0.0.1", "db1": source})
-    protect = printed("protect-a-source.md", "# Protect a source")
+    protect = printed("protect-a-source.md", "holdfast source protect")
     reader.follow(printed("accounts.md", "## The operator account") + protect, source)
     Reader(node, {"'10.0.0.1'": "'127.0.0.1'", "holdfast_repl_1f0c9a2e_k3x9p": source.own_user()}).follow(
         printed("emergencies.md", "SET sql_log_bin = 0; GRANT"), source)
