@@ -61,7 +61,7 @@ def test_what_is_said_to_a_follower_is_in_force_on_all_nodes(world):
     source.add_user("follower")
     source.enable_semi_sync()
     home.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                  "start=oldest", input=PASSWORD)
+                  "start=oldest", "acknowledge=on", input=PASSWORD)
     other.holdfast("source", "start")
     cluster.wait_protected()
 

@@ -358,7 +358,7 @@ def test_under_systemd(world, site):
     world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
     wait_until(lambda: site.ops("protect", DB1))
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     machine.run("holdfast", "gate", "install", site.gate_token())
     site.ops("manage", site.add_replica("db2").address, "--auto", "--yes")
     wait_until(lambda: site.holdfast("setting", "set", "durability=cluster"))

@@ -182,7 +182,7 @@ def test_the_leader_makes_a_restarted_source_writable_once(world, topology):
     source.kill()
     source.start()
     world.ledger.wait_commits()
-    wait_until(lambda: "was restarted. It is still the" in cluster.log_text(), 10)
+    wait_until(lambda: "is still the source, and accepts writes again" in cluster.log_text(), 10)
     topology.check_all_equal()
 
     source.sql("SET GLOBAL read_only = ON")  # this time an operator wants it so

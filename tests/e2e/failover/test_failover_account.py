@@ -57,15 +57,15 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
     source.validate_passwords()
     replica.validate_passwords()
     ops = ["--db-user", "ops"]
-    cluster.holdfast("source", "protect", source.address, *ops)
+    cluster.holdfast("source", "protect", source.address, "--no-account", *ops)
     prepare = ["replica", "set", "--candidate", replica.address, *ops]
 
     assert f"CREATE USER '{first_name(cluster)}_" in cluster.holdfast(*prepare, "--dry-run").out
     assert (accounts(source), cluster.variable("failover_account")) == ([], "no")
-    said = cluster.holdfast(*prepare).text
+    said = cluster.holdfast(*prepare, "--verbose").text
     name, password = source.own_user("failover"), password_of(cluster[1], source)
     assert accounts(source) == [f"{name}@127.0.0.1"] != accounts(replica)
-    assert "CREATE USER" not in cluster.holdfast(*prepare).out
+    assert "CREATE USER" not in cluster.holdfast(*prepare, "--verbose").out
     assert {password_of(node, source) for node in cluster} == {password}
     assert not cluster.json("check", "--servers", *ops)["blocked"]  # so it is no errant transaction, either
 
@@ -86,8 +86,8 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
             session.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; "
                         "FLUSH QUERY CACHE")
 
-    assert "source account --remove" in cluster.holdfast("source", "release", *ops).out
-    cluster.holdfast("source", "account", "--remove")
+    assert "source repair --account remove" in cluster.holdfast("source", "release", *ops).out
+    cluster.holdfast("source", "repair", "--account", "remove")
     wait_for(lambda: [children(node) for node in cluster], [[], [], []])
 
 
@@ -100,7 +100,7 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
     source.sql(f"SET GLOBAL general_log_file = '{logs[0]}', GLOBAL slow_query_log_file = '{logs[1]}'; "
                "SET GLOBAL general_log = ON, GLOBAL slow_query_log = ON, GLOBAL long_query_time = 0")
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
-    user = cluster.json("source", "account", "--db-user", "ops")["account"]
+    user = cluster.json("source", "repair", "--account", "create", "--db-user", "ops")["account"]
     ending = password_of(cluster[1], source)[-4:]  # all passwords that Holdfast makes end alike
     for text in (log.read_text(errors="replace") for log in logs):
         assert f"{ending}'" not in text
@@ -115,14 +115,14 @@ def test_a_failover_is_possible_at_every_moment_of_a_renewal(world):
     old_password, old_accounts = password_of(cluster[1], source), accounts(third)
 
     topology.cables[third].cut()
-    topology.refused("accounts_remain", "account", "--renew", "--timeout", "2")
+    topology.refused("accounts_remain", "accounts", "--timeout", "2")
     assert password_of(cluster[1], source) != old_password and accounts(third) == old_accounts
     topology.cables[third].mend()
     topology.wait_failover_ready()
 
     # Both accounts exist, and the cluster has the new one.
     held = topology.cables[source].hold(matching="DROP USER.*holdfast_failover", user="ops")
-    renewal = world.background(topology.ops, "account", "--renew", "--timeout", "100")
+    renewal = world.background(topology.ops, "accounts", "--timeout", "100")
     wait_until(lambda: held.statement)
     assert len(accounts(source)) == 2
     assert not cluster.json("check", "--servers", "--db-user", "ops")["blocked"]
@@ -153,7 +153,7 @@ def test_a_missing_privilege_and_a_node_in_a_new_network_are_found_and_mended(wo
     cluster.holdfast("member", "add", "4", node.raft_address)
     cluster.nodes.append(node)
     wait_for(lambda: topology.conditions(heir), ["failover_account"])
-    topology.ops("account")
+    topology.ops("repair", "--account", "create")
     assert [account.split("@")[1] for account in accounts(heir)] == ["127.0.0.1", "127.0.0.4"]
     wait_until(lambda: cluster.holdfast("member", "lead", "4"))
     drill(topology)
@@ -165,18 +165,18 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     source.add_user("weak", "SELECT, SUPER, REPLICATION CLIENT ON *.*")
     for replica in (topology.heir, topology.third):
         replica.catch_up(source)
-    cluster.refused("missing_privilege: weak .* RELOAD", "source", "account", "--existing", "--db-user", "weak")
+    cluster.refused("missing_privilege: weak .* RELOAD", "source", "repair", "--account", "existing", "--db-user", "weak")
     cluster.refused("login_refused", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
 
-    topology.ops("account", "--existing")
-    topology.ops("account")
+    topology.ops("repair", "--account", "existing")
+    topology.ops("repair", "--account", "create")
     assert [accounts(server) for server in topology.servers] == [[], [], []]
     topology.enable_failover()
     wait_until(lambda: any(f"={PASSWORD}\0" in environment for _, environment in children(cluster[1])))
-    cluster.refused("failover_account_needed", "source", "account", "--remove")
+    cluster.refused("failover_account_needed", "source", "repair", "--account", "remove")
     drill(topology)
     cluster.holdfast("source", "unmanage")
-    cluster.refused("failover_account_needed", "source", "account", "--remove")
+    cluster.refused("failover_account_needed", "source", "repair", "--account", "remove")
 
 
 @flavours(full=MARIADB)
@@ -187,10 +187,10 @@ def test_the_account_of_a_dba_is_kept_although_its_name_begins_like_ours(world):
     names = ["holdfast_failover", "holdfast_failover_dba", first_name(cluster) + "_2b"]
     for name in names:
         source.add_admin(name)
-        cluster.holdfast("source", "account", "--existing", "--db-user", name)
+        cluster.holdfast("source", "repair", "--account", "existing", "--db-user", name)
         cluster.holdfast("replica", "set", "--candidate", source.address, "--db-user", "ops")
         assert cluster.variable("failover_user") == name
-    cluster.holdfast("source", "account", "--renew", "--db-user", "ops")
+    cluster.holdfast("rotate", "accounts", "--db-user", "ops")
     assert {account.split("@")[0] for account in accounts(source)} > set(names)
     assert cluster.variable("failover_user") == first_name(cluster)
 
@@ -203,7 +203,7 @@ def test_an_administrator_cannot_switch_off_the_check_of_the_servers_certificate
     source.add_admin()
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     cluster.holdfast("source", "set", "ssl_mode=verify_ca", f"ssl_ca={certificate}")
-    cluster.holdfast("source", "account", "--db-user", "ops")
+    cluster.holdfast("source", "repair", "--account", "create", "--db-user", "ops")
 
     stranger = world.server("stranger")
     stranger.add_admin()  # or it would refuse this host before TLS begins

@@ -110,7 +110,7 @@ def compensate(site, heir):
     # Of two servers, the one that lacks nothing is ranked first.
     wait_until(lambda: re.match(rf"{site.second.address} +0 ", site.compensate(site.second, heir).splitlines()[1]))
     held, had = site.held(), heir.gtids()
-    assert "Would run" in site.compensate(heir, "--dry-run")
+    assert f"{heir.address}> CHANGE " in site.compensate(heir, "--dry-run")
     assert (site.held(), heir.gtids()) == (held, had)
 
     assert "has every transaction that the cluster holds" in site.compensate(heir, "--wait", "60")

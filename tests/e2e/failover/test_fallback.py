@@ -76,7 +76,7 @@ def test_no_way_leads_into_managed_mode(world):
 @flavours(full=[MARIADB, MYSQL_5_7])
 def test_no_gate_is_installed(world):
     site = test_gate_token.Site(world, size=1)
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     if site.source.is_mariadb:
         write_both(site.source)
         wait_received(site.cluster, site.source)

@@ -18,7 +18,7 @@ def test_a_source_is_protected_and_managed_whatever_the_global_settings_are(worl
     replica.sql("SET GLOBAL max_join_size = 1, GLOBAL sql_select_limit = 1")
 
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
-    manage = ["source", "manage", replica.address, "--db-user", "ops", "--wait", "20"]
+    manage = ["source", "manage", replica.address, "--db-user", "ops", "--wait", "20", "--verbose"]
     assert "CREATE USER" in cluster.holdfast(*manage).out
     assert "CREATE USER" not in cluster.holdfast(*manage).out
 

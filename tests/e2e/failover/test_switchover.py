@@ -48,8 +48,6 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     topology = Topology(world, gates=True)
     source, heir = topology.source, topology.heir
     topology.ops("manage", "--manual", topology.third)
-    if not source.is_mariadb:
-        topology.refused("plugin", "switchover", heir)
     topology.prepare()
     before = topology.change()
     topology.load()

@@ -26,7 +26,7 @@ def lone_source(world, **options):
     world.ledger.prepare(source)
     source.add_admin()
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
-    cluster.holdfast("source", "account", "--db-user", "ops")
+    cluster.holdfast("source", "repair", "--account", "create", "--db-user", "ops")
     return cluster, source
 
 

@@ -163,7 +163,7 @@ def install(site):
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
     wait_until(lambda: site.ops("protect", DB1))
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     site.sql(f"SET sql_log_bin = 0; ALTER USER {own_account(site)} WITH MAX_USER_CONNECTIONS 0")
     refused = machine.run(*command, check=False)
     assert refused.status == 1
@@ -283,7 +283,7 @@ def test_mysql_is_opened_again_after_a_crash_and_after_a_restart(site):
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
     site.ops("protect", DB1)
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     site.sql(f"SET sql_log_bin = 0; REVOKE CONNECTION_ADMIN ON *.* FROM {own_account(site)}")
     follow_advice(site, machine.run("holdfast", "gate", "install", token, check=False))
 
@@ -322,7 +322,7 @@ def test_the_gates_options_win_over_a_later_line_of_the_user(site):
     wait_until(lambda: site.value("SELECT 1"))
     site.add_user("ops", "ALL ON *.*")
     site.ops("protect", DB1)
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     for _ in range(2):
         machine.run("holdfast", "gate", "install", token)
     assert config.read_text().count("holdfast-gate") == 1

@@ -20,7 +20,7 @@ class Site:
         self.dir.mkdir()
         self.source.add_admin()
         world.ledger.prepare(self.source)
-        self.ops("protect", self.source.address)
+        self.ops("protect", self.source.address, "--no-account")
 
     def ops(self, *words):
         return self.cluster.holdfast("source", *words, "--db-user", "ops")
@@ -64,7 +64,7 @@ class Site:
 @flavours(full=MARIADB)
 def test_status_works_on_a_database_host(world):
     site = Site(world)
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     site.install(site.token())
 
     def status(*words, user=None):
@@ -112,9 +112,9 @@ def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
 
     site.start_through_gate()
     assert "gate install" not in site.ops("manage", "--manual", site.source.address).out
-    site.cluster.refused("failover_account_needed", "source", "account", "--remove")
+    site.cluster.refused("failover_account_needed", "source", "repair", "--account", "remove")
     site.cluster.holdfast("source", "unmanage")
-    site.cluster.refused("failover_account_needed", "source", "account", "--remove")
+    site.cluster.refused("failover_account_needed", "source", "repair", "--account", "remove")
     site.cluster[1].kill()  # the token has named only this node
     with world.load(site.source):
         site.source.kill()
@@ -130,7 +130,7 @@ def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
 @flavours(full=MARIADB)
 def test_a_replica_may_crash_before_its_first_start_through_the_gate(world):
     site = Site(world, size=1)
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     replica, token = site.add_replica(7), site.token("--uses", "1")
     site.install(token, server=replica, server_id=7)
     replica.kill()
@@ -149,7 +149,7 @@ def test_a_replica_may_crash_before_its_first_start_through_the_gate(world):
 def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     site = Site(world, size=1)
     cluster, source = site.cluster, site.source
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     token = site.token("--uses", "3")
     digits, member = token.split("@")
     site.install(token)
@@ -198,7 +198,7 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
 def test_a_gate_follows_the_cluster_when_all_its_members_are_replaced(world):
     site = Site(world, size=1)
     cluster, old = site.cluster, site.cluster[1]
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     other_ca, _ = world.certificate("other-ca")
     site.install(site.token(), "--ssl-ca", other_ca)
     site.start_through_gate()
@@ -232,7 +232,7 @@ def test_a_gate_follows_the_cluster_when_all_its_members_are_replaced(world):
 def test_a_gate_is_installed_only_on_a_server_that_the_cluster_knows_and_could_open(world):
     site = Site(world, size=1)
     source = site.source
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     replica = site.add_replica(7)
     token = site.token("--uses", "1")
     stranger = world.server("stranger")

@@ -58,7 +58,7 @@ def test_the_gate_needs_no_options(site, layout):
     site.world.ledger.prepare(site)
     site.add_user("ops", "ALL ON *.*")
     wait_until(lambda: site.ops("protect", DB1))
-    site.ops("account")
+    site.ops("repair", "--account", "create")
 
     install = "holdfast", "gate", "install", site.gate_token()
     machine.run("sh", "-ec", f"printf '\\n[mysqld@other]\\n' >>{config}")

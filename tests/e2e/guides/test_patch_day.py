@@ -235,7 +235,7 @@ def check_crashed_source_starts_only_through_its_unit(shop):
 def upgrade_without_the_gate(shop):
     shop.person.follow(printed("getting-started.md", "## Alternative: nothing on the database hosts"))
     assert "package_scripts" in shop.person.type("node1", "holdfast check --db-user ops")
-    _, upgrade = commands = printed("server-maintenance.md", "## Without the gate")
+    _, upgrade = commands = printed("server-maintenance.md", "## Without the gate")[1:]
     for name in DATABASES:
         shop.machines[name].write("/etc/mysql/conf.d/upgrade.cnf", printed_file("server-maintenance.md", "[mysqld_upgrade]"))
         shop.person.follow(commands[:1], values={"db1": name})

@@ -22,7 +22,7 @@ class Site:
         self.follow(printed("accounts.md", "## The operator account"))
         source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, status VARCHAR(20));"
                    "INSERT INTO shop.orders VALUES (1, 'new'), (2, 'new')")
-        self.follow(printed("protect-a-source.md", "# Protect a source"))
+        self.follow(printed("protect-a-source.md", "holdfast source protect"))
 
     def follow(self, commands, **values):
         __tracebackhide__ = True

@@ -32,7 +32,7 @@ def probed_source(world, cluster, cable=False, **options):
     source.add_admin("ops")
     world.ledger.prepare(source)
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
-    cluster.holdfast("source", "account", "--db-user", "ops")
+    cluster.holdfast("source", "repair", "--account", "create", "--db-user", "ops")
     assert not cluster.json("status")["probe"]
     cluster.holdfast("setting", "set", "probe=on")
     wait_proofs(cluster)

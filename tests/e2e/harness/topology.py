@@ -2,7 +2,7 @@
 
 `source`, `heir` and `third` are the servers by their present roles. After a change, update_roles() makes the
 old source `third`. All servers start read-only, by their files or by the gate.
-Commands log in as `ops`. The nodes have the account that `source account` creates, and a hook.
+Commands log in as `ops`. The nodes have the failover account, and a hook.
 """
 import contextlib
 import re
@@ -57,10 +57,10 @@ class Topology:
             if before:
                 before(server)
         self.add_accounts()
-        self.ops("protect", self.source)
+        # Version 0.4 creates no failover account here, and has no such option.
+        declines = not account and "--no-account" in self.cluster.holdfast("help", "source", "protect", quiet=True).out
+        self.ops("protect", self.source, *["--no-account"] * declines)
         self.source.sql("SET GLOBAL read_only = OFF")
-        if account:
-            self.ops("account")
         for replica in (self.heir, self.third):
             replica.replicate_from(self.source, tls=False)
         for replica in (self.heir, self.third):
@@ -82,7 +82,8 @@ class Topology:
     def ops_words(self, *words):
         """The words of a command, by its verb, as the account `ops`. A server stands for its address."""
         group = [] if words[0] in ("switchover", "failover", "check") else [
-            "replica" if words[0] in ("add", "rejoin", "fill", "set", "remove") else "source"]
+            "replica" if words[0] in ("add", "rejoin", "fill", "set", "remove") else
+            "rotate" if words[0] == "accounts" else "source"]
         return [*group, *(getattr(word, "address", word) for word in words), "--db-user", "ops"]
 
     def ops(self, *words, **options):

@@ -112,7 +112,7 @@ def test_fifty_clusters_on_three_machines(world):
     for source in fleet.sources.values():
         source.sql("FLUSH STATUS")
     for name in list(fleet.sources)[:2]:  # with a failover account, a node also watches the replicas
-        fleet.holdfast(name, "source", "account", "--db-user", "ops", quiet=True)
+        fleet.holdfast(name, "source", "repair", "--account", "create", "--db-user", "ops", quiet=True)
     memory, disk = measure_idle_nodes(fleet)
     overview = measure_overview(fleet)
 

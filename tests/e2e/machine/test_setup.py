@@ -334,7 +334,7 @@ def test_joins_that_are_killed_do_not_stop_a_source_that_is_in_use(world):
     world.ledger.prepare(source)
     source.enable_semi_sync()
     one.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                 input=PASSWORD)
+                 "acknowledge=on", input=PASSWORD)
     one.holdfast("source", "start")
     with world.load(source):
         for host in (world.host(2), world.host(3)):

@@ -47,7 +47,7 @@ def test_every_commit_is_acknowledged_and_reaches_the_replica(world):
     pair.check_every_commit_had_an_ack()
     check_end(pair)
     assert pair.replica.value("SELECT COUNT(*) FROM hf_load.commits") == 2000
-    assert pair.node.holdfast("status").out.startswith("protected:")
+    assert pair.node.holdfast("status").out.splitlines()[1].startswith("protected:")
 
     pair.restart_node()
     pair.wait_registered()

@@ -80,7 +80,7 @@ def start_add(cluster, server, *more):
 
 def add(cluster, server, *more, status=0):
     """Starts the server when CLONE has shut it down. Returns what the command has printed."""
-    command = start_add(cluster, server, *more)
+    command = start_add(cluster, server, "--verbose", *more)
     while command.running:
         wait_until(lambda: not command.running or not server.process.running, 200)
         if command.running:

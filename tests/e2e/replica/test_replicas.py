@@ -130,7 +130,7 @@ def test_replicas_leave_a_node_whose_disk_hangs(world, topology):
 @flavours(full=MARIADB)
 def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_named(protected):
     cluster, replica = protected.cluster, protected.heir
-    cluster.holdfast("source", "account", "--remove")
+    cluster.holdfast("source", "repair", "--account", "remove")
     victim = node_of(cluster, replica)
     others = [node for node in cluster if node is not victim]
     wait_for(lambda: [connection_state(node, replica) for node in others], ["connected"] * 2)
@@ -244,7 +244,7 @@ def test_the_leader_removes_an_old_list_of_nodes_but_not_the_operators(world, pr
 @flavours(full=MYSQL, soak=MYSQL_8_0)
 def test_without_an_account_a_move_or_a_rejoin_removes_an_old_list_of_nodes(protected):
     cluster, replica = protected.cluster, protected.heir
-    cluster.holdfast("source", "account", "--remove")
+    cluster.holdfast("source", "repair", "--account", "remove")
     for words in (["rejoin"], ["move", "--to-source"]):
         give_list(replica, [node.port for node in cluster])
         wait_until(replica.replicates)

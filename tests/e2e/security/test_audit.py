@@ -59,7 +59,7 @@ def test_each_command_names_its_account_also_after_the_leader_is_lost(world, top
     check("ALTER NODE UNDRAIN", "sql", "ALTER NODE UNDRAIN")
     check(f"BEGIN switch '{heir.address}'", "switchover", heir.address,
           "--db-user", "ops", "--yes")
-    assert "dba1" in cluster.holdfast("history").out
+    assert "RUNNER" not in cluster.holdfast("history").out  # one entry for each event, and no statements
     assert "dba1" in cluster.holdfast(*printed_line("security.md", "holdfast history").split()[1:]).out
     assert len(audit_lines(cluster, "DROP USER")) == 1
     assert len(re.findall(r"login id=\d+ account=dba1@% address=127.0.0.1 ", via.log_text())) >= 13

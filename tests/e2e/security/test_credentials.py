@@ -140,7 +140,7 @@ def test_accounts_admit_the_addresses_of_the_nodes_or_the_configured_range(world
     assert {host for _, host in own_accounts(source)} == {node.host for node in cluster}
     pattern = source.host.rsplit(".", 2)[0] + ".%"
     Reader(cluster[1], {"10.0.0.%": pattern}).follow(printed("accounts.md", "holdfast setting set account_hosts"))
-    topology.ops("account")
+    topology.ops("repair", "--account", "create")
     assert {host for server in topology.servers for _, host in own_accounts(server)} == {pattern}
     cluster.wait_protected()
 
@@ -156,7 +156,7 @@ def test_old_accounts_stay_until_every_voter_has_logged_in_with_the_new_ones(pro
     assert own_accounts(source) > old
     assert source.address in [p["subject"] for p in cluster.json("status")["problems"] if p["kind"] == "server_account"]
     cluster.start()
-    protected.ops("account")
+    protected.ops("repair", "--account", "create")
     assert len(own_accounts(source)) == 3 and not own_accounts(source) & old
     with pytest.raises(SqlError):
         stolen.sql("SELECT 1")

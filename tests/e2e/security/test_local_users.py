@@ -154,7 +154,7 @@ def test_a_server_starts_although_a_third_user_owns_the_paths_to_its_files(world
 def site_of_nobody(world):
     """The server's command starts as root, and changes its user as --user=mysql would."""
     site = Site(world, 1)
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     source = site.source
     source.stop()
     give_away(world, source.dir)

@@ -88,7 +88,7 @@ def test_clients_and_a_replica_log_in_by_each_way_of_caching_sha2_password(world
 
     source.enable_semi_sync()
     node.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                  "start=oldest", input=FOLLOWER)
+                  "start=oldest", "acknowledge=on", input=FOLLOWER)
     node.holdfast("source", "start")
     wait_for(lambda: source.semi_sync()["clients"], 1)
     node.stop()

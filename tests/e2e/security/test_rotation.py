@@ -157,7 +157,7 @@ def test_certificates_change_only_when_every_gate_knows_the_next_ones(world):
 @flavours(full=MARIADB)
 def test_a_gate_forgets_the_old_certificates_although_it_was_installed_with_them(world):
     site = Site(world)
-    site.ops("account")
+    site.ops("repair", "--account", "create")
     old = certificates(site.cluster)
     site.install(site.token(), "--ssl-ca", world.file("holdfast-ca.pem", site.cluster.holdfast("member", "certificates").out))
     site.start_through_gate()

@@ -40,7 +40,7 @@ def test_commands_verify_certificates_if_the_cluster_does(world):
     certificate, key = world.certificate("db", "-addext", "subjectAltName=IP:127.0.0.1")
     topology = Topology(world, options=[f"--ssl-cert={certificate}", f"--ssl-key={key}", f"--ssl-ca={certificate}"])
     topology.cluster.holdfast("source", "set", "ssl_mode=verify_identity", f"ssl_ca={certificate}")
-    topology.ops("account", "--renew")
+    topology.ops("accounts")
     impostor = Impostor(world, topology.third)
     said = check_servers(topology).text
     assert impostor.visits and "ops" not in impostor.users and not impostor.passwords

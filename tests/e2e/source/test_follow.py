@@ -290,10 +290,10 @@ def encrypting_server(world, name):
     home, copy = need(world.flavour), world.dir / "programs"
     if world.run("cp", "-alT", home, copy, check=False, quiet=True).status:  # links need the same file system
         world.run("cp", "-aT", home, copy)
-    [program], [component] = copy.glob("root/**/*bin/mysqld"), copy.glob("root/**/component_keyring_file.so")
+    [program] = copy.glob("root/**/*bin/mysqld")
     world.file(program.with_suffix(".my"), '{"components": "file://component_keyring_file"}')
-    world.file(component.with_suffix(".cnf"), f'{{"path": "{world.dir}/keyring", "read_only": false}}')
     server = Server(world, name, world.flavour, ["--binlog-encryption=ON"])
+    world.file(server.dir / "plugin/component_keyring_file.cnf", f'{{"path": "{world.dir}/keyring", "read_only": false}}')
     server.command = [word.replace(str(home), str(copy)) for word in server.command]
     server.start()
     return server
@@ -389,7 +389,7 @@ def test_a_node_that_is_far_behind_catches_up_before_it_asks_for_semi_sync(world
     logged = len(pair.node.log_text())
     pair.start_following()
     pair.wait_registered()
-    assert re.search(r"dump from .*semi_sync=no(.*\n)+.*caught up .*connecting with semi-sync",
+    assert re.search(r"dump from .*semi_sync=no(.*\n)+.*caught up (.*\n)+.*semi_sync=yes",
                      pair.node.log_text()[logged:])
     pair.insert(11)
     pair.check_all_equal()

@@ -180,7 +180,7 @@ def test_of_several_addresses_the_one_with_the_source_is_followed(world):
     source, node, dead_port = pair.source, pair.node, world.port()
     source.enable_semi_sync()
     node.holdfast("source", "set", f"host=127.0.0.1:{dead_port},{source.host}", f"port={source.port}",
-                  "user=follower", "password=-", "start=oldest", input=PASSWORD)
+                  "user=follower", "password=-", "start=oldest", "acknowledge=on", input=PASSWORD)
     pair.start_following()
     pair.wait_followed()
     assert pair.cluster.variable("source") == node.status()["source"]["address"] == source.address

@@ -77,5 +77,5 @@ def test_no_command_advises_to_switch_semi_sync_off_behind_the_clusters_back(wor
     cluster.holdfast("source", "stop", "--yes")
     source.kill_sessions("COMMAND = 'Binlog Dump'")
     wait_until(lambda: not source.semi_sync()["clients"])
-    said = cluster.holdfast("source", "account", "--existing", "--db-user", "ops", check=False)
+    said = cluster.holdfast("source", "repair", "--account", "existing", "--db-user", "ops", check=False)
     assert "holdfast source release" in said.err and "SET GLOBAL" not in said.err

@@ -40,7 +40,7 @@ def test_the_statements_of_the_check_correct_a_server_with_its_own_defaults(worl
     pair = Pair(world)
     source, node = pair.source, pair.node
     node.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                  "start=oldest", input=PASSWORD)
+                  "start=oldest", "acknowledge=on", input=PASSWORD)
     assert checks(node)["semi_sync"]["state"] == "critical"
     for _ in range(16):
         statements = [check["statement"] for check in checks(node).values()

@@ -67,7 +67,7 @@ class Logins:
         self.node.holdfast("source", "stop", "--yes", check=False, quiet=True)
         self.source.sql("FLUSH NO_WRITE_TO_BINLOG PRIVILEGES")  # caching_sha2_password forgets the passwords
         self.node.holdfast("source", "set", f"host={self.source.host}", f"port={self.source.port}", f"user={user}",
-                           "password=-", *(f"{key}={value}" for key, value in keys.items()),
+                           "password=-", "acknowledge=on", *(f"{key}={value}" for key, value in keys.items()),
                            input=password or PASSWORDS.get(user, PASSWORD))
         self.node.holdfast("source", "start", quiet=True)
 

@@ -226,7 +226,7 @@ def check_verify(contract, topology):
 
 def check_source_changes(contract, topology):
     source, heir, third = topology.servers
-    assert contract.ops("source account")["account"].startswith("holdfast_failover_")
+    assert contract.ops("source repair")["account"].startswith("holdfast_failover_")
     contract.ops("rotate accounts", "--dry-run")
     assert sorted(contract.ops("source manage", heir, third, "--auto")["candidates"]) == sorted(
         server.address for server in topology.servers)
@@ -244,12 +244,12 @@ def check_source_changes(contract, topology):
     contract.check("replica remove", third, "--dry-run")
     contract.check("source unmanage", "--dry-run")
     contract.check("server trust", third.address)
-    assert not contract.ops("source reopen")["reopened"]
+    assert not contract.ops("source repair")["reopened"]
     topology.wait_failover_ready()
     assert contract.check("switchover --drill", "--dry-run")["source"] == source.address
     contract.check("pause", "off")
     topology.set("failover=off")
-    assert contract.ops("source resume")["change"] is None
+    assert not contract.ops("source repair")["resumed"]
     assert contract.ops("switchover", heir, "--dry-run")["change"]["step"] is None
     switched = contract.ops("switchover", heir, "--wait", "30")
     assert switched["change"]["step"] == "done" and switched["change"]["old_is_replica"]

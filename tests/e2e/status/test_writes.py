@@ -15,7 +15,7 @@ EXIT_STATUS = {"down": 2, "slow": 1}
 
 
 class Site:
-    """A cluster and its source. Only in managed mode do the nodes see the sessions, and commit probes."""
+    """A cluster and its source. Only in managed mode does it get the account that sees sessions, and commit probes."""
 
     def __init__(self, world, mode, options=(), sick=False, network=None):
         places = [network.place() for _ in range(4)] if network else None
@@ -35,7 +35,7 @@ class Site:
             source.add_user("follower")
             self.cluster.follow(source, "start=oldest")
         else:
-            self.ops("protect", source.address)
+            self.ops("protect", source.address, "--no-account")
         if mode == "managed":
             self.cluster.add_user("repl")
             candidate = world.replica(self.cluster[1], "candidate", gate=gate)
@@ -215,7 +215,12 @@ def test_a_read_only_source(world, mode):
     if mode == "copy":
         site.source.sql(command)
     else:
-        site.cluster.holdfast(*command.replace("USER", "ops").split()[1:])
+        repair = command.replace("USER", "ops").split()[1:]
+        site.cluster.holdfast(*repair, "--yes")
+        assert site.source.read_only, "the waiver says that this is intended"
+        site.cluster.holdfast("setting", "set", "waive=")
+        site.cluster.refused("not_confirmed: on purpose", *repair)
+        site.cluster.holdfast(*repair, "--yes")
     site.expect_yes()
 
 

@@ -358,7 +358,7 @@ static void source_starts_and_stops(void)
     EXPECT(r, 0, "\"ok\": true", "");
     r = cli_run("", "-S", node.socket, "source", "stop", NULL);
     EXPECT(r, 1, "", "commits on db1:3306 would wait");
-    r = cli_run("", "-S", node.socket, "source", "stop", "--yes", NULL);
+    r = cli_run("", "-S", node.socket, "source", "stop", "--yes", "--verbose", NULL);
     UNIT_TRUE(cli_has(&r.err, "warning: commits on db1:3306 would wait"));
     EXPECT(r, 1, "holdfast> STOP REPLICA;", "node 1 is not the leader");
     cli_expect_log(

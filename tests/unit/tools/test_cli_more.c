@@ -26,7 +26,7 @@ static void lost_connections_are_3(void)
     struct ran r = cli_run("", "-S", node.socket, "source", "start", NULL);
     UNIT_TRUE(cli_has(&r.err, "closed the connection"));
     EXPECT(r, 3, "", "It is unknown whether");
-    r = cli_run("", "-S", node.socket, "--timeout=1", "source", "stop", "--yes", NULL);
+    r = cli_run("", "-S", node.socket, "--timeout=1", "source", "stop", "--yes", "--verbose", NULL);
     UNIT_TRUE(cli_has(&r.err, "It is unknown whether"));
     EXPECT(r, 3, "holdfast> STOP REPLICA;", "no answer within 1 s");
     fake_node_stop(&node);
@@ -262,7 +262,7 @@ static void release_names_the_replicas_that_get_nothing(void)
         {"SHOW SERVERS", "OK"},
         {"ALTER BARRIER", "State\tGuard\tHolds_commits\tSettled\noff\tno\tno\tyes"},
         {"SHOW CLUSTER STATUS",
-         "Variable_name\tValue\nHoldfast_source_server_id\t1\nHoldfast_era_server_id\t1"},
+         "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_server_id\t1\nHoldfast_era_server_id\t1"},
         {"SHOW CLUSTER REPLICAS",
          "Node#\tServer_id#\tAddress\tState\n1\t7\t10.0.0.7:4711\tconnected\n2\t8\t10.0.0.8:4712\tgone\n3\t9\t10.0.0.9:4713\tconnected"});
     struct ran r = cli_run("", "-S", node.socket, "source", "release", NULL);
@@ -271,7 +271,7 @@ static void release_names_the_replicas_that_get_nothing(void)
         "2 replicas read from the nodes and get nothing from now on, until the cluster follows a source again: 10.0.0.7 (server_id 7), 10.0.0.9 (server_id 9)\n");
     cli_expect_log(
         &node,
-        "SHOW SOURCE\nSHOW SOURCE CHANGES\nALTER DURABILITY HOLD\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSET GLOBAL holdfast_mode = 'copy'\nALTER BARRIER 1 RELEASE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW SERVERS\nSHOW CLUSTER REPLICAS\nSTOP REPLICA\n");
+        "SHOW SOURCE\nSHOW SOURCE CHANGES\nALTER DURABILITY HOLD\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nRELEASE REPLICATION SOURCE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSET GLOBAL holdfast_mode = 'copy'\nALTER BARRIER 1 RELEASE\nSHOW CLUSTER STATUS LIKE 'Holdfast_%'\nSHOW SERVERS\nSHOW CLUSTER REPLICAS\nSTOP REPLICA\n");
     fake_node_stop(&node);
 }
 
@@ -446,7 +446,7 @@ static void what_a_server_lacks_is_brought(void)
     compensate(off, below, "--wait=1", 1, "", "its gtid_mode is OFF",
                "SELECT @@GLOBAL.gtid_executed, @@GLOBAL.read_only, @@GLOBAL.gtid_mode\n");
     compensate(
-        lacks, failed, "--wait=5", 1, "Running there:", "has stopped: Duplicate entry",
+        lacks, failed, "--wait=5", 1, "replicate from a node", "has stopped: Duplicate entry",
         LOOK PLUGIN
         "STOP REPLICA\nCHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307\nSTART REPLICA\n" POSITION);
     struct ran r = cli_run("", "compensate", "/tmp/x", NULL);

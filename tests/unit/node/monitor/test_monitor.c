@@ -225,8 +225,9 @@ static void everything_wrong_is_seen(void)
         "SET PERSIST gtid_mode = ON_PERMISSIVE; SET PERSIST gtid_mode = ON");
     expect_check(&c, "binlog_format", GRADE_WARN, "SET PERSIST binlog_format = ROW");
     expect_check(&c, "retention", GRADE_WARN, "SET PERSIST binlog_expire_logs_seconds = 604800");
-    expect_check(&c, "grants", GRADE_WARN,
-                 "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `a b`@`%`");
+    expect_check(
+        &c, "grants", GRADE_WARN,
+        "SET sql_log_bin = 0; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `a b`@`%`");
     expect_check(&c, "filters", GRADE_CRITICAL, "");
     UNIT_STR(find_check(&c, "filters")->value, "do x,y, ignore z");
     UNIT_UINT(setting_checks_count(&c, GRADE_UNKNOWN), 0);
