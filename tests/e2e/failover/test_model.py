@@ -6,7 +6,7 @@ from harness.programs import built
 
 # These depend on the time, on the identity of the servers, or on the nodes, which this test does not have.
 VOLATILE = re.compile("gtid_executed|_Gtid_Set|uuid|^id$|server_id|^Source_(Host|Port|User)$|_Pos$|_File$|^Uptime$|"
-                      "_clients$|^Source_Retry_Count$|lsn|_State$", re.I)
+                      "_clients$|^Source_Retry_Count$|lsn|_State$|^Seconds_Behind", re.I)
 
 
 def recorded_statements(world):

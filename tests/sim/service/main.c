@@ -225,7 +225,8 @@ static void report_failure_and_exit(void *arg, const char *text)
 static bool run_seed(void)
 {
     rng_init(sim_rng(service.sim), seed, 0);
-    sim_run(service.sim, rng_between(sim_rng(service.sim), 0, 5 * ENV_S));
+    sim_run(service.sim,
+            rng_between(sim_rng(service.sim), options.records ? 3 * ENV_S : 0, 5 * ENV_S));
     is_recording = options.records;
     run_faults();
     if (!options.records) {
