@@ -79,9 +79,11 @@ const char *unacknowledged_explain(struct run *r, struct server *s)
     if (!run_ok(r) || !change || change->doubt[0] || (uint64_t)time(NULL) >= change->fenced_until) {
         return NULL;
     }
-    /* A switchover leaves no waiting commit, and a replica's commits wait for nothing. */
-    if (change->kind == SOURCE_CHANGE_SWITCHOVER || s->channels ||
-        !known_server_find(r, s->server_id).status.replaced_by) {
+    /* A switchover leaves no waiting commit, and a replica's commits wait for nothing. A gate has
+     * better evidence, and would have rewound the server if that had been safe. */
+    struct known_server k = known_server_find(r, s->server_id);
+    if (change->kind == SOURCE_CHANGE_SWITCHOVER || s->channels || !k.status.replaced_by ||
+        known_server_has_gate(&k)) {
         return NULL;
     }
     LOCAL_GTIDS(errant) = gtid_lacking(s->has, r->held, NULL);
