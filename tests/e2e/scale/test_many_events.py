@@ -32,7 +32,7 @@ def test_a_failover_and_a_switchover_enable_a_thousand_events(world):
     topology.wait_failover()
     assert topology.source.sql(STATES) == before
 
-    result = topology.switch(topology.heir)
+    result = topology.switch(topology.heir, "--verbose")
     assert topology.source.sql(STATES) == before
     # Clients could write before the first event was touched, and each event took one statement.
     assert result.out.index("read_only = OFF") < result.out.index("ALTER DEFINER")
