@@ -31,7 +31,7 @@ struct dialect dialect_of_data_directory(bool has_mysql_ibd, bool has_aria_log_c
 
 /* Does this value of @@read_only stop ordinary accounts? False for NULL and "". */
 bool dialect_is_read_only(const char *value);
-/* Does this value of thread_handling stand for a thread pool? */
+/* Does this value of the server variable thread_handling mean that it uses a thread pool? */
 bool dialect_is_thread_pool(const char *value);
 
 /* Can this server program use the data directory of that server, without a major upgrade? */

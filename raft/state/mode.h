@@ -9,8 +9,8 @@ enum mode state_mode(const struct state *s);
 struct policy state_policy(const struct state *s);
 /* The operator's choice for copy mode. It is OFF until a source has been set. */
 enum acknowledging state_acknowledging(const struct state *s);
-/* Is the cluster to be a semi-sync replica of its source? If it only copies the binlog, its ACKs
- * would stand in for those of the source's real semi-sync replica. */
+/* Does the cluster send ACKs to its source? In copy mode it normally does not: a source needs only
+ * one ACK, so it would no longer wait for a semi-sync replica that the operator has set up. */
 bool state_acknowledges(const struct state *s);
 
 /* Judges the source by the transactions in its current binlog file. */

@@ -28,8 +28,8 @@ enum account_choice {
     ACCOUNT_REMOVE
 };
 
-/* Gives each known server the accounts that it needs, and no others. Needs no GTIDs unless the
- * cluster has, or is to get, a failover account. */
+/* Creates the missing accounts for the nodes on each known server, and drops those that they have
+ * replaced. The servers must use GTIDs only if the cluster has a failover account, or gets one. */
 void failover_account_repair(struct run *r, enum account_choice choice);
 void failover_account_remove(struct run *r);
 void rotate_accounts(struct run *r);

@@ -7,7 +7,8 @@
 
 /* Has read_only kept the value that the server started with? False also if that is unknown. */
 bool option_file_has_set_read_only(struct run *r, struct server *s);
-/* Does the server apply the settings that Holdfast persists, whatever its option file says? */
+/* Does the server load values from SET PERSIST at its start? These override its option file, so
+ * Holdfast can then decide how it restarts. */
 bool option_file_is_overridden(struct run *r, struct server *s);
 /* MySQL: the persisted value of read_only, as a boolean. "": there is none. */
 const char *option_file_persisted_read_only(struct run *r, struct server *s);

@@ -1,12 +1,15 @@
-/* unacknowledged.c: recognises the tail of an old source that has restarted without the gate.
+/* unacknowledged.c: decides whether the errant transactions of an old source are only commits that
+ * were waiting for an ACK when it crashed; see unacknowledged.h.
  *
- * The evidence is that which a rewind needs (protocol/binlog/tail.h). The source was protected when
- * it was replaced. All errant transactions are in the file in which its era ended, so they are
- * older than its restart. That file ends with a crash, not with a shutdown, which answers waiting
- * commits. A shutdown that was killed leaves no such trace, and neither does SET GLOBAL. So the
- * sentence names these exceptions, and a rebuild asks the operator about them.
+ * All of this must be true:
+ * - A failover has replaced the server while it was protected, and it has not rejoined since.
+ * - The transactions are in the binlog file that it was writing then, so they precede its restart.
+ * - That file ends with a crash. An orderly shutdown would have let the waiting commits return.
  *
- * Failure mode: whatever cannot be read counts against the server. */
+ * The binlog does not show a shutdown that was killed halfway, nor that semi-sync was disabled. So
+ * the returned sentence names these exceptions, and a rebuild asks the operator about them.
+ *
+ * Failure mode: if anything cannot be read, the result is that clients may have been told. */
 #include "tools/common/mysqld/unacknowledged.h"
 
 #include "tools/common/mysqld/errant.h"
@@ -21,7 +24,9 @@
     "These transactions never got their ACK. So no client was told that they committed, unless somebody ended their wait before the crash: by disabling semi-sync there, "
 /* clang-format on */
 
-enum { TRANSACTIONS_MAX = 100000 }; /* a session has at most one waiting commit */
+/* Each waiting commit occupies a session, and MySQL allows no more sessions than this. More
+ * transactions therefore mean that some of them have returned. */
+enum { TRANSACTIONS_MAX = 100000 };
 
 struct tail_reading {
     const char *file;

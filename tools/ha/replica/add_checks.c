@@ -157,8 +157,9 @@ void add_check_recipient(struct run *r, struct server *s, const struct known_ser
 
 /* ---- privileges ---- */
 
-/* The recipient may be an old source, where a statement in the binlog would wait for an ACK
- * forever, and block all logins meanwhile. The donor must keep the accounts of the source. */
+/* Adds the GRANT to the error about a missing privilege. For the recipient it bypasses the binlog:
+ * on an old source, a logged GRANT would wait forever for an ACK, and block all logins. For the
+ * donor it runs on the source and replicates, so that both servers keep the same accounts. */
 static void explain_grant(struct copy *c, struct server *s)
 {
     struct run *r = c->r;

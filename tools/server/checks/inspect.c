@@ -1032,7 +1032,8 @@ static void ask_second_source(struct question *q)
     }
 }
 
-/* On an old source whose commits wait for an ACK, the remedy of this check would hang. */
+/* Reports a replica that is writable. An old source is left out, because the advice to set
+ * read_only would hang there while any commit still waits for an ACK. */
 static void ask_writable(struct question *q)
 {
     if (!q->s->read_only && !q->known.status.replaced_by) {
