@@ -5,6 +5,9 @@
 
 #include "tools/common/mysqld/failover_account.h"
 
+/* The format of the statement that starts or ends the cluster's ACKs in copy mode. */
+#define SET_ACKNOWLEDGE "CHANGE REPLICATION SOURCE TO SOURCE_ACKNOWLEDGE='%s'"
+
 struct protect_options {
     char *address;
     unsigned long give_up_after; /* seconds after which commits return without an ACK; 0: never */

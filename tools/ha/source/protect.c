@@ -272,8 +272,6 @@ static void protect_ask_durable(struct protection *p)
 
 /* ---- following ---- */
 
-#define SET_ACKNOWLEDGE "CHANGE REPLICATION SOURCE TO SOURCE_ACKNOWLEDGE='%s'"
-
 /* The trial needs ACKs while the cluster is still in copy mode. */
 static void protect_begin_acks(struct protection *p)
 {

@@ -134,8 +134,7 @@ static void release_finish(struct run *r, struct server *s, bool was_awaited)
     run_change(r, "STOP REPLICA");
     /* The operator may enable semi-sync for other replicas before the leader has seen it off. */
     if (run_ok(r) && is_released && run_acknowledging(r) == ACKNOWLEDGE_WHILE_AWAITED) {
-        run_change(r, "CHANGE REPLICATION SOURCE TO SOURCE_ACKNOWLEDGE='%s'",
-                   ACKNOWLEDGING_NAMES[ACKNOWLEDGE_OFF]);
+        run_change(r, SET_ACKNOWLEDGE, ACKNOWLEDGING_NAMES[ACKNOWLEDGE_OFF]);
     }
     json_bool(&r->json, "still_followed", false);
     if (barrier_check_released(r, is_released) && !r->options.dry_run) {
