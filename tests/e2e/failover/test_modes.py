@@ -169,6 +169,23 @@ def test_a_switchover_needs_to_know_that_the_old_source_restarts_read_only(world
     cluster.wait_protected()
 
 
+@flavours(full=BOTH)
+def test_after_a_promotion_by_hand_the_cluster_follows_as_the_refused_repair_says(world):
+    shop = Shop(world).protect()
+    cluster, old, new = shop.cluster, shop.source, shop.replicas[0]
+    new.catch_up(old)
+    old.kill()
+    new.sql("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF")
+    old.start("--read-only=ON")
+    cluster.wait_variable("source_phase", "^streaming$")
+    refusal = shop.ops("source", "repair", check=False).err
+    assert old.read_only
+    for command in re.search(r"holdfast source stop.*", refusal)[0].split(" && "):
+        cluster.holdfast(*command.split()[1:], "--yes")
+    cluster.wait_protected()
+    assert cluster.variable("source") == new.address
+
+
 @flavours(full=MYSQL)
 def test_an_old_source_that_crashes_during_a_switchover_restarts_read_only(world):
     shop = Shop(world).protect()

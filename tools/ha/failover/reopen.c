@@ -29,7 +29,7 @@
 #define MSG_STAYS_READ_ONLY \
     "%s stays read-only, because it is a replica of a node, and %s may be the source. If it is: %sholdfast source stop && holdfast source protect %s. Otherwise remove the channel"
 #define MSG_ANOTHER_IS_WRITABLE \
-    "%s stays read-only, because %s is writable and does not replicate.\nIf that server has been promoted: %sholdfast source stop && holdfast source protect %s\nOtherwise run SET GLOBAL read_only = ON there, and repeat this command"
+    "%s stays read-only, because %s is writable and does not replicate.\nIf that server has been promoted: %sholdfast source stop && holdfast source protect %s --db-user %s\nOtherwise run SET GLOBAL read_only = ON there, and repeat this command"
 #define MSG_MAY_BE_INTENDED \
     "%s may have been made read-only on purpose. This command allows writes there again"
 #define MSG_STARTED_READ_ONLY \
@@ -129,8 +129,11 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
  * have prevented that, so the leader's run does not wait for these connections. */
 static void reopen_check_no_other_writer(struct run *r, struct server *s)
 {
+    if (r->options.unattended) {
+        return;
+    }
     r->connect_quickly = true;
-    for (size_t i = 0; !r->options.unattended && run_ok(r) && i < known_servers_count(r); i++) {
+    for (size_t i = 0; run_ok(r) && i < known_servers_count(r); i++) {
         const struct known_server *k = &r->servers[i];
         LOCAL_SERVER(other);
         struct attempt attempt = run_attempt(r);
@@ -139,7 +142,8 @@ static void reopen_check_no_other_writer(struct run *r, struct server *s)
         run_recover(r, attempt, "it is unknown whether a replica has been promoted meanwhile");
         if (writes) {
             run_fail(r, ERROR_other_writable, MSG_ANOTHER_IS_WRITABLE, s->name, k->address,
-                     run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address);
+                     run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address,
+                     run_db_user(r));
         }
     }
 }
