@@ -234,7 +234,8 @@ def test_an_old_source_with_a_myisam_table_comes_back_as_its_refusal_says(world)
     old.start()
 
     refusal = shop.obey("server_detached", check=False).text
-    assert "no client was told" in refusal and "no client was told" in shop.ops("check", old, check=False).text
+    for output in (refusal, shop.ops("check", old, check=False).text):
+        assert "--accept-data-loss" not in re.search(r"holdfast replica add .*", output)[0]
     for address, statement in re.findall(r"(?m)^ +(\S+)> (.*)$", refusal):
         next(server for server in shop.servers if server.address == address).sql(statement, timeout=20)
     rebuild = re.search(r"holdfast (replica add .*)", refusal)[1].split()
@@ -254,7 +255,7 @@ def test_a_write_on_an_old_source_after_its_restart_counts_as_possible_loss(worl
     old.start()
     old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; SET GLOBAL read_only = OFF; CREATE DATABASE told")
     refusal = shop.ops("replica", "rejoin", old, check=False).text
-    assert "no client was told" not in refusal and "--accept-data-loss" in refusal
+    assert "--accept-data-loss" in re.search(r"holdfast replica add .*", refusal)[0]
     shop.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", *AS_OPS)
 
 

@@ -183,7 +183,7 @@ def lose_the_source(shop):
     old.start()
     before = len(shop.typed)
     refusal = shop.type(re.search(rf"holdfast replica rejoin {old.address}.*", screen)[0], status=1)
-    assert "no client was told" in refusal
+    assert "--accept-data-loss" not in refusal
     if "needs log_slave_updates = ON" in refusal:
         old.options.remove("--log-slave-updates=OFF")
         old.restart()
