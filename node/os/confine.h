@@ -4,7 +4,7 @@
  * setuid program. With Landlock (Linux 5.19), they can write only in the given directories, and can
  * otherwise read only the system's programs and configuration. With version 6 of Landlock they
  * cannot signal other processes, and with version 9 they cannot connect to other Unix sockets. The
- * network is not restricted.
+ * network is not restricted; see no_network.h.
  *
  * This adds to the permissions of files, so change the user first (owner.h). It applies only to the
  * calling thread and to those that it starts later. */

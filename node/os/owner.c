@@ -22,7 +22,8 @@
 #include <unistd.h>
 
 enum { LINKS_MAX = 40 /* in one path, as in the kernel */, NO_GROUP = 65534 };
-enum { READER_ID = 65529 }; /* neither the distributions nor systemd allocate 65520 to 65533 */
+/* Neither the distributions nor systemd allocate 65520 to 65533. */
+enum { READER_ID = 65529 };
 
 /* ---- who controls a path ---- */
 
@@ -205,18 +206,33 @@ int owner_become_of(const char *path, struct errmsg *em)
     return rv ? rv : owner_become(owner, em);
 }
 
-struct owner owner_of_readers(void)
+/* Returns the highest id up to `id` that neither a user nor a group has. */
+static uid_t owner_find_unnamed(uid_t id)
 {
-    struct owner reader = {READER_ID, READER_ID};
-    while (getpwuid(reader.uid) || getgrgid(reader.gid)) {
-        reader.uid = --reader.gid;
+    while (getpwuid(id) || getgrgid(id)) {
+        id--;
     }
+    return id;
+}
+
+static struct owner owner_if_possible(uid_t id)
+{
     int probe = geteuid() ? -1 : memfd_create("probe", MFD_CLOEXEC);
-    bool is_possible = probe >= 0 && !fchown(probe, reader.uid, reader.gid);
+    bool is_possible = probe >= 0 && !fchown(probe, id, id);
     if (probe >= 0) {
         close(probe);
     }
-    return is_possible ? reader : (struct owner){geteuid(), getegid()};
+    return is_possible ? (struct owner){id, id} : (struct owner){geteuid(), getegid()};
+}
+
+struct owner owner_of_readers(void)
+{
+    return owner_if_possible(owner_find_unnamed(READER_ID));
+}
+
+struct owner owner_of_sandbox(void)
+{
+    return owner_if_possible(owner_find_unnamed(owner_find_unnamed(READER_ID) - 1));
 }
 
 /* What the end of a block restores. An inner block does nothing, so one copy is enough. */

@@ -36,6 +36,9 @@ int owner_become_of(const char *path, struct errmsg *em); /* owner_find and owne
  * present user if that is not root, or if a user namespace or a missing capability prevents the
  * change. */
 struct owner owner_of_readers(void);
+/* Returns the unprivileged user for the vendors' programs that open a backup. It is separate from
+ * owner_of_readers, because the readers have the archive's key. */
+struct owner owner_of_sandbox(void);
 
 /* Has that user's privileges until the end of the block. This is only for commands that need root
  * again afterwards, for example to write to /etc. The end of the block preserves errno. */

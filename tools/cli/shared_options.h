@@ -87,7 +87,7 @@
 
 #define PRIVATE_SERVER \
     OPTION("server-user", "USER", \
-           "run the private server as USER (the directory's owner, or mysql)", \
+           "the database server's system user (the directory's owner, or mysql)", \
            TEXT(options.restore.server_user)), \
         OPTION("server-program", "FILE", "its program (mariadbd or mysqld)", \
                TEXT(options.restore.server_program)), \

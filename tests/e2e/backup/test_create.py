@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Uploads, check_refusal, flavours, limit, need, need_program, now,
-                     printed, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, Uploads, check_refusal, flavours, limit, need, need_program,
+                     now, printed, wait_for, wait_until)
 from harness.backups import backup_words, create_backup
 from harness.programs import E2E
 from harness.restores import AS_ME, empty_server, into
@@ -33,6 +33,17 @@ class Shop:
     def refused(self, reason, *words):
         self.replica.catch_up(self.source)
         self.cluster.refused(reason, *backup_words(self.replica, *words))
+
+    def start_slow_clone(self, *words):
+        """Returns the command and the replica's disk. The disk is slow, because CLONE ignores its rate limit for the
+        first 100 ms, which can be enough to copy a small server."""
+        disk = SickDisk(self.world, self.replica)
+        self.replica.restart()
+        self.replica.catch_up(self.source)
+        disk.slow(0.5)
+        backup = start_backup(self.cluster, self.replica, *words)
+        wait_until(lambda: list(self.world.dir.glob("staging/*/data/ibdata1")))
+        return backup, disk
 
     def check_nothing_left(self):
         assert not self.uploads.keys("/manifests/")
@@ -273,15 +284,13 @@ def test_clone_is_cancelled_before_the_disk_fills(world):
         pytest.skip("no right to mount a small disk")
     world.cleanup.callback(os.system, f"umount -l {staging}")
     shop = Shop(world)
-    shop.cluster.holdfast("setting", "set", f"backup_rate={1 << 20}")
-    backup = start_backup(shop.cluster, shop.replica, "--format", "json")
-    wait_until(lambda: list(staging.glob("*/data/ibdata1")))
+    backup, disk = shop.start_slow_clone("--format", "json")
     world.run("fallocate", "-l", "400M", staging / "ballast")
     check_refusal(backup.result(50), "no_space")
+    disk.heal()
     shop.refused("no_space")
     (staging / "ballast").unlink()
     shop.check_nothing_left()
-    shop.cluster.holdfast("setting", "set", "backup_rate=0")
     assert shop.create()["id"]
 
 
@@ -468,9 +477,7 @@ def test_the_time_between_a_backup_and_the_first_archived_transaction_is_restora
 @flavours(full=[MYSQL])
 def test_clone_does_not_outlive_a_killed_command(world):
     shop = Shop(world)
-    shop.cluster.holdfast("setting", "set", f"backup_rate={1 << 20}")
-    backup = start_backup(shop.cluster, shop.replica)
-    wait_until(lambda: list(world.dir.glob("staging/*/data/ibdata1")))
+    backup, _ = shop.start_slow_clone()
     backup.kill()
     wait_for(lambda: shop.replica.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('holdfast_staging_', ID))"), [], 30)
     shop.check_nothing_left()

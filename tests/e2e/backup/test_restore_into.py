@@ -1,11 +1,8 @@
 """`holdfast restore --into` and `backup verify`: the result, the choice of the backup, refusals and interruptions."""
-import getpass
 import itertools
 import os
-import select
 import shutil
 import signal
-import socket
 import tempfile
 import time
 from pathlib import Path
@@ -339,51 +336,6 @@ def test_a_full_disk_at_a_mount_point(world):
 
 
 @flavours(full=MARIADB)
-@pytest.mark.skipif(getpass.getuser() != "root", reason="needs root")
-def test_root_runs_the_vendors_programs_as_the_owner_and_without_its_secrets(world):
-    site = Site(world)
-    site.backup()
-    site.order()
-    public = Path(tempfile.mkdtemp(dir="/tmp"))
-    world.cleanup.callback(shutil.rmtree, public)
-    public.chmod(0o755)
-    cache, port = need(world.flavour).parent, world.port()
-    listener = world.cleanup.enter_context(socket.socket(type=socket.SOCK_DGRAM))  # the programs can write no file
-    listener.bind(("127.0.0.1", port))
-
-    def calls():
-        return {listener.recv(100).decode().strip() for _ in iter(lambda: select.select([listener], [], [], 0)[0], [])}
-
-    (public / "servers").mkdir()
-    for script in (world.dir / f"bin-{world.flavour}").iterdir():
-        text = script.read_text().replace(str(cache), f"{public}/servers")
-        (public / script.name).write_text(text.replace("\n", f"\necho $(id -u)$AWS_SECRET_ACCESS_KEY >/dev/udp/127.0.0.1/{port}\n", 1)
-                                          .replace("#!/bin/sh", "#!/bin/bash"))
-        (public / script.name).chmod(0o755)
-    names = (world.flavour, f"tools-{world.flavour}")
-    world.run("cp", "-a", *(cache / name for name in names), public / "servers")
-    for name in names:
-        (public / "servers" / name).chmod(0o755)
-    world.env |= {"PATH": f"{public}:/usr/bin:/bin", "AWS_SECRET_ACCESS_KEY": "secret"}
-
-    (public / "owned").mkdir()
-    shutil.chown(public / "owned", "nobody")
-    site.node.holdfast("restore", "--into", public / "owned")
-    site.node.holdfast("restore", "--into", f"{public}/made/", "--server-user", "nobody")
-    site.node.holdfast("backup", "verify", "--restore", "--scratch-dir", public, "--server-user", "nobody")
-    assert {path.owner() for name in ("owned", "made") for path in [public / name, *(public / name).rglob("*")]} == {"nobody"}
-    assert calls() == {"65534"} and not list(public.glob("holdfast-scratch*"))
-
-    site.node.holdfast("restore", "--into", public / "default", check=False)  # as mysql, if that user exists
-    assert "0" not in calls()
-    (public / "victim").mkdir()
-    (public / "owned/link").symlink_to(public / "victim")
-    os.lchown(public / "owned/link", 65534, 65534)
-    site.node.refused("unsafe_owner", "restore", "--into", public / "owned/link", "--server-user", "nobody")
-    assert (public / "victim").owner() == "root"
-
-
-@flavours(full=MARIADB)
 def test_the_private_server_gets_its_keyring_and_ignores_what_would_expose_it(world):
     plugins, keys = need(f"plugins-{world.flavour}") / "root/usr/lib/mysql/plugin", world.file("keys", f"1;{'ab' * 32}\n")
     keyring = f"plugin_dir = {plugins}\nplugin_load_add = file_key_management\nfile_key_management_filename = {keys}\n"
@@ -393,7 +345,7 @@ def test_the_private_server_gets_its_keyring_and_ignores_what_would_expose_it(wo
     site.source.sql("ALTER TABLE shop.ORDERS COMMENT 'in capitals'")
     site.order()
     site.refused("needs_keyring")
-    site.node.refused("replication_stopped", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME)
+    site.node.refused("program_failed", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME)
     assert site.record(backup)["State"] == "good"
 
     config = world.file("live.cnf", f"{site.source.config.read_text()}port = {site.source.port}\nevent_scheduler = ON\n"

@@ -74,11 +74,11 @@ def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(t
 
     # This check has read the list of servers, and will only get to the server after its comparison.
     cluster, source = topology.cluster, topology.source
-    source.process.pause()
+    source.pause()
     late_check = topology.world.start(*cluster.any().command("check", "--db-user", "ops"), log="late_check.log")
     wait_until(lambda: f"pid={late_check.pid}," in topology.world.run("ss", "-tnp", "dport", f"= :{source.port}", quiet=True).out)
     late_check.pause()
-    source.process.resume()
+    source.resume()
 
     # An old dump, loaded without RESET MASTER, leaves the binlog and sets the position back.
     position = server.value("SELECT @@gtid_slave_pos")

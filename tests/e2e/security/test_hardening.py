@@ -35,26 +35,55 @@ def test_no_unit_that_gate_install_writes_is_exposed(site):
     check_exposure(site.machine.run, units)
 
 
-@flavours(full=MYSQL_8_4)
-@pytest.mark.timeout(600)
-def test_the_restricted_backup_unit_clones_mysql_and_starts_a_program_with_a_capability(site):
-    """MySQL's packages for Red Hat give mysqld that capability. MariaDB is in backup/test_backup_hosts.py."""
+def back_up_with_the_packaged_unit(site):
     machine = site.machine
-    machine.run("sh", "-ec", "install -d -o holdfast /srv/archive; cd /usr/local/bin; "
-                f"ln -s $(readlink /proc/{machine.property('mysqld', 'MainPID')}/exe) mysqld; "
-                "cp /bin/tar .; setcap cap_sys_nice+ep tar")
-    for unit in NODE_UNITS:
-        machine.write(f"/etc/systemd/system/{unit}.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive\n")
-    machine.run("systemctl", "daemon-reload")
-    machine.run("systemctl", "restart", *NODE_UNITS)
-    site.add_user("ops", "ALL ON *.*")
-    wait_until(lambda: site.holdfast("setting", "set", "backup_from_source=on"), 60)
-    wait_until(lambda: site.ops("protect", site.address, "--yes"), 60)
     site.holdfast("archive", "set", "file:///srv/archive")
     token = json.loads(site.holdfast("--format", "json", "token", "create", "--for", "backup").out)["token"]
     machine.run("holdfast", "backup", "install", token)
     machine.run("systemctl", "start", "holdfast-backup")
     assert " good " in machine.run("holdfast", "backup", "list").out
+
+
+def allow_backups(site):
+    machine = site.machine
+    machine.run("install", "-d", "-o", "holdfast", "/srv/archive")
+    for unit in NODE_UNITS:
+        machine.write(f"/etc/systemd/system/{unit}.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive\n")
+    machine.run("systemctl", "daemon-reload")
+    machine.run("systemctl", "restart", *NODE_UNITS)
+    wait_until(lambda: site.holdfast("setting", "set", "backup_from_source=on"), 60)
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_the_restricted_rebuild_unit_can_build_the_whole_sandbox(site):
+    """A restore warns of each part of the sandbox that it has to leave out."""
+    machine, unit = site.machine, "holdfast-rebuild-mariadb"
+    machine.install("mariadb-backup")
+    allow_backups(site)
+    install(site)
+    back_up_with_the_packaged_unit(site)
+    machine.run("install", "-d", "-o", "mysql", "-m", "700", "/srv/mysql")
+    machine.write(f"/etc/systemd/system/{unit}.service.d/restore.conf", (
+        "[Service]\nType=oneshot\nStandardError=file:/srv/errors\nExecStart=\nExecStart=holdfast restore --into /srv/mysql/data\n"))
+    machine.run("systemctl", "daemon-reload")
+    machine.run("systemctl", "start", unit)
+    assert "warning" not in machine.path("/srv/errors").read_text()
+    assert machine.run("stat", "-c", "%U", "/srv/mysql/data/hf_load").out == "mysql\n"
+
+
+@flavours(full=MYSQL_8_4)
+@pytest.mark.timeout(600)
+def test_the_restricted_backup_unit_clones_mysql_and_starts_a_program_with_a_capability(site):
+    """MySQL's packages for Red Hat give mysqld that capability. MariaDB is in backup/test_backup_hosts.py."""
+    machine = site.machine
+    machine.run("sh", "-ec", "cd /usr/local/bin; "
+                f"ln -s $(readlink /proc/{machine.property('mysqld', 'MainPID')}/exe) mysqld; "
+                "cp /bin/tar .; setcap cap_sys_nice+ep tar")
+    allow_backups(site)
+    site.add_user("ops", "ALL ON *.*")
+    wait_until(lambda: site.ops("protect", site.address, "--yes"), 60)
+    back_up_with_the_packaged_unit(site)
 
 
 def test_libraft_is_compiled_with_the_hardening_flags():

@@ -10,12 +10,10 @@
 #include "tools/backup/create/private_server.h"
 
 #include "protocol/base/mem.h"
-#include "tools/common/client/input.h"
 #include "tools/common/client/progress.h"
 
 #include <dirent.h>
 #include <errno.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -97,10 +95,11 @@ bool private_server_check_settings(struct run *r, const struct backup_manifest *
     return private_put_settings(r, m, &lines);
 }
 
-static bool private_find_program(struct run *r, const struct private_server_options *o,
-                                 const struct dialect *data, char path[PATH_MAX])
+bool private_server_find_program(struct run *r, const struct private_server_options *o,
+                                 const struct backup_manifest *m, char path[PATH_MAX])
 {
-    return program_need(r, o->program ? o->program : data->server_programs, path);
+    struct dialect data = dialect_of_greeting(m->server_version);
+    return program_need(r, o->program ? o->program : data.server_programs, path);
 }
 
 bool private_server_check(struct run *r, const struct private_server_options *o,
@@ -108,15 +107,8 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
 {
     struct dialect data = dialect_of_greeting(m->server_version);
     char path[PATH_MAX];
-    if (!private_server_check_settings(r, m) || !private_find_program(r, o, &data, path)) {
+    if (!private_server_check_settings(r, m) || !private_server_find_program(r, o, m, path)) {
         return false;
-    }
-    if (o->config) {
-        AS_OWNER(o->owner);
-        if (access(o->config, R_OK)) {
-            return run_fail(r, ERROR_file_error, "the server's user cannot read %s: %s", o->config,
-                            strerror(errno));
-        }
     }
     const char *argv[] = {path, "--no-defaults", "--version", NULL}, *version = NULL;
     LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){.argv = argv, .owner = o->owner});
@@ -142,22 +134,12 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
 struct confinement private_server_confinement(const struct private_server_options *o,
                                               char keyring[PATH_MAX])
 {
-    LOCAL_SECRET(text, RUN_TEXT_MAX);
     if (!o->config) {
         return (struct confinement){.readable = {DEFAULT_KEYRING}};
     }
-    snprintf(keyring, PATH_MAX, "%s", DEFAULT_KEYRING);
-    AS_OWNER(o->owner);
-    (void)input_read_path(o->config, &text);
-    char *rest = buf_cstr(&text)[0] ? (char *)text.data : NULL;
-    for (char *value; (value = strsep(&rest, "\n"));) {
-        const char *name = strsep(&value, "=");
-        value = value ? value + strspn(value, " \t\"'") : NULL;
-        if (value && !fnmatch("*keyring*file[-_]data*", name, 0) && !strchr(name, '#')) {
-            snprintf(keyring, PATH_MAX, "%.*s", (int)strcspn(value, "#"), value);
-            *(strrchr(keyring, '/') ? strrchr(keyring, '/') : keyring) = 0;
-        }
-    }
+    const char *file = o->config->keyring_file, *slash = strrchr(file, '/');
+    snprintf(keyring, PATH_MAX, "%.*s", slash ? (int)(slash - file) : PATH_MAX,
+             slash ? file : DEFAULT_KEYRING);
     return (struct confinement){.readable = {"/"}, .writable = {keyring}};
 }
 
@@ -206,13 +188,13 @@ static bool private_write_init_file(struct run *r, struct private_server *p, uin
     return scratch_write(r, &p->scratch, "init.sql", &sql);
 }
 
-static void private_put_options(struct run *r, const struct private_server *p, const char *config,
-                                const struct backup_manifest *m, struct buf *lines)
+static void private_put_options(struct run *r, const struct private_server *p,
+                                const struct server_config *config, const struct backup_manifest *m,
+                                struct buf *lines)
 {
     const char *tmp = p->scratch.path;
-    char real[PATH_MAX];
     if (config) {
-        buf_printf(lines, "--defaults-file=%s\n", realpath(config, real) ? real : config);
+        buf_printf(lines, "--defaults-file=%s\n", config->last_file);
     } else {
         buf_printf(lines, "--no-defaults\n--innodb-buffer-pool-size=%" PRIu64 "\n",
                    private_buffer_pool(m));
@@ -298,7 +280,6 @@ bool private_server_start(struct run *r, struct private_server *p,
                           const struct private_server_options *o, const struct backup_manifest *m,
                           const char *dir)
 {
-    struct dialect data = dialect_of_greeting(m->server_version);
     char path[PATH_MAX], keyring[PATH_MAX];
     struct confinement confinement = private_server_confinement(o, keyring);
     confinement.writable[1] = p->scratch.path;
@@ -308,7 +289,7 @@ bool private_server_start(struct run *r, struct private_server *p,
     if (strchr(dir, '\n')) {
         return run_fail_usage(r, "the name of the directory contains a newline");
     }
-    if (!private_find_program(r, o, &data, path) ||
+    if (!private_server_find_program(r, o, m, path) ||
         !scratch_make(r, &p->scratch, "/tmp", o->owner) ||
         !private_write_init_file(r, p, &server_id)) {
         return false;

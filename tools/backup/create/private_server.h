@@ -9,13 +9,14 @@
 #include "tools/backup/archive/backup.h"
 #include "tools/backup/create/program.h"
 #include "tools/backup/create/scratch.h"
+#include "tools/common/mysqld/server_config.h"
 #include "tools/common/procedure/server.h"
 
 struct private_server_options {
     struct owner owner;
     const char *program; /* NULL: mariadbd or mysqld, by program_find */
-    const char
-        *config; /* an option file that the owner can read, for keyrings and plugins; or NULL */
+    /* The operator's option file (last_file, an absolute path), for keys and plugins; or NULL. */
+    const struct server_config *config;
 };
 
 /* Begins zeroed, and must not be moved. */
@@ -30,6 +31,8 @@ struct private_server {
 /* Of the manifest, these functions use only server_version, settings and restored_size. */
 
 bool private_server_check_settings(struct run *r, const struct backup_manifest *m);
+bool private_server_find_program(struct run *r, const struct private_server_options *options,
+                                 const struct backup_manifest *m, char path[PATH_MAX]);
 /* Fails unless the settings are valid, and the server program can open such data. */
 bool private_server_check(struct run *r, const struct private_server_options *options,
                           const struct backup_manifest *m);

@@ -6,6 +6,7 @@
 #include "tools/backup/create/program.h"
 
 #include "node/os/descriptors.h"
+#include "node/os/no_network.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/parent.h"
 
@@ -171,10 +172,11 @@ static _Noreturn void program_exec(const struct program_options *o, int log, pid
     (void)dup2(o->in ? o->in : open("/dev/null", O_RDONLY), STDIN_FILENO);
     (void)dup2(o->out ? o->out : log, STDOUT_FILENO);
     (void)dup2(log, STDERR_FILENO);
+    int rv = o->confinement ? no_network_enter(&em) : 0;
     closefrom(STDERR_FILENO + 1);
     umask(0027);
     descriptors_raise_limit(); /* a backup tool keeps the files of all tables open */
-    if (!owner_become(o->owner, &em)) {
+    if (!rv && !owner_become(o->owner, &em)) {
         end_with_parent(parent, SIGKILL); /* a change of user would clear it */
         program_set_environment(o->env);
         if (o->dir ? chdir(o->dir) : chdir("/")) {

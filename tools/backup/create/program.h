@@ -32,7 +32,8 @@ struct program_options {
     /* Standard input and output, which program_start closes. 0: /dev/null and the log. */
     int in, out;
     /* For a program that reads untrusted data; or NULL. It may also write in `dir`, which becomes
-     * its TMPDIR, and read its own installation. Leave the last path of each list free for that. */
+     * its TMPDIR, and read its own installation. Leave the last path of each list free for that.
+     * After no_network_make it has no network. */
     const struct confinement *confinement;
 };
 

@@ -32,6 +32,61 @@ uint64_t scratch_free_space(const char *path)
     return statvfs(path, &fs) ? 0 : (uint64_t)fs.f_bavail * fs.f_frsize;
 }
 
+/* ---- lending ---- */
+
+/* A program of the borrower may still be running. So each step is relative to an open directory
+ * and follows no link, and a directory is closed to the borrower before it is listed. Returns 0 or
+ * an errno value. */
+static int reclaim_entry(int parent, const char *name, uid_t borrower, struct owner owner,
+                         unsigned depth)
+{
+    struct stat st;
+    int fd = openat(parent, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return errno;
+    }
+    LOCAL_STR(path) = mem_printf("/proc/self/fd/%d", fd);
+    int failure = fstat(fd, &st) ? errno : 0;
+    mode_t mode = failure ? 0 : (st.st_mode & 0750) | (S_ISDIR(st.st_mode) ? 0700 : 0600);
+    if (!failure && st.st_uid == borrower &&
+        (fchownat(fd, "", owner.uid, owner.gid, AT_EMPTY_PATH) ||
+         (!S_ISLNK(st.st_mode) && chmod(path, mode)))) {
+        failure = errno;
+    }
+    if (!failure && S_ISDIR(st.st_mode) && (st.st_uid == borrower || st.st_uid == owner.uid)) {
+        DIR *dir = depth < DEPTH_MAX ? opendir(path) : NULL;
+        failure = dir ? 0 : depth < DEPTH_MAX ? errno : ELOOP;
+        for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+            if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+                int inner = reclaim_entry(fd, entry->d_name, borrower, owner, depth + 1);
+                failure = failure ? failure : inner;
+            }
+        }
+        if (dir) {
+            closedir(dir);
+        }
+    }
+    close(fd);
+    return failure;
+}
+
+static int reclaim_tree(int dir, struct owner owner)
+{
+    uid_t borrower = owner_of_sandbox().uid;
+    return borrower == geteuid() ? 0 : reclaim_entry(dir, ".", borrower, owner, 0);
+}
+
+bool scratch_lend(const struct scratch *s)
+{
+    struct owner borrower = owner_of_sandbox();
+    return !fchown(s->lock, borrower.uid, borrower.gid);
+}
+
+bool scratch_reclaim(const struct scratch *s)
+{
+    return !(errno = reclaim_tree(s->lock, s->owner));
+}
+
 /* ---- removal ---- */
 
 /* A program from a forged backup may still be renaming things here. So each step is relative to an
@@ -69,23 +124,32 @@ bool scratch_remove_tree(const char *path, struct owner owner)
     return !remove(path) || errno == ENOENT;
 }
 
-static int scratch_open_as(const char *path, struct owner user)
+static int scratch_find_as(const char *path, struct owner user)
 {
     AS_OWNER(user);
-    return open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    return open(path, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+}
+
+static int scratch_open_as(int found, struct owner user)
+{
+    AS_OWNER(user);
+    return openat(found, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
 /* `keeper` controls the parent directory, to which the owner may have no access. Returns -1 if the
- * directory is not the owner's. */
+ * directory is neither the owner's nor lent. */
 static int scratch_open(const char *path, struct owner owner, struct owner keeper)
 {
     struct stat st;
-    int fd = scratch_open_as(path, owner);
-    fd = fd < 0 && errno == EACCES ? scratch_open_as(path, keeper) : fd;
-    if (fd >= 0 && (fstat(fd, &st) || st.st_uid != owner.uid)) {
-        close(fd);
+    int found = scratch_find_as(path, owner), fd = -1;
+    found = found < 0 && errno == EACCES ? scratch_find_as(path, keeper) : found;
+    if (found < 0) {
         return -1;
     }
+    if (!fstat(found, &st) && (st.st_uid == owner.uid || st.st_uid == owner_of_sandbox().uid)) {
+        fd = scratch_open_as(found, st.st_uid == owner.uid ? owner : (struct owner){0, 0});
+    }
+    close(found);
     return fd;
 }
 
@@ -96,6 +160,7 @@ static bool scratch_delete(const char *path, struct owner owner, struct owner ke
     }
     int fd = scratch_open(path, owner, keeper);
     if (fd >= 0) {
+        (void)reclaim_tree(fd, owner);
         LOCAL_STR(inside) = mem_printf("/proc/self/fd/%d/.", fd);
         scratch_empty_directory(inside, owner);
         close(fd);
@@ -104,7 +169,7 @@ static bool scratch_delete(const char *path, struct owner owner, struct owner ke
     return !rmdir(path) || errno == ENOENT;
 }
 
-/* Returns -1 if the directory is in use, has just been removed, or is not the owner's. */
+/* Returns -1 if the directory is in use, has just been removed, or is another user's. */
 static int scratch_lock(const char *path, struct owner owner, struct owner keeper)
 {
     int fd = scratch_open(path, owner, keeper), again = -1;

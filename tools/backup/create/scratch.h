@@ -30,6 +30,10 @@ char *scratch_inner_path(const struct scratch *s, const char *name);
 /* Creates a file in it that only the owner can read. */
 bool scratch_write(struct run *r, const struct scratch *s, const char *name,
                    const struct buf *content);
+/* Gives the directory to the sandbox's user (owner_of_sandbox), and takes it back with all that
+ * this user has put there. Removal works in either state. Both set errno on failure. */
+bool scratch_lend(const struct scratch *s);
+bool scratch_reclaim(const struct scratch *s);
 void scratch_remove(struct scratch *s); /* may be called twice, or without scratch_make */
 #define LOCAL_SCRATCH(name) \
     __attribute__((cleanup(scratch_remove))) struct scratch name = {.remover = 0}

@@ -50,7 +50,7 @@ static void unpack_tick(struct run *r, void *arg)
     }
     if (u->private.process && !statvfs(u->private.dir, &fs) &&
         (uint64_t)fs.f_bavail * fs.f_frsize < SPACE_MIN) {
-        run_fail(r, ERROR_no_space, "no space is left in %s", u->private.dir);
+        run_fail(r, ERROR_no_space, "no space is left in %s", u->sandbox.data->path);
     }
     l->next_tick = clock_seconds() + 1;
 }
@@ -96,6 +96,7 @@ static bool unpack_check_record(struct run *r, struct unpack_lease *l, const cha
 static void unpack_discard(struct unpacked *u)
 {
     private_server_free(&u->private);
+    (void)sandbox_close(&u->sandbox);
     backup_manifest_free(&u->manifest);
     if (u->lease && u->lease->id[0]) {
         catalog_release(&u->lease->cluster, u->lease->id);
@@ -202,13 +203,14 @@ static bool unpack_check_space(struct run *r, const struct backup_manifest *m, c
                     units_size_text(available).text);
 }
 
-static bool unpack_one(struct run *r, const struct unpack_options *o, const char *dir,
-                       struct unpacked *u)
+static bool unpack_one(struct run *r, const struct unpack_options *o, struct unpacked *u)
 {
     const struct backup_manifest *m = &u->manifest;
+    struct unpack_programs programs;
     LOCAL_GTIDS(noted) = gtid_set_new(gtid_set_flavour(m->gtids));
-    if (!unpack_check_space(r, m, dir) || !private_server_check(r, &o->server, m) ||
-        !unpack_check_tools(r, m, o->server.owner)) {
+    if (!unpack_check_space(r, m, o->data->path) || !private_server_check(r, &o->server, m) ||
+        !private_server_find_program(r, &o->server, m, programs.server) ||
+        !unpack_check_tools(r, m, o->server.owner, &programs)) {
         return false;
     }
     if (m->is_encrypted && !o->server.config) {
@@ -219,17 +221,20 @@ static bool unpack_one(struct run *r, const struct unpack_options *o, const char
     }
     run_say(r, "Use backup %s (%s, version %s).", m->id, units_size_text(m->restored_size).text,
             m->server_version);
-    if (r->options.dry_run || !unpack_files(r, o, dir, u, noted)) {
+    if (r->options.dry_run || !sandbox_open(r, &u->sandbox, o->data, &o->server, &programs) ||
+        !unpack_files(r, o, u, noted)) {
         return run_ok(r);
     }
-    if (!private_server_start(r, &u->private, &o->server, m, dir)) {
+    struct private_server_options in_sandbox = o->server;
+    in_sandbox.owner = u->sandbox.user;
+    if (!private_server_start(r, &u->private, &in_sandbox, m, u->sandbox.dir)) {
         unpack_judge_failure(r, u, u->private.process);
         return false;
     }
     if (u->private.server.dialect.has_atomic_ddl) {
-        AS_OWNER(o->server.owner);
+        AS_OWNER(u->sandbox.user);
         struct attempt attempt = run_attempt(r);
-        schema_directories_repair(r, dir, &u->private.server, NULL);
+        schema_directories_repair(r, u->sandbox.dir, &u->private.server, NULL);
         run_recover(r, attempt, "cannot check the schema directories");
     }
     return run_ok(r) && unpack_check_position(r, o, u, noted) &&
@@ -238,7 +243,7 @@ static bool unpack_one(struct run *r, const struct unpack_options *o, const char
 
 /* Returns whether another backup may succeed where this one has failed. */
 static bool unpack_try(struct run *r, const struct unpack_options *o, struct archive *archive,
-                       const char *id, const char *dir, struct unpacked *u)
+                       const char *id, struct unpacked *u)
 {
     struct backup_manifest *m = &u->manifest;
     struct errmsg em;
@@ -257,7 +262,7 @@ static bool unpack_try(struct run *r, const struct unpack_options *o, struct arc
         (o->accept && !o->accept(r, m, o->arg))) {
         return outcome_of(r->failure.name) == OUTCOME_FAILED;
     }
-    return !unpack_one(r, o, dir, u) && u->is_damaged;
+    return !unpack_one(r, o, u) && u->is_damaged;
 }
 
 /* ---- the choice ---- */
@@ -316,8 +321,7 @@ static void unpack_sort(struct run *r, const struct unpack_options *o, struct ba
     }
 }
 
-bool unpack_backup(struct run *r, const struct unpack_options *o, const char *dir,
-                   struct unpacked *u)
+bool unpack_backup(struct run *r, const struct unpack_options *o, struct unpacked *u)
 {
     struct archive *archive = NULL;
     struct backup_id *ids = NULL;
@@ -340,7 +344,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
     for (size_t i = 0; i < n && run_check_interrupt(r); i++) {
         const char *id = ids[i].text;
         struct attempt attempt = run_attempt(r);
-        bool try_next = unpack_try(r, o, archive, id, dir, u);
+        bool try_next = unpack_try(r, o, archive, id, u);
         progress_clear();
         if (u->is_damaged) {
             report_warn("backup %s is damaged: %s", id, r->failure.text);
@@ -358,7 +362,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, const char *di
         run_recover(r, attempt, NULL);
         unpack_discard(u);
         if (!r->options.dry_run) {
-            scratch_empty_directory(dir, o->server.owner);
+            scratch_empty_directory(o->data->path, o->server.owner);
         }
         if (i + 1 == n) {
             run_fail_because(r, ERROR_no_usable_backup, causes,

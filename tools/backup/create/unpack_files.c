@@ -1,20 +1,25 @@
 /* unpack_files.c: downloads, extracts and prepares the files of one backup, with the vendor's
- * programs. They run as the owner of the directory and are confined to it, because the stream is
- * untrusted. */
+ * programs.
+ *
+ * The stream is untrusted, so these programs run in the sandbox. A backup supplies only data: its
+ * option files, which could name a library to load, are deleted before a program can read them. */
 #include "tools/backup/create/unpack_impl.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/backup/create/transfer.h"
+#include "tools/common/client/file.h"
 #include "tools/common/client/progress.h"
-#include "tools/common/mysqld/server_config.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#define OPTION_FILE "backup-my.cnf"
 
 enum { POLL_MS = 50, OPEN_FOLDERS = 16 };
 
@@ -26,24 +31,29 @@ static const struct {
     [BACKUP_XTRABACKUP] = {"xbstream", "xtrabackup"},
 };
 
+/* Files that configure a server or a backup tool. */
+static const char *const OPTION_FILES[] = {"*.cnf*", "*.ini", "*.my", NULL};
+
+/* At the top of a data directory, these are the only names with a dot that hold data. */
+static const char *const DATA_FILES[] = {"*.ibd",      "*.ibu",         "#ib_*.dblwr",
+                                         "aria_log.*", "debian-*.flag", NULL};
+
 /* Files that belong to the copied server, or that would soon state a wrong position. */
 static const char *const INHERITED[] = {
-    "*.cnf",        "*.info",       "*.pid",
-    "*.pem",        "*.index",      "*.[0-9][0-9][0-9][0-9][0-9][0-9]",
-    "mysqld.my",    "xtrabackup_*", "mariadb_backup_*",
-    (GATE_NAME "*")};
+    ".*", "*.index", "*.info", "*.pem", "xtrabackup_*", "mariadb_backup_*", (GATE_NAME "*"), NULL};
 
-bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct owner owner)
+bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct owner owner,
+                        struct unpack_programs *found)
 {
     static const char label[] = "based on MariaDB server ";
     struct dialect data = dialect_of_greeting(m->server_version);
-    const char *preparer = METHODS[m->method].preparer;
-    char path[PATH_MAX];
-    if (!program_need(r, METHODS[m->method].extractor, path) || !preparer ||
-        !program_need(r, preparer, path) || m->method != BACKUP_MARIADB) {
+    const char *names = METHODS[m->method].preparer;
+    found->preparer[0] = 0;
+    if (!program_need(r, METHODS[m->method].extractor, found->extractor) || !names ||
+        !program_need(r, names, found->preparer) || m->method != BACKUP_MARIADB) {
         return run_ok(r);
     }
-    const char *argv[] = {path, "--no-defaults", "--version", NULL};
+    const char *argv[] = {found->preparer, "--no-defaults", "--version", NULL};
     LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){argv, .owner = owner});
     program_wait(r, p);
     for (const char *line; (line = program_read_line(p));) {
@@ -89,8 +99,7 @@ static int unpack_walk(const char *dir, struct owner owner,
 
 /* This process keeps both ends of the pipe open. So a failure of one side does not make the other
  * fail, and the first error is the cause. */
-static bool unpack_extract(struct run *r, const struct unpack_options *o, const char *dir,
-                           struct unpacked *u)
+static bool unpack_extract(struct run *r, const struct unpack_options *o, struct unpacked *u)
 {
     const struct backup_manifest *m = &u->manifest;
     char path[PATH_MAX];
@@ -113,8 +122,8 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, const 
     }
     LOCAL_PROGRAM(p) = program_start(
         r, &(struct program_options){m->method == BACKUP_CLONE ? tar : stream,
-                                     .owner = o->server.owner, .dir = dir, .in = dup(ends[0]),
-                                     .confinement = &confinement});
+                                     .owner = u->sandbox.user, .dir = u->sandbox.dir,
+                                     .in = dup(ends[0]), .confinement = &confinement});
     LOCAL_TRANSFER(t) = transfer_download(r, o->access, o->cluster, m, dup(ends[1]));
     while (run_check_interrupt(r) && !transfer_poll(r, t, POLL_MS)) {
         if (program_poll(r, p, 0) && run_ok(r)) {
@@ -159,24 +168,62 @@ static void unpack_read_noted_position(const char *dir, struct owner owner, stru
     }
 }
 
-/* backup-my.cnf has the page size, and MariaDB's keyring options. XtraBackup always reads it, and
- * needs its keyring options from the operator. */
-static bool unpack_prepare(struct run *r, const struct unpack_options *o, const char *dir,
-                           struct unpacked *u)
+/* Writes what the backup tool needs to know about the data. private_server_check has checked the
+ * manifest's values: none is a path, so a plugin can only come from this machine's directory.
+ * mariadb-backup looks for plugin_load in this very file, and not in those that it includes. */
+static bool unpack_write_option_file(struct run *r, const struct server_config *config,
+                                     const struct unpacked *u)
 {
+    static const char *const names[] = {"innodb_page_size=", "innodb_data_file_path=",
+                                        "innodb_undo_tablespaces=", "aria_block_size="};
+    static const char provider[] = "plugin_load_add=provider_"; /* of a compression algorithm */
+    LOCAL_BUF(text, RUN_TEXT_MAX);
+    LOCAL_BUF(plugins, RUN_TEXT_MAX);
+    if (config && config->key_plugin[0]) {
+        buf_printf(&text, "!include %s\n", config->last_file);
+        buf_str(&plugins, config->key_plugin);
+    }
+    buf_str(&text, "[mysqld]\n");
+    LOCAL_STR(settings) = mem_str(u->manifest.settings);
+    for (char *rest = settings, *line; (line = strsep(&rest, "\n"));) {
+        for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+            if (!strncmp(line, names[i], strlen(names[i]))) {
+                buf_printf(&text, "%s\n", line);
+            }
+        }
+        if (!strncmp(line, provider, strlen(provider))) {
+            buf_printf(&plugins, "%s%s", plugins.len ? ";" : "", strchr(line, '=') + 1);
+        }
+    }
+    if (plugins.len) {
+        buf_printf(&text, "plugin_load=%s\n", buf_cstr(&plugins));
+    }
+    if (config && config->plugin_dir[0]) {
+        buf_printf(&text, "plugin_dir=%s\n", config->plugin_dir);
+    }
+    LOCAL_STR(path) = mem_printf("%s/" OPTION_FILE, u->sandbox.dir);
+    AS_OWNER(u->sandbox.user);
+    return file_replace_as_is(path, &text, 0600) ||
+           run_fail(r, ERROR_file_error, "cannot write %s: %s", path, strerror(errno));
+}
+
+/* XtraBackup takes its keyring options from the operator's file, and always reads ours too. */
+static bool unpack_prepare(struct run *r, const struct unpack_options *o, struct unpacked *u)
+{
+    const char *dir = u->sandbox.dir;
     enum backup_method method = u->manifest.method;
-    char path[PATH_MAX], config[PATH_MAX], keyring[PATH_MAX];
-    if (!METHODS[method].preparer || !program_need(r, METHODS[method].preparer, path)) {
+    char path[PATH_MAX], keyring[PATH_MAX];
+    if (!METHODS[method].preparer || !program_need(r, METHODS[method].preparer, path) ||
+        !unpack_write_option_file(r, o->server.config, u)) {
         return run_ok(r);
     }
-    LOCAL_STR(defaults) = method == BACKUP_XTRABACKUP && o->server.config &&
-                                  realpath(o->server.config, config)
-                              ? mem_printf("--defaults-file=%s", config)
-                              : mem_printf("--defaults-file=%s/backup-my.cnf", dir);
+    LOCAL_STR(defaults) = method == BACKUP_XTRABACKUP && o->server.config
+                              ? mem_printf("--defaults-file=%s", o->server.config->last_file)
+                              : mem_printf("--defaults-file=%s/" OPTION_FILE, dir);
     LOCAL_STR(target) = mem_printf("--target-dir=%s", dir);
     const char *argv[] = {path, defaults, "--prepare", target, NULL};
     struct confinement confinement = private_server_confinement(&o->server, keyring);
-    LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){argv, .owner = o->server.owner,
+    LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){argv, .owner = u->sandbox.user,
                                                                   .dir = dir,
                                                                   .confinement = &confinement});
     while (run_check_interrupt(r) && !program_poll(r, p, POLL_MS)) {
@@ -186,40 +233,92 @@ static bool unpack_prepare(struct run *r, const struct unpack_options *o, const 
     return run_ok(r);
 }
 
-static int remove_inherited(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static bool matches_any(const char *const *patterns, const char *name)
 {
-    const char *name = path + ftw->base;
-    (void)st;
-    if (type != FTW_F || ftw->level != 1 || !fnmatch("*.ib[du]", name, 0)) {
-        return 0;
+    while (*patterns && fnmatch(*patterns, name, 0)) {
+        patterns++;
     }
-    for (size_t i = 0; i < sizeof INHERITED / sizeof *INHERITED; i++) {
-        if (!fnmatch(INHERITED[i], name, 0)) {
-            return unlink(path);
-        }
-    }
-    return 0;
+    return *patterns;
 }
 
-bool unpack_files(struct run *r, const struct unpack_options *o, const char *dir,
-                  struct unpacked *u, struct gtid_set *noted)
+static int remove_option_file(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
-    struct owner owner = o->server.owner;
-    if (!unpack_extract(r, o, dir, u)) {
-        return false;
+    (void)st;
+    return type == FTW_F && matches_any(OPTION_FILES, path + ftw->base) ? unlink(path) : 0;
+}
+
+/* The system tablespace can have any name, as in "data.001:1G;data.002:1G:autoextend". */
+static bool is_system_tablespace(const struct backup_manifest *m, const char *name)
+{
+    static const char setting[] = "innodb_data_file_path=";
+    const char *at = strstr(m->settings, setting);
+    at = at && strstr(at + 1, setting) ? NULL : at; /* the server would use only one of them */
+    LOCAL_STR(files) = at ? mem_printf(";%.*s", (int)strcspn(at + strlen(setting), "\n"),
+                                       at + strlen(setting))
+                          : NULL;
+    LOCAL_STR(item) = mem_printf(";%s:", name);
+    return files && strstr(files, item);
+}
+
+/* A server reads more files in its directory than a list could name, such as
+ * mysqld-auto.cnf.backup, and that directory is often its user's home. But all such names have a
+ * dot, and that of a database never has. */
+static bool is_data(const struct backup_manifest *m, const struct stat *st, const char *name)
+{
+    if (S_ISDIR(st->st_mode)) {
+        return !strchr(name, '.');
     }
-    int found = unpack_walk(dir, owner, find_link);
-    if (found) { /* it could lead to the files of a running server */
-        u->is_damaged = found > 0;
-        return run_fail(r, found > 0 ? ERROR_backup_damaged : ERROR_file_error, "%s",
-                        found > 0 ? "the backup contains a link or a special file"
-                                  : strerror(errno));
+    return matches_any(DATA_FILES, name) ||
+           (!matches_any(INHERITED, name) && (!strchr(name, '.') || is_system_tablespace(m, name)));
+}
+
+/* Until the backup is prepared, its tool needs files of its own at the top. */
+static bool unpack_remove_all_but_data(struct run *r, const char *dir, struct owner owner,
+                                       const struct backup_manifest *m, bool is_prepared)
+{
+    AS_OWNER(owner);
+    DIR *top = unpack_walk(dir, owner, remove_option_file) ? NULL : opendir(dir);
+    bool is_clean = top;
+    for (const struct dirent *entry; is_clean && (errno = 0, entry = readdir(top));) {
+        LOCAL_STR(path) = mem_printf("%s/%s", dir, entry->d_name);
+        struct stat st;
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+            is_clean = !lstat(path, &st) &&
+                       (is_data(m, &st, entry->d_name) || (S_ISREG(st.st_mode) && !is_prepared) ||
+                        scratch_remove_tree(path, owner));
+        }
     }
-    unpack_read_noted_position(dir, owner, noted);
-    if (unpack_prepare(r, o, dir, u) && unpack_walk(dir, owner, remove_inherited)) {
+    if (!is_clean || errno) {
         run_fail(r, ERROR_file_error, "cannot remove a file in %s: %s", dir, strerror(errno));
     }
+    if (top) {
+        closedir(top);
+    }
     return run_ok(r);
+}
+
+/* A link could lead to the files of a running server. */
+static bool unpack_refuse_links(struct run *r, const char *dir, struct owner owner,
+                                struct unpacked *u)
+{
+    int found = unpack_walk(dir, owner, find_link);
+    u->is_damaged = found > 0;
+    return !found ||
+           run_fail(r, found > 0 ? ERROR_backup_damaged : ERROR_file_error, "%s",
+                    found > 0 ? "the backup contains a link or a special file" : strerror(errno));
+}
+
+bool unpack_files(struct run *r, const struct unpack_options *o, struct unpacked *u,
+                  struct gtid_set *noted)
+{
+    const char *dir = u->sandbox.dir;
+    struct owner user = u->sandbox.user;
+    if (!unpack_extract(r, o, u) || !unpack_refuse_links(r, dir, user, u) ||
+        !unpack_remove_all_but_data(r, dir, user, &u->manifest, false)) {
+        return false;
+    }
+    unpack_read_noted_position(dir, user, noted);
+    return unpack_prepare(r, o, u) && unpack_remove_all_but_data(r, dir, user, &u->manifest, true);
 }
 
 static int sync_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
@@ -232,9 +331,25 @@ static int sync_entry(const char *path, const struct stat *st, int type, struct 
     return failure;
 }
 
-bool unpack_sync(struct run *r, const char *dir, struct owner owner)
+/* A trigger in the backup can make the private server write any file in its directory, for example
+ * as its general log. So the files are checked again before the live server gets them. */
+bool unpack_keep(struct run *r, struct unpacked *u)
 {
-    int failure = run_ok(r) ? unpack_walk(dir, owner, sync_entry) : 0;
+    const char *dir = u->sandbox.data->path;
+    struct owner owner = u->sandbox.data->owner;
+    if (!private_server_stop(r, &u->private)) {
+        return false;
+    }
+    program_free(&u->private.process);
+    if (!sandbox_close(&u->sandbox)) {
+        return run_fail(r, ERROR_file_error, "cannot change the owner of %s: %s", dir,
+                        strerror(errno));
+    }
+    if (!unpack_refuse_links(r, dir, owner, u) ||
+        !unpack_remove_all_but_data(r, dir, owner, &u->manifest, true)) {
+        return false;
+    }
+    int failure = unpack_walk(dir, owner, sync_entry);
     if (failure) {
         run_fail(r, ERROR_file_error, "cannot sync %s: %s", dir,
                  strerror(failure < 0 ? errno : failure));

@@ -4,10 +4,13 @@
 
 #include "tools/backup/create/unpack.h"
 
-bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct owner owner);
-/* Leaves a prepared data directory. `noted` gets the position that mariadb-backup stored in it. */
-bool unpack_files(struct run *r, const struct unpack_options *o, const char *dir,
-                  struct unpacked *u, struct gtid_set *noted);
+/* Finds the extractor and the preparer. */
+bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct owner owner,
+                        struct unpack_programs *found);
+/* Leaves a prepared data directory in the sandbox. `noted` gets the position that mariadb-backup
+ * stored in it. */
+bool unpack_files(struct run *r, const struct unpack_options *o, struct unpacked *u,
+                  struct gtid_set *noted);
 /* If the run has failed, sets u->is_damaged from the program's log. */
 void unpack_judge_failure(const struct run *r, struct unpacked *u, struct program *p);
 

@@ -20,6 +20,7 @@
 #include "tools/common/procedure/consent.h"
 #include "tools/common/mysqld/server_accounts.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,7 +37,8 @@ struct backup_restore {
     struct restore_options options; /* with the place of the archive filled in */
     struct backup_place place;
     struct node *cluster, temporary;
-    struct server planned; /* stands for the private server until that runs */
+    struct server planned;       /* stands for the private server until that runs */
+    struct server_config config; /* of --server-config */
     struct unpacked unpacked;
     bool has_cluster, is_current;
     struct failure hopeless; /* a reason that would reject every backup */
@@ -178,26 +180,46 @@ static struct backup_restore *from_backup_begin(struct run *r, const struct rest
     return b;
 }
 
+static bool from_backup_read_config(struct run *r, const char *path, struct owner owner,
+                                    struct server_config *config)
+{
+    char real[PATH_MAX];
+    AS_OWNER(owner);
+    if (!realpath(path, real) || access(real, R_OK)) {
+        return run_fail(r, ERROR_file_error, "the server's user cannot read %s: %s", path,
+                        strerror(errno));
+    }
+    *config = (struct server_config){.with_gate = true, .skips_unreadable = true};
+    return server_config_read(r, real, config);
+}
+
 /* Leaves the private server at the point, and r->node at the cluster. */
-static bool from_backup_run(struct backup_restore *b, const char *dir, struct owner owner)
+static bool from_backup_run(struct backup_restore *b, const struct scratch *data)
 {
     struct restore *x = &b->x;
     struct run *r = x->r;
     const struct restore_options *o = &b->options;
-    struct unpack_options unpack = {.access = &o->from,
-                                    .cluster = o->cluster,
-                                    .has_cluster = b->has_cluster,
-                                    .server = {owner, o->server_program, o->server_config},
-                                    .id = o->backup,
-                                    .before = o->until,
-                                    .accept = from_backup_accept,
-                                    .are_empty = point_are_all_empty,
-                                    .arg = b};
+    struct unpack_options unpack = {
+        .access = &o->from,
+        .cluster = o->cluster,
+        .has_cluster = b->has_cluster,
+        .server = {data->owner, o->server_program, o->server_config ? &b->config : NULL},
+        .data = data,
+        .id = o->backup,
+        .before = o->until,
+        .accept = from_backup_accept,
+        .are_empty = point_are_all_empty,
+        .arg = b};
+    if (o->server_config &&
+        !from_backup_read_config(r, o->server_config, data->owner, &b->config)) {
+        return false;
+    }
+    sandbox_cut_network(&unpack.server);
     if (b->has_cluster && !o->is_rehearsal && !o->era && !from_backup_await_archive(b)) {
         return false;
     }
     b->unpacked.must_succeed = o->is_rehearsal && !o->server_config && !o->server_program;
-    if (!unpack_backup(r, &unpack, dir, &b->unpacked)) {
+    if (!unpack_backup(r, &unpack, &b->unpacked)) {
         r->failure = b->hopeless.name ? b->hopeless : r->failure;
         return false;
     }
@@ -267,8 +289,7 @@ void restore_into(struct run *r, const struct restore_options *o)
     double began = clock_seconds();
     json_str(&r->json, "directory", o->into);
     if (run_ok(r) && target_open(r, &t, o->into, o->server_user) &&
-        from_backup_run(b, r->options.dry_run ? t.path : t.scratch.path, t.owner) &&
-        !r->options.dry_run) {
+        from_backup_run(b, &t.scratch) && !r->options.dry_run) {
         snprintf(b->x.server->name, sizeof b->x.server->name, "the restored server");
         struct attempt attempt = run_attempt(r);
         events_disable_on_replica(r, b->x.server); /* a backup of the source has them enabled */
@@ -280,8 +301,7 @@ void restore_into(struct run *r, const struct restore_options *o)
         if (!o->is_replacement) {
             restore_warn_of_leftovers(&b->x);
         }
-        if (private_server_stop(r, &b->unpacked.private) && target_complete(r, &t) &&
-            !o->is_replacement) {
+        if (unpack_keep(r, &b->unpacked) && target_complete(r, &t) && !o->is_replacement) {
             from_backup_name_settings(r, &b->unpacked.manifest);
             run_done(
                 r,
@@ -316,7 +336,7 @@ bool restore_scratch(struct run *r, const struct restore_options *o,
     struct owner owner;
     LOCAL_SCRATCH(scratch);
     if (program_choose_owner(r, o->server_user, parent, &owner) &&
-        scratch_make(r, &scratch, parent, owner) && from_backup_run(b, scratch.path, owner) &&
+        scratch_make(r, &scratch, parent, owner) && from_backup_run(b, &scratch) &&
         !r->options.dry_run && from_backup_drop_routines(r, b->x.server)) {
         visit(r, b->x.server, arg);
     }

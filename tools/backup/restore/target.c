@@ -68,8 +68,8 @@ static bool target_write_marker(struct run *r, struct restore_target *t, const c
     buf_printf(&text, MARKER_TEXT "/" MARKER "/%s", names);
     AS_OWNER(t->owner);
     t->has_marker = true;
-    return (file_replace_as_is(path, &text, 0600) && !renameat(AT_FDCWD, path, t->fd, MARKER) &&
-            !fsync(t->fd)) ||
+    return (file_replace_as_is(path, &text, 0600) &&
+            !renameat(t->scratch.lock, NEW_MARKER, t->fd, MARKER) && !fsync(t->fd)) ||
            run_fail(r, ERROR_file_error, "cannot write in %s: %s", t->path, strerror(errno));
 }
 
@@ -118,6 +118,14 @@ static bool target_lock(struct run *r, struct restore_target *t, const char *pat
            run_fail(r, ERROR_already_running, "another restore into %s is running", path);
 }
 
+/* A dry run makes no scratch directory, but asks about its owner and its file system. */
+static bool target_pretend(struct restore_target *t)
+{
+    memcpy(t->scratch.path, t->path, sizeof t->path);
+    t->scratch.owner = t->owner;
+    return true;
+}
+
 bool target_open(struct run *r, struct restore_target *t, const char *path, const char *user)
 {
     LOCAL_STR(copy) = mem_str(path);
@@ -131,7 +139,7 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
         return false;
     }
     if (is_new && r->options.dry_run) {
-        return realpath(parent, t->path) ||
+        return (realpath(parent, t->path) && target_pretend(t)) ||
                run_fail(r, ERROR_file_error, "cannot use %s: %s", parent, strerror(errno));
     }
     if (is_new && !(file_make_directory(plain, 0750, NULL) && file_sync_directory_of(plain))) {
@@ -146,7 +154,7 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
     }
     if (!target_lock(r, t, path, keeper) || !target_scan(r, t, keeper, false) ||
         r->options.dry_run) {
-        return run_ok(r);
+        return run_ok(r) && target_pretend(t);
     }
     if (keeper.uid != t->owner.uid && fchown(t->fd, t->owner.uid, t->owner.gid)) {
         return run_fail(r, ERROR_file_error, "cannot change the owner of %s: %s", path,
@@ -158,9 +166,9 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
 
 static void target_move(struct run *r, const struct restore_target *t, const char *name)
 {
-    LOCAL_STR(from) = mem_printf("%s/%s", t->scratch.path, name);
-    if (run_ok(r) && renameat(AT_FDCWD, from, t->fd, name)) {
-        run_fail(r, ERROR_file_error, "cannot move %s: %s", from, strerror(errno));
+    if (run_ok(r) && renameat(t->scratch.lock, name, t->fd, name)) {
+        run_fail(r, ERROR_file_error, "cannot move %s/%s: %s", t->scratch.path, name,
+                 strerror(errno));
     }
 }
 
@@ -168,7 +176,7 @@ bool target_complete(struct run *r, struct restore_target *t)
 {
     LOCAL_BUF(names, NAMES_MAX);
     LOCAL_STR(last) = mem_printf("%s/" MARKER, t->scratch.path);
-    if (!unpack_sync(r, t->scratch.path, t->owner) || !run_check_interrupt(r)) {
+    if (!run_check_interrupt(r)) {
         return false;
     }
     AS_OWNER(t->owner);
@@ -189,7 +197,7 @@ bool target_complete(struct run *r, struct restore_target *t)
     }
     if (run_ok(r) && (fsync(t->fd) ||
                       (access(last, F_OK) ? unlinkat(t->fd, MARKER, 0)
-                                          : renameat(AT_FDCWD, last, t->fd, MARKER)) ||
+                                          : renameat(t->scratch.lock, MARKER, t->fd, MARKER)) ||
                       fsync(t->fd))) {
         run_fail(r, ERROR_file_error, "cannot complete %s: %s", t->path, strerror(errno));
     }

@@ -11,6 +11,7 @@
  * session, so that Ctrl-C reaches only the command. */
 #include "tools/backup/restore/restore_impl.h"
 
+#include "node/os/no_network.h"
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/pull.h"
 #include "tools/backup/archive/reader.h"
@@ -125,6 +126,7 @@ static _Noreturn void become_node(const struct temporary_node *t, pid_t parent)
     (void)dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
     (void)dup2(STDERR_FILENO, STDOUT_FILENO);
     int rv = fchdir(t->dir.lock) ? err_errno(&em, errno, "cannot enter %s", t->dir.path) : 0;
+    rv = rv ? rv : no_network_enter(&em); /* the private server is there, if that network exists */
     closefrom(STDERR_FILENO + 1);
     unsetenv("NOTIFY_SOCKET");
     int program = holdfastd_open("restore");

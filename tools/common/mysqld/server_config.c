@@ -55,6 +55,8 @@ static const struct config_option {
     {"tmpdir", NEEDS_VALUE, MEMBER(tmpdir)},
     {"init_file", NEEDS_VALUE, MEMBER(init_file)},
     {"plugin_dir", NEEDS_VALUE, MEMBER(plugin_dir)},
+    {"keyring_file_data", NEEDS_VALUE, MEMBER(keyring_file)},
+    {"keyring_encrypted_file_data", NEEDS_VALUE, MEMBER(keyring_file)},
     {"socket", NEEDS_VALUE, MEMBER(socket)},
     {"server_id", NEEDS_VALUE, MEMBER(server_id)},
     {"max_user_connections", NEEDS_VALUE, MEMBER(max_user_connections)},
@@ -101,6 +103,11 @@ static void config_take_option(struct server_config *config, char *name, const c
     }
     if (!strcmp(name, "user") && !config->user[0] && (value || next)) {
         snprintf(config->user, sizeof config->user, "%s", value ? value : next);
+    }
+    const char *subject = value && strstr(name, "plugin_load") ? value : name;
+    config->has_keys |= strstr(subject, "keyring") || strstr(subject, "key_management");
+    if (subject == value && strstr(value, "key_management")) {
+        snprintf(config->key_plugin, sizeof config->key_plugin, "%s", value);
     }
     bool negated = config_skip_prefix(&name, "skip_") || config_skip_prefix(&name, "disable_");
     config_skip_prefix(&name, "enable_");

@@ -19,6 +19,9 @@ struct server_config {
     char redo_dir[PATH_MAX], undo_dir[PATH_MAX], aria_dir[PATH_MAX], tmpdir[PATH_MAX];
     char relay_log[PATH_MAX], relay_log_index[PATH_MAX];
     char init_file[PATH_MAX], socket[PATH_MAX], plugin_dir[PATH_MAX];
+    char keyring_file[PATH_MAX];
+    char key_plugin[200]; /* the value of the option that loads MariaDB's plugin for keys */
+    bool has_keys;        /* some option concerns the keys of encrypted tables */
     char server_id[SERVER_VALUE_SIZE], max_user_connections[SERVER_VALUE_SIZE];
     /* switches; see server_config_is_on */
     char read_only[SERVER_VALUE_SIZE], super_read_only[SERVER_VALUE_SIZE];

@@ -36,20 +36,24 @@ static const char RESTRICTIONS[] =
     "LockPersonality=yes\nNoNewPrivileges=yes\nPrivateDevices=yes\nProtectClock=yes\n"
     "ProtectControlGroups=yes\nProtectKernelLogs=yes\nProtectKernelModules=yes\n"
     "ProtectKernelTunables=yes\nProtectSystem=full\n"
-    "RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK\nRestrictNamespaces=yes\n"
+    "RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK\n"
     "RestrictRealtime=yes\nSystemCallArchitectures=native\nSystemCallErrorNumber=EPERM\n"
     "SystemCallFilter=@system-service pidfd_open pidfd_send_signal\n";
 
 static const char GUARD_RESTRICTIONS[] =
-    "CapabilityBoundingSet=\nMemoryDenyWriteExecute=yes\nRestrictSUIDSGID=yes\n";
+    "CapabilityBoundingSet=\nMemoryDenyWriteExecute=yes\nRestrictNamespaces=yes\nRestrictSUIDSGID=yes\n";
 
 /* Root opens files of other users, and starts and ends processes as these users. MySQL's packages
  * give mysqld CAP_SYS_NICE, and MariaDB's may give it CAP_IPC_LOCK. The kernel refuses to start
- * such a program if the capability is not in this set. */
+ * such a program if the capability is not in this set. The last three lines let root build the
+ * sandbox (tools/backup/create/sandbox.h). */
 static const char REBUILD_RESTRICTIONS[] =
     "CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID\n"
     "CapabilityBoundingSet=CAP_IPC_LOCK CAP_SYS_NICE\n"
-    "SystemCallFilter=landlock_create_ruleset landlock_add_rule landlock_restrict_self\n";
+    "SystemCallFilter=landlock_create_ruleset landlock_add_rule landlock_restrict_self\n"
+    "CapabilityBoundingSet=CAP_NET_ADMIN CAP_SYS_ADMIN\n"
+    "RestrictNamespaces=ipc mnt net\n"
+    "SystemCallFilter=mount umount2\n";
 
 #define FIELD(key, member) \
     { \
