@@ -113,6 +113,7 @@
     E(key_changed, "the server's key differs from the pinned one") \
     E(missing_privilege, "an account on the server is missing a privilege") \
     E(failover_account_unusable, "the leader cannot log in with the failover account") \
+    E(account_unrestricted, "the database account of a reader is valid from anywhere") \
     E(accounts_remain, "a database server still has accounts that were to be replaced") \
     E(server_unsupported, "the server does not have a feature that the command needs") \
     E(wrong_server_version, "the flavour or version does not match") \

@@ -109,6 +109,7 @@
     F(missing_events, "it is missing $1 of the source's scheduled events, as after a dump without --events") \
     F(too_many_events, "it has $1 scheduled events, but a failover would enable only the first $2") \
     F(idle_event, "the event $1 has not run since this server became the source") \
+    F(open_relay_account, "an account that uses the relay is valid from anywhere: $1") \
     F(wrong_value, "its $C is $1, not $2") \
     F(unknown_value, "its $C is unknown: $1") \
     F(out_of_time, "it is unknown whether it passes the check $C, because information_schema did not list its tables within $1 (holdfast check --timeout 10m waits longer)") \

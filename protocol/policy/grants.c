@@ -104,3 +104,9 @@ bool grants_find_writing(const struct result *grants, char *name, size_t size)
     }
     return false;
 }
+
+bool grants_host_is_anywhere(const char *host)
+{
+    const char *mask = strchr(host, '/');
+    return mask ? !mask[1 + strspn(mask + 1, "0.")] : !host[strspn(host, "%_.:")];
+}

@@ -11,7 +11,9 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "protocol/binlog/pattern.h"
+#include "protocol/policy/grants.h"
 #include "tools/common/client/input.h"
+#include "tools/common/mysqld/relay_account.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -21,6 +23,10 @@
 /* clang-format off */
 #define MSG_NEEDS_ROW_FORMAT \
     "the source has binlog_format=%s. The account gets no statement texts, so its readers stop at the first change of their tables that is logged as a statement. Set binlog_format=ROW there"
+#define MSG_RELAY_FROM_ANYWHERE \
+    "the nodes admit this account from anywhere, also from a replica that has got its password. To prevent that, name the reader's address: %s@HOST"
+#define MSG_HOST_NEEDS_PASSWORD \
+    "put the new password into the option file of that host too. For a gate, then restart its guard: a source stops committing if its guard cannot log in"
 #define MSG_REPLICAS_HAVE_OLD_PASSWORD \
     "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast server list shows %s)"
 /* clang-format on */
@@ -188,6 +194,24 @@ static void user_warn_of_statements(struct cli *cli)
     }
 }
 
+/* A new account is refused. One that exists may be in use, so it only gets a warning. */
+static int user_check_relay(struct cli *cli, const struct account_name *account,
+                            const char password[PASSWORD_SIZE], bool is_new)
+{
+    struct run r;
+    run_begin(&r, &cli->node, &(struct run_options){.user = account->name});
+    memcpy(r.password, password, sizeof r.password);
+    struct attempt attempt = run_attempt(&r);
+    if (!relay_account_check(&r) && !is_new) {
+        report_warn("%s", r.failure.text);
+        run_recover(&r, attempt, NULL);
+    }
+    if (run_ok(&r) && grants_host_is_anywhere(account->host)) {
+        report_note(MSG_RELAY_FROM_ANYWHERE, account->name);
+    }
+    return run_end(&r, &cli->out);
+}
+
 /* Asks for a password, and runs the statement with it. Connects first, so that nobody types a
  * password in vain. */
 static int user_set_password(struct cli *cli, const char *verb, const struct account_name *account,
@@ -200,6 +224,9 @@ static int user_set_password(struct cli *cli, const char *verb, const struct acc
              cli->options.user.relay ? "Database password" : "New password", account->name);
     if (!rv && password_ask_new(prompt, password, &em)) {
         rv = report_usage("%s", em.text);
+    }
+    if (!rv && cli->options.user.relay) {
+        rv = user_check_relay(cli, account, password, !strcmp(verb, "CREATE USER"));
     }
     rv = rv ? rv : user_run_statement(cli, verb, account, plugin, password, options);
     explicit_bzero(password, sizeof password);

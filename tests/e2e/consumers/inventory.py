@@ -14,11 +14,15 @@ from harness import PASSWORD, Reader, SqlError, printed, wait_for, wait_until
 
 # Not UTC, so that a reader shows wrong times if it is told another zone than that of the server with the rows.
 ZONE = "default_time_zone = '+02:00'"
+READER = "debezium@'127.0.0.1'"  # the account of the guide
 
 
-def add_reader_account(cluster, source):
+def add_reader_account(cluster, source, host="127.0.0.1"):
+    """`host` is the address of both the nodes and the reader."""
     commands = printed("change-data-capture.md", "# Set up change data capture")
-    Reader(cluster.any()).follow([command._replace(prompt="") for command in commands], source)
+    if source.flavour == "mysql-5.7":
+        commands = [each._replace(line=each.line.replace("FLUSH_TABLES", "RELOAD")) for each in commands]
+    Reader(cluster.any(), {"10.0.1.%": host, "10.0.2.7": host}).follow(commands, source)
 
 
 class Inventory:

@@ -159,8 +159,7 @@ def test_an_incremental_snapshot_is_right_although_its_replica_lags(world):
     stalling = world.background(stall_replicas)
     signals.write_text(json.dumps({"id": "all", "type": "execute-snapshot",
                                    "data": {"data-collections": ["inventory.customers"]}}) + "\n")
-    wait_until(lambda: b"incremental_snapshot" in debezium.offsets())
-    wait_until(lambda: b"incremental_snapshot" not in debezium.offsets(), 120)
+    wait_until(lambda: "incremental snapshotting of table 'inventory.customers' finished" in debezium.process.output, 180)
     inventory.stop()
     stalling.result()
     debezium.copy.wait_equal({"customers": inventory.tables()["customers"]})

@@ -11,7 +11,7 @@ from harness import (BOTH, MARIADB, MYSQL, NEWEST, OLDER, PASSWORD, SqlError, To
 from harness.programs import E2E, need_npm
 from harness.sql import Session
 
-from .inventory import Inventory, add_reader_account
+from .inventory import READER, Inventory, add_reader_account
 
 RELAY_FAILED, INVALID_ARGUMENT = 50053 - 65536, 50010 - 65536  # PyMySQL reads the number with a sign
 NOT_RELAYED = 1235
@@ -134,7 +134,7 @@ def test_a_position_leaves_out_the_errant_transactions_of_the_replica(world):
 
 @flavours(full=BOTH)
 def test_nothing_that_changes_a_server_is_relayed(site):
-    before = site.third.gtids(), site.third.binlogs(), site.third.sql("SHOW CREATE USER debezium")
+    before = site.third.gtids(), site.third.binlogs(), site.third.sql(f"SHOW CREATE USER {READER}")
     with login(site.node) as session:
         for statement in [
                 "RESET MASTER", "RESET BINARY LOGS AND GTIDS", "RESET SLAVE ALL", "STOP REPLICA", "FLUSH TABLES",
@@ -150,7 +150,7 @@ def test_nothing_that_changes_a_server_is_relayed(site):
         session.connection._execute_command(0x11, b"debezium\0\0\0")  # COM_CHANGE_USER
         with pytest.raises(SqlError, match=str(RELAY_FAILED)):
             session.connection._read_packet()
-    assert (site.third.gtids(), site.third.binlogs(), site.third.sql("SHOW CREATE USER debezium")) == before
+    assert (site.third.gtids(), site.third.binlogs(), site.third.sql(f"SHOW CREATE USER {READER}")) == before
 
 
 @flavours(full=BOTH)
@@ -158,9 +158,9 @@ def test_an_account_that_can_write_or_belongs_to_the_cluster_is_refused(world):
     site = Site(world)
     default = "FOR" if site.source.is_mariadb else "TO"
     for grant, revoke, privilege in [
-            ("GRANT UPDATE (name) ON inventory.customers TO debezium",
-             "REVOKE UPDATE (name) ON inventory.customers FROM debezium", "UPDATE"),
-            (f"CREATE ROLE w; GRANT DELETE ON *.* TO w; GRANT w TO debezium; SET DEFAULT ROLE w {default} debezium",
+            (f"GRANT UPDATE (name) ON inventory.customers TO {READER}",
+             f"REVOKE UPDATE (name) ON inventory.customers FROM {READER}", "UPDATE"),
+            (f"CREATE ROLE w; GRANT DELETE ON *.* TO w; GRANT w TO {READER}; SET DEFAULT ROLE w {default} {READER}",
              "REVOKE DELETE ON *.* FROM w", "DELETE")]:
         site.source.sql(grant)
         for replica in (site.heir, site.third):
@@ -382,7 +382,7 @@ def test_failed_logins_do_not_get_a_node_blocked(world):
     source.add_user("follower")
     cluster.follow(source)
     node.wait_files_equal(source)
-    add_reader_account(cluster, source)
+    add_reader_account(cluster, source, node.host)
 
     def try_read():
         with contextlib.suppress(SqlError), node.place.call(lambda: login(node)) as session:
@@ -392,7 +392,7 @@ def test_failed_logins_do_not_get_a_node_blocked(world):
         return source.value("SELECT SUM(SUM_CONNECT_ERRORS) FROM performance_schema.host_cache") or 0
 
     assert try_read()
-    source.sql("ALTER USER debezium IDENTIFIED BY 'another'")
+    source.sql(f"ALTER USER debezium@'{node.host}' IDENTIFIED BY 'another'")
     holds_for(lambda: not try_read(), 8)
     assert counted() == 0
 

@@ -26,6 +26,7 @@
 #include "tools/common/mysqld/own_server_id.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/read_only.h"
+#include "tools/common/mysqld/relay_account.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/mysqld/semi_sync.h"
@@ -1007,6 +1008,17 @@ static void ask_definers(struct question *q)
         char some[NAMED_MAX];
         text_shorten(some, sizeof some, routines);
         found(q, FOUND_definers, some);
+    }
+}
+
+static void ask_relay_account(struct question *q)
+{
+    LOCAL_BUF(accounts, RUN_TEXT_MAX);
+    relay_account_list_open(q->r, q->s, &accounts);
+    if (accounts.len) {
+        char some[NAMED_MAX];
+        text_shorten(some, sizeof some, buf_cstr(&accounts));
+        found(q, FOUND_open_relay_account, some);
     }
 }
 
