@@ -19,6 +19,7 @@
 
 enum {
     WISH_MS = 500,     /* a wish lapses unless it is repeated within this time */
+    CALM_MS = 200,     /* between two changes that no commit and no procedure is waiting for */
     RESTART_MS = 1000, /* a guard that has died is back within this time */
     HELD_MS = 1000     /* a group that has waited this long is not merely under way */
 };
@@ -84,6 +85,17 @@ static void barrier_tend_server(struct monitor *m, uint32_t server_id)
     struct barrier next = decide_barrier(now, &facts);
     if (next.state == now.state && next.order == now.order) {
         return;
+    }
+    /* A replica's guard can report news without end. That must neither fill the journal, nor keep
+     * the new source of a failover from getting its order. */
+    bool is_urgent = facts.is_followed || facts.server == STATE_SOURCE ||
+                     facts.server == STATE_PROMOTING || facts.server == STATE_DEMOTING ||
+                     facts.wish == WISH_ARM || facts.wish == WISH_DISARM;
+    if (!is_urgent && env_now(m->loop) < m->barrier.calm_until) {
+        return;
+    }
+    if (!is_urgent) {
+        m->barrier.calm_until = env_now(m->loop) + CALM_MS * ENV_MS;
     }
     env_log(m->loop, next.state >= BARRIER_LIFTED ? ENV_WARN : ENV_INFO,
             "barrier: server_id=%" PRIu32 " state=%s order=%" PRIu32, server_id,

@@ -84,6 +84,7 @@ enum { WISHES_MAX = REJOINS_MAX + 4 }; /* at one time; a further one displaces t
 
 struct monitor_barrier {
     bool is_proposing;
+    uint64_t calm_until;      /* until then, only urgent changes are proposed */
     uint64_t unproven_since;  /* see struct barrier_report; 0: it is proven, or not wanted */
     uint64_t guardless_since; /* 0: the guard of the source is connected */
     struct wish {

@@ -4,7 +4,8 @@
  * So is the last position. A message that a broken connection has lost needs no other repair.
  *
  * Failure modes:
- * - A guard is silent, or sends something invalid. Its connection ends.
+ * - A guard is silent, or sends something invalid. Its connection ends. So it does if the guard
+ *   sends reports that nobody has asked for, because they would take the time of the ACKs.
  * - A server has several feeds: an old one is dead, or its machine was copied. All get the
  *   positions, and the report that counts is the one about the process that the cluster has armed.
  * - The guard's account is dropped. It keeps its positions, so that commits continue, but its
@@ -29,6 +30,7 @@ struct feed {
     struct env_stream *stream;
     struct guard_report report;
     uint64_t heard_at;
+    uint64_t reports_due; /* a guard answers each order, and once more when it has armed */
     bool wants_positions;
 };
 
@@ -106,6 +108,7 @@ static void feed_send_order(struct feed *f)
 {
     struct barrier b = servers_barrier(cluster_state(f->feeds->cluster), f->guard.server_id);
     f->wants_positions = b.state != BARRIER_OFF || f->report.is_armed || f->report.is_holding;
+    f->reports_due += 2;
     feed_send_position(f);
     feed_send(f, &(struct feed_message){FEED_ORDER,
                                         .order = {feed_choose_verb(f, b), b.order, b.process}});
@@ -136,6 +139,7 @@ void feeds_lift(struct feeds *feeds, uint32_t server_id)
 {
     for (struct feed *f = LIST_FIRST(&feeds->all); f; f = LIST_NEXT(f, link)) {
         if (f->guard.server_id == server_id) {
+            f->reports_due++;
             feed_send(f, &(struct feed_message){FEED_ORDER, .order.verb = ORDER_LIFT});
         }
     }
@@ -213,6 +217,12 @@ static void feed_take_report(struct feed *f, struct guard_report now)
     f->heard_at = env_now(f->feeds->loop);
 }
 
+static bool feed_admits(struct feed *f, const struct feed_message *m)
+{
+    struct barrier b = servers_barrier(cluster_state(f->feeds->cluster), f->guard.server_id);
+    return f->reports_due-- && (m->kind != FEED_REPORT || barrier_may_hear(b, &m->report));
+}
+
 static void feed_readable(void *owner, const uint8_t *data, size_t n)
 {
     struct feed *f = owner;
@@ -220,7 +230,8 @@ static void feed_readable(void *owner, const uint8_t *data, size_t n)
     struct packet p;
     int rv;
     (void)wire_feed(f->guard.wire, data, n, NULL); /* wire_next returns the same error */
-    while ((rv = wire_next(f->guard.wire, &p, NULL)) > 0 && feed_read(&p, &m)) {
+    while ((rv = wire_next(f->guard.wire, &p, NULL)) > 0 && feed_read(&p, &m) &&
+           feed_admits(f, &m)) {
         if (m.kind == FEED_REPORT) {
             feed_take_report(f, m.report);
         }

@@ -40,6 +40,13 @@ static inline bool barrier_may_be_armed(struct barrier b)
     return b.state == BARRIER_ARMED || barrier_is_proven(b);
 }
 
+/* The next order continues from the number that a guard reports, so a lie must not use up the
+ * numbers. A report that fails this test may not become a fact. */
+static inline bool barrier_may_hear(struct barrier b, const struct guard_report *g)
+{
+    return g->order <= b.order || g->order <= INT32_MAX;
+}
+
 /* What a procedure is waiting for. */
 enum barrier_wish {
     WISH_NOTHING,

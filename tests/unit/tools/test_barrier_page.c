@@ -5,6 +5,8 @@
 #include "tools/barrier/page.h"
 
 #include <stdio.h>
+#include <sys/shm.h>
+#include <unistd.h>
 
 static void store(struct page *page, uint64_t era, const char *file, uint64_t offset)
 {
@@ -54,6 +56,28 @@ static void a_late_order_undoes_neither_a_newer_one_nor_an_override(void)
     CU_ASSERT(barrier_read(&page).is_lifted);
 }
 
-UNIT_MAIN("barrier_page", UNIT_TEST(a_position_covers_what_precedes_it),
+/* Creates a page as `user`, and returns whether a guard takes it for that of this process. */
+static bool page_is_believed(uid_t user)
+{
+    uid_t own = geteuid();
+    CU_ASSERT_FATAL(!seteuid(user));
+    int id = shmget(IPC_PRIVATE, PAGE_BYTES, IPC_CREAT | 0666);
+    CU_ASSERT_FATAL(!seteuid(own) && id >= 0);
+    struct page *made = shmat(id, NULL, 0);
+    made->magic = PAGE_MAGIC;
+    (void)shmctl(id, IPC_RMID, NULL);
+    LOCAL_PAGE(found) = barrier_attach(getpid());
+    (void)shmdt(made);
+    return found;
+}
+
+static void only_the_servers_user_can_supply_a_page(void)
+{
+    CU_ASSERT(page_is_believed(geteuid()));
+    CU_ASSERT(geteuid() || !page_is_believed(65534)); /* only root can pose as another user */
+}
+
+UNIT_MAIN("barrier_page", UNIT_TEST(only_the_servers_user_can_supply_a_page),
+          UNIT_TEST(a_position_covers_what_precedes_it),
           UNIT_TEST(after_a_reset_only_a_later_era_counts),
           UNIT_TEST(a_late_order_undoes_neither_a_newer_one_nor_an_override))

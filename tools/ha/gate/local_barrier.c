@@ -8,6 +8,7 @@
 #include <linux/futex.h>
 #include <stdio.h>
 #include <sys/shm.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 
 #define PRELOAD_FILE "holdfast_barrier_mariadb.so"
@@ -85,6 +86,16 @@ void barrier_provide_plugin(struct run *r, const struct local_server *s, const c
 
 /* ---- the page ---- */
 
+/* A segment can outlive its creator. So another user could prepare one for each process id that a
+ * server may get, and would then be believed in place of the library. */
+static bool barrier_is_of_server(const struct shmid_ds *segment, pid_t server)
+{
+    LOCAL_STR(path) = mem_printf("/proc/%d", (int)server);
+    struct stat process;
+    uid_t creator = segment->shm_perm.cuid;
+    return !creator || creator == geteuid() || (!stat(path, &process) && creator == process.st_uid);
+}
+
 struct page *barrier_attach(pid_t server)
 {
     struct shm_info info;
@@ -92,7 +103,8 @@ struct page *barrier_attach(pid_t server)
     int last = shmctl(0, SHM_INFO, (struct shmid_ds *)(void *)&info);
     for (int i = 0; server > 0 && i <= last; i++) {
         int id = shmctl(i, SHM_STAT, &segment);
-        if (id < 0 || segment.shm_cpid != server || segment.shm_segsz != PAGE_BYTES) {
+        if (id < 0 || segment.shm_cpid != server || segment.shm_segsz != PAGE_BYTES ||
+            !barrier_is_of_server(&segment, server)) {
             continue;
         }
         struct page *page = shmat(id, NULL, 0);

@@ -136,7 +136,8 @@ static _Noreturn void volume_keep_testing(struct volume_memory *m, const struct 
     struct volume_test *t = &m->tests[use];
     char *dir = NULL; /* it is kept, because a failed volume no longer shows the binlog's index */
     while (true) {
-        uint64_t began_at = t->began_at = monotonic_ms();
+        uint64_t began_at = monotonic_ms();
+        t->began_at = began_at;
         dir = dir ? dir : volume_find_directory(s, use);
         t->outcome = dir ? volume_test_directory(m, t, dir) : VOLUME_UNTESTED;
         t->took_ms = monotonic_ms() - began_at;
