@@ -34,16 +34,13 @@ void problems_find(struct control *control, struct problem_list *list);
 struct writes_verdict problems_judge_writes(const struct control *control);
 
 /* A proxy whose configuration is incomplete: see proxies.c. */
-enum { OUTDATED_PROXIES_MAX = 32, UNROUTED_MAX = 256 /* all servers of a cluster */ };
+enum { OUTDATED_PROXIES_MAX = 32 };
 struct outdated_proxy {
-    char address[64], missing[MEMBER_ADDRESS_SIZE + 32];
+    char address[64], missing[MEMBER_ADDRESS_SIZE + 40];
     uint64_t seen_at; /* ns; 0: the slot is free */
-    /* The server_ids that it does not know, up to the first 0. */
-    uint32_t unrouted[UNROUTED_MAX];
+    bool misses_source;
 };
 struct outdated_proxy *problems_proxies(struct problems *problems); /* returns all the slots */
-/* Appends the addresses of the servers that some proxy does not know, separated by commas. */
-void problems_put_unrouted(const struct control *control, struct buf *addresses);
 void problems_find_of_proxies(const struct control *control, struct problem_list *list);
 
 /* problems_cluster.c: adds the problems with SCOPE_CLUSTER, as far as this node knows them. */

@@ -5,7 +5,7 @@
  * reports a complete list, or falls silent.
  *
  * Anybody who reaches the health checks can make such a report. So none of its text is shown, and
- * it never prevents a failover: it only puts a candidate behind the others. */
+ * it only raises a warning: no decision may depend on it. */
 #include "node/admin/members/members.h"
 #include "node/replicas/roster.h"
 #include "node/status/handlers.h"
@@ -54,13 +54,18 @@ static void proxies_find_missing(const struct control *control, const char *know
     const struct record_server *s;
     char *missing = proxy->missing;
     size_t size = sizeof proxy->missing;
-    for (size_t at = 0, n = 0; n < UNROUTED_MAX && (s = servers_next(state, &at));) {
+    for (size_t at = 0; (s = servers_next(state, &at));) {
         char address[MEMBER_ADDRESS_SIZE];
         proxies_address_of(state, s, address);
         bool is_listed = list_has_word(knows, address);
-        if (s->address[0] && (!is_listed || proxies_has_moved(control, knows, s))) {
-            proxy->unrouted[n++] = s->server_id;
-            snprintf(missing, size, "%s%s", is_listed ? "the new IP address of " : "", address);
+        if (!s->address[0] || (is_listed && !proxies_has_moved(control, knows, s))) {
+            continue;
+        }
+        proxy->misses_source = s->server_id == servers_source_id(state);
+        snprintf(missing, size, "%s%s%s", is_listed ? "the new IP address of " : "",
+                 proxy->misses_source ? "the source " : "", address);
+        if (proxy->misses_source) {
+            return;
         }
     }
     if (list_has_word(knows, "blind")) {
@@ -101,29 +106,11 @@ static bool proxy_reports(const struct control *control, const struct outdated_p
     return p->seen_at && env_now(control->loop) - p->seen_at < SILENT_S * ENV_S;
 }
 
-/* Returns a proxy that does not know this server; NULL: there is none. */
-static const struct outdated_proxy *proxies_find_without(const struct control *control,
-                                                         uint32_t server_id)
+/* Status names only one outdated proxy, and prefers one that does not know the source. */
+static bool proxy_comes_first(const struct outdated_proxy *a, const struct outdated_proxy *b)
 {
-    const struct outdated_proxy *all = problems_proxies(control->problems);
-    for (const struct outdated_proxy *p = all; p < all + OUTDATED_PROXIES_MAX; p++) {
-        for (size_t i = 0; proxy_reports(control, p) && i < UNROUTED_MAX && p->unrouted[i]; i++) {
-            if (p->unrouted[i] == server_id) {
-                return p;
-            }
-        }
-    }
-    return NULL;
-}
-
-void problems_put_unrouted(const struct control *control, struct buf *addresses)
-{
-    const struct record_server *s;
-    for (size_t at = 0; (s = servers_next(cluster_state(control->cluster), &at));) {
-        if (proxies_find_without(control, s->server_id)) {
-            buf_printf(addresses, "%s%s", addresses->len ? "," : "", s->address);
-        }
-    }
+    return a->misses_source != b->misses_source ? a->misses_source
+                                                : strcmp(a->address, b->address) < 0;
 }
 
 void problems_find_of_proxies(const struct control *control, struct problem_list *list)
@@ -132,7 +119,7 @@ void problems_find_of_proxies(const struct control *control, struct problem_list
     size_t n = 0;
     for (const struct outdated_proxy *p = all; p < all + OUTDATED_PROXIES_MAX; p++) {
         if (proxy_reports(control, p)) {
-            first = first && strcmp(first->address, p->address) < 0 ? first : p;
+            first = first && proxy_comes_first(first, p) ? first : p;
             n++;
         }
     }
@@ -142,25 +129,15 @@ void problems_find_of_proxies(const struct control *control, struct problem_list
                  n == OUTDATED_PROXIES_MAX ? "at least " : "", n - 1,
                  n == 2 ? "proxy is" : "proxies are");
     }
-    const struct state *state = cluster_state(control->cluster);
-    const struct outdated_proxy *blind = proxies_find_without(control, servers_source_id(state));
-    if (blind) {
-        struct record_server source = servers_get(state, servers_source_id(state));
-        char address[MEMBER_ADDRESS_SIZE];
-        proxies_address_of(state, &source, address);
+    if (first) {
         /* After a reload, the old process would keep its clients on the old source. */
         problem_advise(
-            problem_add(
-                list, PROBLEM_source_unrouted, "cluster",
-                "the HAProxy on %s does not know the source %s, so its clients cannot write%s",
-                blind->address, address, more),
-            "Install a new configuration there, and restart HAProxy; a reload is not enough. To print it",
+            problem_add(list, PROBLEM_proxy_outdated, "cluster",
+                        "the HAProxy on %s does not know %s%s%s", first->address, first->missing,
+                        first->misses_source ? ", so its clients cannot write" : "", more),
+            first->misses_source
+                ? "Install a new configuration there, and restart HAProxy; a reload is not enough. To print it"
+                : "Install a new configuration there, and reload HAProxy. To print it",
             "holdfast generate haproxy");
-    } else if (first) {
-        problem_advise(problem_add(list, PROBLEM_proxy_outdated, "cluster",
-                                   "the HAProxy on %s does not know %s%s", first->address,
-                                   first->missing, more),
-                       "Install a new configuration there, and reload HAProxy. To print it",
-                       "holdfast generate haproxy");
     }
 }

@@ -290,9 +290,6 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     nodes_own_address(control, address);
     TABLE_ROW(t, NAME(source_server_id), servers_source_id(f->state));
     TABLE_ROW(t, NAME(era_server_id), era ? era->origin.server_id : 0);
-    LOCAL_BUF(unrouted, SIZE_MAX);
-    problems_put_unrouted(control, &unrouted);
-    TABLE_ROW(t, NAME(unrouted_servers), buf_cstr(&unrouted));
     TABLE_ROW(t, NAME(source_acknowledge), ACKNOWLEDGING_NAMES[state_acknowledging(f->state)]);
     TABLE_ROW(t, NAME(source_registered), f->source.registered ? "yes" : "no");
     TABLE_ROW(t, NAME(source_starting), failover_awaits_recovery(control->failover) ? "yes" : "no");

@@ -64,7 +64,6 @@ enum problem_scope {
     K(second_source, URGENT, CLUSTER, 0, "a source that was replaced is writable and does not wait for ACKs, so clients can commit on two servers (split brain)") \
     K(local_write, URGENT, CLUSTER, 0, "a client has changed data on a server that is not the source, so its gate takes it offline; remains until acknowledged") \
     K(privileged_account, URGENT, CLUSTER, 0, "an unlisted remote account bypasses both read_only and offline mode, so it can write on any server; failover stays on") \
-    K(source_unrouted, URGENT, CLUSTER, 0, "an HAProxy does not know the source, so its clients cannot write") \
     K(host_blocked, URGENT, CLUSTER, 0, "the source refuses all connections from a host, such as a proxy, because of max_connect_errors; only detected with performance_schema") \
     K(failover_ended, URGENT, CLUSTER, 0, "the cluster has fallen back from managed to protected mode, or is in protected mode although failover=auto is set") \
     K(change_unfinished, URGENT, CLUSTER, 0, "the program that ran a switchover or a failover has died; clients may be unable to write") \

@@ -64,7 +64,6 @@
     V(era_server_id, "", false, "server_id of the server that the newest binlog file comes from") \
     V(source_starting, "", false, "has the gate let the source start, and does the cluster wait for it?") \
     V(source_stalled, "", true, "is an automatic failover due, even if the source still answers?") \
-    V(unrouted_servers, "", true, "the database servers that some HAProxy does not know, separated by commas") \
     V(source_acknowledge, "", true, "does the cluster send ACKs in copy mode? on, off, or while_awaited: until the source stops waiting for them") \
     V(source_registered, "", true, "would the cluster acknowledge a commit of the source now?") \
     V(source_fenced, "", true, "is the source unable to commit without the cluster, so that it could not commit alongside a new source?") \

@@ -9,7 +9,7 @@ from harness import (BOTH, DEFAULT_RECOVERY, Clients, Haproxy, MARIADB, MYSQL, P
                      holds_for, limit, need_program, printed_line, wait_for, wait_until)
 from harness.process import children_of
 
-from .test_client_drain import by_leader, refused_by_leader
+from .test_client_drain import by_leader
 
 
 @pytest.fixture
@@ -48,7 +48,7 @@ def wait_nodes_up(haproxy, nodes):
 
 
 def routing_problems(cluster):
-    return {problem["kind"] for problem in cluster.json("status")["problems"]} & {"proxy_outdated", "source_unrouted"}
+    return {problem["kind"] for problem in cluster.json("status")["problems"]} & {"proxy_outdated"}
 
 
 def give_role(cluster, node, leads):
@@ -261,7 +261,7 @@ def test_the_file_that_is_generated_after_a_rotation_of_the_certificates_works(w
 
 
 @flavours(full=MARIADB)
-def test_a_candidate_that_has_moved_since_the_file_was_generated_is_promoted_last(world, topology):
+def test_a_candidate_that_has_moved_since_the_file_was_generated_is_only_reported(world, topology):
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
     _, moved, other = topology.servers
     for server, priority in (moved, "10"), (other, "0"):
@@ -271,15 +271,9 @@ def test_a_candidate_that_has_moved_since_the_file_was_generated_is_promoted_las
     haproxy.config.write_text(haproxy.config.read_text().replace(f"{moved.address}@127.0.0.1", f"{moved.address}@10.0.0.9"))
     haproxy.start()
     wait_for(lambda: routing_problems(cluster), {"proxy_outdated"})
-    cluster.holdfast("replica", "set", other.address, "--no-candidate", "--db-user", "ops")
-    topology.wait_failover_ready()
-    cluster.refused("drill_failed", "switchover", "--drill", "--yes")
-    cluster.holdfast("replica", "set", other.address, "--candidate", "--db-user", "ops")
-    refused_by_leader(topology, "switchover_failed", moved)
     by_leader(topology)
-    assert topology.source is other
-    by_leader(topology, moved, "--yes")
-    wait_for(lambda: routing_problems(cluster), {"source_unrouted"})
+    assert topology.source is moved
+    wait_for(lambda: routing_problems(cluster), {"proxy_outdated"})
 
 
 @flavours(full=MARIADB)
@@ -345,4 +339,4 @@ def test_status_reports_a_source_whose_address_is_not_in_the_file(world, topolog
     Haproxy(world, topology)
     topology.cluster.holdfast("source", "stop", "--yes")
     topology.cluster.holdfast("source", "protect", f"localhost:{topology.source.port}", "--db-user", "ops", "--yes")
-    wait_until(lambda: "source_unrouted" in [problem["kind"] for problem in topology.cluster.json("status")["problems"]], limit(20))
+    wait_for(lambda: routing_problems(topology.cluster), {"proxy_outdated"}, limit(20))

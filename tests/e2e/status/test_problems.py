@@ -766,7 +766,7 @@ def test_a_proxy_that_does_not_know_a_new_candidate(world, outputs):
 
 
 @flavours(full=MARIADB)
-@raises("source_unrouted")
+@raises("proxy_outdated")
 def test_a_proxy_that_does_not_know_the_source(world, outputs):
     cluster = outputs.new_cluster()
     source = protect(world, cluster)
@@ -779,14 +779,14 @@ def test_a_proxy_that_does_not_know_the_source(world, outputs):
             cluster[1].get(f"/proxy/report?knows={known[-1]}")
 
     world.supervise(report_like_haproxy)
-    problem = outputs.expect("source_unrouted", command="holdfast generate haproxy")
+    problem = outputs.expect("proxy_outdated", command="holdfast generate haproxy", seconds=120)
     assert source.address in problem["text"]
-    with_tls = cluster[3]  # the configuration needs a node that other machines can ask
-    with_tls.stop()
-    with_tls.configure({"http": {"listen": with_tls.http_address.replace("127.0.0.1", "0.0.0.0")}})
-    with_tls.https = True
-    with_tls.start()
-    wait_until(lambda: outputs.listed("source_unrouted") and not outputs.listed("member_unreachable"))
+    for node in cluster:  # the configuration lists only the nodes that other machines can ask
+        node.stop()
+        node.configure({"http": {"listen": node.http_address.replace("127.0.0.1", "0.0.0.0")}})
+        node.https = True
+        node.start()
+    wait_until(lambda: outputs.listed("proxy_outdated") and not outputs.listed("member_unreachable"))
     outputs.cure(problem, then=lambda configuration: known.append(re.search(r"set-query knows=(\S+)", configuration)[1]))
 
 

@@ -42,7 +42,6 @@ static const struct headline {
     {PROBLEM_settings_unchecked, "the source's settings have not been checked"},
     {PROBLEM_writes_down, "clients cannot write"},
     {PROBLEM_source_read_only, "the source is read-only"},
-    {PROBLEM_source_unrouted, "a proxy does not know the source"},
     {PROBLEM_host_blocked, "the source blocks a host of its clients"},
     {PROBLEM_failover_hook_failed, "clients may still use the old source"},
     {PROBLEM_local_write, "a client has written on a replica"},

@@ -10,7 +10,6 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/mutation.h"
-#include "protocol/base/word_list.h"
 #include "tools/common/client/status.h"
 #include "tools/common/mysqld/gtid_difference.h"
 #include "tools/common/mysqld/read_only.h"
@@ -59,9 +58,6 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     c->rank = promotion_rank(promotion_of(r, s, in), known_server_find(r, s->server_id).priority);
     c->host = host_rank_of(known_server_find(r, s->server_id));
     c->lacks = d.n_lacking;
-    const char *unrouted = status_value(&r->status, STATUS_unrouted_servers);
-    c->is_unrouted = unrouted &&
-                     list_has_word(unrouted, known_server_find(r, s->server_id).address);
 }
 
 /* The cluster restarts a channel to move or tune it. That is no reason to refuse a switchover. */
@@ -145,7 +141,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
 bool candidates_are_equal(const struct candidate *a, const struct candidate *b)
 {
     return a->may_differ == b->may_differ && a->extra == b->extra && a->host == b->host &&
-           a->is_unrouted == b->is_unrouted && a->rank == b->rank;
+           a->rank == b->rank;
 }
 
 static bool candidate_is_better(const struct candidate *a, const struct candidate *b)
@@ -158,9 +154,6 @@ static bool candidate_is_better(const struct candidate *a, const struct candidat
     }
     if (a->host != b->host) {
         return a->host > b->host;
-    }
-    if (a->is_unrouted != b->is_unrouted) {
-        return b->is_unrouted;
     }
     return a->rank != b->rank ? a->rank > b->rank : a->lacks < b->lacks;
 }

@@ -37,9 +37,8 @@ struct candidate {
     bool may_differ; /* from the source, which the operator has accepted */
     uint64_t extra;  /* transactions that it has received from the source, and the cluster lacks */
     enum host_rank host;
-    bool is_unrouted; /* a proxy could not send its clients there */
-    uint64_t rank;    /* promotion_rank */
-    uint64_t lacks;   /* transactions */
+    uint64_t rank;  /* promotion_rank */
+    uint64_t lacks; /* transactions */
 };
 
 struct candidates {

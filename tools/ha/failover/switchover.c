@@ -20,8 +20,6 @@
 #include <stdlib.h>
 
 /* clang-format off */
-#define MSG_UNROUTED \
-    "an HAProxy does not know %s, so its clients could not write. First install the output of holdfast generate haproxy there"
 #define MSG_MAY_RESTART_WRITABLE \
     "unless its option file has read_only = ON, %s accepts writes again after a restart, and the new source would not have them"
 /* clang-format on */
@@ -221,17 +219,6 @@ static const struct candidate *switchover_choose(struct run *r, struct candidate
     }
 }
 
-/* The consent to a drill does not cover this. A source that is being stopped has no choice. */
-static void switchover_check_routed(struct run *r, const struct candidate_options *options,
-                                    const struct candidate *chosen)
-{
-    if (chosen->is_unrouted && (options->named.n || options->kills)) {
-        consent_continue(r, MSG_UNROUTED, chosen->address);
-    } else if (chosen->is_unrouted) {
-        run_fail(r, ERROR_not_promotable, MSG_UNROUTED, chosen->address);
-    }
-}
-
 void switchover_run(struct run *r, const struct candidate_options *options)
 {
     LOCAL_CHANGE_RUNNER(c) = {.r = r, .planned = true, .is_forced = options->kills};
@@ -251,9 +238,7 @@ void switchover_run(struct run *r, const struct candidate_options *options)
     }
     variables_read(r, &c.old, &variables);
     if (candidates_find(r, &candidates, false)) {
-        const struct candidate *chosen = switchover_choose(r, &candidates, &c.new);
-        c.caveat = chosen->caveat;
-        switchover_check_routed(r, options, chosen);
+        c.caveat = switchover_choose(r, &candidates, &c.new)->caveat;
     }
     candidates_free(&candidates);
 
