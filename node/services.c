@@ -56,7 +56,7 @@ int services_serve(struct control *control, struct store *store, struct view *vi
                                     .judged_left = errant_left,
                                     .lease = leases_request,
                                     .feed = services_take_feed,
-                                    .read = audit_trail_read};
+                                    .audit = audit_trail_access};
     int rv = *serve ? 0 : control_listen(control->loop, control->config, serve, em);
     return rv ? rv : serve_open(&host, store, view, serve, em);
 }
@@ -96,6 +96,7 @@ void services_close(struct control *control)
     roster_close(control->roster);
     leases_close(control->leases);
     control->closing = true;
+    audit_trail_renew(control->audit); /* reports the lines that it has dropped */
     control_close_requests(control);
     sql_verify_stop(control);
     sql_purge_stop(control);

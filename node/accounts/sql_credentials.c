@@ -98,7 +98,7 @@ void sql_show_credentials(struct sql_call *call)
     struct audit_author author = sql_session_author(call->session);
     if (with_passwords && author.origin != AUDIT_BY_JOB) { /* a job reads them for each login */
         LOCAL_STR(text) = mem_printf("SHOW CREDENTIALS FOR '%s' WITH PASSWORDS", address);
-        audit_trail_read(call->control, &author, text);
+        audit_trail_access(call->control, &author, text, false);
     }
     if (is_one) {
         put_credential_row(call, table, address, with_passwords);

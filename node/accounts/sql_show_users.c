@@ -95,22 +95,27 @@ static void put_account_name(struct buf *b, const struct sql_account_name *who)
 
 /* ---- SHOW GRANTS ---- */
 
+void users_put_privileges(struct buf *b, uint32_t roles, bool mariadb)
+{
+    const char *comma = "";
+    for (size_t i = 0; i < N_ROLES; i++) {
+        if (roles & roles_table[i].role) {
+            buf_printf(b, "%s%s", comma, mariadb ? roles_table[i].mariadb : roles_table[i].mysql);
+            comma = ", ";
+        }
+    }
+    buf_str(b, roles ? "" : "USAGE");
+}
+
 /* MySQL shows its own privileges in one row, and privileges that were added to the server (here
  * CLUSTER_ADMIN) in another. */
 static void put_grant_row(struct table *table, const struct sql_account_name *who, uint32_t roles,
                           bool mariadb)
 {
-    const char *comma = "";
     LOCAL_BUF(text, TEXT_MAX);
     buf_str(&text, "GRANT ");
-    for (size_t i = 0; i < N_ROLES; i++) {
-        if (roles & roles_table[i].role) {
-            buf_printf(&text, "%s%s", comma,
-                       mariadb ? roles_table[i].mariadb : roles_table[i].mysql);
-            comma = ", ";
-        }
-    }
-    buf_str(&text, roles ? " ON *.* TO " : "USAGE ON *.* TO ");
+    users_put_privileges(&text, roles, mariadb);
+    buf_str(&text, " ON *.* TO ");
     put_account_name(&text, who);
     TABLE_ROW(table, buf_cstr(&text));
 }

@@ -19,14 +19,16 @@
  *   here. */
 #include "node/accounts/accounts.h"
 #include "node/accounts/handlers.h"
-#include "node/admin/control.h"
+#include "node/admin/audit_trail.h"
 #include "protocol/admin/limits.h"
+#include "protocol/admin/token.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/cursor.h"
 #include "protocol/base/err.h"
 #include "protocol/binlog/pattern.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -237,6 +239,68 @@ static void check_account(const struct user_account *account, struct reply *repl
     }
 }
 
+static void put_quoted_account(struct buf *b, const struct sql_account_name *who)
+{
+    buf_u8(b, '\'');
+    for (const char *c = who->name; *c; c++) {
+        buf_printf(b, *c == '\'' ? "'%c" : "%c", *c);
+    }
+    buf_printf(b, "'@'%s'", who->host);
+}
+
+static void put_option(struct buf *b, enum option_change to, const char *on, const char *off)
+{
+    buf_str(b, to == TURN_ON ? on : to == TURN_OFF ? off : "");
+}
+
+/* Each account gets a note of its own, which names the privileges that it has gained or lost. */
+static void describe_change(struct control *control, const struct user_change *change,
+                            const struct user_item *item, const struct user_account *now)
+{
+    static const char *const verbs[] = {"CREATE USER ", "ALTER USER ", "DROP USER ",
+                                        "RENAME USER ", "GRANT ",      "REVOKE "};
+    const struct user_account *old = state_user(cluster_state(control->cluster), item->who.name,
+                                                item->who.host);
+    LOCAL_BUF(text, ENTRY_MAX);
+    buf_str(&text, verbs[change->verb]);
+    if (change->verb == USER_GRANT || change->verb == USER_REVOKE) {
+        users_put_privileges(&text, now->roles ^ (old ? old->roles : 0), false);
+        buf_str(&text, change->verb == USER_GRANT ? " ON *.* TO " : " ON *.* FROM ");
+    }
+    put_quoted_account(&text, &item->who);
+    if (change->verb == USER_RENAME) {
+        buf_str(&text, " TO ");
+        put_quoted_account(&text, &item->to);
+    }
+    if (item->has_secret && item->named) {
+        buf_printf(&text, " IDENTIFIED WITH %s", auth_plugin_name(item->plugin));
+    } else if (item->has_secret) {
+        buf_str(&text, " IDENTIFIED");
+    }
+    buf_str(&text, !item->has_secret ? "" : item->secret.empty ? " BY ''" : " BY '?'");
+    put_option(&text, change->locked, " ACCOUNT LOCK", " ACCOUNT UNLOCK");
+    put_option(&text, change->require_tls, " REQUIRE SSL", " REQUIRE NONE");
+    put_option(&text, change->relay, " RELAY", " NO RELAY");
+    put_option(&text, change->unpack, " UNPACK", " NO UNPACK");
+    if (change->holds != AS_IT_IS || change->hold.max_bytes) {
+        buf_printf(&text, " HOLD %" PRIu64 " HOLD MAX %" PRIu64, now->hold.seconds,
+                   now->hold.max_bytes);
+    }
+    if (change->limit.era) {
+        buf_printf(&text, " UNTIL '%" PRIu64 "/%s' %" PRIu64, now->limit.era, now->limit.file,
+                   now->limit.offset);
+    }
+    if (change->is_limited == TURN_ON) {
+        buf_printf(&text, " %s '%s'",
+                   !now->filter.omits_rows    ? "TABLES"
+                   : now->filter.omits_others ? "WITHOUT ROWS EXCEPT"
+                                              : "WITHOUT ROWS OF",
+                   now->filter.tables);
+    }
+    put_option(&text, change->is_limited, "", " TABLES ALL");
+    audit_trail_describe(control, "%s", buf_cstr(&text));
+}
+
 static bool build_users(struct control *control, const void *what, struct reply *reply,
                         struct buf *entry)
 {
@@ -248,6 +312,7 @@ static bool build_users(struct control *control, const void *what, struct reply 
         if (match_account(change, &change->items[i], state, reply)) {
             put_changed_account(change, &change->items[i], state, users, &n);
             check_account(&users[n - 1].account, reply);
+            describe_change(control, change, &change->items[i], &users[n - 1].account);
         }
     }
     if (reply->kind == REPLY_ERROR) {

@@ -24,13 +24,23 @@ enum {
     ROUTINE_REPEATS_S = 86400,
     JOB_REPEATS_S = 3600,
     CLIENT_REPEATS_S = 60,
-    LOGGED_REPEATS = 10 /* of a client, within that time; the others are only counted */
+    QUOTAS = 64 /* the last one is for all accounts that have found no other */
 };
+
+/* Counts the journal lines of one account and one kind, within CLIENT_REPEATS_S. */
+struct line_quota {
+    const char *kind; /* NULL: the slot is free */
+    char account[sizeof((struct audit_author *)0)->account];
+    uint64_t since, lines; /* `lines` includes those that were dropped */
+};
+
+static const char REFUSED[] = "refused"; /* a kind that only the journal has */
 
 struct audit_trail {
     struct control *control;
-    struct audit_note change; /* of the entry that is being proposed; times 0: there is none */
-    bool change_is_logged;
+    struct buf described; /* the texts of audit_trail_describe, each with its NUL */
+    struct buf unlogged;  /* the notes of the entry that is being proposed, for the journal */
+    struct line_quota quotas[QUOTAS];
     struct audit outbox, sent; /* `sent` is on its way to the leader, or must be sent again */
     bool is_sending;
     uint64_t next_send; /* the earliest time for that, by the loop's clock */
@@ -38,12 +48,15 @@ struct audit_trail {
 
 struct audit_trail *audit_trail_new(struct control *control)
 {
-    return MEM_NEW(struct audit_trail, .control = control);
+    return MEM_NEW(struct audit_trail, .control = control, .described.max = ENTRY_MAX,
+                   .unlogged.max = ENTRY_MAX);
 }
 
 void audit_trail_free(struct audit_trail *t)
 {
     if (t) {
+        buf_free(&t->described);
+        buf_free(&t->unlogged);
         audit_free(&t->outbox);
         audit_free(&t->sent);
         mem_free(t);
@@ -68,20 +81,26 @@ static void put_token(struct buf *b, const struct sql_token *token, bool is_rout
                       token->kind != TOKEN_MARK && token->kind != TOKEN_SYSTEM;
     buf_str(b, token->kind == TOKEN_USER ? "@" : token->kind == TOKEN_SYSTEM ? "@@" : "");
     buf_str(b, has_quotes ? "'" : "");
-    for (const char *c = is_shown ? token->text : "?"; *c && b->len < AUDIT_TEXT_SIZE; c++) {
+    const char *c = is_shown ? token->text : "?";
+    while (token->kind == TOKEN_NUMBER && c[0] == '0' && c[1]) {
+        c++;
+    }
+    for (; *c; c++) {
         buf_str(b, has_quotes && *c == '\'' ? "'" : "");
         buf_u8(b, (uint8_t)*c);
     }
     buf_str(b, has_quotes ? "'" : "");
 }
 
-static void put_statement(struct buf *b, const struct sql_statement *s)
+char *audit_trail_text_of(const struct sql_statement *s)
 {
+    LOCAL_BUF(b, SIZE_MAX);
     const struct sql_token *tokens = s->tokens.tokens;
-    for (size_t i = s->begins_at; i < s->tokens.n && b->len < AUDIT_TEXT_SIZE; i++) {
-        buf_str(b, b->len && tokens[i].at > tokens[i - 1].end ? " " : "");
-        put_token(b, &tokens[i], s->row->where & ROUTINE);
+    for (size_t i = s->begins_at; i < s->tokens.n; i++) {
+        buf_str(&b, b.len && tokens[i].at > tokens[i - 1].end ? " " : "");
+        put_token(&b, &tokens[i], s->row->where & ROUTINE);
     }
+    return mem_str(buf_cstr(&b));
 }
 
 static struct audit_note make_note(const struct audit_trail *t, enum audit_kind kind,
@@ -98,34 +117,65 @@ static struct audit_note make_note(const struct audit_trail *t, enum audit_kind 
 }
 
 static struct audit_note note_of_statement(const struct audit_trail *t, enum audit_kind kind,
-                                           const struct sql_statement *s)
+                                           const struct sql_statement *s, const char *text)
 {
-    LOCAL_BUF(text, 2 * AUDIT_TEXT_SIZE);
     struct audit_author author = sql_session_author(&s->session);
-    put_statement(&text, s);
-    struct audit_note note = make_note(t, kind, &author, buf_cstr(&text));
+    struct audit_note note = make_note(t, kind, &author, text);
     note.repeats_s = s->row->where & ROUTINE ? ROUTINE_REPEATS_S : note.repeats_s;
     return note;
 }
 
-/* Repetitions must not drown the log. */
-static bool is_worth_a_line(const struct audit_trail *t, const struct audit_note *note)
+/* ---- the journal ---- */
+
+/* Progress reports and the work of jobs get a line only for the first of their repetitions. */
+static bool is_routine_repetition(const struct audit_trail *t, const struct audit_note *note)
 {
-    const struct audit *places[] = {&cluster_state(t->control->cluster)->audit, &t->sent,
-                                    &t->outbox};
-    uint64_t times = 0;
-    for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
-        const struct audit_note *repeated = audit_find_repeated(places[i], note);
-        times += repeated ? repeated->times : 0;
+    return note->repeats_s > CLIENT_REPEATS_S &&
+           (audit_find_repeated(&cluster_state(t->control->cluster)->audit, note) ||
+            audit_find_repeated(&t->sent, note) || audit_find_repeated(&t->outbox, note));
+}
+
+static bool quota_allows_line(struct audit_trail *t, const char *kind, const char *account)
+{
+    struct line_quota *shared = &t->quotas[QUOTAS - 1], *own = shared;
+    for (struct line_quota *q = t->quotas; q < shared; q++) {
+        if (q->kind ? q->kind == kind && !strcmp(q->account, account) : own == shared) {
+            own = q;
+        }
     }
-    return times < (note->repeats_s == CLIENT_REPEATS_S ? LOGGED_REPEATS : 1);
+    if (!own->kind) {
+        *own = (struct line_quota){.kind = own == shared ? "any" : kind,
+                                   .since = env_now(t->control->loop)};
+        snprintf(own->account, sizeof own->account, "%s", own == shared ? "(others)" : account);
+    }
+    return ++own->lines <= AUDIT_LINES_MAX;
+}
+
+static void quotas_expire(struct audit_trail *t)
+{
+    struct env *loop = t->control->loop;
+    for (struct line_quota *q = t->quotas; q < t->quotas + QUOTAS; q++) {
+        bool is_over = env_now(loop) - q->since >= CLIENT_REPEATS_S * ENV_S || t->control->closing;
+        if (is_over && q->lines > AUDIT_LINES_MAX) {
+            env_log(loop, ENV_WARN, "audit: dropped lines=%" PRIu64 " kind=%s account=%s",
+                    q->lines - AUDIT_LINES_MAX, q->kind, q->account);
+        }
+        if (is_over) {
+            q->kind = NULL;
+            q->lines = 0;
+        }
+    }
 }
 
 /* The statement comes last, so that nothing in it can pass for one of the other facts. */
-static void log_note(const struct audit_trail *t, const struct audit_note *note, const char *remark)
+static void log_note(struct audit_trail *t, const char *kind, const struct audit_note *note,
+                     const char *remark)
 {
-    env_log(t->control->loop, ENV_INFO, "audit: %s %s%s statement=%s", AUDIT_KIND_NAMES[note->kind],
-            sql_author_text(&note->author).text, remark, note->text);
+    bool is_limited = note->author.origin == AUDIT_BY_ACCOUNT || note->kind != AUDIT_CHANGE;
+    if (!is_limited || quota_allows_line(t, kind, note->author.account)) {
+        env_log(t->control->loop, ENV_INFO, "audit: %s %s%s statement=%s", kind,
+                sql_author_text(&note->author).text, remark, note->text);
+    }
 }
 
 /* ---- the outbox ---- */
@@ -158,6 +208,7 @@ void audit_trail_renew(struct audit_trail *t)
 {
     struct cluster *cluster = t->control->cluster;
     uint64_t now = env_now(t->control->loop);
+    quotas_expire(t);
     if (t->is_sending || now < t->next_send || !(t->sent.n + t->outbox.n) || t->control->closing) {
         return;
     }
@@ -202,8 +253,8 @@ static void put_in_outbox(struct audit_trail *t, struct audit_note note)
 
 static void record_note(struct audit_trail *t, struct audit_note note)
 {
-    if (is_worth_a_line(t, &note)) {
-        log_note(t, &note, "");
+    if (!is_routine_repetition(t, &note)) {
+        log_note(t, AUDIT_KIND_NAMES[note.kind], &note, "");
     }
     put_in_outbox(t, note);
 }
@@ -236,20 +287,60 @@ void audit_trail_asked(struct audit_trail *t, uint64_t from, uint64_t ticket, st
 
 /* ---- what is recorded ---- */
 
+void audit_trail_describe(struct control *control, const char *fmt, ...)
+{
+    BUF_FORMAT(&control->audit->described, fmt);
+    buf_u8(&control->audit->described, 0);
+}
+
+/* A text that is too long for one note continues in the next ones. */
+static void attach_notes(struct audit_trail *t, const struct sql_statement *s, const char *text,
+                         struct buf *entry)
+{
+    for (const char *before = ""; text[0]; before = "...") {
+        size_t n = strnlen(text, AUDIT_TEXT_SIZE - sizeof "......");
+        for (int i = 0; i < 3 && (text[n] & 0xc0) == 0x80; i++) { /* inside a character */
+            n--;
+        }
+        LOCAL_STR(part) = mem_printf("%s%.*s%s", before, (int)n, text, text[n] ? "..." : "");
+        struct audit_note note = note_of_statement(t, AUDIT_CHANGE, s, part);
+        audit_note_put(entry, &note);
+        if (!is_routine_repetition(t, &note)) {
+            audit_note_put(&t->unlogged, &note);
+        }
+        text += n;
+    }
+}
+
 void audit_trail_change_begins(struct audit_trail *t, const struct sql_statement *s,
                                struct buf *entry)
 {
-    t->change = note_of_statement(t, AUDIT_CHANGE, s);
-    t->change_is_logged = is_worth_a_line(t, &t->change);
-    audit_attach(entry, &t->change);
+    size_t from = entry->len, n;
+    if (!t->described.len) {
+        LOCAL_STR(text) = audit_trail_text_of(s);
+        audit_trail_describe(t->control, "%s", text);
+    }
+    for (struct cur texts = cur_of(t->described.data, t->described.len);
+         !t->described.err && cur_left(&texts);) {
+        attach_notes(t, s, cur_str_nul(&texts, &n), entry);
+    }
+    if (t->described.err || entry->len - from > UINT16_MAX) {
+        entry->err = E_TOOBIG;
+    } else {
+        entry_end_attachment(entry, from);
+    }
 }
 
 void audit_trail_change_ends(struct audit_trail *t, int status)
 {
-    if (t->change.times && t->change_is_logged && (!status || status == E_CANCELED)) {
-        log_note(t, &t->change, status ? " outcome=unknown" : "");
+    struct cur notes = cur_of(t->unlogged.data, t->unlogged.len);
+    while ((!status || status == E_CANCELED) && cur_ok(&notes) && cur_left(&notes)) {
+        struct audit_note note;
+        audit_note_get(&notes, &note);
+        log_note(t, AUDIT_KIND_NAMES[AUDIT_CHANGE], &note, status ? " outcome=unknown" : "");
     }
-    t->change.times = 0;
+    buf_reset(&t->unlogged);
+    buf_reset(&t->described);
 }
 
 static bool row_begins_with(const struct sql_row *row, const char *word)
@@ -275,21 +366,35 @@ static bool is_action(const struct sql_statement *s)
 
 void audit_trail_replied(struct audit_trail *t, struct sql_statement *s, const struct reply *reply)
 {
-    if (s->is_audited || reply->kind == REPLY_ERROR) {
+    if (s->is_audited || (reply->kind == REPLY_ERROR && !reply_is_denial(reply))) {
         return;
     }
     s->is_audited = true;
-    if (s->row->where & READS_DATA) {
-        record_note(t, note_of_statement(t, AUDIT_READ, s));
-    } else if (is_action(s)) {
-        record_note(t, note_of_statement(t, AUDIT_CHANGE, s));
+    bool is_refused = reply->kind == REPLY_ERROR, reads = s->row->where & READS_DATA;
+    if (!is_refused && !reads && !is_action(s)) {
+        return;
+    }
+    LOCAL_STR(text) = audit_trail_text_of(s);
+    struct audit_note note = note_of_statement(t, is_refused || reads ? AUDIT_READ : AUDIT_CHANGE,
+                                               s, text);
+    if (is_refused) {
+        log_note(t, REFUSED, &note, "");
+    } else {
+        record_note(t, note);
     }
 }
 
-void audit_trail_read(struct control *control, const struct audit_author *author, const char *text)
+void audit_trail_access(struct control *control, const struct audit_author *author,
+                        const char *text, bool is_refused)
 {
-    if (control->audit) {
-        record_note(control->audit, make_note(control->audit, AUDIT_READ, author, text));
+    if (!control->audit) {
+        return;
+    }
+    struct audit_note note = make_note(control->audit, AUDIT_READ, author, text);
+    if (is_refused) {
+        log_note(control->audit, REFUSED, &note, "");
+    } else {
+        record_note(control->audit, note);
     }
 }
 

@@ -166,13 +166,13 @@ static bool propose_change(struct control_change *change)
     if (!change->build(change->control, change->what, reply, &entry)) {
         return false;
     }
+    if (s && !entry.err) {
+        audit_trail_change_begins(change->control->audit, s, &entry);
+    }
     if (entry.err) {
         reply_free(reply);
         return reply_fail(reply, ERROR_limit_exceeded, "cannot make the change: %s",
                           err_text(entry.err));
-    }
-    if (s) {
-        audit_trail_change_begins(change->control->audit, s, &entry);
     }
     cluster_propose(change->control->cluster, &entry, change_proposed, change);
     return true;
@@ -182,6 +182,7 @@ static void propose_next_change(struct control *control)
 {
     while (!control->change && (control->change = fair_queue_pop(&control->changes))) {
         if (!propose_change(control->change)) {
+            audit_trail_change_ends(control->audit, E_INVALID);
             end_change(control);
         }
     }

@@ -11,6 +11,7 @@
  * Failure modes: a statement is refused if too many are already waiting, in total or for its
  * account. If a client disconnects while its statement waits for a GTID, the statement is removed
  * within a second. When the node closes, all waiting statements get a reply. */
+#include "node/admin/audit_trail.h"
 #include "node/admin/forward.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
@@ -152,6 +153,7 @@ static enum sql_outcome hand_over_statement(struct sql_statement *s, bool goes_o
                                             struct sql_statement **statement)
 {
     if (!goes_on) {
+        reply->denied = reply_is_denial(reply) ? audit_trail_text_of(s) : NULL;
         sql_statement_free(s);
         return SQL_DONE;
     }

@@ -12,12 +12,14 @@
  * login with the new ones; everything else is refused. An unknown option is refused by name,
  * because ignoring it could do harm. */
 #include "node/accounts/accounts.h"
+#include "node/admin/audit_trail.h"
 #include "node/admin/control.h"
 #include "node/failover/handlers.h"
 #include "node/retention/retention.h"
 #include "node/monitor/monitor.h"
 #include "node/source/source.h"
 
+#include "protocol/base/fields.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/compress.h"
 #include "protocol/wire/tls.h"
@@ -409,12 +411,34 @@ static bool apply_source_change(struct control *control, const struct source_req
     return true;
 }
 
+/* The note has the values that change, including those that other options imply. */
+static void describe_change(struct control *control, const struct source_request *change,
+                            const struct source_settings *s)
+{
+#define F(type, name) FIELD(type, struct source_settings, name)
+    static const struct field shown[] = {
+        F(text, host),        F(u16, port),      F(text, user),     F(text, ssl_mode),
+        F(text, ssl_ca),      F(text, ssl_cert), F(text, ssl_key),  F(flag, public_key),
+        F(text, compression), F(text, start),    F(u8, acknowledge)};
+#undef F
+    const struct source_settings *old = current_settings(control);
+    struct source_settings before = old ? *old : default_settings(control);
+    LOCAL_BUF(values, ENTRY_MAX);
+    for (const struct field *f = shown; f < shown + sizeof shown / sizeof *shown; f++) {
+        fields_print(&values, s, f, !fields_equal(&before, s, f, 1));
+    }
+    audit_trail_describe(control, "CHANGE REPLICATION SOURCE TO%s%s", buf_cstr(&values),
+                         change->given & GIVEN_PASSWORD ? " password=?" : "");
+    explicit_bzero(&before, sizeof before);
+}
+
 static bool build_change(struct control *control, const void *what, struct reply *reply,
                          struct buf *entry)
 {
     struct source_settings s;
     bool applied = apply_source_change(control, what, reply, &s);
     if (applied) {
+        describe_change(control, what, &s);
         passwords_put_source(control, &s, entry);
     }
     explicit_bzero(&s, sizeof s);

@@ -413,7 +413,7 @@ static void audit_dump(const struct dump *d)
         if (d->search_tables) {
             buf_printf(&text, " FOR TABLES '%.*s'", AUDIT_TEXT_SIZE, d->search_tables);
         }
-        session_note_read(d->session, buf_cstr(&text));
+        session_note_access(d->session, buf_cstr(&text), false);
     }
 }
 

@@ -452,8 +452,7 @@ struct dump *dump_new(struct session *s, const struct packet *p)
         return NULL;
     }
     if (!(s->sql.roles & (ROLE_REPLICA | (search_position_of(s) ? ROLE_ADMIN : 0)))) {
-        env_log(s->env, ENV_WARN, "dump refused id=%lu who=%s why=\"no REPLICATION SLAVE\"",
-                (unsigned long)s->sql.connection_id, session_name(s).text);
+        session_note_access(s, "DUMP BINLOG", true);
         put_err(
             s->wire, ER_SPECIFIC_ACCESS_DENIED, NULL,
             "Access denied; you need (at least one of) the REPLICATION SLAVE privilege(s) for this operation");

@@ -425,6 +425,7 @@ static bool refuse_command(struct relay *r, const struct packet *p)
     } else if (p->len > SQL_TEXT_MAX && r->route != ROUTE_NODE) {
         relay_fail(r, "a command has %zu bytes, and the limit is %d", p->len, SQL_TEXT_MAX);
     } else if (r->route == ROUTE_REFUSED) {
+        session_note_access(r->session, "RELAY (not a read)", true);
         put_err_text(wire, ER_NOT_SUPPORTED_YET, NULL, MSG_NOT_RELAYED);
     } else if (packet_kind(p) == COM_STMT_PREPARE && is_lock) {
         put_err_text(wire, ER_UNSUPPORTED_PS, "HY000", "the relay does not prepare locks");

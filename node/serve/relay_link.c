@@ -167,9 +167,8 @@ static void link_is_ready(void *owner, int status, const struct result *result)
         relay_fail(r, "%s: %s", relay_address(r).text, result->message);
         return;
     }
-    env_log(r->session->env, ENV_DEBUG, "relay begins id=%lu who=%s server=%s",
-            (unsigned long)r->session->sql.connection_id, session_name(r->session).text,
-            relay_address(r).text);
+    LOCAL_STR(access) = mem_printf("RELAY TO '%s'", relay_address(r).text);
+    session_note_access(r->session, access, false);
     r->session->status = result->status & SESSION_STATUS_FLAGS;
     r->phase = RELAY_IDLE;
     relay_continue(r);

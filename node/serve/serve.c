@@ -516,11 +516,12 @@ static void serve_take_note(struct env_msg *msg)
         mem_free(note->feed);
         break;
     case NOTE_READ:
-        if (note->serve->anchor->serve && note->serve->host.read) {
-            note->serve->host.read(note->serve->host.control, &note->read->author,
-                                   note->read->text);
+    case NOTE_DENIAL:
+        if (note->serve->anchor->serve && note->serve->host.audit) {
+            note->serve->host.audit(note->serve->host.control, &note->access->author,
+                                    note->access->text, note->kind == NOTE_DENIAL);
         }
-        mem_free(note->read);
+        mem_free(note->access);
         break;
     }
     mem_free(note);

@@ -93,7 +93,8 @@ struct serve_host {
     /* Takes over the connection of a guard. May be NULL. */
     void (*feed)(struct control *control, const struct feed_request *request);
     /* Called when a client that is no replica begins to read the binlog. May be NULL. */
-    void (*read)(struct control *control, const struct audit_author *author, const char *text);
+    void (*audit)(struct control *control, const struct audit_author *author, const char *text,
+                  bool is_refused);
 };
 
 /* Opens the listeners when the node starts, before it can serve anybody. Connections are accepted

@@ -576,6 +576,7 @@ static int begin_feed(struct session *s, const struct packet *p)
     if (session_account(s) && (is_its_gate || s->sql.roles & ROLE_ADMIN)) {
         session_become_feed(s, server_id);
     } else {
+        session_note_access(s, "FEED", true);
         put_err(s->wire, ER_ACCESS_DENIED, NULL,
                 "Access denied; this needs the account " GATE_USER_FORMAT, server_id);
     }

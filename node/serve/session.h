@@ -146,8 +146,8 @@ struct session_name session_name(const struct session *session);
 void session_note(struct worker *worker, enum serve_note_kind kind, const struct serve_replica *who,
                   struct gtid_set *ahead);
 void session_note_lease(struct worker *worker, const struct lease_request *request);
-/* Tells the audit trail that the client reads the binlog. `text` says which part. */
-void session_note_read(const struct session *session, const char *text);
+/* Tells the audit trail what the client reads, or what it has tried without the privilege. */
+void session_note_access(const struct session *session, const char *text, bool is_refused);
 
 /* ---- statements (session_statements.c) ---- */
 

@@ -52,13 +52,13 @@ void session_note_lease(struct worker *w, const struct lease_request *request)
     env_post(w->loop, &n->msg);
 }
 
-void session_note_read(const struct session *s, const char *text)
+void session_note_access(const struct session *s, const char *text, bool is_refused)
 {
     struct worker *w = s->worker;
     struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
-                                   .kind = NOTE_READ);
-    n->read = MEM_NEW(struct audit_note, .author = sql_session_author(&s->sql));
-    text_shorten(n->read->text, sizeof n->read->text, text);
+                                   .kind = is_refused ? NOTE_DENIAL : NOTE_READ);
+    n->access = MEM_NEW(struct audit_note, .author = sql_session_author(&s->sql));
+    text_shorten(n->access->text, sizeof n->access->text, text);
     env_post(w->loop, &n->msg);
 }
 

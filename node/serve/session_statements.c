@@ -197,6 +197,9 @@ void session_put_reply(struct session *s, struct reply *reply)
     if (reply->kind == REPLY_ERROR) { /* the statements after an error do not run */
         s->batch.at = s->batch.n;
     }
+    if (reply->denied) {
+        session_note_access(s, reply->denied, true);
+    }
     bool more = s->batch.at < s->batch.n;
     uint16_t status = session_status(s) | (more ? STATUS_MORE_RESULTS : 0);
     switch (reply->kind) {

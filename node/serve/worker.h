@@ -138,7 +138,9 @@ enum serve_note_kind {
     NOTE_LOGIN_REFUSED, /* a login with an account for replicas was refused */
     NOTE_LEASE,
     NOTE_FEED, /* a guard's connection moves to the loop */
-    NOTE_READ  /* for the audit trail */
+    /* for the audit trail */
+    NOTE_READ,
+    NOTE_DENIAL
 };
 
 struct serve_note {
@@ -149,7 +151,7 @@ struct serve_note {
     struct gtid_set *ahead;       /* only for NOTE_DUMP_AHEAD; the loop frees the set */
     struct lease_request *lease;  /* only for NOTE_LEASE; the loop frees it */
     struct feed_request *feed;    /* only for NOTE_FEED; the loop frees it */
-    struct audit_note *read;      /* only for NOTE_READ: its author and text; the loop frees it */
+    struct audit_note *access;    /* for the audit trail: an author and a text; the loop frees it */
 };
 
 /* ---- for sessions, on the worker ---- */

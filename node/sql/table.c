@@ -314,11 +314,13 @@ void reply_free(struct reply *reply)
 {
     table_free(reply->table);
     mem_free(reply->notes);
+    mem_free(reply->denied);
     sql_statement_free(reply->again);
     sql_vars_free(reply->loop_values);
     if (reply->work) {
         reply->work->free(reply->work);
     }
+    reply->denied = NULL;
     reply->work = NULL;
     reply->again = NULL;
     reply->loop_values = NULL;

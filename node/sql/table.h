@@ -63,7 +63,16 @@ struct reply {
     struct sql_statement *again;
     struct sql_vars *loop_values; /* the data that `again` asked for, by name */
     struct reply_work *work;      /* makes the final reply; NULL: none */
+    char *denied; /* for the audit trail: the statement that a worker has denied; NULL: none */
 };
+
+/* Does the reply say that the account is missing a privilege? */
+static inline bool reply_is_denial(const struct reply *reply)
+{
+    enum { KILL_DENIED = 1095, PRIVILEGE_MISSING = 1227 };
+    return reply->kind == REPLY_ERROR &&
+           (reply->code == KILL_DENIED || reply->code == PRIVILEGE_MISSING);
+}
 
 /* maximum number of notes in one reply; further ones are dropped */
 enum { REPLY_NOTES_MAX = 64 };

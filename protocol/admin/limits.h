@@ -34,7 +34,8 @@ enum limit_unit {
     L(SOURCE_CHANGES_MAX, 64, COUNT, "source changes in the history", "an old one is dropped; a source that it has replaced then needs a full comparison to rejoin") /* FORMAT */ \
     L(AUDIT_ADMINS_MAX, 1000, COUNT, "changes by administrators in the audit trail", "the account with the most changes loses its oldest one; the journal keeps it") /* FORMAT */ \
     L(AUDIT_OTHERS_MAX, 250, COUNT, "each other part of the audit trail: changes by other accounts, the work of jobs, and reads", "the same, within that part") /* FORMAT */ \
-    L(AUDIT_TEXT_SIZE, 512, TEXT, "a statement in the audit trail", "it is shortened, and ends with `...`") /* FORMAT */ \
+    L(AUDIT_LINES_MAX, 30, COUNT, "journal lines in a minute for the reads, the refusals or the changes of one account; an administrator's changes have no limit", "the others are dropped, and a line at the end of the minute has their number") \
+    L(AUDIT_TEXT_SIZE, 512, TEXT, "a note in the audit trail", "it ends with `...`; a change of the cluster continues in the next note") /* FORMAT */ \
     L(SETTING_VALUE_SIZE, 256, TEXT, "the value of a setting, such as `administrators` or `waive`", "the value is refused") /* FORMAT */ \
     L(SNAPSHOT_MAX, 256 << 20, BYTES, "the replicated state, which lists every binlog file on the nodes and in the archive", "the Raft log is no longer compacted, and the node logs an error; shorten `archive_expire`") \
     L(RETURNING_LOG_MAX, 512 << 20, BYTES, "the Raft log that the leader keeps in memory for a member that is catching up", "the member fetches binlog files again; status says so if the source writes faster than it fetches") \

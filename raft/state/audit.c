@@ -154,13 +154,6 @@ void audit_free(struct audit *audit)
     *audit = (struct audit){0};
 }
 
-void audit_attach(struct buf *entry, const struct audit_note *note)
-{
-    size_t from = entry->len;
-    audit_note_put(entry, note);
-    entry_end_attachment(entry, from);
-}
-
 bool audit_notes_are_valid(struct cur notes)
 {
     while (cur_ok(&notes) && cur_left(&notes)) {

@@ -69,8 +69,6 @@ void audit_author_get(struct cur *c, struct audit_author *author);
 void audit_note_put(struct buf *b, const struct audit_note *note);
 void audit_note_get(struct cur *c, struct audit_note *note);
 
-/* Attaches the note to a complete entry. It is added to the trail if the entry takes effect. */
-void audit_attach(struct buf *entry, const struct audit_note *note);
 /* Does `notes` consist of valid notes, as the body of an AUDIT entry does? */
 bool audit_notes_are_valid(struct cur notes);
 void audit_add_all(struct audit *audit, struct cur notes); /* they must be valid */

@@ -4,7 +4,8 @@ import re
 
 import pytest
 
-from harness import BOTH, MARIADB, PASSWORD, flavours, holds_for, wait_for, wait_until
+from consumers.test_relay import Site, error_of, login
+from harness import BOTH, MARIADB, PASSWORD, SqlError, flavours, holds_for, wait_for, wait_until
 from harness.pages import printed_line
 from harness.programs import built
 from harness.unattended import Unattended
@@ -116,7 +117,7 @@ def test_no_secret_is_recorded_and_no_line_can_be_forged(world):
     for statement in statements:
         node.sql(statement)
     assert len(trail(node)) == len(audit_lines(cluster)) == len(statements) + 1
-    assert trail(node, "SOURCE_HOST='db1', SOURCE_USER='u', SOURCE_PASSWORD='\\?'")
+    assert trail(node, 'host="db1" .*user="u" .*password=\\?')
     recorded = node.holdfast("history", "--audit").out + node.log_text()
     assert not re.search(f"hush|5ec2e7ab|{digest.encode().hex()}|^audit", recorded, re.I | re.M)
 
@@ -131,6 +132,39 @@ def test_an_account_without_privileges_drowns_neither_the_trail_nor_the_log(worl
         node.sql(f"ALTER USER CURRENT_USER() IDENTIFIED BY '{PASSWORD}'", user="nobody", password=PASSWORD)
     assert sum(note["times"] for note in trail(node, account="nobody@%")) == 100
     assert len(trail(node)) <= 4 and len(re.findall("account=nobody", node.log_text())) < 50
+
+
+def test_a_note_describes_the_change_and_not_the_text(world):
+    cluster = world.cluster(1)
+    node = cluster[1]
+    wait_trail_is_kept(cluster)
+    node.sql(f"CREATE USER guest IDENTIFIED BY '{PASSWORD}'; GRANT {'USAGE, ' * 200}CLUSTER_ADMIN ON *.* TO guest")
+    assert trail(node, r"^GRANT CLUSTER_ADMIN ON \*\.\* TO 'guest'") and audit_lines(cluster, "CLUSTER_ADMIN .* TO 'guest'")
+
+
+def test_refusals_are_in_the_journal_within_a_limit_that_reports_what_it_drops(world):
+    cluster = world.cluster(1)
+    node = cluster[1]
+    cluster.add_user("eye", "monitor")
+    with node.connect(user="eye", password=PASSWORD) as session:
+        for statement in ["DROP USER eye", "SHOW BINLOG EVENTS", *(f"DROP USER other{n}" for n in range(98))]:
+            with pytest.raises(SqlError):
+                session.sql(statement)
+    wait_until(lambda: audit_lines(cluster, "refused account=eye@.*DROP USER") and audit_lines(cluster, "refused account=eye@.*BINLOG EVENTS"))
+    node.stop()  # otherwise the count follows at the end of the minute
+    [dropped] = re.findall(r"audit: dropped lines=(\d+) kind=refused account=eye@", node.log_text())
+    assert len(audit_lines(cluster, "^audit: refused")) == 100 - int(dropped) == 30
+
+
+@flavours(full=BOTH)
+def test_reads_through_the_relay_and_refused_writes_are_recorded(world):
+    site = Site(world)
+    with login(site.node) as session:
+        session.sql("SELECT * FROM inventory.customers")
+        error_of(session, "DELETE FROM inventory.customers")
+    wait_until(lambda: trail(site.node, site.third.address, kind="read", account="debezium@127.0.0.1"))
+    assert audit_lines(site.cluster, f"read account=debezium@.*{site.third.address}")
+    wait_until(lambda: audit_lines(site.cluster, "refused account=debezium@"))
 
 
 @pytest.mark.background

@@ -38,7 +38,9 @@ static int apply_with_note(struct state *s, struct buf *entry)
 {
     struct state_effect effect;
     struct audit_note note = note_by(AUDIT_BY_ADMIN, "ops@%", 1);
-    audit_attach(entry, &note);
+    size_t from = entry->len;
+    audit_note_put(entry, &note);
+    entry_end_attachment(entry, from);
     int rv = state_apply(s, s->index + 1, entry->data, entry->len, &effect);
     buf_reset(entry);
     return rv ? rv : effect.status;
