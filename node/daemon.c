@@ -178,7 +178,7 @@ static void apply_changes(struct env_msg *msg)
     }
     failover_settings_changed(d->control.failover);
     if (d->leading) {
-        passwords_seal_old(&d->control);
+        passwords_keep_up(&d->control);
     }
 }
 
@@ -291,12 +291,12 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
         d->settings_changed = d->settings_changed || effect->redirected;
         renew_view_later(d);
         break;
+    case ENTRY_MEMBER: apply_changes_later(d); break;
     case ENTRY_SCHEDULE:
     case ENTRY_AUDIT:
     case ENTRY_NOOP:
     case ENTRY_ALARM:
-    case ENTRY_PURGE:
-    case ENTRY_MEMBER: break;
+    case ENTRY_PURGE: break;
     }
 }
 

@@ -5,6 +5,7 @@
 #define HOLDFAST_NODE_ACCOUNTS_ACCOUNTS_H
 
 #include "node/admin/handler.h"
+#include "node/monitor/problem_list.h"
 
 struct accounts;
 
@@ -25,8 +26,14 @@ void passwords_put_record(const struct control *control, struct record *record, 
 /* How many stored passwords and keys are not encrypted with the current secret, although this node
  * can read them? */
 size_t passwords_count_old(const struct control *control);
-/* Called on the leader when the state or the secret has changed. Encrypts those with it. */
-void passwords_seal_old(struct control *control);
+/* The leader calls this when the state or the cluster secret has changed. It encrypts the stored
+ * passwords and keys with the current secret, and records which secrets a removed member knew. */
+void passwords_keep_up(struct control *control);
+
+/* ---- old_secrets.c ---- */
+
+/* Adds a problem if secrets are still to be replaced. */
+void old_secrets_find_problem(const struct control *control, struct problem_list *list);
 
 /* ---- sql_keys.c ---- */
 

@@ -41,6 +41,10 @@ void sql_create_token(struct sql_call *call);
 void sql_drop_token(struct sql_call *call);
 void sql_use_token(struct sql_call *call);
 
+/* old_secrets.c */
+void sql_show_old_secrets(struct sql_call *call);
+void sql_alter_old_secrets(struct sql_call *call);
+
 /* sql_users.c */
 void sql_create_user(struct sql_call *call);
 void sql_alter_user(struct sql_call *call);

@@ -66,6 +66,9 @@ static size_t record_texts(struct record *r, struct sealed_text texts[OWN_ACCOUN
         return 1;
     case RECORD_TOKEN: texts[0] = SEALED(&r->token.seal, r->token.key); return 1;
     case RECORD_LOCK_KEY: texts[0] = SEALED(&r->lock_key.seal, r->lock_key.key); return 1;
+    case RECORD_OLD_SECRETS:
+        texts[0] = SEALED(&r->old_secrets.seal, r->old_secrets.marks);
+        return 1;
     case RECORD_CREDENTIAL:
         for (size_t i = 0; i < OWN_ACCOUNTS; i++) {
             texts[i] = SEALED(&r->credential.logins[i].seal, r->credential.logins[i].password);
@@ -176,7 +179,7 @@ static void put_old_record(const struct control *control, struct buf *entry)
 }
 
 /* A source change owns the source's settings, so those come last. */
-static bool build_sealed(struct control *control, const void *what, struct reply *reply,
+static bool build_upkeep(struct control *control, const void *what, struct reply *reply,
                          struct buf *entry)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -190,7 +193,9 @@ static bool build_sealed(struct control *control, const void *what, struct reply
             users[n++].account = state->users[i];
         }
     }
-    if (n) {
+    if (old_secrets_have_missed_removal(control)) {
+        old_secrets_put_removal(control, entry);
+    } else if (n) {
         passwords_put_users(control, users, n, entry);
     } else {
         put_old_record(control, entry);
@@ -207,20 +212,21 @@ static bool build_sealed(struct control *control, const void *what, struct reply
 
 static void seal_done(struct sql_request *request)
 {
-    /* When the entry is applied, passwords_seal_old is called again, for the remaining
+    /* When the entry is applied, passwords_keep_up is called again, for the remaining
      * passwords. */
     request->control->accounts->sealing = false;
     reply_free(&request->reply);
     mem_free(request);
 }
 
-void passwords_seal_old(struct control *control)
+void passwords_keep_up(struct control *control)
 {
-    if (control->accounts->sealing || control->closing || !passwords_count_old(control)) {
+    if (control->accounts->sealing || control->closing ||
+        !(passwords_count_old(control) || old_secrets_have_missed_removal(control))) {
         return;
     }
     struct sql_request *request = mem_new(sizeof *request);
     *request = (struct sql_request){.control = control, .worker = control->loop, .done = seal_done};
     control->accounts->sealing = true;
-    control_change(control, request, build_sealed, "", 1);
+    control_change(control, request, build_upkeep, "", 1);
 }

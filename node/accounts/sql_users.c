@@ -623,11 +623,13 @@ static bool changes_option(const struct user_change *change)
            change->relay != AS_IT_IS || change->holds != AS_IT_IS || change->hold.max_bytes;
 }
 
-/* Without CLUSTER_ADMIN, users may change their own password and nothing else. */
+/* Without CLUSTER_ADMIN, users may change their own password and nothing else. With another plugin,
+ * a generated password that stays the same would pass for a replaced one. */
 static void check_own_password(struct sql_call *call, const struct user_change *change)
 {
     bool own = change->n == 1 && sql_is_own(call, &change->items[0].who) &&
-               change->items[0].has_secret && !changes_option(change);
+               change->items[0].has_secret && !changes_option(change) &&
+               !(change->items[0].named && account_is_generated(change->items[0].who.name));
     if (!own) {
         sql_require_role(call, SQL_ADMIN);
     }

@@ -129,4 +129,6 @@ typedef void monitor_done(void *arg, const struct monitor_answer *answer);
 void monitor_ask(struct monitor *monitor, enum monitor_question question, monitor_done *done,
                  void *arg);
 
+uint32_t monitor_find_outdated_guard(const struct monitor *m); /* see feeds_find_outdated */
+
 #endif

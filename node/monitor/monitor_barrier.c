@@ -209,3 +209,8 @@ struct barrier_report monitor_wish_for_barrier(struct monitor *m, uint32_t serve
     }
     return report;
 }
+
+uint32_t monitor_find_outdated_guard(const struct monitor *m)
+{
+    return feeds_find_outdated(monitor_feeds(m));
+}

@@ -161,11 +161,12 @@ static const struct user_account *find_login_account(const struct session *s, co
 
 static int lookup_account_secret(void *arg, const char *user, struct account_secret *out)
 {
-    const struct session *s = arg;
+    struct session *s = arg;
     const struct user_account *account = find_login_account(s, user);
     if (!account) {
         return E_NOTFOUND;
     }
+    s->password_stamp = account_secret_stamp(&account->secret, &s->worker->view->seal_key);
     *out = account->secret;
     account_secret_open(out, &s->worker->view->seal_key);
     return 0;
@@ -185,11 +186,19 @@ static const char *client_address(const struct session *s)
     return s->socket_roles && named[0] ? named : s->sql.host;
 }
 
+/* A generated password is replaced because someone else may have it. An operator's reader, in
+ * contrast, stays connected until it has been given the new one. */
+static bool password_was_rotated(const struct session *s, const struct user_account *account)
+{
+    return account_is_generated(account->name) &&
+           account_secret_stamp(&account->secret, &s->worker->view->seal_key) != s->password_stamp;
+}
+
 static bool adopt_account(struct session *s, const struct server_auth_result *r)
 {
     const struct user_account *account = r->by_socket ? NULL : find_login_account(s, r->user);
-    if (!account && !r->by_socket) {
-        return false; /* the account was dropped while the client answered */
+    if (!r->by_socket && (!account || password_was_rotated(s, account))) {
+        return false; /* the account was changed while the client answered */
     }
     s->sql.by_socket = r->by_socket;
     s->sql.roles = r->by_socket ? s->socket_roles : account->roles;
@@ -414,6 +423,10 @@ void session_accounts_changed(struct session *s)
                 account && !account->locked ? "its account has lost REPLICATION SLAVE"
                 : account                   ? "its account is locked"
                                             : "its account was dropped");
+        session_stop(s, END_KILLED);
+    } else if (password_was_rotated(s, account)) {
+        env_log(s->env, ENV_INFO, "session ends id=%lu who=%s why=\"its password was replaced\"",
+                (unsigned long)s->sql.connection_id, session_name(s).text);
         session_stop(s, END_KILLED);
     } else if (s->state == SESSION_DUMPING && dump_filter_is_outdated(s->dump)) {
         env_log(s->env, ENV_INFO,

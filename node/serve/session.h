@@ -86,6 +86,7 @@ struct session {
     struct env_timer timer;   /* time limit and delays of the login */
     /* user, roles, variables and the id of the connection */
     struct sql_session sql;
+    uint32_t password_stamp;           /* of the password that the login has checked */
     struct register_slave *registered; /* NULL: the client did not register as a replica */
     char program[32];                  /* the name that the client program gives itself; "": none */
     struct dump *dump;

@@ -122,7 +122,7 @@ void session_become_feed(struct session *s, uint32_t server_id)
         struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note,
                                        .serve = w->serve, .kind = NOTE_FEED);
         n->feed = MEM_NEW(struct feed_request, .socket = socket, .wire = s->wire,
-                          .server_id = server_id);
+                          .server_id = server_id, .password_stamp = s->password_stamp);
         snprintf(n->feed->user, sizeof n->feed->user, "%s", s->sql.user);
         snprintf(n->feed->account_host, sizeof n->feed->account_host, "%s", s->sql.account_host);
         s->stream = NULL;

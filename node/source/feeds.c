@@ -259,12 +259,43 @@ static bool feeds_have_room(const struct feeds *feeds, uint32_t server_id)
     return of_server < FEEDS_OF_SERVER_MAX && (all < FEEDS_MAX || !of_server);
 }
 
+static bool feeds_is_current(const struct feeds *feeds, const struct feed_request *guard)
+{
+    const struct user_account *account = state_user(cluster_state(feeds->cluster), guard->user,
+                                                    guard->account_host);
+    return account && account_secret_stamp(&account->secret, cluster_seal_key(feeds->cluster)) ==
+                          guard->password_stamp;
+}
+
+uint32_t feeds_find_outdated(const struct feeds *feeds)
+{
+    const struct feed *f = LIST_FIRST(&feeds->all);
+    while (f && feeds_is_current(feeds, &f->guard)) {
+        f = LIST_NEXT(f, link);
+    }
+    return f ? f->guard.server_id : 0;
+}
+
+/* A feed outlives its password until the guard has come back with the new one. Otherwise a change
+ * of the password that the guard has not learned of would stop the source. */
+static void feeds_end_outdated(struct feeds *feeds, const struct feed_request *newcomer)
+{
+    for (struct feed *f = LIST_FIRST(&feeds->all), *next; f; f = next) {
+        next = LIST_NEXT(f, link);
+        if (f->guard.server_id == newcomer->server_id && feeds_is_current(feeds, newcomer) &&
+            !feeds_is_current(feeds, &f->guard)) {
+            feed_end(f, "its password was replaced");
+        }
+    }
+}
+
 void feeds_adopt(struct feeds *feeds, const struct feed_request *request)
 {
     static const struct env_stream_handler handler = {
         .name = "a guard", .readable = feed_readable, .closed = feed_closed};
     struct feed *f = MEM_NEW(struct feed, .feeds = feeds, .guard = *request,
                              .heard_at = env_now(feeds->loop));
+    feeds_end_outdated(feeds, request);
     if (feeds->is_closed || !feeds_have_room(feeds, request->server_id)) {
         env_log(feeds->loop, feeds->is_closed ? ENV_DEBUG : ENV_WARN,
                 "barrier: refusing a guard, because too many are connected server_id=%" PRIu32,

@@ -18,7 +18,7 @@ struct feeds;
 struct feed_request {
     struct env_socket *socket;
     struct wire *wire;
-    uint32_t server_id;
+    uint32_t server_id, password_stamp; /* see account_secret_stamp */
     char user[97], account_host[USER_HOST_SIZE];
 };
 
@@ -27,6 +27,9 @@ void feeds_close(struct feeds *feeds); /* ends all connections; free it with mem
 /* changed(arg) is called when a guard reports something new, or another server is followed. */
 void feeds_watch(struct feeds *feeds, void (*changed)(void *arg), void *arg);
 void feeds_adopt(struct feeds *feeds, const struct feed_request *request);
+/* Returns the server_id of a guard that has logged in with a password that is no longer valid, or
+ * 0. */
+uint32_t feeds_find_outdated(const struct feeds *feeds);
 
 /* Call this whenever an ACK for the position would be right. The link must be reading the binlog of
  * that server, and have compared it with ours. */

@@ -4,8 +4,10 @@
 #include "node/retention/capacity.h"
 #include "node/retention/disk_budget.h"
 
+#include "node/accounts/accounts.h"
 #include "node/admin/handler.h"
 #include "node/child/job_health.h"
+#include "node/monitor/monitor.h"
 #include "protocol/base/units.h"
 #include "raft/state/servers.h"
 #include "protocol/base/mem.h"
@@ -100,6 +102,41 @@ static void find_old_certificates(const struct control *control, const char *nod
     if (p) {
         problem_advise(p, "Replace the files of [raft] ssl_cert and ssl_key, then run",
                        "holdfast rotate certificates");
+    }
+}
+
+static void find_old_secrets(const struct control *control, const char *node,
+                             struct problem_list *list)
+{
+    const struct {
+        bool is_half_done;
+        const char *name;
+    } rotations[] = {{cluster_seal_key(control->cluster)->other_id, "secret"},
+                     {control->next_certificate, "certificates"}};
+    for (size_t i = 0; i < sizeof rotations / sizeof *rotations; i++) {
+        LOCAL_STR(subject) = mem_printf("%s %s", node, rotations[i].name);
+        if (rotations[i].is_half_done) {
+            problem_advise(problem_add(list, PROBLEM_old_secrets, subject,
+                                       "the rotation of the %s is half done on %s",
+                                       rotations[i].name, node),
+                           "Unless that command is still running, repeat it", "holdfast rotate %s",
+                           rotations[i].name);
+        }
+    }
+    if (cluster_leader(control->cluster) != cluster_id(control->cluster)) {
+        return;
+    }
+    old_secrets_find_problem(control, list);
+    uint32_t server_id = control->monitor ? monitor_find_outdated_guard(control->monitor) : 0;
+    LOCAL_STR(gate) = mem_printf(GATE_USER_FORMAT, server_id);
+    if (server_id) {
+        problem_add(
+            list, PROBLEM_old_secrets, gate,
+            "the guard of server %" PRIu32
+            " has a password that is no longer valid; if that is the source, commits stop when it next has to log in",
+            server_id)
+            ->action =
+            "Give its gate the present password of that account, or install it with a new token, and restart the guard";
     }
 }
 
@@ -214,6 +251,7 @@ void problems_find_of_node(const struct control *control, struct problem_list *l
     find_failing_jobs(control, node.text, list);
     find_full_disk(control, node.text, list);
     find_old_certificates(control, node.text, list);
+    find_old_secrets(control, node.text, list);
     find_unreadable_passwords(control, node.text, list);
     find_refused_replicas(control, node.text, list);
     find_starved_replicas(control, node.text, list);

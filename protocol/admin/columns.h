@@ -38,6 +38,7 @@
     A(MEMBER, "SHOW CLUSTER MEMBERS") \
     A(METRIC, "SHOW METRICS", "SHOW CLUSTER METRICS") \
     A(NEW_BACKUP, "SHOW NEW BACKUP ID") \
+    A(OLD_SECRET, "SHOW OLD SECRETS") \
     A(NODE, "SHOW CLUSTER NODES") \
     A(ORDER, "REPORT ARCHIVE") \
     A(PROBLEM, "SHOW PROBLEMS") \
@@ -212,6 +213,8 @@
 #define COLUMNS_OF_SOURCE_CHECK(C, O, a) \
     C(a, Name, TEXT) C(a, State, TEXT) C(a, Value, TEXT) C(a, Wanted, TEXT) C(a, Statement, TEXT) \
     C(a, Run, TEXT) C(a, Why, TEXT)
+#define COLUMNS_OF_OLD_SECRET(C, O, a) \
+    C(a, Kind, TEXT) C(a, Name, TEXT) C(a, Renews_itself, TEXT)
 #define COLUMNS_OF_START(C, O, a) \
     C(a, Era, NUMBER) C(a, Log_name, TEXT) C(a, Pos, NUMBER) C(a, Bytes_after, NUMBER) \
     C(a, Is_first, TEXT)

@@ -40,6 +40,7 @@ enum limit_unit {
     L(SNAPSHOT_MAX, 256 << 20, BYTES, "the replicated state, which lists every binlog file on the nodes and in the archive", "the Raft log is no longer compacted, and the node logs an error; shorten `archive_expire`") \
     L(RETURNING_LOG_MAX, 512 << 20, BYTES, "the Raft log that the leader keeps in memory for a member that is catching up", "the member fetches binlog files again; status says so if the source writes faster than it fetches") \
     /* accounts and clients of the nodes */ \
+    L(OLD_SECRETS_MAX, 1280, COUNT, "secrets that the cluster remembers as not yet replaced", "`old_secrets` says that there are more, until `ALTER OLD SECRETS FORGET`") /* FORMAT */ \
     L(USERS_MAX, 10000, COUNT, "accounts on the nodes", "another account is refused") \
     L(ACCOUNT_TABLES_SIZE, 2048, TEXT, "the table patterns of a limited account", "the list is refused") /* FORMAT */ \
     L(TOKENS_MAX, 64, COUNT, "tokens that have not expired", "another token is refused") \

@@ -123,6 +123,7 @@ enum problem_scope {
     K(member_drained, OTHER, CLUSTER, 15, "a member's machine is drained for maintenance, so no other machine may go down") \
     K(disk_almost_full, OTHER, NODE, 0, "a node's disk has room for less than two hours of binlog, or less than a tenth of it and less than 20 GB are free") \
     K(certificate_expiring, OTHER, NODE, 0, "a node's certificate expires within two weeks") \
+    K(old_secrets, OTHER, NODE, 90, "a removed or replaced member knew secrets that have not been replaced, or a rotation is half done") \
     K(password_unreadable, OTHER, NODE, 0, "a stored password was encrypted with a secret that differs from this node's") \
     K(replica_refused, OTHER, NODE, 0, "a node refuses the login of a replica's account")
 

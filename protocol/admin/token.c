@@ -118,10 +118,19 @@ int token_answer_get(const struct buf *b, struct token_answer *answer)
                : rv;
 }
 
+static bool is_prefix_and_number(const char *user, const char *prefix)
+{
+    size_t n = strlen(prefix);
+    return !strncmp(user, prefix, n) && user[n] && !user[n + strspn(user + n, "0123456789")];
+}
+
 bool token_is_host_account(const char *user)
 {
-    const char *number = strchr(user, '_');
-    return (!strncmp(user, "gate_", strlen("gate_")) ||
-            !strncmp(user, BACKUP_USER_PREFIX, strlen(BACKUP_USER_PREFIX))) &&
-           number[1] && !number[1 + strspn(number + 1, "0123456789")];
+    return is_prefix_and_number(user, "gate_") || is_prefix_and_number(user, BACKUP_USER_PREFIX) ||
+           !strncmp(user, BACKUP_USER_PREFIX "at_", strlen(BACKUP_USER_PREFIX "at_"));
+}
+
+bool account_is_generated(const char *user)
+{
+    return token_is_host_account(user) || is_prefix_and_number(user, "replica_");
 }

@@ -46,6 +46,8 @@ void token_derive_id(struct token *token);               /* from token->key */
 #define GATE_USER_FORMAT "gate_%" PRIu32 /* with the server_id */
 /* Is this the account of a gate or of a backup host? */
 bool token_is_host_account(const char *user);
+/* Is this an account that Holdfast creates for a gate, a backup host or a replica? */
+bool account_is_generated(const char *user);
 /* The arguments are the name of the account, twice. */
 #define GATE_ACCOUNT_EXISTS \
     "the nodes have an account %s already, and a token cannot take it over.\nIs the server_id unique? If its old holder is gone, run on a node: holdfast user drop %s"

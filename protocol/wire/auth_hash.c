@@ -8,6 +8,7 @@
  * the scramble. The hash of the rest must be the verifier. */
 #include "protocol/wire/auth_hash.h"
 
+#include "protocol/base/crc.h"
 #include "protocol/base/check.h"
 
 #include <openssl/crypto.h>
@@ -113,6 +114,16 @@ void account_secret_open(struct account_secret *secret, const struct seal_key *k
     if (!seal_open(&secret->seal, key, secret, VERIFIERS)) {
         *secret = (struct account_secret){.cold = true, .stored = secret->stored};
     }
+}
+
+uint32_t account_secret_stamp(const struct account_secret *secret, const struct seal_key *key)
+{
+    struct account_secret open = *secret;
+    account_secret_open(&open, key);
+    uint32_t stamp = open.cold ? crc32c_of(0, open.stored.salt, sizeof open.stored.salt)
+                               : crc32c_of(0, &open, VERIFIERS);
+    OPENSSL_cleanse(&open, sizeof(open));
+    return stamp;
 }
 
 static int native_from_hash(struct account_secret *secret, const char *hash, size_t n)

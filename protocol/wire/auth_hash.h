@@ -81,6 +81,9 @@ struct account_secret {
 };
 
 void account_secret_set(struct account_secret *secret, const char *password, size_t n);
+/* A checksum that changes with the password, but not with its encryption. It could help to guess
+ * the password, so it must not be shown or stored as it is. */
+uint32_t account_secret_stamp(const struct account_secret *secret, const struct seal_key *key);
 /* Restricts the account to this plugin. */
 void account_secret_restrict(struct account_secret *secret, enum auth_plugin plugin);
 /* Makes a secret from the hash that a server shows: "*" and 40 hex digits, or the stored form of

@@ -33,6 +33,8 @@ enum { FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL };
 enum { LEVEL_OLDEST = 3 };
 /* From this level on, every member can feed a barrier, so one may be armed. */
 enum { LEVEL_BARRIER = 4 };
+/* From this level on, the cluster remembers which secrets are to be replaced. */
+enum { LEVEL_OLD_SECRETS = 4 };
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot

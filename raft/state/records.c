@@ -92,6 +92,11 @@ static const struct field record_credential_fields[] = {
 #define F(type, name) FIELD(type, struct record_lock_key, name)
 static const struct field record_lock_key_fields[] = {F(bytes, key), F(u32, seal.key), F(bytes, seal.nonce), F(bytes, seal.tag)};
 #undef F
+#define F(type, name) FIELD(type, struct record_old_secrets, name)
+static const struct field record_old_secrets_fields[] = {
+    F(u64, removals), F(u64, counter), F(u64, member), F(flag, is_rotating), F(flag, has_more), F(u32, n), F(bytes, marks),
+    F(u32, seal.key), F(bytes, seal.nonce), F(bytes, seal.tag)};
+#undef F
 #define F(type, name) FIELD(type, struct record_trial, name)
 static const struct field record_trial_fields[] = {
     F(u64, id), F(u8, step), F(text, url), F(text, cluster), F(text, credentials_file), F(text, ca_file),
@@ -238,6 +243,9 @@ static int record_get_fields(struct cur *c, uint8_t kind, struct record *record)
         cur_fail(c);
     }
     if (kind == RECORD_BARRIER && record->barrier.is.state >= BARRIER_STATES) {
+        cur_fail(c);
+    }
+    if (kind == RECORD_OLD_SECRETS && record->old_secrets.n > OLD_SECRETS_MAX) {
         cur_fail(c);
     }
     if (kind == RECORD_VERIFICATION && record->verification.objects.n > VERIFY_OBJECTS_MAX) {

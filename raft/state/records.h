@@ -272,6 +272,18 @@ struct record_barrier {
     struct barrier is;
 };
 
+/* The secrets that are to be replaced: see node/accounts/old_secrets.c. */
+struct record_old_secrets {
+    uint64_t removals; /* how many members had been removed when this was stored */
+    uint64_t counter;  /* state_members.counter at that time, by which a replacement is noticed */
+    uint64_t member;   /* the last one who has left, and knew some of these secrets; 0: none did */
+    bool is_rotating;  /* a rotation has begun since that removal */
+    bool has_more;     /* there were more old secrets than `marks` can hold */
+    uint32_t n;
+    uint8_t marks[OLD_SECRETS_MAX][4]; /* a checksum of each; encrypted like a password */
+    struct seal seal;
+};
+
 /* Columns: kind, member of struct record, its type, and how many of its first fields are the
  * key. */
 #define RECORD_KINDS(X) \
@@ -300,7 +312,8 @@ struct record_barrier {
     X(HISTORY, history, binlog_history, 0) \
     X(CREDENTIAL, credential, record_credential, 1) \
     X(LOCK_KEY, lock_key, record_lock_key, 0) \
-    X(BARRIER, barrier, record_barrier, 1)
+    X(BARRIER, barrier, record_barrier, 1) \
+    X(OLD_SECRETS, old_secrets, record_old_secrets, 0)
 
 /* clang-format off */
 enum record_kind {

@@ -876,7 +876,7 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
         pins_apply(s, &record.pin);
     }
     effect->configures = record.kind == RECORD_SERVER || record.kind == RECORD_FAILOVER_ACCOUNT ||
-                         record.kind == RECORD_LOCK_KEY;
+                         record.kind == RECORD_LOCK_KEY || record.kind == RECORD_OLD_SECRETS;
     /* files that have expired in the archive leave the list */
     return record.kind == RECORD_ARCHIVE ? state_purge(s, filelist_first_local(s->files), effect)
                                          : 0;

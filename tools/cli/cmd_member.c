@@ -20,6 +20,8 @@
 #include <string.h>
 
 /* clang-format off */
+#define MSG_KNEW_SECRETS \
+    "The old node knew the cluster's secrets. Status lists them until you run holdfast rotate all.\n"
 #define MSG_LEFT_ON_MACHINE \
     "Nothing was deleted. This is left on its machine: its service, its configuration file (the one with id = %s and the address %s), and the secret and the data directory that this file names.\n"
 /* clang-format on */
@@ -297,7 +299,11 @@ int cmd_member_replace(struct cli *cli)
         return member_change(cli,
                              (struct member_change){"REPLACE", "standby", "a standby again", true});
     }
-    return member_change(cli, (struct member_change){"REPLACE", "voter", "a voter again", true});
+    int rv = member_change(cli, (struct member_change){"REPLACE", "voter", "a voter again", true});
+    if (!rv && !cli->json && !cli->options.run.dry_run) {
+        buf_str(&cli->out, MSG_KNEW_SECRETS);
+    }
+    return rv;
 }
 
 int cmd_member_remove(struct cli *cli)
@@ -309,6 +315,7 @@ int cmd_member_remove(struct cli *cli)
     if (!rv && !cli->json && !cli->options.run.dry_run) {
         member_tell_remains(
             cli, rows_text(&members, member_find_row(&members, cli->words[0]), MEMBER_Address));
+        buf_str(&cli->out, MSG_KNEW_SECRETS);
     }
     return rv;
 }

@@ -9,6 +9,7 @@
 #include "tools/ha/gate/rebuild.h"
 #include "tools/ha/replica/add_checks.h"
 #include "tools/rows/verify/results.h"
+#include "tools/backup/create/rotate_key.h"
 #include "tools/setup/rotate.h"
 
 #include <stdio.h>
@@ -195,6 +196,33 @@ int cmd_source_repair(struct cli *cli)
     return procedure_end(cli, r);
 }
 
+/* The secret comes first, because a holder of the old one could join the cluster and read the new
+ * passwords. The archive's key comes last, because a backup host's old password would reveal it. */
+int cmd_rotate_all(struct cli *cli)
+{
+    struct run *r = procedure_begin(cli);
+    const char *new_key_file = cli->nwords ? cli->words[0] : NULL;
+    if (run_connect(r) && rotate_key_check_wish(r, new_key_file) &&
+        server_prepare_login(r, (struct server_list){.n = 0}) && rotate_announce_all(r)) {
+        rotate_secret(r);
+        rotate_accounts(r);
+        rotate_certificates(r);
+    }
+    if (run_ok(r) && !r->options.dry_run) {
+        rotate_await_hosts(r);
+    }
+    if (run_ok(r) && new_key_file) {
+        rotate_archive_key(r, NULL, new_key_file);
+    } else {
+        json_str(&r->json, "key_id", NULL);
+        json_str(&r->json, "key_file", NULL);
+    }
+    if (run_ok(r) && !r->options.dry_run) {
+        rotate_name_the_rest(r);
+    }
+    return procedure_end(cli, r);
+}
+
 int cmd_rotate_secret(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
@@ -212,6 +240,7 @@ int cmd_rotate_certificates(struct cli *cli)
 int cmd_rotate_accounts(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
+    server_prepare_login(r, (struct server_list){.n = 0});
     rotate_accounts(r);
     return procedure_end(cli, r);
 }

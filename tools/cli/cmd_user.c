@@ -312,6 +312,9 @@ int cmd_user_passwd(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
+    if (!rv && token_is_host_account(account.name)) {
+        report_warn(MSG_HOST_NEEDS_PASSWORD);
+    }
     rv = rv ? rv : user_set_password(cli, "ALTER USER", &account, NULL, "");
     if (!rv) {
         user_warn_replicas(cli, &account);

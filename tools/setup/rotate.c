@@ -24,8 +24,15 @@
 #define MSG_HOSTS_UNAWARE \
     "The nodes still use the old certificates. A gate fetches the new ones while its server runs; one that you have configured manually needs holdfast member certificates, with its own account.\n" \
     "If a host is gone, drop its account with holdfast user drop. Then run this command again."
+#define MSG_BACKUP_HOSTS_FETCH \
+    "A backup host fetches them within five minutes. A spare one has no timer, so run holdfast backup list there."
 #define MSG_CLIENTS_NEED_FILE \
     "HAProxy and other clients that verify the nodes need the new certificates now, or they will miss the next failover: holdfast member certificates prints the old and the new ones, and holdfast generate puts them into its files. Gates and backup hosts have fetched them"
+#define MSG_HOSTS_KEEP_PASSWORDS \
+    "A gate does that while its server runs, and a backup host at any command, such as holdfast backup list; both need version 0.5. If a host is gone, drop its account with holdfast user drop. Then run this command again."
+#define MSG_ONLY_THE_OPERATOR \
+    "Holdfast cannot replace these passwords, so status lists them until you have: %s.\n" \
+    "Drop replica_N if its server is gone. Change a reader's password on the source, in the reader and with holdfast user passwd. For a gate that was configured manually, use holdfast user passwd, edit its option file, and restart its guard at once."
 /* clang-format on */
 
 enum {
@@ -284,9 +291,7 @@ void rotate_certificates(struct run *r)
         keys_take_step(r, "ALTER CLUSTER CERTIFICATES PREPARE");
         /* Now all have theirs, and the members count anew who has fetched them. */
         keys_take_step(r, "ALTER CLUSTER CERTIFICATES PREPARE");
-        run_say(
-            r,
-            "A backup host fetches them within five minutes, or at systemctl start holdfast-backup.");
+        run_say(r, MSG_BACKUP_HOSTS_FETCH);
         certificates_await_readers(r);
         if (run_ok(r)) {
             consent_continue(r, MSG_CLIENTS_NEED_FILE);
@@ -301,5 +306,55 @@ void rotate_certificates(struct run *r)
                      ? "All %zu nodes have new certificates."
                      : "All %zu nodes have read the certificates that their configuration names.",
                  k.n);
+    }
+}
+
+/* ---- the start and the end of holdfast rotate all ---- */
+
+bool rotate_announce_all(struct run *r)
+{
+    struct member_keys k = keys_await(r);
+    if (run_change(r, "ALTER OLD SECRETS ROTATE ALL") && !r->options.dry_run &&
+        k.with_configured_certificate < k.n) {
+        keys_take_step(r, "ALTER CLUSTER CERTIFICATES PREPARE");
+    }
+    return run_ok(r);
+}
+
+/* Lists the old secrets in `names`: with `renews_itself` those that their hosts replace without an
+ * operator, and otherwise all the others. */
+static void old_secrets_put(struct run *r, bool renews_itself, struct buf *names)
+{
+    buf_reset(names);
+    run_sql(r, "SHOW OLD SECRETS");
+    for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
+        const char *name = rows_text(&r->rows, i, OLD_SECRET_Name);
+        if (value_is_yes(rows_text(&r->rows, i, OLD_SECRET_Renews_itself)) == renews_itself) {
+            buf_printf(names, "%s%s", names->len ? ", " : "",
+                       name[0] ? name : rows_text(&r->rows, i, OLD_SECRET_Kind));
+        }
+    }
+}
+
+void rotate_await_hosts(struct run *r)
+{
+    struct waiting w = run_begin_wait(r, READERS_S);
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    do {
+        old_secrets_put(r, true, &names);
+        clock_sleep(names.len ? 250 : 0);
+    } while (names.len && run_wait(r, &w, "these hosts have not replaced their passwords yet: %s",
+                                   buf_cstr(&names)));
+    if (names.len) {
+        run_explain(r, MSG_HOSTS_KEEP_PASSWORDS);
+    }
+}
+
+void rotate_name_the_rest(struct run *r)
+{
+    LOCAL_BUF(names, RUN_TEXT_MAX);
+    old_secrets_put(r, false, &names);
+    if (names.len) {
+        report_warn(MSG_ONLY_THE_OPERATOR, buf_cstr(&names));
     }
 }

@@ -6,5 +6,11 @@
 
 void rotate_secret(struct run *r);
 void rotate_certificates(struct run *r);
+/* Makes status list all that `holdfast rotate all` is to replace, until it has. */
+bool rotate_announce_all(struct run *r);
+/* Waits until the gates and backup hosts have replaced their passwords. */
+void rotate_await_hosts(struct run *r);
+/* Lists what only the operator can replace. */
+void rotate_name_the_rest(struct run *r);
 
 #endif

@@ -192,7 +192,7 @@ def test_all_secrets_are_rotated_under_load(world, kills):
 
     def rotate(words, in_the_middle):
         node = cluster.followers()[0]
-        command = world.start(*node.command("rotate", *words), log=f"rotate-{words[0]}.log")
+        command = world.start(*node.command("rotate", *words, "--verbose"), log=f"rotate-{words[0]}.log")
         if kills:
             wait_until(lambda: in_the_middle in command.output)
             replace_leader()

@@ -228,6 +228,7 @@ def check_source_changes(contract, topology):
     source, heir, third = topology.servers
     assert contract.ops("source repair")["account"].startswith("holdfast_failover_")
     contract.ops("rotate accounts", "--dry-run")
+    contract.ops("rotate all", "--dry-run")
     assert sorted(contract.ops("source manage", heir, third, "--auto")["candidates"]) == sorted(
         server.address for server in topology.servers)
     assert {server["address"]: server["role"] for server in contract.check("server list") if server["role"] != "reader"} == {

@@ -4,6 +4,7 @@ A test names its kinds in @raises, and calls outputs.expect() for each. If such 
 command, the test also has to end it with outputs.cure(). The last test fails if a kind of
 protocol/admin/problem_kinds.h has no test here.
 """
+import contextlib
 import re
 import secrets
 import shlex
@@ -776,7 +777,8 @@ def test_a_proxy_that_does_not_know_the_source(world, outputs):
 
     def report_like_haproxy():
         while not world.closing.wait(2):
-            cluster[1].get(f"/proxy/report?knows={known[-1]}")
+            with contextlib.suppress(OSError):  # the node is restarted below
+                cluster[1].get(f"/proxy/report?knows={known[-1]}")
 
     world.supervise(report_like_haproxy)
     problem = outputs.expect("proxy_outdated", command="holdfast generate haproxy", seconds=120)
@@ -888,6 +890,19 @@ def test_a_damaged_log(world, outputs):
 
 
 # ---- a node's own problems, seen from another node
+
+@flavours(full=MARIADB)
+@raises("old_secrets")
+def test_secrets_that_a_removed_node_knew_and_a_rotation_that_is_half_done(world, outputs):
+    cluster = outputs.new_cluster(4)
+    protect(world, cluster)
+    cluster.holdfast("member", "remove", 4)
+    cluster[4].kill()
+    wait_until(lambda: cluster[1].sql("ALTER CLUSTER CERTIFICATES PREPARE"))
+    outputs.expect("old_secrets", "node 2", "holdfast rotate certificates")
+    outputs.cure(outputs.expect("old_secrets", "cluster", "holdfast rotate all"))
+    wait_until(lambda: not outputs.listed("old_secrets"))
+
 
 @flavours(full=MARIADB)
 @raises("damaged_file", "certificate_expiring", "password_unreadable")

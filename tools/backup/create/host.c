@@ -4,6 +4,7 @@
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/keyring.h"
 #include "tools/common/client/file.h"
+#include "tools/common/client/host_password.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/local_clusters.h"
 #include "tools/server/host/enrol.h"
@@ -126,6 +127,10 @@ void backup_host_renew_nodes(struct node *node)
         node_list_addresses(buf_cstr(&next), addrs)) {
         node->naddrs = node_list_addresses(buf_cstr(&next), node->addrs);
         (void)file_replace_as_is(node->tls.ca, &next, 0600);
+    }
+    struct errmsg em;
+    if (node->conn && host_password_renew(node, &em) < 0) {
+        report_warn("this host cannot replace its password on the nodes: %s", em.text);
     }
 }
 

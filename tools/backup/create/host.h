@@ -1,7 +1,7 @@
 /* host.h: the backup configuration of this host, in the directory backup.d of /etc/holdfast or
  * of --dir. Only the user who ran `holdfast backup install`, normally root, can read it.
  *
- *     account, nodes.pem                     the account on the nodes (tools/server/host/enrol.h)
+ *     account, nodes.pem, *.password         the account on the nodes (tools/server/host/enrol.h)
  *     credentials, key, ca, db-password      copies of the files that were given
  *     options                                the other options, as lines of "name = value" */
 #ifndef HOLDFAST_TOOLS_BACKUP_CREATE_HOST_H
@@ -25,7 +25,8 @@ struct backup_host {
 bool backup_host_load(const char *dir, struct backup_host *host);
 /* Gives `node` the host's account and the nodes' addresses. False: there is no account. */
 bool backup_host_use_account(const char *dir, struct node *node);
-/* After that: asks the cluster for its current nodes, and stores them. A failure is ignored. */
+/* Asks the cluster for its current nodes and stores them, and replaces the host's password during a
+ * rotation. Call backup_host_use_account first. A failure does not fail the command. */
 void backup_host_renew_nodes(struct node *node);
 /* Likewise adds the keys of rotations to this host's key file, for a restore without the cluster.
  */

@@ -130,6 +130,29 @@ static void rotate_key_await_members(struct run *r)
     }
 }
 
+bool rotate_key_check_wish(struct run *r, const char *new_key_file)
+{
+    struct backup_place place;
+    LOCAL_KEYRING(keys);
+    LOCAL_KEYRING(saved);
+    if (!new_key_file) {
+        return run_sql(r, "SHOW ARCHIVE") &&
+               (!rows_text(&r->rows, 0, ARCHIVE_Key_id)[0] ||
+                run_fail_usage(r, "the archive is encrypted, so name a file for its new key"));
+    }
+    const struct cipher *current = catalog_read_place(r, &(struct archive_access){.key_file = NULL},
+                                                      &place)
+                                       ? rotate_key_load(r, &place, &keys)
+                                       : NULL;
+    if (current && !access(new_key_file, F_OK) &&
+        rotate_key_resume(r, new_key_file, current->id, &saved) &&
+        !strcmp(saved.all[saved.n - 1].id, current->id)) {
+        run_fail(r, ERROR_already_exists,
+                 "%s has the present key; for another rotation, name a new file", new_key_file);
+    }
+    return run_ok(r);
+}
+
 bool rotate_archive_key(struct run *r, const char *key_file, const char *new_key_file)
 {
     struct backup_place place;

@@ -8,5 +8,8 @@
  * it exists, the rotation that wrote it is finished. Fails with ERROR_no_archive if there is no
  * archive, and with ERROR_not_encrypted if it has no key. */
 bool rotate_archive_key(struct run *r, const char *key_file, const char *new_key_file);
+/* For `holdfast rotate all`, before its first change: fails if an encrypted archive is to get no
+ * new key (NULL), or cannot get this one. */
+bool rotate_key_check_wish(struct run *r, const char *new_key_file);
 
 #endif

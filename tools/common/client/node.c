@@ -11,6 +11,7 @@
 #include "tools/common/client/node.h"
 
 #include "tools/common/client/clock.h"
+#include "tools/common/client/host_password.h"
 #include "tools/common/client/input.h"
 
 #include <stdio.h>
@@ -36,6 +37,7 @@ static unsigned node_limit_ms(const struct node *node, unsigned ms)
 /* Tries one address after the other. */
 static int node_connect_first(struct node *node, const char *ca)
 {
+    struct host_passwords stored = host_password_read(node);
     unsigned ms_each = node->timeout * 1000 / (unsigned)node->naddrs;
     for (size_t i = 0; i < node->naddrs; i++) {
         struct errmsg em;
@@ -50,10 +52,11 @@ static int node_connect_first(struct node *node, const char *ca)
             .ignores_dates = node->ignores_dates,
             .connect_ms = node_limit_ms(node, ms_each < 1000 ? 1000 : ms_each),
         };
-        int code = conn_open(&opts, &node->conn, &refused, &em);
+        int code = host_password_log_in(&stored, &opts, &node->conn, &refused, &em);
         node->connect_error = code;
         env_addr_format(&opts.addr, name, sizeof name);
         if (!code) {
+            memmove(node->password, opts.password, sizeof node->password);
             node->conn_addr = opts.addr;
             node->error[0] = 0;
             return OUTCOME_OK;

@@ -272,17 +272,24 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
     return run_ok(r);
 }
 
+/* MariaDB changes options only while both threads are stopped, and deletes its relay log. */
+static bool channel_check_changeable(struct run *r, struct server *s)
+{
+    LOCAL_GTIDS(unapplied) = replica_unapplied(s);
+    return s->dialect.keeps_relay_log ||
+           (channel_can_refetch(r, s) && gtid_set_subset(unapplied, r->held)) ||
+           run_fail(
+               r, ERROR_relay_log_needed,
+               "its relay log would be deleted, and the nodes are missing transactions that it has not applied yet");
+}
+
 /* Runs `sql`, unless it is NULL, while the receiver is stopped. */
 static void channel_restart(struct run *r, struct server *s, const char *sql, const char *shown)
 {
     bool stops_both = sql && !s->dialect.keeps_relay_log;
-    LOCAL_GTIDS(unapplied) = replica_unapplied(s);
     sigset_t all, before;
-    /* MariaDB changes options only while both threads are stopped, and deletes its relay log. */
-    if (stops_both && !(channel_can_refetch(r, s) && gtid_set_subset(unapplied, r->held))) {
-        run_fail(
-            r, ERROR_relay_log_needed,
-            "its relay log would be deleted, and the nodes are missing transactions that it has not applied yet");
+    if (sql) {
+        channel_check_changeable(r, s);
     }
     if (!channel_begin_change(r, s)) {
         return;
@@ -332,7 +339,6 @@ static void channel_renew_password(struct run *r, struct server *s)
     char password[64] = "";
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_STR(shown) = mem_printf("%s %s='...'", s->dialect.change_source, option);
-    run_step(r, "The nodes refuse the password of %s", s->name);
     replica_make_password(r, password);
     replica_set_password_on_nodes(r, s, s->source_user, password);
     buf_printf(&sql, "%s %s='%s'", s->dialect.change_source, option, password);
@@ -398,6 +404,7 @@ bool channel_repair(struct run *r, struct server *s)
         run_step(r, "The applier of %s has given up waiting for a client's lock", s->name);
         replica_start_applier(r, s);
     } else if (channel_has_wrong_password(r, s, k.channel)) {
+        run_step(r, "The nodes refuse the password of %s", s->name);
         channel_renew_password(r, s);
     } else {
         struct known_server now = k;
@@ -407,4 +414,30 @@ bool channel_repair(struct run *r, struct server *s)
         return false;
     }
     return server_look(r, s);
+}
+
+/* ---- a rotation ---- */
+
+bool channel_rotate_password(struct run *r, struct server *s)
+{
+    struct known_server k = channel_record(r, s);
+    char user[32], password[64] = "";
+    replica_account_name(s, user);
+    if (!s->channels || (!s->has_named_channel && !channel_has_our_account(s))) {
+        /* Nobody needs this password: the server gets another when it is pointed at a node. */
+        run_step(r, "Replace the unused password of %s", user);
+        replica_make_password(r, password);
+        replica_change_password_on_nodes(r, user, password);
+        explicit_bzero(password, sizeof password);
+    } else if (channel_is_off_limits(s, &k) || !s->receives || !s->applies || s->has_until ||
+               !channel_reads_from_node(r, s, k.channel)) {
+        run_fail(
+            r, ERROR_not_replicating,
+            "its replication is stopped, does not come from a node, or needs a rejoin; holdfast replica rejoin %s also gives it a new password",
+            s->name);
+    } else if (channel_check_changeable(r, s)) {
+        run_step(r, "Give %s a new password for the nodes", s->name);
+        channel_renew_password(r, s);
+    }
+    return run_ok(r);
 }

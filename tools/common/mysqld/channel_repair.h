@@ -34,4 +34,8 @@ bool channel_needs_attention(struct run *r, struct server *s);
  * channel. */
 bool channel_repair(struct run *r, struct server *s);
 
+/* Replaces the password of the server's account replica_N, on the nodes and in its channel. Fails
+ * without a change if the channel uses it and does not run. */
+bool channel_rotate_password(struct run *r, struct server *s);
+
 #endif

@@ -8,7 +8,9 @@
  * passwords. The command can be repeated. */
 #include "tools/common/mysqld/failover_account.h"
 
+#include "protocol/admin/token.h"
 #include "protocol/base/mem.h"
+#include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/privileges.h"
 #include "tools/common/mysqld/probe_account.h"
 #include "tools/common/mysqld/server_accounts.h"
@@ -18,6 +20,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* clang-format off */
+#define MSG_ACCOUNT_OF_UNKNOWN \
+    "%s keeps its password, because the cluster does not know its server. Run holdfast replica move for that server, or if it is gone: holdfast user drop %s"
+#define MSG_ACCOUNTS_ROTATED \
+    "Each known server has new accounts, and the old ones are dropped. Gates replace their passwords within seconds, and backup hosts within five minutes."
+/* clang-format on */
 
 enum { RECONNECT_S = 3 /* for the leader to read the binlog again, with a new account */ };
 
@@ -307,16 +316,69 @@ void credentials_forget_unused(struct run *r)
     for (size_t i = 0; i < unused.nrows && run_ok(r); i++) {
         LOCAL_BUF(address, RUN_TEXT_MAX);
         sql_literal(&address, "", rows_text(&unused, i, CREDENTIAL_Address));
-        run_step(r, "Forget the accounts of %s, which the cluster no longer knows",
-                 rows_text(&unused, i, CREDENTIAL_Address));
+        run_step(
+            r,
+            "Forget the accounts of %s, which the cluster no longer knows; if it still runs, drop holdfast_... there",
+            rows_text(&unused, i, CREDENTIAL_Address));
         run_change(r, "ALTER CREDENTIAL FOR %s DROP", buf_cstr(&address));
+    }
+}
+
+static void replica_rotate_at(struct run *r, const char *address, uint32_t server_id)
+{
+    LOCAL_SERVER(s);
+    if (server_open(r, &s, address) && s.server_id != server_id) {
+        run_fail(r, ERROR_other_server, "it has another server_id than the cluster knows");
+    }
+    /* The cluster's transactions are read last, so that they include all that the server has got.
+     */
+    if (server_claim(r, &s, false) && server_look(r, &s) && run_read_status_and_gtids(r)) {
+        channel_rotate_password(r, &s);
+    }
+}
+
+/* The account of a server that the cluster does not know stays as it is, because that server may
+ * still replicate with it. */
+static void replicas_rotate(struct run *r, struct buf *failures)
+{
+    LOCAL_RESULT(users);
+    if (run_ok(r) && node_try(r->node, "SHOW USERS", &users)) {
+        run_fail_node(r, OUTCOME_FAILED);
+    }
+    for (size_t i = 0; i < users.nrows && run_check_interrupt(r); i++) {
+        const char *user = rows_text(&users, i, USER_User);
+        if (!account_is_generated(user) || token_is_host_account(user) ||
+            strcmp(rows_text(&users, i, USER_Host), "%") != 0) {
+            continue;
+        }
+        struct known_server k =
+            known_server_find(r, (uint32_t)strtoul(strchr(user, '_') + 1, NULL, 10));
+        struct attempt attempt = run_attempt(r);
+        if (!k.address[0]) {
+            report_warn(MSG_ACCOUNT_OF_UNKNOWN, user, user);
+            continue;
+        }
+        replica_rotate_at(r, k.address, k.server_id);
+        if (!run_ok(r) && r->failure.name != ERROR_interrupted) {
+            buf_printf(failures, "\n%s keeps the password of %s: %s", k.address, user,
+                       r->failure.text);
+            run_recover(r, attempt, NULL);
+        }
+    }
+}
+
+/* From now on status lists each password until it is replaced. */
+static void rotation_announce(struct run *r)
+{
+    struct attempt attempt = run_attempt(r);
+    if (!run_change(r, "ALTER OLD SECRETS ROTATE ACCOUNTS") && r->failure.number) {
+        run_recover(r, attempt, "gates and backup hosts keep their passwords");
     }
 }
 
 void rotate_accounts(struct run *r)
 {
-    if (!server_prepare_login(r, (struct server_list){.n = 0}) || !run_read_changes(r) ||
-        !known_servers_read(r)) {
+    if (!run_ok(r) || !run_read_changes(r) || !known_servers_read(r)) {
         return;
     }
     if (!run_status(r, STATUS_source)[0]) {
@@ -324,11 +386,22 @@ void rotate_accounts(struct run *r)
     }
     run_check_no_change(r);
     credentials_forget_unused(r);
+    rotation_announce(r);
+    LOCAL_BUF(failures, RUN_TEXT_MAX);
+    struct attempt attempt = run_attempt(r);
     accounts_provide_everywhere(
         r, (struct accounts_wish){.begins = {true, run_status(r, STATUS_failover_user)[0]},
                                   .renews = true});
+    if (r->failure.name == ERROR_accounts_remain) {
+        buf_printf(&failures, "\n%s", r->failure.text);
+        run_recover(r, attempt, NULL);
+    }
+    replicas_rotate(r, &failures); /* only now, because an old failover account could read them */
+    if (failures.len) {
+        run_fail(r, ERROR_accounts_remain, "%s", buf_cstr(&failures) + 1);
+    }
     if (!r->options.dry_run) {
-        run_done(r, "Each known server has new accounts of its own, and the old ones are dropped.");
+        run_done(r, MSG_ACCOUNTS_ROTATED);
     }
 }
 

@@ -32,7 +32,7 @@ enum account_choice {
  * replaced. The servers must use GTIDs only if the cluster has a failover account, or gets one. */
 void failover_account_repair(struct run *r, enum account_choice choice);
 void failover_account_remove(struct run *r);
-void rotate_accounts(struct run *r);
+void rotate_accounts(struct run *r); /* needs server_prepare_login */
 /* A rotation cannot reach a server that was removed. If it comes back, it must get new accounts. */
 void credentials_forget_unused(struct run *r);
 

@@ -331,12 +331,17 @@ bool replica_make_account(struct run *r, struct server *on, const char *user, co
     return replica_change_account(r, on, "ALTER USER", user, password);
 }
 
+bool replica_change_password_on_nodes(struct run *r, const char *user, const char *password)
+{
+    return replica_change_account(r, NULL, "ALTER USER", user, password);
+}
+
 bool replica_set_password_on_nodes(struct run *r, const struct server *s, const char *user,
                                    const char *password)
 {
     struct nodes nodes;
     struct env_addr node;
-    if (replica_change_account(r, NULL, "ALTER USER", user, password)) {
+    if (replica_change_password_on_nodes(r, user, password)) {
         nodes_choose(r, s, &nodes, &node); /* waits until that node has the password */
     }
     return run_ok(r);

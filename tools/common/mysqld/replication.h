@@ -33,7 +33,9 @@ bool replica_make_password(struct run *r, char password[64]);
 /* Creates or renews an account that may replicate: on the server `on`, or on the nodes if that is
  * NULL. */
 bool replica_make_account(struct run *r, struct server *on, const char *user, const char *password);
-/* Changes only the password of the server's account on the nodes. */
+/* Changes only the password of an account on the nodes. */
+bool replica_change_password_on_nodes(struct run *r, const char *user, const char *password);
+/* Changes the password on the nodes, and waits until the node of this server has the new one. */
 bool replica_set_password_on_nodes(struct run *r, const struct server *s, const char *user,
                                    const char *password);
 

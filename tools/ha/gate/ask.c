@@ -223,13 +223,13 @@ void ask_report_override(struct asker *a, bool has_majority)
     }
 }
 
-void ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard_memory *memory)
+bool ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard_memory *memory)
 {
     struct node *node = a->r->node;
     LOCAL_BUF(list, NODE_LIST_MAX);
     LOCAL_BUF(next, NODE_LIST_MAX);
     if (!node_list_read(node, &list)) {
-        return;
+        return false;
     }
     node->extra_time = ATTEMPT_S; /* the node waits that long for a silent member */
     bool fetched = node_list_fetch(node, memory->nodes[0] ? memory->nodes : buf_cstr(&list), &next);
@@ -241,4 +241,5 @@ void ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard
         local_file_write(a->r, node->tls.ca, &next, s->user.uid, s->user.gid, 0600);
         run_say(a->r, "The nodes have changed. The gate now knows %zu of them.", a->n);
     }
+    return true;
 }

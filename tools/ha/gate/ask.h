@@ -72,8 +72,9 @@ bool ask_tell_durability(struct asker *a, const struct standing *known, enum syn
  * automatically. Without a majority, each node that answers stores that for the next leader. */
 void ask_report_override(struct asker *a, bool has_majority);
 /* Renews the list of nodes (node_list.h), if the gate has one. Call it only after a majority has
- * answered: a node that is cut off may not know the present members. */
-void ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard_memory *memory);
+ * answered: a node that is cut off may not know the present members. False: this gate has no list.
+ */
+bool ask_renew_nodes(struct asker *a, const struct local_server *s, struct guard_memory *memory);
 /* True only if the leader has reached the server with this server_id, and the lock is not there
  * (local_server_take_lock). a->error then names that server. */
 bool ask_is_other_server(struct asker *a, const char *lock);

@@ -15,6 +15,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/wire/command.h"
 #include "tools/barrier/page.h"
+#include "tools/common/client/host_password.h"
 #include "tools/common/client/input.h"
 #include "tools/ha/gate/local_barrier.h"
 
@@ -43,6 +44,7 @@ struct feed_thread {
     struct env_addr node;
     char ip[CONN_IP_SIZE]; /* at which the node was last reached; "": nowhere yet */
     double lookup_at;      /* before this time, only `ip` is tried */
+    unsigned rotations;    /* the value of feeder.rotations when the connection was opened */
 };
 
 struct feeder {
@@ -53,6 +55,8 @@ struct feeder {
     pthread_mutex_t lock; /* for the rest; it is never held during I/O */
     struct page *page;    /* NULL: the server has no barrier, or not yet */
     char *certificates;
+    struct host_passwords passwords;
+    unsigned rotations; /* counts the new passwords that the cluster has confirmed */
     bool has_new_ip;
     /* An order to arm waits until the cluster holds what the server had written when it came. */
     uint32_t pending_order;
@@ -130,6 +134,8 @@ static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refus
     pthread_mutex_lock(&f->lock);
     LOCAL_STR(certificates) = f->certificates ? mem_str(f->certificates) : NULL;
     LOCAL_STR(ip) = mem_str(t->ip);
+    struct host_passwords passwords = f->passwords;
+    t->rotations = f->rotations;
     pthread_mutex_unlock(&f->lock);
     struct conn_opts opts = {.addr = t->node,
                              .ip = ip[0] ? ip : NULL,
@@ -140,11 +146,11 @@ static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refus
                              .ignores_dates = true,
                              .connect_ms = CONNECT_MS,
                              .answer_ms = FEED_SILENCE_MS};
-    int rv = conn_open(&opts, conn, refused, em);
+    int rv = host_password_log_in(&passwords, &opts, conn, refused, em);
     double began = clock_seconds();
     if (rv && opts.ip && began >= t->lookup_at) { /* the name may have moved */
         opts.ip = NULL;
-        rv = conn_open(&opts, conn, refused, em);
+        rv = host_password_log_in(&passwords, &opts, conn, refused, em);
         /* While this thread waits for a silent name server, it misses the return of its node. */
         t->lookup_at = rv == E_NOTFOUND ? began + LOOKUP_PAUSES * (clock_seconds() - began) : 0;
     }
@@ -157,7 +163,16 @@ static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refus
     return rv;
 }
 
-/* Returns when the connection has failed. True: it has worked until then. */
+/* A login with the new password makes the node end all feeds that have the old one. */
+static bool feeder_has_new_password(struct feed_thread *t)
+{
+    pthread_mutex_lock(&t->feeder->lock);
+    bool is_new = t->rotations != t->feeder->rotations;
+    pthread_mutex_unlock(&t->feeder->lock);
+    return is_new;
+}
+
+/* Returns when the connection has failed, or is to be renewed. True: it has worked until then. */
 static bool feeder_use_connection(struct feed_thread *t, bool *refused, struct errmsg *em)
 {
     struct conn *conn;
@@ -165,7 +180,8 @@ static bool feeder_use_connection(struct feed_thread *t, bool *refused, struct e
     bool has_worked = false;
     int rv = feeder_connect(t, &conn, refused, em);
     rv = rv ? rv : conn_feed_begin(conn, t->feeder->s->server_id, em);
-    while (!rv && !(rv = conn_feed_next(conn, &m, em))) {
+    while (!rv && !(has_worked && feeder_has_new_password(t)) &&
+           !(rv = conn_feed_next(conn, &m, em))) {
         has_worked = true;
         rv = feeder_take_message(t->feeder, conn, &m, em);
     }
@@ -281,7 +297,14 @@ static void feeder_read_list(struct feeder *f, const struct guard_memory *memory
     if (f->account->tls.ca && !list.len) {
         return; /* without these certificates, no node could be verified */
     }
+    struct host_passwords passwords = host_password_read(f->account);
     pthread_mutex_lock(&f->lock);
+    if (passwords.newest[0]) { /* a file that cannot be read for a moment changes nothing */
+        f->rotations += !passwords.previous[0] &&
+                        (f->passwords.previous[0] ||
+                         strcmp(passwords.newest, f->passwords.newest) != 0);
+        f->passwords = passwords;
+    }
     mem_free(f->certificates);
     f->certificates = list.len ? mem_str(buf_cstr(&list)) : NULL;
     for (size_t i = 0; i < sizeof f->threads / sizeof *f->threads; i++) {

@@ -13,14 +13,15 @@
  * sessions.
  *
  * A source that has restarted gets its barrier back as soon as it admits a login, even without the
- * cluster. The guard also keeps the gate's list of nodes current (node_list.h), and carries out
- * durability=cluster (relax.h, schema_sync.h).
+ * cluster. The guard also keeps the gate's list of nodes and its password current (node_list.h,
+ * host_password.h), and carries out durability=cluster (relax.h, schema_sync.h).
  *
  * Failure mode: no majority answers. The guard then only restores the syncs. */
 #include "tools/ha/gate/gate.h"
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
+#include "tools/common/client/host_password.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/semi_sync.h"
 #include "tools/ha/gate/ask.h"
@@ -30,6 +31,8 @@
 #include "tools/ha/gate/relax.h"
 #include "tools/ha/gate/schema_sync.h"
 
+#include <string.h>
+
 enum {
     ASK_MS = 500,     /* between two questions */
     DENIED_MS = 5000, /* the same after a refused login, which the node logs */
@@ -37,6 +40,7 @@ enum {
     SILENCE_S = 2,    /* without a majority, before the syncs are restored */
     EXPIRE_S = 60,    /* between two looks for expired files */
     NODES_S = 10,     /* between two renewals of the list of nodes, except on the source */
+    PASSWORD_S = 3,   /* between two questions whether the password is to be replaced */
     LOOK_MS = 100     /* between two looks at the server's binlog */
 };
 
@@ -178,14 +182,28 @@ static bool guard_arm_after_start(struct run *r, const struct local_server *s,
     return !run_recover(r, attempt, NULL);
 }
 
+static void guard_renew_password(struct run *r, struct errmsg *said)
+{
+    struct errmsg em;
+    int rv = host_password_renew(r->node, &em);
+    if (rv > 0) {
+        run_say(r, "The gate has a new password on the nodes.");
+    } else if (rv && strcmp(said->text, em.text) != 0) {
+        report_warn("the gate cannot replace its password: %s", em.text);
+        *said = em;
+    }
+}
+
 void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p,
                  struct guard_memory *memory)
 {
     LOCAL_ASKER(asker) = ask_begin_for(r, s);
     struct asker *a = &asker;
-    bool has_armed = false;
+    bool has_armed = false, has_list = false;
     size_t failures = 0; /* in a row */
     double renew_at = 0, heard_at = clock_seconds(), expire_at = heard_at + EXPIRE_S;
+    double password_at = 0;
+    struct errmsg password_error = {""};
     struct relax_worker worker = {0};
     struct schema_sync schemas = {0};
     struct write_watch writes = {.cursor = local_writes_end(s)};
@@ -218,9 +236,15 @@ void guard_watch(struct run *r, const struct local_server *s, const struct local
                 recovery_remove_leftovers(a->r, s, &leftovers);
             }
             if (failures || clock_seconds() >= renew_at) {
-                ask_renew_nodes(a, s, memory);
+                has_list = ask_renew_nodes(a, s, memory);
                 /* A barrier needs a feed from a new member before that member leads. */
                 renew_at = state.keeps_barrier && run_ok(r) ? 0 : clock_seconds() + NODES_S;
+            }
+            /* A gate without a list was configured manually, and has no place for a new password.
+             * The recovery of a crashed source replicates with the present one. */
+            if (has_list && !state.crashed && clock_seconds() >= password_at) {
+                guard_renew_password(r, &password_error);
+                password_at = clock_seconds() + PASSWORD_S;
             }
             failures = 0;
             heard_at = clock_seconds();

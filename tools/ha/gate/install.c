@@ -16,6 +16,7 @@
 
 #include "protocol/base/mem.h"
 #include "tools/common/client/file.h"
+#include "tools/common/client/host_password.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/ha/gate/ask.h"
 #include "tools/ha/gate/local_barrier.h"
@@ -368,6 +369,8 @@ static void uninstall_remove(struct run *r, const struct installation *in)
     systemd_remove(r, in->credentials);
     LOCAL_STR(dir) = systemd_state_directory(in);
     LOCAL_STR(list) = mem_printf("%s/" ENROL_NODE_LIST, dir);
+    LOCAL_STR(password) = mem_printf("%s/gate_%s" HOST_PASSWORD_ENDING, dir, in->server_id);
+    systemd_remove(r, password);
     if (systemd_remove(r, list) && !r->options.dry_run) {
         (void)rmdir(dir);
     }

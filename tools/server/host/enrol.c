@@ -12,6 +12,7 @@
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/file.h"
+#include "tools/common/client/host_password.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/redeem.h"
 #include "tools/server/host/node_list.h"
@@ -144,6 +145,10 @@ static void enrol_use_token(struct run *r, struct enrolment *e, struct buf *firs
     enrol_write_credentials(r, e, UNFINISHED);
     if (!enrol_send(r, e, &request) && r->node->error[0]) {
         run_explain(r, "The login with the password on this machine failed: %s", r->node->error);
+    }
+    LOCAL_STR(rotated) = mem_printf("%s/%s" HOST_PASSWORD_ENDING, e->dir, e->user);
+    if (run_ok(r)) {
+        (void)file_remove(rotated); /* it belongs to the dropped account */
     }
     double end = clock_seconds() + LOGIN_S;
     while (run_ok(r) && !enrol_try_login(r, e, request.claim, first, all)) {

@@ -205,7 +205,7 @@ static void on_leading(void *owner, bool leading)
     }
     run->started = true;
     monitor_leading(run->control.monitor, true);
-    passwords_seal_old(&run->control);
+    passwords_keep_up(&run->control);
     if (run->script->with_file) {
         put_file(run);
     } else {
@@ -219,7 +219,7 @@ static void on_applied(void *owner, const struct state_effect *effect)
     (void)effect;
     sql_wait_applied(&run->control);
     if (run->started && cluster_leading(run->cluster)) {
-        passwords_seal_old(&run->control);
+        passwords_keep_up(&run->control);
     }
 }
 
