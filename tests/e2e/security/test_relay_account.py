@@ -5,7 +5,7 @@ import pytest
 
 from consumers.inventory import READER
 from consumers.test_relay import Site, login
-from harness import BOTH, MARIADB, MYSQL, PASSWORD, SqlError, flavours, wait_until
+from harness import BOTH, MARIADB, MYSQL, PASSWORD, SqlError, flavours, wait_for, wait_until
 from harness.sql import Session
 
 REPLICA_HOST = "127.0.0.99"
@@ -16,6 +16,12 @@ def check_refused(at, user):
     with pytest.raises(SqlError) as caught:
         Session(host=at.host, port=at.port, user=user, password=PASSWORD, bind_address=REPLICA_HOST)
     assert caught.value.args[0] in DENIED
+
+
+def count_customers(node, user):
+    """Each call logs in again, because a session keeps the options that its node knew at the login."""
+    with login(node, user) as session:
+        return session.value("SELECT COUNT(*) FROM inventory.customers")
 
 
 @flavours(full=BOTH)
@@ -41,8 +47,7 @@ def test_an_account_that_is_valid_from_anywhere_is_refused_until_the_printed_sta
         site.source.sql(statement.replace("PASSWORD", PASSWORD))
     site.cluster.holdfast(*add, input=PASSWORD)
     check_refused(site.source, "wide")
-    with wait_until(lambda: login(site.node, "wide")) as session:
-        assert session.value("SELECT COUNT(*) FROM inventory.customers") == 100
+    wait_for(lambda: count_customers(site.node, "wide"), 100)
 
 
 @flavours(full=BOTH)
@@ -63,8 +68,7 @@ def test_an_existing_account_only_gets_a_warning(world):
     site.source.add_user("old", "SELECT ON inventory.*")
     site.cluster.add_user("old")
     assert "RENAME USER" in site.cluster.holdfast("user", "set", "old", "--relay", input=PASSWORD).err
-    with wait_until(lambda: login(site.node, "old")) as session:
-        assert session.value("SELECT COUNT(*) FROM inventory.customers") == 100
+    wait_for(lambda: count_customers(site.node, "old"), 100)
     with world.allow_checks():
         wait_until(lambda: "relay_account" in site.topology.conditions(site.source))
         site.source.sql("RENAME USER old TO old@'127.0.0.1'")
