@@ -218,11 +218,9 @@ bool sql_find_marks(const struct sql_language *language, struct sql_session *ses
     reply_ok(reply);
     *marks = NULL;
     *n_marks = 0;
-    if (!read_statement_tokens(session, &s, reply)) {
-        return false;
-    }
     struct sql_call call = make_call(&s, session, reply);
-    bool known = find_statement_row(&call) || sql_syntax(&call);
+    bool known = read_statement_tokens(session, &s, reply) &&
+                 (find_statement_row(&call) || sql_syntax(&call));
     for (size_t i = 0; known && i < s.tokens.n; i++) {
         if (s.tokens.tokens[i].kind == TOKEN_MARK && s.tokens.tokens[i].text[0] == '?') {
             *marks = *marks ? *marks : mem_array(s.tokens.n, sizeof **marks);
