@@ -11,6 +11,8 @@
 /* WAITING_MAX: maximum size of each buffer, bytes. FIRES_MAX: timers that fire in one call of
  * memory_pass. */
 enum { WAITING_MAX = 1 << 30, FIRES_MAX = 200 };
+/* The real loop reads no more at once, so an owner that pauses has got at most this much extra. */
+enum { READ_MAX = 64 << 10 };
 
 struct memory_timer {
     struct env_timer *timer;
@@ -87,11 +89,10 @@ static void peer_run_events(struct env_msg *msg)
         }
     }
     while (p->stream && !p->paused && p->sent.len) {
-        struct buf now;
-        buf_init(&now, p->sent.max);
-        buf_move(&now, &p->sent);
+        LOCAL_BUF(now, READ_MAX);
+        buf_bytes(&now, p->sent.data, p->sent.len < READ_MAX ? p->sent.len : READ_MAX);
+        buf_consume(&p->sent, now.len);
         p->stream->handler->readable(p->stream->owner, now.data, now.len);
-        buf_free(&now);
     }
     if (p->stream && p->hung_up && !p->paused) {
         p->hung_up = false;
