@@ -29,7 +29,7 @@ void sql_trust_server(struct sql_call *call);
 /* Appends " IDENTIFIED ..." with a hash of the password, as a server shows it. */
 void users_put_password_hash(struct buf *b, const struct account_secret *s,
                              enum auth_plugin preferred, bool mariadb);
-/* Appends the privileges that give these roles, in the words of that flavour, or else USAGE. */
+/* Appends the MySQL or MariaDB privileges that stand for these roles, or USAGE for no role. */
 void users_put_privileges(struct buf *b, uint32_t roles, bool mariadb);
 void sql_show_users(struct sql_call *call);
 void sql_show_grants(struct sql_call *call);

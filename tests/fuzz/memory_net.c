@@ -11,7 +11,7 @@
 /* WAITING_MAX: maximum size of each buffer, bytes. FIRES_MAX: timers that fire in one call of
  * memory_pass. */
 enum { WAITING_MAX = 1 << 30, FIRES_MAX = 200 };
-/* The real loop reads no more at once, so an owner that pauses has got at most this much extra. */
+/* One read delivers at most as many bytes as a read of the real event loop (LOOP_READ_BYTES). */
 enum { READ_MAX = 64 << 10 };
 
 struct memory_timer {
