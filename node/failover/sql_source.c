@@ -411,7 +411,8 @@ static bool apply_source_change(struct control *control, const struct source_req
     return true;
 }
 
-/* The note has the values that change, including those that other options imply. */
+/* Writes the audit note for a change of the source's settings. It lists each value that changes,
+ * even if the statement only implied it. */
 static void describe_change(struct control *control, const struct source_request *change,
                             const struct source_settings *s)
 {

@@ -19,7 +19,7 @@
 
 enum {
     WISH_MS = 500,     /* a wish lapses unless it is repeated within this time */
-    CALM_MS = 200,     /* between two changes that no commit and no procedure is waiting for */
+    CALM_MS = 200,     /* the leader changes barriers at most this often, unless it is urgent */
     RESTART_MS = 1000, /* a guard that has died is back within this time */
     HELD_MS = 1000     /* a group that has waited this long is not merely under way */
 };

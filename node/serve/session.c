@@ -186,8 +186,9 @@ static const char *client_address(const struct session *s)
     return s->socket_roles && named[0] ? named : s->sql.host;
 }
 
-/* A generated password is replaced because someone else may have it. An operator's reader, in
- * contrast, stays connected until it has been given the new one. */
+/* Has the generated password of this session's account been replaced since the login? Such a
+ * session must end, because someone else may have the old password. Sessions of accounts that an
+ * operator has created survive a change of the password. */
 static bool password_was_rotated(const struct session *s, const struct user_account *account)
 {
     return account_is_generated(account->name) &&

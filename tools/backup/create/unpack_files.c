@@ -260,9 +260,9 @@ static bool is_system_tablespace(const struct backup_manifest *m, const char *na
     return files && strstr(files, item);
 }
 
-/* A server reads more files in its directory than a list could name, such as
- * mysqld-auto.cnf.backup, and that directory is often its user's home. But all such names have a
- * dot, and that of a database never has. */
+/* Does this entry at the top of a data directory hold data? A list of the configuration files would
+ * never be complete: the server reads names such as mysqld-auto.cnf.backup, and the directory is
+ * often its user's home. All those names contain a dot, which a database's directory never does. */
 static bool is_data(const struct backup_manifest *m, const struct stat *st, const char *name)
 {
     if (S_ISDIR(st->st_mode)) {

@@ -7,8 +7,8 @@
 /* Finds the extractor and the preparer. */
 bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct owner owner,
                         struct unpack_programs *found);
-/* Leaves a prepared data directory in the sandbox. `noted` gets the position that mariadb-backup
- * stored in it. */
+/* Downloads, extracts and prepares the backup in the sandbox's directory. If mariadb-backup has
+ * recorded a GTID position in the backup, that position is stored in `noted`. */
 bool unpack_files(struct run *r, const struct unpack_options *o, struct unpacked *u,
                   struct gtid_set *noted);
 /* If the run has failed, sets u->is_damaged from the program's log. */

@@ -40,7 +40,7 @@ enum {
     SILENCE_S = 2,    /* without a majority, before the syncs are restored */
     EXPIRE_S = 60,    /* between two looks for expired files */
     NODES_S = 10,     /* between two renewals of the list of nodes, except on the source */
-    PASSWORD_S = 3,   /* between two questions whether the password is to be replaced */
+    PASSWORD_S = 3,   /* the guard asks this often whether to replace its password */
     LOOK_MS = 100     /* between two looks at the server's binlog */
 };
 
